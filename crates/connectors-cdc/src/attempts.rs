@@ -14,6 +14,14 @@ const RETRY_BACKOFF_MIN: Duration = Duration::from_millis(500);
 /// Number of consecutive snapshots that may fail with the same error before the task fails.
 const SAME_SNAPSHOT_FAILURES_MAX: u32 = 5;
 
+/// Subject of the warning about a failed attempt.
+const READING: &str = "reading from the database";
+
+/// Removes the warning about the last failed attempt.
+pub fn reading_resumed() {
+    ottla_connect_warnings::resolve(READING);
+}
+
 /// Returns the current time in nanoseconds since the Unix epoch.
 pub fn now_ns() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -32,7 +40,7 @@ impl Attempts {
         Attempts { failures: 0, started_at: Instant::now() }
     }
 
-    /// Waits until the next attempt is due.
+    /// Reports `error` as a warning until [`reading_resumed`], and waits for the next attempt.
     ///
     /// # Errors
     /// Returns the error that fails the task if `error` is not retriable or the retries are
@@ -53,7 +61,7 @@ impl Attempts {
             // The worker would retry a retriable error forever.
             return Err(ConnectError::connect(error.message.clone()).caused_by(error));
         }
-        tracing::warn!(connector = config.name, "{error}, will retry");
+        ottla_connect_warnings::retrying(READING, format!("{error}, will retry"));
         let backoff =
             ExponentialBackoff::new(RETRY_BACKOFF_MIN, config.retry_backoff.max(RETRY_BACKOFF_MIN));
         sleep(backoff.delay_after(self.failures.try_into().unwrap_or(u32::MAX))).await;

@@ -6,11 +6,14 @@ use std::time::Duration;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::json::Json;
+use ottla_connect_warnings as warnings;
+use ottla_connectors_common::tolerance::Tolerance;
 
 use crate::envelope::Operation;
 use crate::filters::{Filter, KeyColumns, NamePatterns};
-use crate::keys::{KEY_COLUMNS, SELECTS};
+use crate::keys::{CONVERTING_FAILURES, KEY_COLUMNS, PROCESSING_FAILURES, SELECTS, mode};
 use crate::masks::Masks;
+use crate::metadata;
 use crate::naming::{Adjustment, Naming, topic_name};
 use crate::signals::SignalConfig;
 
@@ -27,6 +30,8 @@ pub struct CdcConfig {
     skipped: Vec<String>,
     pub masks: Masks,
     pub keys: KeyColumns,
+    /// The policy for values that cannot be converted.
+    pub tolerance: Tolerance,
     /// Custom `SELECT` statements for the initial snapshot, by qualified table name.
     pub selects: BTreeMap<String, String>,
     /// Tables to include in the initial snapshot; empty means all.
@@ -46,8 +51,8 @@ pub struct CdcConfig {
 }
 
 impl CdcConfig {
-    /// Reads validated settings. `schemas` is the prefix of the settings that filter schemas:
-    /// `schema` or `database`.
+    /// Reads validated settings, and warns about those that have no effect. `schemas` is the prefix
+    /// of the settings that filter schemas: `schema` or `database`.
     ///
     /// # Errors
     /// Fails if a structured value, such as a filter or a mask, is invalid.
@@ -58,20 +63,22 @@ impl CdcConfig {
     ) -> Result<CdcConfig, ConnectError> {
         let number = |name: &str| settings.number(name).unwrap_or(0).max(0).unsigned_abs();
         let millis = |name: &str| Duration::from_millis(number(name));
+        metadata::warn_if_requested(settings);
         Ok(CdcConfig {
             name: settings.string("topic.prefix"),
             naming: Naming {
                 server: settings.string("topic.prefix"),
                 delimiter: settings.string("topic.delimiter"),
-                schemas: Adjustment::from_name(&settings.string("schema.name.adjustment.mode")),
-                fields: Adjustment::from_name(&settings.string("field.name.adjustment.mode")),
+                schemas: Adjustment::from_name(&mode(settings, "schema.name.adjustment.mode")),
+                fields: Adjustment::from_name(&mode(settings, "field.name.adjustment.mode")),
             },
             initial_statements: settings.string("database.initial.statements").replace(";;", ";"),
             filter: Filter::new(settings, schemas)?,
             has_tombstones: settings.flag("tombstones.on.delete"),
-            skipped: settings.list("skipped.operations").to_vec(),
+            skipped: skipped_operations(settings),
             masks: Masks::new(properties)?,
             keys: KeyColumns::new(&settings.string(KEY_COLUMNS))?,
+            tolerance: Tolerance::new(properties, &[CONVERTING_FAILURES, PROCESSING_FAILURES]),
             selects: selects(settings, properties)?,
             snapshot_tables: NamePatterns::new(
                 "snapshot.include.collection.list",
@@ -80,7 +87,7 @@ impl CdcConfig {
             lock_timeout: millis("snapshot.lock.timeout.ms"),
             skips_unchanged: settings.flag("skip.messages.without.change"),
             tables_max: Some(number("guardrail.collections.max") as usize).filter(|max| *max > 0),
-            limits_tables: settings.text("guardrail.collections.limit.action") == Some("fail"),
+            limits_tables: mode(settings, "guardrail.collections.limit.action") == "fail",
             retries_max: settings
                 .number("errors.max.retries")
                 .and_then(|retries| u64::try_from(retries).ok()),
@@ -115,15 +122,28 @@ impl CdcConfig {
     /// # Errors
     /// Fails if the limit is exceeded and the configured action is `fail`.
     pub fn check_count(&self, count: usize) -> Result<(), ConnectError> {
-        let Some(max) = self.tables_max.filter(|max| count > *max) else { return Ok(()) };
+        let Some(max) = self.tables_max.filter(|max| count > *max) else {
+            warnings::resolve("table count");
+            return Ok(());
+        };
         let message =
             format!("the filters match {count} tables, but guardrail.collections.max is {max}");
         if self.limits_tables {
             return Err(ConnectError::connect(message));
         }
-        tracing::warn!(connector = self.name, "{message}");
+        warnings::warn("table count", message);
         Ok(())
     }
+}
+
+fn skipped_operations(settings: &Settings) -> Vec<String> {
+    const KEY: &str = "skipped.operations";
+    let codes = settings.list(KEY);
+    let known = ["c", "u", "d", "t", "m", "none", "NONE", ""];
+    if let Some(code) = codes.iter().find(|code| !known.contains(&code.as_str())) {
+        warnings::warn(KEY, format!("{KEY}={code} skips nothing: expected c, u, d, t or none"));
+    }
+    codes.to_vec()
 }
 
 /// Reads the statements configured by `snapshot.select.statement.overrides`.

@@ -3,15 +3,18 @@
 //! A row holds the unmasked values of the table's [`EventColumn`]s, in column order. Masks are
 //! applied when the event is built.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
 use ottla_connect_api::record::{ConnectRecord, Header};
+use ottla_connectors_common::tolerance::Tolerance;
 
 use crate::config::CdcConfig;
 use crate::envelope::{Operation, envelope_schema};
 use crate::masks::Mask;
+use crate::naming::Naming;
 
 /// A column that appears in events. A key column that the filters exclude appears only in record
 /// keys and comes after all other columns.
@@ -35,13 +38,15 @@ pub struct TableEvents {
     envelope: Arc<Schema>,
     has_tombstones: bool,
     skips_unchanged: bool,
+    tolerance: Tolerance,
 }
 
 impl TableEvents {
     /// Builds the event schemas for a table. `source` is the schema of the `source` field.
     ///
     /// # Errors
-    /// Fails if a configured mask cannot be applied to its column.
+    /// Fails if a key column is not among `columns`, if two columns get the same field name, or if
+    /// a configured mask cannot be applied to its column.
     pub fn new(
         config: &CdcConfig,
         schema: &str,
@@ -53,13 +58,23 @@ impl TableEvents {
         let naming = &config.naming;
         let topic = naming.topic(&[schema, name]);
         let named = |part: &str| naming.schema(&format!("{topic}.{part}"));
-        let masked = |column| with_mask(config, &format!("{schema}.{name}"), column, key);
+        let table = format!("{schema}.{name}");
+        check_field_names(naming, &table, &columns)?;
+        let masked = |column| with_mask(config, &table, column, key);
         let columns: Vec<_> = columns.into_iter().map(masked).collect::<Result<_, _>>()?;
         let field = |column: &EventColumn| {
             Field::new(naming.field(&column.name), Arc::clone(&column.schema))
         };
-        let index = |name: &String| columns.iter().position(|(column, _)| column.name == *name);
-        let indexes: Vec<usize> = key.iter().filter_map(index).collect();
+        let index = |name: &String| {
+            columns.iter().position(|(column, _)| column.name == *name).ok_or_else(|| {
+                ConnectError::config(format!(
+                    "key column {table}.{name} cannot be captured, so different rows would get \
+                     the same key; hint: list other columns that identify a row in \
+                     message.key.columns, or exclude the table"
+                ))
+            })
+        };
+        let indexes: Vec<usize> = key.iter().map(index).collect::<Result<_, _>>()?;
         let key = (!indexes.is_empty()).then(|| {
             let fields = indexes.iter().map(|index| field(&columns[*index].0)).collect();
             (Arc::new(Schema::structure(fields).named(&named("Key"))), indexes)
@@ -80,6 +95,7 @@ impl TableEvents {
             value,
             has_tombstones: config.has_tombstones,
             skips_unchanged: config.skips_unchanged,
+            tolerance: config.tolerance,
         })
     }
 
@@ -105,6 +121,25 @@ impl TableEvents {
     pub fn key_columns(&self) -> Vec<&str> {
         let indexes = self.key.iter().flat_map(|(_, indexes)| indexes);
         indexes.map(|index| self.columns[*index].0.name.as_str()).collect()
+    }
+
+    /// Handles a value of the column at `index` that cannot be converted. Returns null to use in
+    /// its place, or `None` if the row must be skipped.
+    ///
+    /// # Errors
+    /// Returns `error` with the remedy if such values are not tolerated.
+    pub fn skip_value(
+        &self,
+        index: usize,
+        error: ConnectError,
+    ) -> Result<Option<Value>, ConnectError> {
+        let (column, _) = &self.columns[index];
+        let is_key = self.key.as_ref().is_some_and(|(_, indexes)| indexes.contains(&index));
+        let is_nullable = column.schema.optional && !is_key;
+        let what = if is_nullable { "a value" } else { "a row with its value" };
+        let what = format!("{what} of column {}.{}.{}", self.schema, self.name, column.name);
+        self.tolerance.skip(&what, error)?;
+        Ok(is_nullable.then_some(Value::Null))
     }
 
     /// Returns the records for a change. A delete is followed by a tombstone, if enabled, and a key
@@ -195,6 +230,24 @@ impl TableEvents {
         }
         Struct { schema: Arc::clone(&self.value), values }
     }
+}
+
+fn check_field_names(
+    naming: &Naming,
+    table: &str,
+    columns: &[EventColumn],
+) -> Result<(), ConnectError> {
+    let mut owners = HashMap::new();
+    for EventColumn { name, .. } in columns {
+        if let Some(other) = owners.insert(naming.field(name), name) {
+            return Err(ConnectError::config(format!(
+                "columns {other} and {name} of {table} would share the field {}; hint: set \
+                 field.name.adjustment.mode=avro_unicode, or exclude one column",
+                naming.field(name)
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Looks up a column's mask and records it in the column's schema.

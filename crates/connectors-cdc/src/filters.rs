@@ -18,16 +18,14 @@ impl NamePatterns {
     /// # Errors
     /// Fails if an expression is invalid.
     pub fn new(key: &str, list: &str) -> Result<NamePatterns, ConnectError> {
+        NamePatterns::from_items(key, split_patterns(list))
+    }
+
+    fn from_items(key: &str, items: Vec<String>) -> Result<NamePatterns, ConnectError> {
         let regex = |item: &str| {
             Regex::new(&format!("(?i)\\A(?:{item})\\z"))
                 .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
         };
-        let items: Vec<String> = list
-            .split(',')
-            .map(str::trim)
-            .filter(|item| !item.is_empty())
-            .map(str::to_owned)
-            .collect();
         let regexes = items.iter().map(|item| regex(item)).collect::<Result<_, _>>()?;
         Ok(NamePatterns { items, regexes })
     }
@@ -50,6 +48,25 @@ impl NamePatterns {
             self.items.iter().zip(&self.regexes).filter(|(_, regex)| is_unmatched(regex));
         unmatched.map(|(item, _)| item.as_str()).collect()
     }
+}
+
+/// Splits a list of regular expressions at its commas. `\,` is a comma within an expression.
+pub(crate) fn split_patterns(list: &str) -> Vec<String> {
+    let mut items = Vec::new();
+    let mut item = String::new();
+    let mut characters = list.chars();
+    while let Some(character) = characters.next() {
+        match character {
+            ',' => items.push(std::mem::take(&mut item)),
+            '\\' => match characters.next() {
+                Some(',') => item.push(','),
+                escaped => item.extend(std::iter::once('\\').chain(escaped)),
+            },
+            _ => item.push(character),
+        }
+    }
+    items.push(item);
+    items.iter().map(|item| item.trim().to_owned()).filter(|item| !item.is_empty()).collect()
 }
 
 /// The settings `PART.include.list` and `PART.exclude.list`.
@@ -130,7 +147,22 @@ impl Filter {
 
 /// Custom key columns that override the tables' primary keys (`message.key.columns`).
 #[derive(Default)]
-pub struct KeyColumns(Vec<NamePatterns>);
+pub struct KeyColumns(Vec<KeyColumn>);
+
+/// One column of an entry in `message.key.columns`.
+struct KeyColumn {
+    /// The entry's table expression without escapes, which is a table's name unless it has wildcards.
+    table: String,
+    column: String,
+    /// Matches `SCHEMA.TABLE.COLUMN`.
+    pattern: NamePatterns,
+}
+
+impl KeyColumn {
+    fn matches(&self, schema: &str, table: &str, column: &str) -> bool {
+        self.pattern.matches(&format!("{schema}.{table}.{column}"))
+    }
+}
 
 impl KeyColumns {
     /// Parses `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where `TABLES` is a regular expression.
@@ -149,13 +181,52 @@ impl KeyColumns {
                 if tables.trim().is_empty() || column.is_empty() {
                     return Err(to_error());
                 }
-                names.push(NamePatterns::new(
-                    KEY_COLUMNS,
-                    &format!("(?:{})\\.{column}", tables.trim()),
-                )?);
+                let tables = tables.trim();
+                names.push(KeyColumn {
+                    table: tables.replace('\\', ""),
+                    column: column.to_owned(),
+                    pattern: NamePatterns::from_items(
+                        KEY_COLUMNS,
+                        vec![format!("(?:{tables})\\.{column}")],
+                    )?,
+                });
             }
         }
         Ok(KeyColumns(names))
+    }
+
+    /// Returns a table's key columns: the custom columns if there are any, and otherwise `primary`.
+    ///
+    /// # Errors
+    /// Fails if the table lacks a column that is listed for it by name, and the remaining columns
+    /// may not identify a row. An entry with wildcards may list columns that only some tables have.
+    pub fn key<'a>(
+        &self,
+        schema: &str,
+        table: &str,
+        columns: impl Iterator<Item = &'a str>,
+        primary: &[String],
+    ) -> Result<Vec<String>, ConnectError> {
+        let key = self.for_table(schema, table, columns).unwrap_or_else(|| primary.to_vec());
+        let name = format!("{schema}.{table}");
+        let subject = format!("{KEY_COLUMNS} of {name}");
+        let missing = self.0.iter().find(|listed| {
+            listed.table.eq_ignore_ascii_case(&name)
+                && !key.iter().any(|column| listed.matches(schema, table, column))
+        });
+        let Some(KeyColumn { column, .. }) = missing else {
+            ottla_connect_warnings::resolve(&subject);
+            return Ok(key);
+        };
+        let message = format!("{KEY_COLUMNS} lists the column {column}, which {name} lacks");
+        let is_unique = !primary.is_empty() && primary.iter().all(|column| key.contains(column));
+        if !key.is_empty() && !is_unique {
+            return Err(ConnectError::config(format!(
+                "{message}, so different rows could get the same key; hint: correct the setting"
+            )));
+        }
+        ottla_connect_warnings::warn(&subject, message);
+        Ok(key)
     }
 
     /// Returns a table's custom key columns, or `None` if its key is not overridden.
@@ -165,10 +236,7 @@ impl KeyColumns {
         table: &str,
         columns: impl Iterator<Item = &'a str>,
     ) -> Option<Vec<String>> {
-        let is_key = |column: &&str| {
-            let full = format!("{schema}.{table}.{column}");
-            self.0.iter().any(|names| names.matches(&full))
-        };
+        let is_key = |column: &&str| self.0.iter().any(|key| key.matches(schema, table, column));
         let key: Vec<String> = columns.filter(is_key).map(str::to_owned).collect();
         (!key.is_empty()).then_some(key)
     }

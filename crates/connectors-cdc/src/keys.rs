@@ -2,10 +2,16 @@
 //! defaults. Performs no I/O.
 
 use fancy_regex::Regex;
-use ottla_connect_api::config::{ConfigKey, ConfigType, ConfigValue, Importance, checks, invalid};
+use ottla_connect_api::config::{
+    ConfigKey, ConfigType, ConfigValue, Importance, Settings, checks, invalid,
+};
 
-use crate::{masks, signals};
+use crate::filters::split_patterns;
+use crate::{masks, metadata, signals};
 
+/// The setting for events that cannot be processed.
+pub const PROCESSING_FAILURES: &str = "event.processing.failure.handling.mode";
+pub(crate) const CONVERTING_FAILURES: &str = "event.converting.failure.handling.mode";
 pub(crate) const KEY_COLUMNS: &str = "message.key.columns";
 pub(crate) const SELECTS: &str = "snapshot.select.statement.overrides";
 
@@ -37,13 +43,35 @@ pub fn no_classes(name: &str, value: &ConfigValue) -> Result<(), String> {
     }
 }
 
+/// Accepts a failure handling mode or null.
+pub fn failure_handling(name: &str, value: &ConfigValue) -> Result<(), String> {
+    if *value == ConfigValue::Null {
+        return Ok(());
+    }
+    checks::one_of_any_case(name, value, &["fail", "warn", "skip", "ignore"])
+}
+
+/// Returns the value of an enumerated setting in lowercase, because Debezium accepts any case.
+pub fn mode(settings: &Settings, name: &str) -> String {
+    settings.string(name).to_ascii_lowercase()
+}
+
+fn no_post_processors(name: &str, value: &ConfigValue) -> Result<(), String> {
+    no_classes(name, value).map_err(|error| {
+        format!(
+            "{error}; hint: remove the setting. On PostgreSQL, REPLICA IDENTITY FULL provides \
+             unchanged TOAST values without reselecting them"
+        )
+    })
+}
+
 fn adjustments(name: &str, value: &ConfigValue) -> Result<(), String> {
-    checks::one_of(name, value, &["none", "avro", "avro_unicode"])
+    checks::one_of_any_case(name, value, &["none", "avro", "avro_unicode"])
 }
 
 fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
-    items.iter().try_for_each(|item| match Regex::new(item) {
+    split_patterns(&items.join(",")).iter().try_for_each(|item| match Regex::new(item) {
         Ok(_) => Ok(()),
         Err(error) => Err(invalid(name, item, &format!("Invalid regex: {error}"))),
     })
@@ -83,13 +111,13 @@ pub fn common() -> Vec<ConfigKey> {
             "Operations to skip: any of c, u, d and t, or none.",
         )
         .or("t"),
-        text("decimal.handling.mode", "How decimal values are represented.")
-            .or("precise")
-            .check(|name, value| checks::one_of(name, value, &["precise", "double", "string"])),
+        text("decimal.handling.mode", "How decimal values are represented.").or("precise").check(
+            |name, value| checks::one_of_any_case(name, value, &["precise", "double", "string"]),
+        ),
         low("binary.handling.mode", ConfigType::String, "How binary values are represented.")
             .or("bytes")
             .check(|name, value| {
-                checks::one_of(name, value, &["bytes", "base64", "base64-url-safe", "hex"])
+                checks::one_of_any_case(name, value, &["bytes", "base64", "base64-url-safe", "hex"])
             }),
         text(KEY_COLUMNS, "Custom key columns: SCHEMA.TABLE:COLUMN,COLUMN;...").or(""),
         low(
@@ -113,7 +141,7 @@ pub fn common() -> Vec<ConfigKey> {
         .check(checks::at_least_zero),
         low("snapshot.query.mode", ConfigType::String, "Which rows the initial snapshot selects.")
             .or("select_all")
-            .check(|name, value| checks::one_of(name, value, &["select_all"])),
+            .check(|name, value| checks::one_of_any_case(name, value, &["select_all"])),
         low(
             "skip.messages.without.change",
             ConfigType::Boolean,
@@ -158,7 +186,7 @@ pub fn common() -> Vec<ConfigKey> {
             "Action to take when the table limit is exceeded.",
         )
         .or("warn")
-        .check(|name, value| checks::one_of(name, value, &["warn", "fail"])),
+        .check(|name, value| checks::one_of_any_case(name, value, &["warn", "fail"])),
         low(
             "errors.max.retries",
             ConfigType::Int,
@@ -168,6 +196,29 @@ pub fn common() -> Vec<ConfigKey> {
         low("converters", ConfigType::String, "Java classes that convert columns.")
             .or("")
             .check(no_classes),
+        low(
+            "post.processors",
+            ConfigType::String,
+            "Java classes that modify events. Not supported.",
+        )
+        .or("")
+        .check(no_post_processors),
+        low(
+            CONVERTING_FAILURES,
+            ConfigType::String,
+            "How to handle a value that cannot be converted: fail, warn or skip. With warn or \
+             skip, an optional value outside the key becomes null, and otherwise the row is \
+             skipped. Defaults to event.processing.failure.handling.mode, then errors.tolerance.",
+        )
+        .or_null()
+        .check(failure_handling),
+        low(
+            PROCESSING_FAILURES,
+            ConfigType::String,
+            "How to handle a change that cannot be converted to an event: fail, warn or skip.",
+        )
+        .or_null()
+        .check(failure_handling),
         key(
             "heartbeat.interval.ms",
             ConfigType::Int,
@@ -195,6 +246,7 @@ pub fn common() -> Vec<ConfigKey> {
         .check(checks::at_least_zero),
     ];
     keys.extend(signals::keys());
+    keys.extend(metadata::keys());
     keys
 }
 

@@ -5,6 +5,7 @@
 //!
 //! # Layout
 //! - `keys`, `config` (pure): shared settings with Debezium's names, and their values
+//! - `metadata`: warnings about optional metadata that is requested but not produced
 //! - `filters`, `masks`, `naming` (pure): captured tables and columns, column masking, topic and
 //!   schema names
 //! - `events`, `envelope` (pure): change events and their common parts
@@ -21,6 +22,9 @@ pub mod filters;
 pub mod incremental;
 pub mod keys;
 mod masks;
+mod metadata;
 pub mod naming;
 pub mod representations;
 pub mod signals;
+#[cfg(test)]
+mod tests;

@@ -1,5 +1,9 @@
 //! Names of topics, schemas and fields. Performs no I/O.
 
+use std::collections::HashMap;
+
+use ottla_connect_api::ConnectError;
+
 /// Names of a connector's topics and schemas.
 #[derive(Clone, Debug)]
 pub struct Naming {
@@ -70,6 +74,30 @@ impl Naming {
     /// Returns the topic name for a table or for logical decoding messages.
     pub fn topic(&self, parts: &[&str]) -> String {
         topic_name(&[&[self.server.as_str()], parts].concat(), &self.delimiter)
+    }
+
+    /// Checks that each table, given by schema and name, has its own topic.
+    ///
+    /// # Errors
+    /// Fails if two tables share a topic, where rows with equal keys would replace each other.
+    pub fn check_topics<'a>(
+        &self,
+        tables: impl IntoIterator<Item = (&'a str, &'a str)>,
+    ) -> Result<(), ConnectError> {
+        let mut owners = HashMap::new();
+        for (schema, name) in tables {
+            let topic = self.topic(&[schema, name]);
+            if let Some((other_schema, other_name)) = owners.insert(topic.clone(), (schema, name))
+                && (other_schema, other_name) != (schema, name)
+            {
+                return Err(ConnectError::config(format!(
+                    "tables {other_schema}.{other_name} and {schema}.{name} would share the topic \
+                     {topic}; hint: exclude one table, and capture it with a connector that has \
+                     another topic.prefix"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Returns the adjusted schema name.

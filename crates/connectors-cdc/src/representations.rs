@@ -10,6 +10,8 @@ use ottla_connect_api::config::Settings;
 use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::{Field, Schema, SchemaType, Value, logical};
 
+use crate::keys::mode;
+
 /// `decimal.handling.mode`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DecimalMode {
@@ -49,9 +51,9 @@ pub enum Unit {
 impl DecimalMode {
     /// Returns the configured mode.
     pub fn from_settings(settings: &Settings) -> DecimalMode {
-        match settings.text("decimal.handling.mode") {
-            Some("double") => DecimalMode::Double,
-            Some("string") => DecimalMode::String,
+        match mode(settings, "decimal.handling.mode").as_str() {
+            "double" => DecimalMode::Double,
+            "string" => DecimalMode::String,
             _ => DecimalMode::Precise,
         }
     }
@@ -60,10 +62,10 @@ impl DecimalMode {
 impl TimeMode {
     /// Returns the configured mode.
     pub fn from_settings(settings: &Settings) -> TimeMode {
-        match settings.text("time.precision.mode") {
-            Some("adaptive_time_microseconds") => TimeMode::AdaptiveTimeMicroseconds,
-            Some("microseconds") => TimeMode::Microseconds,
-            Some("connect") => TimeMode::Connect,
+        match mode(settings, "time.precision.mode").as_str() {
+            "adaptive_time_microseconds" => TimeMode::AdaptiveTimeMicroseconds,
+            "microseconds" => TimeMode::Microseconds,
+            "connect" => TimeMode::Connect,
             _ => TimeMode::Adaptive,
         }
     }
@@ -130,10 +132,10 @@ impl Unit {
 impl BinaryMode {
     /// Returns the configured mode.
     pub fn from_settings(settings: &Settings) -> BinaryMode {
-        match settings.text("binary.handling.mode") {
-            Some("base64") => BinaryMode::Base64,
-            Some("base64-url-safe") => BinaryMode::Base64UrlSafe,
-            Some("hex") => BinaryMode::Hex,
+        match mode(settings, "binary.handling.mode").as_str() {
+            "base64" => BinaryMode::Base64,
+            "base64-url-safe" => BinaryMode::Base64UrlSafe,
+            "hex" => BinaryMode::Hex,
             _ => BinaryMode::Bytes,
         }
     }

@@ -3,6 +3,8 @@
 
 use std::sync::Arc;
 
+use ottla_connect_warnings as warnings;
+
 use super::chunk::{Cell, Change, Chunk, Row, WindowEnd};
 use super::progress::{Range, Request, SnapshotProgress};
 use crate::signals::{Action, Execute, Pattern, Signal};
@@ -42,7 +44,7 @@ impl<C: Cell, E> Snapshots<C, E> {
         Some(self.list.get_or_insert_with(|| self.progress.list().into()))
     }
 
-    /// Executes a signal, or logs why it was skipped. `tables` lists the captured tables.
+    /// Executes a signal, or reports why it was skipped. `tables` lists the captured tables.
     pub fn apply(&mut self, signal: Signal, tables: &[String]) {
         let Signal { id, action, topic_offset } = signal;
         self.progress.topic_offset = topic_offset.or(self.progress.topic_offset);
@@ -57,7 +59,9 @@ impl<C: Cell, E> Snapshots<C, E> {
         let signal = id.as_str();
         match outcome {
             Ok(message) => tracing::info!(connector, signal, "{message}"),
-            Err(reason) => tracing::warn!(connector, signal, "signal skipped: {reason}"),
+            Err(reason) => {
+                warnings::skipped("signal", format!("signal skipped: {reason} (ID {signal})"))
+            }
         }
     }
 
@@ -82,10 +86,17 @@ impl<C: Cell, E> Snapshots<C, E> {
         let connector = self.connector.as_str();
         let table = request.table.as_str();
         let signal = request.signal.as_deref().unwrap_or_default();
+        let subject = format!("incremental snapshot of {table}");
         match failure {
-            None => tracing::info!(connector, signal, table, "incremental snapshot is complete"),
+            None => {
+                warnings::resolve(&subject);
+                tracing::info!(connector, signal, table, "incremental snapshot is complete");
+            }
             Some(reason) => {
-                tracing::error!(connector, signal, table, "incremental snapshot aborted: {reason}");
+                warnings::warn(
+                    &subject,
+                    format!("{table}: incremental snapshot aborted: {reason}"),
+                );
             }
         }
     }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
+use ottla_connect_warnings as warnings;
 use ottla_time::ExponentialBackoff;
 use tokio::time::{Instant, sleep_until};
 
@@ -22,6 +23,8 @@ use crate::incremental::{Cell, Change, Row, SnapshotProgress, Snapshots, TABLES,
 
 /// Offset field that names the topic to which the stored signal offset refers.
 const TOPIC: &str = "incremental_snapshot_signal_topic";
+/// Subject of the warnings about the snapshot in progress.
+const SNAPSHOT: &str = "incremental snapshot";
 /// Backoff before a chunk is retried.
 const RETRY_BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_millis(100), Duration::from_millis(25_600));
@@ -31,7 +34,6 @@ const WINDOW_TIMEOUT: ExponentialBackoff =
 
 /// A source's signals and incremental snapshots. `C` is the cell type, and `E` builds events.
 pub struct Signals<C, E> {
-    connector: String,
     config: SignalConfig,
     snapshots: Snapshots<C, E>,
     lists: TableLists,
@@ -55,14 +57,14 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     pub fn start(config: &CdcConfig, offset: Option<&Json>) -> Result<Self, ConnectError> {
         let connector = config.name.clone();
         let config = config.signals.clone();
-        config.unused.iter().for_each(|warning| tracing::warn!(connector, "{warning}"));
+        config.unused.iter().for_each(|warning| warnings::warn(warning, warning));
         let mut progress = offset.map(SnapshotProgress::from_offset).unwrap_or_default();
         let topic = offset.and_then(|offset| offset.get(TOPIC)?.as_str());
         if topic.is_some_and(|topic| topic != config.topic) {
             progress.topic_offset = None;
         }
         if !config.is_enabled() && !progress.tables.is_empty() {
-            tracing::warn!(connector, "incremental snapshot stopped: signals are turned off");
+            warnings::skipped(SNAPSHOT, "incremental snapshot stopped: signals are turned off");
             progress = SnapshotProgress {
                 topic_offset: progress.topic_offset,
                 ..SnapshotProgress::default()
@@ -74,7 +76,6 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         let topic = config.consumer.as_ref().map(start).transpose()?;
         Ok(Signals {
             snapshots: Snapshots::new(&connector, progress),
-            connector,
             config,
             lists: TableLists::default(),
             topic,
@@ -118,8 +119,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         } else if kind != OPEN && self.config.reads_table {
             let signal = Signal::from_row(&id, &kind, &data);
             let tables = self.tables(database, signal.needs_tables()).await?;
-            self.snapshots.apply(signal, &tables);
-            self.is_unsaved = true;
+            self.apply(signal, &tables);
         }
         Ok(())
     }
@@ -186,8 +186,7 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         if let Some(needs_tables) = self.pending_signal.as_ref().map(Signal::needs_tables) {
             let tables = self.tables(database, needs_tables).await?;
             if let Some(signal) = self.pending_signal.take() {
-                self.snapshots.apply(signal, &tables);
-                self.is_unsaved = true;
+                self.apply(signal, &tables);
             }
             return Ok(());
         }
@@ -223,15 +222,15 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     pub fn next_row(&mut self) -> Option<Row<C, E>> {
         if self.snapshots.is_closed() {
             self.is_unsaved = true;
-            self.backoff.reset();
+            self.end_retries();
         }
         self.snapshots.next_row()
     }
 
-    /// Logs that a row was skipped. Failing the task instead would make it fail again on every
+    /// Reports a skipped row. Failing the task instead would make it fail again on every
     /// restart.
     pub fn log_skipped_row(&self, error: &ConnectError) {
-        tracing::error!(connector = self.connector, %error, "row left out of an incremental snapshot");
+        warnings::skipped(SNAPSHOT, format!("row left out of an incremental snapshot: {error}"));
     }
 
     /// Returns true if there is progress that no offset includes yet. In an idle database, no
@@ -267,6 +266,14 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
         Ok(tables.iter().map(|(schema, name)| format!("{schema}.{name}")).collect())
     }
 
+    fn apply(&mut self, signal: Signal, tables: &[String]) {
+        self.snapshots.apply(signal, tables);
+        self.is_unsaved = true;
+        if self.next_time().is_none() {
+            self.end_retries();
+        }
+    }
+
     fn reach_watermark(&mut self, id: &str, end: &str) {
         if let Some(window) = id.strip_suffix(end) {
             self.snapshots.reach(&WindowEnd::Watermark(window.to_owned()));
@@ -284,15 +291,21 @@ impl<C: Cell, E: Send + Sync> Signals<C, E> {
     fn end_table(&mut self, failure: Option<&str>) {
         self.snapshots.end_table(failure);
         self.is_unsaved = true;
-        self.backoff.reset();
+        self.end_retries();
+    }
+
+    fn end_retries(&mut self) {
+        if self.backoff.failures() > 0 {
+            self.backoff.reset();
+            warnings::resolve(SNAPSHOT);
+        }
     }
 
     fn retry_later(&mut self, reason: &str) {
-        let table = self.snapshots.progress().tables.front().map(|first| first.table.as_str());
-        tracing::warn!(
-            connector = self.connector,
-            table,
-            "a chunk of an incremental snapshot will be read again: {reason}"
+        let table = self.snapshots.progress().tables.front().map_or("", |first| &first.table);
+        warnings::retrying(
+            SNAPSHOT,
+            format!("{table}: a chunk of an incremental snapshot will be read again: {reason}"),
         );
         self.retry_at = Instant::now() + self.backoff.next_delay();
     }

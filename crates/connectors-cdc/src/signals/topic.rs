@@ -5,12 +5,15 @@ use std::time::Duration;
 use ottla_client::{Consumer, ConsumerConfig, Error, TopicPartition};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
+use ottla_connect_warnings as warnings;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::signal::Signal;
 
+/// Subject of the warning about a failed read.
+const READING: &str = "reading signals";
 /// Maximum number of signals queued for the reader.
 const SIGNALS_MAX: usize = 16;
 /// Poll timeout, and backoff after a failure.
@@ -44,14 +47,16 @@ impl Topic {
         let key = key.to_owned();
         let mut reader = Reader { consumer, topic, key, last, out };
         let mut background = JoinSet::new();
-        background.spawn(async move {
+        background.spawn(warnings::inherit(async move {
             while let Err(error) = reader.read().await {
-                let connector = reader.key.as_str();
                 let topic = reader.topic.as_str();
-                tracing::warn!(connector, topic, %error, "cannot read signals, will retry");
+                warnings::retrying(
+                    READING,
+                    format!("cannot read signals from {topic}, will retry: {error}"),
+                );
                 sleep(POLL_INTERVAL).await;
             }
-        });
+        }));
         Ok(Topic { signals, _background: background })
     }
 }
@@ -69,10 +74,9 @@ impl Reader {
     /// Consumes signals until the receiver is dropped.
     async fn read(&mut self) -> Result<(), Error> {
         if self.consumer.partitions_of(&self.topic).await?.len() > 1 {
-            tracing::warn!(
-                connector = self.key,
-                topic = self.topic,
-                "the signal topic has several partitions, but only partition 0 is read"
+            warnings::warn(
+                "signal topic",
+                "the signal topic has several partitions, but only partition 0 is read",
             );
         }
         let partition = TopicPartition::new(self.topic.as_str(), 0);
@@ -81,7 +85,9 @@ impl Reader {
             self.consumer.seek(&partition, last.saturating_add(1).max(0))?;
         }
         loop {
-            for record in self.consumer.poll(POLL_INTERVAL).await? {
+            let records = self.consumer.poll(POLL_INTERVAL).await?;
+            warnings::resolve(READING);
+            for record in records {
                 self.last = Some(record.offset);
                 if record.key_str() != Some(self.key.as_str()) {
                     tracing::info!(

@@ -114,9 +114,6 @@ pub fn definition() -> ConfigDef {
              skip.")
             .or("fail")
             .check(handling),
-        low(UNREADABLE, String, "How to handle binlog rows that cannot be converted to events: fail, warn or skip.")
-            .or("fail")
-            .check(handling),
         low("read.only", Boolean, "Run incremental snapshots without writing to the signaling table. Not supported.")
             .or("false")
             .check(|name, value| match value.to_string().as_str() {

@@ -1,0 +1,98 @@
+//! Tests of the checks that connect settings with tables.
+
+use std::sync::Arc;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::data::{Schema, SchemaType, Value};
+use ottla_connect_warnings::Warnings;
+
+use crate::attempts::{Attempts, reading_resumed};
+use crate::config::CdcConfig;
+use crate::events::{EventColumn, TableEvents};
+use crate::keys;
+
+fn config(pairs: &[(&str, &str)]) -> Result<CdcConfig, ConnectError> {
+    let pairs = pairs.iter().chain(&[("topic.prefix", "p")]);
+    let properties: Properties =
+        pairs.map(|(key, value)| (key.to_string(), value.to_string())).collect();
+    CdcConfig::new(&ConfigDef::new(keys::common()).parse(&properties)?, &properties, "schema")
+}
+
+/// Builds the table `s.t`, whose primary key is `id`. Only a column named `required` is required.
+fn table(pairs: &[(&str, &str)], names: &[&str]) -> Result<TableEvents, ConnectError> {
+    let config = config(pairs)?;
+    let schema = |optional| Arc::new(Schema { optional, ..Schema::new(SchemaType::Int32) });
+    let columns = names.iter().map(|name| EventColumn {
+        name: name.to_string(),
+        schema: schema(*name != "required"),
+        length: None,
+        placeholder: None,
+    });
+    let key = config.keys.key("s", "t", names.iter().copied(), &["id".to_owned()])?;
+    TableEvents::new(&config, "s", "t", columns.collect(), &key, schema(false))
+}
+
+#[test]
+fn partial_keys_are_rejected() {
+    assert!(table(&[], &["a"]).is_err_and(|error| error.message.contains("key column s.t.id")));
+    for (setting, expected) in [
+        ("s.t:a,typo", None),
+        ("s.t:id,typo", Some("id")),
+        ("s.t:typo", Some("id")),
+        ("s.*:a,other", Some("a")),
+    ] {
+        let table = table(&[("message.key.columns", setting)], &["id", "a"]).ok();
+        assert_eq!(table.map(|table| table.key_columns().concat()).as_deref(), expected);
+    }
+}
+
+#[test]
+fn shared_topics_and_fields_are_rejected() {
+    let naming = config(&[]).unwrap().naming;
+    assert!(naming.check_topics([("s", "a b"), ("s", "a b"), ("s", "a-b")]).is_ok());
+    assert!(naming.check_topics([("s", "a b"), ("s", "a_b")]).is_err());
+    let adjusted = |mode| table(&[("field.name.adjustment.mode", mode)], &["id", "a b", "a_b"]);
+    assert!(adjusted("AVRO").is_err_and(|error| error.message.contains("share the field a_b")));
+    assert!(adjusted("avro_unicode").is_ok());
+}
+
+#[test]
+fn only_optional_values_outside_the_key_become_null() {
+    let skip = |mode, index| {
+        let table = table(&[(keys::CONVERTING_FAILURES, mode)], &["id", "required", "a"]).unwrap();
+        table.skip_value(index, ConnectError::data("invalid"))
+    };
+    assert_eq!(
+        [0, 1, 2].map(|index| skip("WARN", index).unwrap()),
+        [None, None, Some(Value::Null)]
+    );
+    assert!(skip("fail", 2).is_err());
+}
+
+#[test]
+fn patterns_may_contain_escaped_commas() {
+    let filter = config(&[("table.include.list", r"s\.t\d{1\,2}, s.u\\,s.v")]).unwrap().filter;
+    assert!(["t12", r"u\", "v"].iter().all(|table| filter.has_table("s", table)));
+    assert!(!filter.has_table("s", "t123"));
+}
+
+#[tokio::test]
+async fn unsupported_settings_are_rejected_or_reported() {
+    assert!(config(&[("post.processors", "reselector")]).is_err());
+    let warnings = Warnings::new("task");
+    let pairs = [("provide.transaction.metadata", "true"), ("extended.headers.enabled", "false")];
+    assert!(warnings.scope(async { config(&pairs) }).await.is_ok());
+    assert_eq!(warnings.list().len(), 1);
+}
+
+#[tokio::test]
+async fn a_retried_error_is_reported_until_reading_resumes() {
+    let config = config(&[]).unwrap();
+    let warnings = Warnings::new("task");
+    let error = ConnectError::retriable("unreachable");
+    warnings.scope(Attempts::start().back_off(&config, error)).await.unwrap();
+    assert_eq!(warnings.list().len(), 1);
+    warnings.scope(async { reading_resumed() }).await;
+    assert!(warnings.list().is_empty());
+}
