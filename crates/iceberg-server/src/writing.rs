@@ -10,10 +10,12 @@
 //! - `schedule`: determines when to commit and run maintenance
 //! - `reader`: consumes the topic
 //! - `schemas`: fetches schemas from the registry
+//! - `key_subject`: the versions of the key schema
 //! - `memory`: the memory limit for all tasks
 //! - `table`: commits to and maintains one table
 
 mod election;
+mod key_subject;
 pub(crate) mod memory;
 mod reader;
 mod schedule;

@@ -34,20 +34,24 @@
 //! # Layout
 //! - `pending`: the data files of uncommitted rows
 //! - `keys`: finds the rows that upserts replace
+//! - `key_schemas`: decides which keys identify the same row
 //! - `unchanged`: fills in values that a change event omits, from the previous row
 //! - `placeholder`: recognizes the placeholders for such values
 
+mod key_schemas;
 mod keys;
 mod pending;
 mod placeholder;
 mod unchanged;
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use ottla_file_formats::parquet::Value;
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
 
+use self::key_schemas::KeySchemas;
 use self::keys::KeyIndex;
 use self::pending::PendingFiles;
 use self::placeholder::Placeholder;
@@ -57,7 +61,7 @@ use crate::columns::{
     last_legacy_id,
 };
 use crate::error::Error;
-use crate::files::{FileIo, NameGenerator, digest};
+use crate::files::{FileIo, NameGenerator};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
 use crate::partitioning::{BoundSpec, PartitionBy, Specs};
@@ -280,6 +284,17 @@ impl Writer {
         self.rows.add_schema(id, schema);
     }
 
+    /// Provides the versions of the key schema. Keys with these IDs, including the keys in the
+    /// table, are then compared by their content.
+    ///
+    /// # Panics
+    /// Panics if records were appended since the last commit.
+    pub fn set_key_schemas(&mut self, schemas: HashMap<SchemaId, ParsedSchema>) {
+        if let Some(upserts) = &mut self.upserts {
+            upserts.keys.set_schemas(KeySchemas(schemas));
+        }
+    }
+
     /// Forgets which schemas were missing, so that they are looked up again. Call it for each batch
     /// of fetched records, because their schemas may have been registered since the last batch.
     pub fn clear_failed_schemas(&mut self) {
@@ -308,7 +323,8 @@ impl Writer {
                 self.push(&row, record).await?;
             }
             RecordEffect::Deletion => {
-                if let (Some(upserts), Some(key)) = (&mut self.upserts, record.key.map(digest)) {
+                if let (Some(upserts), Some(key)) = (&mut self.upserts, record.key) {
+                    let key = upserts.keys.digest(key);
                     upserts.unchanged.delete(key, record, &upserts.keys);
                     upserts.keys.delete(key);
                 }
@@ -388,7 +404,7 @@ impl Writer {
         let position =
             self.pending.push(&*self.files, &mut self.names, &self.rows.columns, row).await?;
         if let Some(Upserts { keys, unchanged }) = &mut self.upserts {
-            let key = record.key.map(digest);
+            let key = record.key.map(|key| keys.digest(key));
             if let Some(key) = key {
                 unchanged.put(key, position, record, row, &self.rows.columns, keys);
             }

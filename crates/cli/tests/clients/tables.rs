@@ -273,6 +273,53 @@ async fn records_wait_for_a_registry_that_is_unavailable_and_unknown_schemas_mak
 }
 
 #[tokio::test]
+async fn upserts_follow_keys_whose_schema_and_partition_change() {
+    let [catalog, registry] = free_addresses();
+    let lake = IcebergNode::start(catalog, &[format!("ottla.registry.listener={registry}")], "");
+    let client = RegistryClient::new(RegistryClientConfig::new(&format!("http://{registry}")));
+    let client = client.expect("the config is valid");
+    let producer =
+        Producer::new(ProducerConfig::new(&lake.node.address)).expect("the config is valid");
+    lake.node.create("t", 3).await;
+    // Each version of the key schema writes the keys from `first` on, and deletes the others.
+    let write = async |version: u8, first: u8, kind: &str| {
+        let fields = json!([{"name": "id", "type": kind, "default": version}]);
+        let text = json!({"type": "record", "name": "Key", "fields": fields}).to_string();
+        let id = client.register("t-key", &Schema::new(SchemaType::Avro, text), false).await;
+        let id = id.expect("registered").to_be_bytes();
+        // A partition's backlog takes several polls.
+        for key in (0..60).cycle().take(1800) {
+            let record = ProducerRecord {
+                partition: Some(((key + version) % 3).into()),
+                key: Some([&[0][..], &id, &[key * 2]].concat().into()),
+                value: (key >= first).then(|| vec![version].into()),
+                ..ProducerRecord::new("t", "")
+            };
+            drop(producer.send(record).await.expect("the record is queued"));
+        }
+        producer.flush().await;
+    };
+    let expect = async |version: u8, count: usize| {
+        let started_at = Instant::now();
+        let last_round = i64::from(version) * 600 - 20;
+        loop {
+            let rows = lake.rows("t", "", count).await;
+            if rows.len() == count && rows.iter().all(|(_, offset, _)| *offset >= last_round) {
+                return;
+            }
+            assert!(started_at.elapsed() < WAIT_TIMEOUT, "version {version}: {rows:?}");
+        }
+    };
+    write(1, 0, "int").await;
+    write(2, 10, "long").await;
+    lake.alter("t", &[("ottla.iceberg.write.mode", "upsert")]).await;
+    lake.set_mode("t", "raw").await;
+    expect(2, 50).await;
+    write(3, 20, "long").await;
+    expect(3, 40).await;
+}
+
+#[tokio::test]
 async fn users_of_the_cluster_see_the_tables_of_the_topics_that_they_may_read() {
     let [catalog, open, login] = free_addresses();
     let plain = format!("{MODULE}.plain.PlainLoginModule required");

@@ -1,4 +1,6 @@
-//! Reads the rows of an append-only table directly from its files.
+//! Reads the rows of a table directly from its files.
+
+use std::collections::BTreeMap;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -35,18 +37,27 @@ pub async fn rows(store: &dyn ObjectStore, table: &TableMetadata) -> Vec<Row> {
     let listing = locations.iter().map(|location| (location.clone(), 0)).collect();
     let others =
         maintenance::orphans(&files, &current, "", listing, i64::MAX).await.expect("manifests");
-    let mut rows = Vec::new();
+    let mut rows = BTreeMap::new();
+    let mut deleted = Vec::new();
     for location in locations.iter().filter(|location| !others.contains(location)) {
-        for row in Reader::new(files.read(location).await.expect("a file")).expect("valid Parquet")
-        {
+        let file = Reader::new(files.read(location).await.expect("a file")).expect("valid Parquet");
+        for (position, row) in (0..).zip(file) {
             let mut row = row.expect("a row");
+            if let [Value::String(location), Value::Long(position)] = &row[..] {
+                deleted.push((location.clone(), *position));
+                continue;
+            }
             let Value::Struct(kafka) = row.remove(0) else { panic!("expected a struct: {row:?}") };
             let [Value::Int(partition), Value::Long(offset), ..] = kafka[..] else {
                 panic!("expected a partition and an offset: {kafka:?}")
             };
-            rows.push((partition, offset, row));
+            rows.insert((location.clone(), position), (partition, offset, row));
         }
     }
+    for position in &deleted {
+        rows.remove(position);
+    }
+    let mut rows: Vec<Row> = rows.into_values().collect();
     rows.sort_by_key(|(partition, offset, _)| (*partition, *offset));
     rows
 }

@@ -7,9 +7,12 @@
 //!
 //! # Layout
 //! - `continuity`: the requests that detect truncation and compacted records
+//! - `time_order`: merges partitions by timestamp
 
 mod continuity;
+mod time_order;
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
@@ -19,6 +22,7 @@ use ottla_client::{
 };
 use ottla_iceberg::Writer;
 
+use self::time_order::HeldRecords;
 use crate::catalog::now_ms;
 use crate::error::Error;
 use crate::topics::TableTopic;
@@ -32,6 +36,8 @@ pub(super) struct TopicReader {
     opened_ms: i64,
     /// Indexed by partition number.
     partitions: Vec<PartitionState>,
+    /// A partition is paused while it has records here.
+    held: HeldRecords,
 }
 
 struct PartitionState {
@@ -53,7 +59,12 @@ impl TopicReader {
             create_topics: false,
             ..ConsumerConfig::new("", None)
         })?;
-        Ok(Self { consumer, opened_ms: now_ms(), partitions: Vec::new() })
+        Ok(Self {
+            consumer,
+            opened_ms: now_ms(),
+            partitions: Vec::new(),
+            held: HeldRecords::default(),
+        })
     }
 
     /// Returns the next records that are not yet in the table. The result is empty if `timeout`
@@ -92,11 +103,39 @@ impl TopicReader {
         Ok(Vec::new())
     }
 
+    /// Takes the records of a poll, and returns those that no unread record precedes in time. The
+    /// others are held for a later call.
+    pub async fn in_time_order(
+        &mut self,
+        records: Vec<ConsumerRecord>,
+    ) -> Result<Vec<ConsumerRecord>, Error> {
+        self.held.extend(records);
+        let names: Vec<_> = self.partitions.iter().map(|state| state.name.clone()).collect();
+        let mut lagging = BTreeSet::new();
+        if self.held.count() > 0 {
+            // The consumer's own lag may have been measured before the held records were written.
+            for (name, end) in self.consumer.end_offsets(&names).await? {
+                if self.consumer.position(&name).await? < end {
+                    lagging.insert(name.partition);
+                }
+            }
+        }
+        let released = self.held.release(&lagging);
+        let (paused, resumed): (Vec<_>, Vec<_>) =
+            names.into_iter().partition(|name| self.held.holds(name.partition));
+        self.consumer.pause(&paused)?;
+        self.consumer.resume(&resumed)?;
+        Ok(released)
+    }
+
     /// Advances the writer to the consumer's positions, past transaction markers and aborted
-    /// records. All records from the last poll must have been appended.
+    /// records. All records from the last poll must have been appended or be held.
     pub async fn sync_positions(&mut self, writer: &mut Writer) -> Result<(), Error> {
         let mut ends_before_table = false;
         for PartitionState { name, .. } in &self.partitions {
+            if self.held.holds(name.partition) {
+                continue;
+            }
             // If the lag is known, the position is available without a request.
             let Some(lag) = self.consumer.lag(name) else { continue };
             let position = self.consumer.position(name).await?;
@@ -111,7 +150,8 @@ impl TopicReader {
 
     /// Returns the total known lag of all partitions.
     pub fn lag(&self) -> i64 {
-        self.partitions.iter().filter_map(|partition| self.consumer.lag(&partition.name)).sum()
+        let lags = self.partitions.iter().filter_map(|state| self.consumer.lag(&state.name));
+        lags.sum::<i64>() + self.held.count() as i64
     }
 
     /// Starts consuming newly added partitions.
@@ -129,6 +169,7 @@ impl TopicReader {
 
     fn seek_to_table(&mut self, index: usize, writer: &Writer) -> Result<(), Error> {
         let state = &mut self.partitions[index];
+        self.held.discard(state.name.partition);
         // Only a new table may start at the log start offset. For an existing table, a later start
         // is a gap.
         let first_offset = writer.progress().history.is_complete().then_some(0);
@@ -258,7 +299,7 @@ impl TopicReader {
         for (index, start) in self.list_offsets(OffsetSpec::Earliest).await? {
             let state = &mut self.partitions[index];
             let position = self.consumer.position(&state.name).await?;
-            if position >= start {
+            if position >= start || self.held.holds(state.name.partition) {
                 continue;
             }
             let first = writer.next_offset(state.name.partition).unwrap_or(position).max(position);

@@ -3,7 +3,7 @@
 
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
-use ottla_registry_client::{ClientError, RegistryClient};
+use ottla_registry_client::{ClientError, RegistryClient, Schema};
 use ottla_supervision::JobMonitor;
 
 use crate::error::Outage;
@@ -47,7 +47,14 @@ async fn fetch(
     id: SchemaId,
 ) -> Result<Result<ParsedSchema, String>, ClientError> {
     let details = registry.record_schema(id, &format!("{topic}-value")).await?;
-    let schema = &details.schema;
+    parse(registry, &details.schema).await
+}
+
+/// Fetches a schema's references and parses it. The inner error says why it is invalid.
+pub(super) async fn parse(
+    registry: &RegistryClient,
+    schema: &Schema,
+) -> Result<Result<ParsedSchema, String>, ClientError> {
     let dependencies = registry.dependencies(&schema.references).await?;
     let parsed = ParsedSchema::parse(schema.schema_type, &schema.schema, &dependencies, false);
     Ok(parsed.map_err(|error| error.to_string()))

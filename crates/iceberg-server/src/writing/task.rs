@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
-use ottla_iceberg::Record;
 use ottla_iceberg::maintenance::MaintenanceLimits;
+use ottla_iceberg::{Record, WriteMode};
 use ottla_supervision::Job;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::key_subject::KeySubject;
 use super::reader::TopicReader;
 use super::schedule::Schedule;
 use super::table::Table;
@@ -44,6 +45,7 @@ struct Session<'a> {
     topic: TableTopic,
     table: Table,
     reader: TopicReader,
+    key_subject: KeySubject,
     schedule: Schedule,
     /// The number of bad records logged so far.
     logged_bad_records: u64,
@@ -97,6 +99,7 @@ impl<'a> Session<'a> {
             topic,
             table,
             reader: TopicReader::new(&shared.client, shared.memory.fetch_bytes())?,
+            key_subject: KeySubject::default(),
             schedule: Schedule::new(),
             logged_bad_records: 0,
             is_published: false,
@@ -137,10 +140,19 @@ impl<'a> Session<'a> {
 
     /// Polls once and appends the records. Returns false if there are none.
     async fn read(&mut self, timeout: Duration) -> Result<bool, Error> {
-        let records = match self.reader.poll(&self.topic, &mut self.table.writer, timeout).await {
+        let mut records = match self.reader.poll(&self.topic, &mut self.table.writer, timeout).await
+        {
             Ok(records) => records,
             Err(error) => return self.commit_and_fail(error).await,
         };
+        let has_polled = !records.is_empty();
+        self.follow_key_schemas(&records).await?;
+        if self.key_subject.has_evolved() && self.topic.partitions > 1 {
+            records = match self.reader.in_time_order(records).await {
+                Ok(records) => records,
+                Err(error) => return self.commit_and_fail(error).await,
+            };
+        }
         self.table.writer.clear_failed_schemas();
         for record in &records {
             let row = borrowed(record);
@@ -163,7 +175,34 @@ impl<'a> Session<'a> {
         if let Err(error) = self.reader.sync_positions(&mut self.table.writer).await {
             return self.commit_and_fail(error).await;
         }
-        Ok(!records.is_empty())
+        Ok(has_polled)
+    }
+
+    /// Tells the writer of an upsert table about the key schemas that these records need.
+    async fn follow_key_schemas(&mut self, records: &[ConsumerRecord]) -> Result<(), Error> {
+        let Some(registry) = &self.shared.registry else { return Ok(()) };
+        if self.topic.source.write_mode == WriteMode::Append {
+            return Ok(());
+        }
+        let known = self.key_subject.versions.len();
+        while let Some(id) = self.key_subject.unknown_id(records) {
+            let topic = self.topic.name.clone();
+            let mut outage = Outage::new(&topic, "get the key schemas", &self.shared.jobs);
+            while let Err(error) = self.key_subject.refresh(registry, &topic, id).await {
+                tokio::select! {
+                    () = outage.back_off(&error) => continue,
+                    () = closed(&mut self.settings) => {}
+                }
+                self.commit().await?;
+                return Err(Error::Outdated("the schema registry is unavailable"));
+            }
+            outage.end();
+        }
+        if self.key_subject.has_evolved() && self.key_subject.versions.len() > known {
+            self.commit().await?;
+            self.table.writer.set_key_schemas(self.key_subject.versions.clone());
+        }
+        Ok(())
     }
 
     /// Commits the pending records before returning `error`, because it may not be possible to read

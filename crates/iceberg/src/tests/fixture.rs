@@ -133,6 +133,11 @@ impl Fixture {
         self.register(SchemaType::Avro, &record("Row", fields).to_string())
     }
 
+    /// Makes all registered schemas versions of the key schema.
+    pub fn set_key_schemas(&mut self) {
+        self.writer.set_key_schemas((1..).map(SchemaId::Id).zip(self.schemas.clone()).collect());
+    }
+
     pub fn append(&mut self, record: &Record<'_>) -> Result<(), Error> {
         if let Some(id @ SchemaId::Id(number)) = self.writer.missing_schema(record) {
             let schema = self.schemas.get(number as usize - 1).cloned();

@@ -1,10 +1,11 @@
 //! Tests replacing and deleting rows by key.
 
+use ottla_registry::schema::SchemaType;
 use serde_json::json;
 
 use super::fixture::{Fixture, longs, record, text};
 use crate::maintenance::MaintenanceLimits;
-use crate::{Error, Mode, WriteMode, Writer};
+use crate::{Error, Mode, Record, WriteMode, Writer};
 
 #[test]
 fn last_record_of_a_key_is_its_row_within_and_across_commits() {
@@ -72,4 +73,54 @@ fn changes_of_debezium_are_applied_and_others_are_kept_as_bad() {
     fixture.source.mode = Mode::Raw;
     let raw = Writer::open(fixture.store.clone(), &fixture.table, fixture.source.clone(), 99);
     assert!(matches!(raw, Err(Error::Unsupported(_))));
+}
+
+/// Returns whether a key replaces the row of a key with another schema.
+fn is_same_key(format: SchemaType, keys: [(&str, &[u8]); 2]) -> bool {
+    let mut fixture = Fixture::new(Mode::Raw, WriteMode::Upsert);
+    for (offset, (schema, data)) in (0..).zip(keys) {
+        let key = [&fixture.register(format, schema), data].concat();
+        if offset > 0 {
+            fixture.set_key_schemas();
+        }
+        let record = Record { offset, key: Some(&key), value: Some(b"v"), ..Record::default() };
+        fixture.append(&record).unwrap();
+        fixture.commit();
+    }
+    fixture.rows().len() == 1
+}
+
+#[test]
+fn avro_keys_are_compared_by_their_content() {
+    let int = || json!("int");
+    let optional = || json!(["null", "long"]);
+    let date = json!({"type": "int", "logicalType": "date"});
+    let old = record("Key", &[("a", int()), ("b", int())]).to_string();
+    let cases = [
+        (record("Key", &[("a", json!("long")), ("b", int())]), &[7, 8][..], true),
+        (record("Key", &[("b", int()), ("a", int())]), &[8, 7], true),
+        (record("Key", &[("b", int()), ("a", int())]), &[7, 8], false),
+        (record("Key", &[("a", optional()), ("b", int())]), &[1, 7, 8], true),
+        (record("Key", &[("a", int()), ("b", int()), ("c", optional())]), &[7, 8, 0], true),
+        (record("Key", &[("a", int()), ("b", int()), ("c", optional())]), &[7, 8, 1, 0], false),
+        (record("Key", &[("a", date), ("b", int())]), &[7, 8], false),
+        (record("Other", &[("a", int()), ("b", int())]), &[7, 8], false),
+    ];
+    for (new, data, expected) in cases {
+        let keys = [(&*old, &*longs(&[7, 8])), (&*new.to_string(), &*longs(data))];
+        assert_eq!(is_same_key(SchemaType::Avro, keys), expected, "{new} with {data:?}");
+    }
+}
+
+#[test]
+fn json_and_protobuf_keys_are_compared_without_their_schema_id() {
+    for (data, expected) in [(b"7", true), (b"8", false)] {
+        let keys = [(r#"{"type":"integer"}"#, &b"7"[..]), (r#"{"type":"number"}"#, data)];
+        assert_eq!(is_same_key(SchemaType::Json, keys), expected);
+    }
+    let old = r#"syntax = "proto3"; message Key { int32 id = 1; }"#;
+    for (new, expected) in [(old.replace("32", "64"), true), (old.replace("Key", "Other"), false)] {
+        let keys = [(old, &[0, 8, 7][..]), (&*new, &[0, 8, 7])];
+        assert_eq!(is_same_key(SchemaType::Protobuf, keys), expected);
+    }
 }

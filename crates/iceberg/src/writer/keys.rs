@@ -8,12 +8,13 @@ use std::collections::{HashMap, HashSet};
 
 use ottla_file_formats::parquet::Value;
 
+use super::key_schemas::KeySchemas;
 use super::pending::RowPosition;
 use crate::columns::KAFKA;
 use crate::data_file;
 use crate::deletes::PositionDeletes;
 use crate::error::Error;
-use crate::files::{FileIo, digest};
+use crate::files::FileIo;
 use crate::manifest::{DATA, DataFile};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Field, Type};
@@ -30,6 +31,7 @@ const NO_KEY: u128 = 0;
 
 #[derive(Debug)]
 pub struct KeyIndex {
+    schemas: KeySchemas,
     /// Key digests by data file location. Files that do not fit in memory are reread for each
     /// commit.
     index: HashMap<String, Vec<u128>>,
@@ -45,12 +47,25 @@ pub struct KeyIndex {
 impl KeyIndex {
     pub fn new(memory: &MemoryPool) -> Self {
         Self {
+            schemas: KeySchemas::default(),
             index: HashMap::new(),
             memory: memory.reserve(),
             pending: Vec::new(),
             pending_rows: 0,
             changed: HashMap::new(),
         }
+    }
+
+    /// Changes how keys are compared, which invalidates all digests.
+    pub fn set_schemas(&mut self, schemas: KeySchemas) {
+        assert_eq!(self.changes(), 0, "pending changes are identified by their digests");
+        self.schemas = schemas;
+        self.index.clear();
+        self.memory.resize(0);
+    }
+
+    pub fn digest(&self, key: &[u8]) -> u128 {
+        self.schemas.digest(key)
     }
 
     /// Records the key of the next row in a pending file.
@@ -137,7 +152,7 @@ impl KeyIndex {
             let rows = match self.index.get(&file.location) {
                 Some(keys) => matching(keys),
                 None => {
-                    let keys = read_keys(files, &file.location, columns).await?;
+                    let keys = read_keys(files, &file.location, columns, &self.schemas).await?;
                     let rows = matching(&keys);
                     self.index_file(file, keys);
                     rows
@@ -171,6 +186,7 @@ async fn read_keys(
     files: &dyn FileIo,
     location: &str,
     columns: &[Field],
+    schemas: &KeySchemas,
 ) -> Result<Vec<u128>, Error> {
     let mut kafka = columns.iter().find(|column| column.name == KAFKA).cloned();
     if let Some(Field { kind: Type::Struct { fields }, .. }) = &mut kafka {
@@ -180,7 +196,7 @@ async fn read_keys(
     data_file::read(location, files.read(location).await?, kafka.as_slice(), |row| {
         keys.push(match row.as_slice() {
             [Value::Struct(kafka)] => match kafka.as_slice() {
-                [Value::Bytes(key)] => digest(key),
+                [Value::Bytes(key)] => schemas.digest(key),
                 _ => NO_KEY,
             },
             _ => NO_KEY,
