@@ -29,7 +29,7 @@ use crate::services::{ServiceKind, Services};
 
 /// Sources of facts other than the brokers.
 pub struct Sources<'a> {
-    /// Consumer settings for reading the SQL server's processing log.
+    /// Consumer settings for reading the SQL server's processing log and Connect's status topics.
     pub client: &'a Properties,
     pub services: &'a Services,
     /// Services that use a default address and are not required to be running.

@@ -88,6 +88,12 @@ fn a_sink_that_fails_on_a_record_shows_it_and_runs_again_after_the_fix() {
     });
     browser.await_text(PAGE, "Lag: 0").assert_contains("RUNNING").assert_not_contains("FAILED");
     browser.get("/topics/orders/record?partition=0&offset=2").assert_contains("has read it");
+    browser.await_text(PAGE, "Condition connector settings that have no effect");
+    browser.get("/connectors").assert_contains("RUNNING with");
+    browser.await_text("/", "no effect: connection.password");
+    let invalid = config("many", "[hidden]");
+    assert_rejected(&browser.post(PAGE, "save", &[("config", &invalid), ("unchecked", "on")]))
+        .assert_contains("Connector configuration is invalid");
 
     browser
         .post(PAGE, "save", &[("config", &config("2", "[hidden]"))])

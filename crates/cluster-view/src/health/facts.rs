@@ -53,6 +53,8 @@ pub struct Facts {
     /// Open transactions whose producers have been idle for a while.
     pub(super) transactions: Vec<IdleTransaction>,
     pub connectors: Vec<Connector>,
+    /// Connectors that are known only from a status topic, by the group ID of their workers.
+    pub group_connectors: BTreeMap<String, Vec<Connector>>,
     pub queries: Vec<Query>,
     /// Records that queries skipped recently, by query ID.
     pub(super) skipped_records: BTreeMap<String, SkippedRecords>,

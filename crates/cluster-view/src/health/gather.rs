@@ -98,7 +98,7 @@ async fn facts_from(admin: &Admin, image: Arc<MetadataImage>, sources: &Sources<
             facts.nodes.entry(voter.id).or_default();
         }
     }
-    servers::report_unchecked_workers(&mut facts, has_workers);
+    servers::add_worker_groups(admin, sources, &mut facts, has_workers).await;
     facts.gaps.dedup();
     facts
 }

@@ -21,7 +21,7 @@ pub(super) const JOB_RULE: &str = "job-failing";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 28] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 29] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
@@ -32,6 +32,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 28] = [
     servers::failed_connectors,
     servers::failed_queries,
     servers::waiting_queries,
+    servers::connector_warnings,
     clients::stuck_transactions,
     nodes::unavailable_brokers,
     partitions::out_of_sync,

@@ -1,6 +1,6 @@
 //! Fetches connectors from Kafka Connect and queries from the SQL server.
 
-use futures_util::future::join;
+use futures_util::future::{join, join_all};
 use ottla_client::{Admin, Error};
 use ottla_http_client::HttpError;
 use tokio::time::timeout;
@@ -10,12 +10,15 @@ use super::facts::{Facts, Gap, SkippedRecords};
 use super::rules::servers::is_input_gap;
 use crate::services::sql::{self, Catalog};
 use crate::services::{Service, ServiceError, ServiceKind, connect};
-use crate::timeouts::WAIT_TIMEOUT;
+use crate::timeouts::{WAIT_TIMEOUT, with_timeout};
 use crate::traffic::MINUTE_MS;
 
 /// Skipped records older than this are not reported.
 const SKIPPED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
 const CONNECTORS: &str = "connectors";
+/// The group ID and status topic in Kafka's `connect-distributed.properties`.
+const DEFAULT_GROUP: &str = "connect-cluster";
+const DEFAULT_STATUS_TOPIC: &str = "connect-status";
 
 /// Adds connectors and queries. Returns false if there is no worker to query.
 pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts) -> bool {
@@ -53,14 +56,42 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
     has_workers
 }
 
-/// Records a gap if Connect workers are running in the cluster but none was queried.
-pub(super) fn report_unchecked_workers(facts: &mut Facts, has_workers: bool) {
-    let workers =
-        facts.groups.iter().find(|group| group.protocol == "connect" && group.is_active());
-    if let Some(workers) = workers.filter(|_| !has_workers) {
-        let reason =
-            format!("workers are running in group {}, but none is at a known address", workers.id);
-        facts.gaps.push(Gap::limit(CONNECTORS, reason));
+/// Adds the connectors of the running workers that were not queried, if their status topic has its
+/// default name, and otherwise records a gap. The URLs that workers advertise to their group are not
+/// used, because anyone who may join a group could then direct requests to any address.
+pub(super) async fn add_worker_groups(
+    admin: &Admin,
+    sources: &Sources<'_>,
+    facts: &mut Facts,
+    has_workers: bool,
+) {
+    let mut reads = Vec::new();
+    for group in &facts.groups {
+        if group.protocol != "connect" || !group.is_active() {
+            continue;
+        }
+        let id = &group.id;
+        let topic = match id.strip_suffix("-mm2") {
+            Some(source) => facts.image.topic(&format!("mm2-status.{source}.internal")),
+            None if has_workers => continue,
+            None => facts.image.topic(DEFAULT_STATUS_TOPIC).filter(|_| id == DEFAULT_GROUP),
+        };
+        let Some(topic) = topic else {
+            let reason =
+                format!("workers are running in group {id}, but none is at a known address");
+            facts.gaps.push(Gap::limit(CONNECTORS, reason));
+            continue;
+        };
+        let read = connect::status_topic::read(admin, sources.client, topic);
+        reads.push(async move { (id, with_timeout("reading the status topic", read).await) });
+    }
+    for (id, connectors) in join_all(reads).await {
+        match connectors {
+            Ok(connectors) => {
+                facts.group_connectors.insert(id.clone(), connectors);
+            }
+            Err(error) => facts.gaps.push(Gap::limit(format!("{CONNECTORS} of group {id}"), error)),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use ottla_client::{
 };
 use tokio::runtime::Handle;
 
+use crate::Properties;
 use crate::timeouts::list_offsets;
 
 /// Maximum bytes per fetch request.
@@ -96,6 +97,16 @@ impl RecordReader {
             ..ConsumerConfig::new("", None)
         };
         Ok(Self::from_consumer(Consumer::with_cluster(Cluster::new(client)?, config)))
+    }
+
+    /// Creates a reader for the existing records of a service's topic, from client settings.
+    pub(crate) fn from_properties(client: &Properties) -> Result<Self, Error> {
+        let mut settings = client.clone();
+        settings.remove("group.id");
+        for (key, value) in [("auto.offset.reset", "earliest"), ("fetch.max.wait.ms", "10")] {
+            settings.insert(key.to_owned(), value.to_owned());
+        }
+        Ok(Self::from_consumer(Consumer::new(ConsumerConfig::from_properties(&settings)?.config)?))
     }
 
     pub(crate) fn from_consumer(mut consumer: Consumer) -> Self {

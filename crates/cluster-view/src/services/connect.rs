@@ -3,10 +3,12 @@
 //! # Layout
 //! - `trace`: extracts the cause and affected records from a stack trace
 //! - [`configuration`]: validates and updates a connector's settings
+//! - `status_topic`: reads the statuses of workers whose REST API is not available
 //! - [`secrets`]: redacts sensitive values
 
 pub mod configuration;
 pub mod secrets;
+pub(crate) mod status_topic;
 mod trace;
 
 use std::collections::BTreeSet;
@@ -56,6 +58,25 @@ pub struct Status {
     pub state: String,
     pub worker: String,
     pub failure: Option<Failure>,
+    /// Only tasks on Ottla's workers have warnings.
+    pub warnings: Vec<Warning>,
+}
+
+/// Something that a task is retrying, has skipped or cannot deliver.
+#[derive(Clone, Debug)]
+pub struct Warning {
+    pub kind: WarningKind,
+    pub message: String,
+    pub count: u64,
+    pub since_ms: i64,
+}
+
+/// What a warning means for the data.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WarningKind {
+    Retrying,
+    Skipped,
+    Condition,
 }
 
 /// An action on a connector.
@@ -84,6 +105,13 @@ impl Connector {
     /// Returns all failures with their task IDs. The ID is `None` for the connector itself.
     pub fn failures(&self) -> impl Iterator<Item = (Option<i64>, &Failure)> {
         self.statuses().filter_map(|(task, status)| Some((task, status.failure.as_ref()?)))
+    }
+
+    /// Returns all warnings with their task IDs.
+    pub fn warnings(&self) -> impl Iterator<Item = (i64, &Warning)> {
+        self.tasks
+            .iter()
+            .flat_map(|task| task.status.warnings.iter().map(|warning| (task.id, warning)))
     }
 
     /// Returns a sink's input topics: configured topics, `used` topics, and topics named in
@@ -133,7 +161,23 @@ impl Status {
     fn from_json(status: &Value) -> Self {
         let state = status["state"].as_str().unwrap_or(UNASSIGNED);
         let failure = (state == FAILED).then(|| Failure::read(&text(&status["trace"])));
-        Self { state: state.to_owned(), worker: text(&status["worker_id"]), failure }
+        let warnings = elements(&status["warnings"]).map(Warning::from_json).collect();
+        Self { state: state.to_owned(), worker: text(&status["worker_id"]), failure, warnings }
+    }
+}
+
+impl Warning {
+    fn from_json(warning: &Value) -> Self {
+        Self {
+            kind: match warning["kind"].as_str() {
+                Some("retrying") => WarningKind::Retrying,
+                Some("skipped") => WarningKind::Skipped,
+                _ => WarningKind::Condition,
+            },
+            message: secrets::without_secrets(&text(&warning["message"])),
+            count: warning["count"].as_u64().unwrap_or(1),
+            since_ms: warning["since"].as_i64().unwrap_or_default(),
+        }
     }
 }
 

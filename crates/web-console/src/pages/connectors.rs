@@ -111,7 +111,9 @@ async fn has_state(service: &Service, name: &str, state: Option<&str>) -> bool {
 async fn list(context: &RequestContext, all: &[Connector]) -> Markup {
     let mut connectors: Vec<_> =
         all.iter().filter(|item| context.passes_filter(&item.name)).collect();
-    connectors.sort_by_key(|connector| connector.state() != FAILED);
+    connectors.sort_by_key(|connector| {
+        (connector.state() != FAILED, connector.warnings().next().is_none())
+    });
     let (shown, pager) = context.paged(&connectors);
     let lags = if shown.iter().any(|connector| connector.group.is_some()) {
         context.with_deadline(lags(context.admin())).await
@@ -125,12 +127,14 @@ async fn list(context: &RequestContext, all: &[Connector]) -> Markup {
     let rows = html! {
         @for connector in shown {
             @let running = connector.tasks.iter().filter(|task| task.status.state == RUNNING).count();
+            @let warnings = connector.warnings().count();
             @let lag = connector.group.as_ref().and_then(|group| lags.as_ref()?.get(group).copied());
             tr {
                 td.name { (link(&context.urls().connector(&connector.name), &connector.name)) }
                 td.name {
                     (state(connector.state()))
                     @if let Some((_, failure)) = connector.failures().next() { " " (visible(&failure.cause)) }
+                    @else if warnings > 0 { " " span.warn { "with " (pluralize(warnings, "warning")) } }
                 }
                 td.number.wide { (running) " of " (connector.tasks.len()) }
                 td.number { (or_dash(lag.map(count))) }

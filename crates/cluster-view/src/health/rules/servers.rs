@@ -1,15 +1,19 @@
 //! Health rules for connectors and queries. Performs no I/O.
 
+use std::collections::BTreeSet;
+
 use ottla_client::TopicPartition;
 
-use crate::format::{count, pluralize};
+use crate::format::{count, duration, pluralize};
 use crate::groups::Group;
 use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
-use crate::services::connect::Connector;
+use crate::services::connect::{Connector, WarningKind};
 use crate::services::sql::{Query, RUNNING};
 use crate::traffic::DAY_MS;
 
+/// Number of a connector's warnings that a finding lists.
+const WARNINGS_LISTED_MAX: usize = 5;
 /// How long a gap in a query's input is reported.
 const GAP_AGE_MS_MAX: i64 = DAY_MS;
 /// Number of gaps that a finding lists.
@@ -49,7 +53,74 @@ pub(super) fn failed_connectors(facts: &Facts) -> Vec<Finding> {
             }),
         })
     };
-    facts.connectors.iter().filter_map(finding).collect()
+    check_connectors(facts, finding)
+}
+
+/// Reports each connector once for each kind of warning.
+pub(super) fn connector_warnings(facts: &Facts) -> Vec<Finding> {
+    [WarningKind::Retrying, WarningKind::Skipped, WarningKind::Condition]
+        .into_iter()
+        .flat_map(|kind| {
+            check_connectors(facts, |connector| warning_finding(facts, connector, kind))
+        })
+        .collect()
+}
+
+fn warning_finding(facts: &Facts, connector: &Connector, kind: WarningKind) -> Option<Finding> {
+    let warnings =
+        || connector.warnings().map(|(_, warning)| warning).filter(|warning| warning.kind == kind);
+    let since_ms = warnings().map(|warning| warning.since_ms).min()?;
+    let age = duration(facts.now_ms.saturating_sub(since_ms).max(0));
+    let times = warnings().map(|warning| warning.count).fold(0, u64::saturating_add);
+    // The tasks of one connector often have the same warnings.
+    let messages: BTreeSet<&str> = warnings().map(|warning| warning.message.as_str()).collect();
+    let (urgency, rule, summary, impact, next_step) = match kind {
+        WarningKind::Retrying => (
+            Urgency::Lagging,
+            "connector-retrying",
+            format!("has been retrying for {age}"),
+            "records are delayed",
+            "fix the cause; the connector continues automatically",
+        ),
+        WarningKind::Skipped => (
+            Urgency::Info,
+            "connector-skipped",
+            format!("has skipped data {} within {age}", pluralize(times, "time")),
+            "the skipped data is missing from its output",
+            "fix the cause; restarting the tasks resets the count",
+        ),
+        WarningKind::Condition => (
+            Urgency::Info,
+            "connector-warning",
+            format!("has {}", pluralize(messages.len(), "warning")),
+            "its output may not be what you expect",
+            "check the connector's configuration and its external system",
+        ),
+    };
+    Some(Finding {
+        urgency,
+        rule,
+        subject: Subject::Connector(connector.name.clone()),
+        summary,
+        cause: messages.into_iter().take(WARNINGS_LISTED_MAX).collect::<Vec<_>>().join("; "),
+        impact: impact.to_owned(),
+        next_step: next_step.to_owned(),
+        record: None,
+    })
+}
+
+/// Applies a rule to all connectors. A connector that is known only from a status topic cannot be
+/// addressed by its name, so its finding is about the group of its workers.
+fn check_connectors(facts: &Facts, rule: impl Fn(&Connector) -> Option<Finding>) -> Vec<Finding> {
+    let mut findings: Vec<Finding> = facts.connectors.iter().filter_map(&rule).collect();
+    for (group, connectors) in &facts.group_connectors {
+        findings.extend(connectors.iter().filter_map(&rule).map(|finding| Finding {
+            subject: Subject::Group(group.clone()),
+            summary: format!("runs {}, which {}", finding.subject, finding.summary),
+            ..finding
+        }));
+    }
+    findings
 }
 
 pub(super) fn failed_queries(facts: &Facts) -> Vec<Finding> {

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::cluster::Topics;
-use ottla_client::{Admin, Consumer, ConsumerConfig, Error, TopicPartition};
+use ottla_client::{Admin, Error, TopicPartition};
 use serde_json::Value;
 
 use super::{Catalog, Query};
@@ -57,15 +57,7 @@ async fn read(
     if unread.is_empty() || catalog.queries.is_empty() {
         return Ok(Some(Vec::new()));
     }
-    let mut settings = client.clone();
-    settings.remove("group.id");
-    for (key, value) in [("auto.offset.reset", "earliest"), ("fetch.max.wait.ms", "10")] {
-        settings.insert(key.to_owned(), value.to_owned());
-    }
-    // `Reader` closes its fetch sessions even if this future is canceled.
-    let mut reader = RecordReader::from_consumer(Consumer::new(
-        ConsumerConfig::from_properties(&settings)?.config,
-    )?);
+    let mut reader = RecordReader::from_properties(client)?;
     let consumer = reader.consumer();
     let partitions: Vec<_> = unread.keys().cloned().collect();
     consumer.assign(&partitions).await?;

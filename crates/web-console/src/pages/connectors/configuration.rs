@@ -6,7 +6,7 @@ use maud::{Markup, html};
 use ottla_cluster_view::Properties;
 use ottla_cluster_view::format::pluralize;
 use ottla_cluster_view::services::connect::configuration::{self, CLASS, SettingDefinition};
-use ottla_cluster_view::services::connect::secrets::HIDDEN;
+use ottla_cluster_view::services::connect::secrets::{HIDDEN, Secrets};
 use ottla_cluster_view::services::connect::{self, Connector, RUNNING};
 use ottla_cluster_view::services::{Service, ServiceError};
 use ottla_cluster_view::text::{visible, visible_lines};
@@ -23,6 +23,9 @@ pub(super) const CREATE: &str = "create";
 pub(super) const SAVE: &str = "save";
 /// Field with the configuration as JSON.
 const CONFIG: &str = "config";
+/// Field that skips validation, so that a connector can be saved while its external system is down.
+/// The worker still rejects invalid settings.
+const UNCHECKED: &str = "unchecked";
 const NAME: &str = "name";
 
 pub(super) async fn show(
@@ -88,9 +91,10 @@ pub(super) async fn show_new(
 }
 
 pub(super) async fn create(context: &RequestContext, service: &Service) -> PageResult {
-    let config = validate(service, parse_form(context)?, &Properties::new()).await?;
+    let (config, secrets) =
+        validate(context, service, parse_form(context)?, &Properties::new()).await?;
     let name = config.get(NAME).map_or("", |name| name.trim());
-    configuration::create(service, name, &config).await?;
+    redacted(configuration::create(service, name, &config).await, &secrets, &config)?;
     wait_until_visible(|| has_state(service, name, Some(RUNNING))).await;
     done(context, service, name, format!("Created the connector {name}."))
 }
@@ -101,8 +105,9 @@ pub(super) async fn save(context: &RequestContext, service: &Service, name: &str
         return Err(PageError::invalid_input("A connector cannot be renamed.")
             .hint("Create a new connector with the new name."));
     }
-    let config = validate(service, submitted, &configuration::stored(service, name).await?).await?;
-    configuration::save(service, name, &config).await?;
+    let (config, secrets) =
+        validate(context, service, submitted, &configuration::stored(service, name).await?).await?;
+    redacted(configuration::save(service, name, &config).await, &secrets, &config)?;
     done(context, service, name, format!("Saved the configuration of {name}."))
 }
 
@@ -110,24 +115,25 @@ fn parse_form(context: &RequestContext) -> Result<Properties, PageError> {
     configuration::parse(context.text(CONFIG)).map_err(PageError::invalid_input)
 }
 
-/// Restores the `stored` secrets, validates the configuration on the worker, and returns it.
+/// Restores the `stored` secrets, validates the configuration on the worker, and returns it with
+/// the names of its secrets.
 async fn validate(
+    context: &RequestContext,
     service: &Service,
     submitted: Properties,
     stored: &Properties,
-) -> Result<Properties, PageError> {
+) -> Result<(Properties, Secrets), PageError> {
     // The form redacted passwords according to the plugin that it was rendered for.
     let class = stored.get(CLASS).or(submitted.get(CLASS)).map_or("", |class| class.trim());
     let secrets =
         configuration::secrets(&configuration::setting_definitions(service, class).await?);
     let config = secrets.restore(submitted, stored).map_err(PageError::invalid_input)?;
-    let mut checked = configuration::check(service, &config).await;
-    if let Err(ServiceError::Rejected { message, .. }) = &mut checked {
-        *message = secrets.redact_message(message, &config);
+    if context.parameter(UNCHECKED).is_some() {
+        return Ok((config, secrets));
     }
-    let errors = checked?;
+    let errors = redacted(configuration::check(service, &config).await, &secrets, &config)?;
     if errors.is_empty() {
-        return Ok(config);
+        return Ok((config, secrets));
     }
     let mut lines =
         vec![format!("Nothing was saved: the worker found {}.", pluralize(errors.len(), "error"))];
@@ -137,6 +143,18 @@ async fn validate(
             .map(|(key, message)| format!("{key}: {}", secrets.redact_message(message, &config))),
     );
     Err(PageError::invalid_input(lines.join("\n")))
+}
+
+/// Hides a configuration's secrets in the worker's rejection of that configuration.
+fn redacted<T>(
+    mut result: Result<T, ServiceError>,
+    secrets: &Secrets,
+    config: &Properties,
+) -> Result<T, ServiceError> {
+    if let Err(ServiceError::Rejected { message, .. }) = &mut result {
+        *message = secrets.redact_message(message, config);
+    }
+    result
 }
 
 fn done(context: &RequestContext, service: &Service, name: &str, result: String) -> PageResult {
@@ -151,12 +169,11 @@ fn done(context: &RequestContext, service: &Service, name: &str, result: String)
 
 fn editor(context: &RequestContext, config: &Properties) -> Markup {
     let rows = (config.len() + 4).clamp(10, 30) as u8;
-    context.text_area(
-        "Configuration as JSON",
-        CONFIG,
-        &format!("{:#}", serde_json::json!(config)),
-        rows,
-    )
+    let json = format!("{:#}", serde_json::json!(config));
+    html! {
+        (context.text_area("Configuration as JSON", CONFIG, &json, rows))
+        label.choice { input type="checkbox" name=(UNCHECKED); "Skip the checks of the external system" }
+    }
 }
 
 fn documentation(keys: &[SettingDefinition]) -> Markup {

@@ -6,7 +6,9 @@ use maud::{Markup, html};
 use ottla_cluster_view::flow;
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
-use ottla_cluster_view::services::connect::{self, Connector, Failure, PAUSED, RUNNING, STOPPED};
+use ottla_cluster_view::services::connect::{
+    self, Connector, Failure, PAUSED, RUNNING, STOPPED, WarningKind,
+};
 use ottla_cluster_view::text::{visible, visible_lines};
 
 use super::{DELETE, PAUSE, REFRESH_SECONDS, RESET, RESTART, RESUME, STOP, WATCH, configuration};
@@ -14,11 +16,14 @@ use crate::error::PageError;
 use crate::parts::layout::{deferred_fragment, tabs};
 use crate::parts::services::{backlog, state, topic_links};
 use crate::parts::table::table;
+use crate::parts::values::time;
 use crate::request_context::{PageResult, RequestContext};
 
-/// Limits on the number of failures shown with stack traces and the number of tasks listed.
+/// Limits on the number of failures shown with stack traces and the number of tasks and warnings
+/// listed.
 const FAILURES_MAX: usize = 10;
 const TASKS_MAX: usize = 500;
+const WARNINGS_MAX: usize = 100;
 
 pub(super) async fn show(context: &RequestContext, service: &Service, name: &str) -> PageResult {
     let connector = &connect::connector(service, name).await?;
@@ -82,6 +87,7 @@ async fn status(context: &RequestContext, service: &Service, connector: &Connect
             div.bar { span { (state(connector.state())) } (action_buttons(context, connector)) }
             @for (task, one) in connector.failures().take(FAILURES_MAX) { (failure(context, task, one)) }
             @if failures > FAILURES_MAX { p.bad { (count(failures - FAILURES_MAX)) " more have failed." } }
+            (warnings(connector))
             (tasks(connector))
             (lag)
             @if let Some(topic) = &connector.dead_letter_topic {
@@ -135,6 +141,31 @@ fn failure(context: &RequestContext, task: Option<i64>, failure: &Failure) -> Ma
             }
             details { summary { "Trace" } pre { (visible_lines(&failure.trace)) } }
         }
+    }
+}
+
+fn warnings(connector: &Connector) -> Markup {
+    let total = connector.warnings().count();
+    let head = html! { th { "Task" } th { "Kind" } th { "Message" } th.number { "Count" } th.wide { "Since" } };
+    let label = |kind: WarningKind| match kind {
+        WarningKind::Retrying => "Retrying",
+        WarningKind::Skipped => "Skipped",
+        WarningKind::Condition => "Condition",
+    };
+    let rows = html! {
+        @for (task, warning) in connector.warnings().take(WARNINGS_MAX) {
+            tr {
+                td { (task) }
+                td { b.warn { (label(warning.kind)) } }
+                td.name { (visible(&warning.message)) }
+                td.number { (count(warning.count)) }
+                td.wide { (time(warning.since_ms)) }
+            }
+        }
+    };
+    html! {
+        @if total > 0 { h2 { (pluralize(total, "warning")) } (table("Warnings", head, rows)) }
+        @if total > WARNINGS_MAX { p.soft { "The first " (WARNINGS_MAX) " are shown." } }
     }
 }
 

@@ -81,7 +81,7 @@ fn line(context: &RequestContext, finding: &Finding) -> Markup {
                     @if finding.rule == "balancer-stalled" { " " a href=(context.urls().balancing()) { "Show all obstacles" } }
                 }
             }
-            @if let Subject::Connector(name) = subject {
+            @if let (Subject::Connector(name), Urgency::Now) = (subject, finding.urgency) {
                 (context.form(&context.urls().connector(name), "restart", html! {
                     button aria-label={ "Restart " (visible(name)) } { "Restart" }
                 }))
