@@ -80,5 +80,5 @@ pub fn duration(settings: &Settings, name: &str) -> Duration {
 
 /// Returns whether the worker continues after a record fails.
 pub fn tolerates_errors(properties: &Properties) -> bool {
-    properties.get("errors.tolerance").is_some_and(|tolerance| tolerance == "all")
+    properties.get("errors.tolerance").is_some_and(|tolerance| tolerance.trim() == "all")
 }

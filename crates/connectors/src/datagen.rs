@@ -11,6 +11,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connectors_common::keys::unsupported;
 use tokio::time::Instant;
 
 const TOPIC: &str = "kafka.topic";
@@ -60,6 +61,9 @@ impl Connector for Datagen {
                 "Total number of records for each task, or -1 for no limit.",
             )
             .or("-1"),
+            unsupported!("schema.filename", "only the schemas of quickstart are available"),
+            unsupported!("schema.string", "only the schemas of quickstart are available"),
+            unsupported!("schema.keyfield", "quickstart determines the key"),
         ])
     }
 

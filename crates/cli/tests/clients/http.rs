@@ -17,6 +17,7 @@ use tokio::runtime::Runtime;
 
 use crate::connect::{Worker, committed, wait};
 use crate::node::Node;
+use crate::stores::until;
 
 /// A node and a standalone worker.
 struct Platform {
@@ -67,6 +68,12 @@ impl Platform {
     /// status.
     fn status(&self, name: &str, states: &str) -> String {
         self.worker.borrow().as_ref().expect("it is running").wait_for_states(name, states)
+    }
+
+    /// Waits until a connector's status satisfies a condition.
+    fn wait_for_status(&self, name: &str, holds: impl Fn(&str) -> bool) {
+        let path = format!("/connectors/{name}/status");
+        until(|| self.request("GET", &path, None).1, holds);
     }
 
     /// Waits until a connector's committed offsets contain `text`.

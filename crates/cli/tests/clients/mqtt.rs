@@ -8,7 +8,9 @@ use std::process::{Child, Command};
 use ottla_client::ConsumerRecord;
 
 use crate::server::{Server, program};
-use crate::stores::{DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, output, until};
+use crate::stores::{
+    DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, output, until,
+};
 
 const SOURCE: &str = "connector.class=io.confluent.connect.mqtt.MqttSourceConnector";
 const SINK: &str = "connector.class=io.confluent.connect.mqtt.MqttSinkConnector";
@@ -129,6 +131,15 @@ fn quick_starts_work_as_pasted_and_over_tls() {
     assert_eq!(server.run("mosquitto_sub", "-t sink-messages -C 1 -W 30"), "This is my message\n");
     let error = platform.worker().wait_for_states("wrong", "RUNNING,FAILED");
     assert!(error.contains("not authorized") && !error.contains("xyzzy"), "{error}");
+    for (extra, expected) in [("", "\"error_count\":0"), ("mqtt.password=xyzzy", "not authorized")]
+    {
+        let config = json("checked", &format!("{source}\n{extra}"));
+        let path = "/connector-plugins/MqttSource/config/validate";
+        let (_, response) = platform.worker().send("PUT", path, Some(&config));
+        assert!(response.contains(expected), "{response}");
+    }
+    let status = platform.worker().wait_for_states("source-mqtt", "RUNNING,RUNNING");
+    assert!(!status.contains("warnings"), "{status}");
 
     let encrypted = format!(
         "{SOURCE}\n{}\nmqtt.server.uri=ssl://127.0.0.1:{port}\nmqtt.topics=+\nmqtt.client.id=secure
@@ -190,6 +201,8 @@ fn lasting_sessions_lose_nothing_when_node_worker_and_server_are_killed() {
     server.0.kill();
     platform.node.restart();
     platform.start_worker();
+    let status = || platform.worker().send("GET", "/connectors/qos1/status", None).1;
+    until(status, |status| status.contains("no connection to the MQTT server"));
     server.0.restart();
     arrive(&platform, 60);
     server.wait_for_log("Sending SUBACK", 4);
@@ -202,6 +215,7 @@ fn lasting_sessions_lose_nothing_when_node_worker_and_server_are_killed() {
     server.run("mosquitto_pub", &format!("-q 1 -t a/b -f {}", large.display()));
     server.publish("a/b", 60..90);
     arrive(&platform, 90);
+    until(status, |status| status.contains("cannot be written") && !status.contains("retrying"));
 
     platform.configure("qos1", &source(1, "b", &server.login()));
     server.wait_for_log("Received UNSUBSCRIBE from ottla-qos1", 1);

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
+use ottla_connect_warnings::{self as warnings, resolve, warn};
 
 use super::content::{Fingerprint, is_prefix, is_rotated_name, is_rotation, matches};
 use super::lines::{Line, Lines};
@@ -65,6 +66,8 @@ pub struct Directory {
     scanned_at: Option<SystemTime>,
     /// The inodes of files that the last scan skipped.
     skipped: BTreeSet<u64>,
+    /// The warnings of the last scan about selected files that are not read.
+    unread: BTreeSet<String>,
     /// Suspected copies by inode, each with its length and the time at which that length was first
     /// seen.
     copies: BTreeMap<u64, (u64, Instant)>,
@@ -99,6 +102,7 @@ impl Directory {
             committed,
             tailed: Vec::new(),
             skipped: BTreeSet::new(),
+            unread: BTreeSet::new(),
             copies: BTreeMap::new(),
             ended_partitions: Vec::new(),
             last_lines: Vec::new(),
@@ -121,13 +125,15 @@ impl Directory {
         };
         let now = SystemTime::now();
         let mut found: Vec<(PathBuf, Metadata)> = Vec::new();
+        let mut links = Vec::new();
         for entry in entries.flatten() {
-            if let Ok(metadata) = entry.metadata()
-                && metadata.is_file()
-            {
-                found.push((entry.path(), metadata));
+            match entry.metadata() {
+                Ok(metadata) if metadata.is_file() => found.push((entry.path(), metadata)),
+                Ok(metadata) if metadata.is_symlink() => links.push(entry.path()),
+                _ => {}
             }
         }
+        let unread_before = std::mem::take(&mut self.unread);
         found.sort_by(|(item, _), (other, _)| item.cmp(other));
         self.drop_missing(&found);
         self.copies.retain(|inode, _| found.iter().any(|(_, metadata)| metadata.ino() == *inode));
@@ -153,7 +159,31 @@ impl Directory {
         }
         self.skipped = skipped;
         self.scanned_at = Some(now);
+        links.iter().for_each(|link| self.check_link(link));
+        unread_before.difference(&self.unread).for_each(|message| resolve(message));
+        self.unread.difference(&unread_before).for_each(|message| warn(message, message));
         Ok(())
+    }
+
+    /// Notes a selected symbolic link whose target is not read. Links are not followed, because they
+    /// could lead out of the paths that the worker allows.
+    fn check_link(&mut self, link: &Path) {
+        let is_unread =
+            |target: Metadata| self.tailed.iter().all(|known| known.inode != target.ino());
+        if matches(&self.pattern, &name_of(link)) && link.metadata().is_ok_and(is_unread) {
+            self.unread.insert(format!(
+                "{} is not read: it is a symbolic link; hint: set file to its target",
+                link.display()
+            ));
+        }
+    }
+
+    /// Opens a selected file, or notes that it is not read.
+    fn try_open(&mut self, path: &Path) -> Option<File> {
+        let opened = File::open(path).inspect_err(|error| {
+            self.unread.insert(format!("{} is not read: {error}", path.display()));
+        });
+        opened.ok()
     }
 
     /// Returns whether a file was written and rotated since the last scan.
@@ -197,7 +227,7 @@ impl Directory {
 
     /// Resumes a file at its committed offset, unless its inode has been reused for a new file.
     fn resume_tailing(&mut self, path: &Path, known: CommittedFile) {
-        let Some(file) = try_open(path) else { return };
+        let Some(file) = self.try_open(path) else { return };
         let is_same = known.path == path
             || is_rotated_name(&name_of(path), &name_of(&known.path))
             || known.content.is_in(&file).unwrap_or(true);
@@ -211,7 +241,7 @@ impl Directory {
     /// Starts tailing a file from the beginning. Returns `false` if it cannot be opened or may be a
     /// copy of another file.
     fn start_tailing(&mut self, path: PathBuf, inode: u64) -> Result<bool, ConnectError> {
-        let Some(file) = try_open(&path) else { return Ok(false) };
+        let Some(file) = self.try_open(&path) else { return Ok(false) };
         let is_copy = self
             .is_copy(&name_of(&path), inode, &file)
             .map_err(|error| unreadable(&path, &error))?;
@@ -264,12 +294,15 @@ impl Directory {
             }
             // A previous task may already have switched to the copy.
             None if self.is_replaced(index)? => {}
-            None => tracing::warn!(
-                path = %path.display(),
-                position = content.position(),
-                "log file was truncated, and no copy of it is in the directory: unread lines \
-                 are lost"
-            ),
+            None => {
+                let message = format!(
+                    "{} was truncated, and no copy of it is in the directory: any lines after \
+                     byte {} are lost",
+                    path.display(),
+                    content.position()
+                );
+                warnings::skipped(&path.to_string_lossy(), message);
+            }
         }
         self.tailed[index].rewind();
         Ok(())
@@ -326,13 +359,6 @@ impl Directory {
         let next = &mut self.tailed[self.next_index];
         next.read(lines_max).map_err(|error| failed(next, error))
     }
-}
-
-fn try_open(path: &Path) -> Option<File> {
-    let opened = File::open(path).inspect_err(|error| {
-        tracing::warn!(path = %path.display(), %error, "log file skipped: it cannot be opened");
-    });
-    opened.ok()
 }
 
 fn unreadable(path: &Path, error: &std::io::Error) -> ConnectError {
@@ -412,6 +438,7 @@ impl TailedFile {
     }
 
     fn line(&mut self, line: Line) -> FileLine {
+        line.report_if_lossy(&self.path);
         self.content.add(&line);
         FileLine {
             key: Some(name_of(&self.path)),
@@ -425,7 +452,7 @@ impl TailedFile {
 impl LineReader for Directory {
     fn missing(&self) -> Option<String> {
         let path = || self.directory.join(&self.pattern).display().to_string();
-        self.tailed.is_empty().then(path)
+        (self.tailed.is_empty() && self.unread.is_empty()).then(path)
     }
 
     fn read(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {

@@ -1,6 +1,9 @@
 //! Splits a growing file into lines.
 
 use std::io::Read;
+use std::path::Path;
+
+use ottla_connect_warnings::skipped;
 
 /// The size of each read.
 const READ_BYTES: usize = 256 * 1024;
@@ -22,6 +25,19 @@ pub struct Lines {
 pub struct Line {
     pub text: String,
     pub next: u64,
+    /// Whether bytes that are not UTF-8 were replaced, as they are by Kafka's connector.
+    is_lossy: bool,
+}
+
+impl Line {
+    /// Reports a line that could not be decoded exactly.
+    pub fn report_if_lossy(&self, file: &Path) {
+        if self.is_lossy {
+            let file = file.display();
+            let message = format!("a line of {file} is not UTF-8: its invalid bytes became U+FFFD");
+            skipped(&message, &message);
+        }
+    }
 }
 
 impl Lines {
@@ -69,8 +85,7 @@ impl Lines {
             (_, Some(b'\n')) => end + 2,
             _ => end + 1,
         };
-        let text = text_of(&rest[..end]);
-        Some(self.take(text, len))
+        Some(self.take(end, len))
     }
 
     /// Returns the unterminated last line of a file that has stopped growing.
@@ -79,24 +94,22 @@ impl Lines {
         if rest.is_empty() {
             return None;
         }
-        let text = text_of(rest.strip_suffix(b"\r").unwrap_or(rest));
-        Some(self.take(text, rest.len()))
+        let text_len = rest.strip_suffix(b"\r").unwrap_or(rest).len();
+        Some(self.take(text_len, rest.len()))
     }
 
-    fn take(&mut self, text: String, len: usize) -> Line {
+    /// Consumes `len` bytes, of which the first `text_len` are the line's text.
+    fn take(&mut self, text_len: usize, len: usize) -> Line {
+        let bytes = &self.buffer[self.start..][..text_len];
+        // Strict validation is much faster than lossy decoding.
+        let (text, is_lossy) = match std::str::from_utf8(bytes) {
+            Ok(text) => (text.to_owned(), false),
+            Err(_) => (String::from_utf8_lossy(bytes).into_owned(), true),
+        };
         self.start += len;
         self.searched = 0;
         self.position += len as u64;
-        Line { text, next: self.position }
-    }
-}
-
-/// Decodes a line. Strict UTF-8 validation is tried first because it is much faster than lossy
-/// decoding.
-fn text_of(bytes: &[u8]) -> String {
-    match std::str::from_utf8(bytes) {
-        Ok(text) => text.to_owned(),
-        Err(_) => String::from_utf8_lossy(bytes).into_owned(),
+        Line { text, next: self.position, is_lossy }
     }
 }
 
@@ -109,7 +122,11 @@ mod tests {
         let mut lines = Lines::at(10);
         lines.fill(&mut &b"a\n\nb\r\nc\rd\xff\r"[..]).expect("read");
         let taken: Vec<Line> = std::iter::from_fn(|| lines.next_line()).collect();
-        let line = |text: &str, next| Line { text: text.to_owned(), next };
+        let line = |text: &str, next| Line {
+            text: text.to_owned(),
+            next,
+            is_lossy: text.contains('\u{fffd}'),
+        };
         assert_eq!(taken, [line("a", 12), line("", 13), line("b", 16), line("c", 18)]);
         lines.fill(&mut &b"\nlast"[..]).expect("read");
         assert_eq!(lines.next_line(), Some(line("d\u{fffd}", 22)));

@@ -3,13 +3,20 @@
 
 use std::fs::File;
 use std::io::{Seek as _, SeekFrom};
+use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
+use ottla_connect_warnings::{resolve, warn};
 
 use super::lines::Lines;
 use super::source::{FileLine, LineReader};
+
+/// Subjects of warnings.
+const TRUNCATED: &str = "truncated file";
+const REPLACED: &str = "replaced file";
+const ROTATION_HINT: &str = "hint: to follow rotated logs, set file to a directory or pattern";
 
 /// A reader that opens the file once it exists.
 pub struct SingleFile {
@@ -34,18 +41,42 @@ impl SingleFile {
             };
             let len = file.metadata().map_err(|error| self.failed(&error))?.len();
             if len < self.start {
-                tracing::warn!(
-                    file = %self.path.display(),
-                    bytes = len,
-                    position = self.start,
-                    "file is shorter than the position read so far: reading it from the start as a new file"
-                );
-                self.start = 0;
+                self.start_over();
             }
             file.seek(SeekFrom::Start(self.start)).map_err(|error| self.failed(&error))?;
             self.open = Some((file, Lines::at(self.start)));
         }
         Ok(self.open.as_mut())
+    }
+
+    /// Checks why the open file has no new lines.
+    fn check_rotation(&mut self) -> std::io::Result<()> {
+        let Some((file, lines)) = &self.open else { return Ok(()) };
+        let open = file.metadata()?;
+        // Devices and the files in /proc always have a length of 0.
+        if (1..lines.end()).contains(&open.len()) {
+            self.start_over();
+        } else if self.path.metadata().is_ok_and(|named| named.ino() != open.ino()) {
+            let path = self.path.display();
+            warn(
+                REPLACED,
+                format!("{path} was replaced, and the new file is not read; {ROTATION_HINT}"),
+            );
+        } else {
+            resolve(REPLACED);
+        }
+        Ok(())
+    }
+
+    fn start_over(&mut self) {
+        let message = format!(
+            "{} is shorter than the position read so far: reading it from the start as a new \
+             file; {ROTATION_HINT}",
+            self.path.display()
+        );
+        warn(TRUNCATED, message);
+        self.start = 0;
+        self.open = None;
     }
 
     fn failed(&self, error: &std::io::Error) -> ConnectError {
@@ -68,6 +99,7 @@ impl LineReader for SingleFile {
                     let estimated_lines = lines.buffered_bytes() / (line.text.len() + 1) + 1;
                     found.reserve(estimated_lines.min(lines_max));
                 }
+                line.report_if_lossy(&path);
                 found.push(FileLine {
                     text: line.text,
                     key: None,
@@ -82,6 +114,9 @@ impl LineReader for SingleFile {
             if read == 0 {
                 break;
             }
+        }
+        if found.is_empty() {
+            self.check_rotation().map_err(|error| self.failed(&error))?;
         }
         Ok(found)
     }

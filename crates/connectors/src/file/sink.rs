@@ -8,9 +8,13 @@ use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connect_warnings::skipped;
 use tokio::task::spawn_blocking;
 
 use super::{FILE, file_key, one_task};
+
+const BYTES_WARNING: &str = "a value of type bytes was written as a placeholder, as in Kafka; \
+                             hint: set value.converter to StringConverter";
 
 /// Kafka's `FileStreamSinkConnector`.
 pub struct FileStreamSink;
@@ -111,6 +115,10 @@ impl SinkTask for FileSinkTask {
             for record in records {
                 match &record.value.value {
                     Value::String(line) => text.push_str(line),
+                    bytes @ Value::Bytes(_) => {
+                        skipped("bytes", BYTES_WARNING);
+                        text.push_str(&bytes.to_string());
+                    }
                     other => text.push_str(&other.to_string()),
                 }
                 text.push('\n');

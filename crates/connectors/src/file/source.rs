@@ -12,6 +12,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connect_warnings::{inherit_blocking, resolve, warn};
 use tokio::sync::mpsc;
 
 use super::path_reader::PathReader;
@@ -192,7 +193,7 @@ impl FileSourceTask {
         let (stop, stopped) = sync_channel(0);
         thread::Builder::new()
             .name("file-source".to_owned())
-            .spawn(move || read_batches(reader, lines_max, &sender, &stopped))
+            .spawn(inherit_blocking(move || read_batches(reader, lines_max, &sender, &stopped)))
             .map_err(|error| ConnectError::connect(format!("cannot start a thread: {error}")))?;
         let ended_partitions = Vec::new();
         let pending_offsets = Vec::new();
@@ -206,19 +207,17 @@ fn read_batches(
     batches: &mpsc::Sender<Result<Batch, ConnectError>>,
     stopped: &Receiver<()>,
 ) {
-    let mut is_missing = false;
     loop {
         let lines = reader.read(lines_max);
+        match reader.missing().filter(|_| lines.is_ok()) {
+            Some(file) => warn(FILE, format!("{file}: no such file, waiting for it to be created")),
+            None => resolve(FILE),
+        }
         let ended_partitions = reader.ended_partitions();
         let pending_offsets = reader.pending_offsets();
         let batch = lines.map(|lines| Batch { lines, ended_partitions, pending_offsets });
         match batch {
             Ok(batch) if batch.is_empty() => {
-                let missing = reader.missing();
-                if let Some(file) = missing.as_ref().filter(|_| !is_missing) {
-                    tracing::warn!(file, "no such file, waiting for it to be created");
-                }
-                is_missing = missing.is_some();
                 if stopped.recv_timeout(IDLE_DELAY) != Err(RecvTimeoutError::Timeout) {
                     return;
                 }

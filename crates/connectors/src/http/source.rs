@@ -24,6 +24,7 @@ use ottla_connect_api::{
 use self::config::SourceConfig;
 use self::offset::Offset;
 use self::task::HttpTask;
+use super::text::problems;
 
 /// Castorm's `HttpSourceConnector`.
 pub struct HttpSource;
@@ -65,6 +66,15 @@ impl SourceConnector for HttpSource {
             };
             Ok(Box::new(HttpTask::new(config, offset)) as Box<dyn SourceTask>)
         })
+    }
+
+    /// Loads the settings. No request is sent, because any request may have side effects.
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+        _: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move { Ok(problems(SourceConfig::new(properties))) })
     }
 
     fn exactly_once(&self, properties: &Properties) -> Option<bool> {

@@ -4,6 +4,7 @@
 use std::ops::RangeInclusive;
 
 use bytes::Bytes;
+use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigValue, HIDDEN, invalid};
 use ottla_http_client::header::{HeaderMap, HeaderName, HeaderValue, USER_AGENT};
 use ottla_http_client::{Method, Request, StatusCode};
@@ -139,6 +140,11 @@ impl StatusCodes {
     pub fn contains(&self, status: StatusCode) -> bool {
         self.0.iter().any(|range| range.contains(&status.as_u16()))
     }
+}
+
+/// Converts the result of loading a task's settings to the problems of a preflight check.
+pub fn problems<T>(loaded: Result<T, ConnectError>) -> Vec<(String, String)> {
+    loaded.err().map(|error| ("connector.class".to_owned(), error.message)).into_iter().collect()
 }
 
 /// Validates a URL setting. The error omits the URL, because webhook URLs are secrets.

@@ -13,7 +13,7 @@ use ottla_tls::ClientTls;
 
 use super::packet::TEXT_BYTES_MAX;
 
-const SERVERS: &str = "mqtt.server.uri";
+pub const SERVERS: &str = "mqtt.server.uri";
 pub const CLIENT_ID: &str = "mqtt.client.id";
 pub const CLEAN_SESSION: &str = "mqtt.clean.session.enabled";
 

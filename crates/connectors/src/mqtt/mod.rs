@@ -12,11 +12,13 @@
 //! - `packet`: packet encoding and decoding; no I/O
 //! - `connection`: the socket and authentication
 //! - `retries`: reconnect backoff and the retry time limit
+//! - `preflight`: the checks for configuration validation
 
 mod config;
 mod connection;
 pub(crate) mod packet;
 mod pending_acks;
+mod preflight;
 mod retries;
 mod session;
 mod sink;

@@ -4,6 +4,8 @@
 use std::convert::Infallible;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_warnings::{resolve, retrying, skipped, warn};
+use ottla_connectors_common::tolerance::Tolerance;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{MissedTickBehavior, interval};
 
@@ -12,6 +14,9 @@ use super::connection::Connection;
 use super::packet::{self, AckKind, Message, PACKET_BYTES_MAX, PINGREQ, Packet};
 use super::pending_acks::PendingAcks;
 use super::retries::Retries;
+
+/// The subject of warnings about the connection.
+const CONNECTION: &str = "MQTT connection";
 
 /// An event that the session sends to the task.
 pub enum Event {
@@ -34,8 +39,7 @@ pub struct Session {
     /// Whether the server is expected to have a persistent session for this client.
     pub expects_session: bool,
     pub has_subscribed: bool,
-    /// `errors.tolerance=all`
-    pub tolerates_errors: bool,
+    pub tolerance: Tolerance,
     pub retries: Retries,
     /// This also bounds `events`, because every message in that channel is tracked here.
     pub pending_acks: PendingAcks,
@@ -57,7 +61,7 @@ impl Session {
             if !error.is_retriable() {
                 return self.send_event(Event::Failed(error));
             }
-            tracing::warn!(connector = self.connector, %error, "no connection to the MQTT server, will retry");
+            retrying(CONNECTION, format!("no connection to the MQTT server, will retry: {error}"));
         }
     }
 
@@ -91,11 +95,17 @@ impl Session {
     async fn subscribe(&mut self) -> Result<Connection, ConnectError> {
         let mut connection = Connection::open(&self.config).await?;
         if self.expects_session && !connection.has_session {
-            tracing::warn!(
-                connector = self.connector,
-                client_id = self.config.client_id,
-                "the MQTT server has no session for this client: messages since its last \
-                 connection are lost"
+            let message = format!(
+                "the MQTT server has no session for client {}: messages since its last \
+                 connection are lost; hint: enable persistence on the server",
+                self.config.client_id
+            );
+            skipped(CONNECTION, message);
+        } else if self.has_subscribed && (self.config.is_clean || self.config.qos == 0) {
+            skipped(
+                CONNECTION,
+                "messages that were published while the task was disconnected are lost; hint: \
+                 set mqtt.qos=1 and mqtt.clean.session.enabled=false",
             );
         }
         self.expects_session = !self.config.is_clean;
@@ -124,15 +134,10 @@ impl Session {
             }
             Packet::Oversized(message) => {
                 let reason = format!(
-                    "a message on {} has more than {PACKET_BYTES_MAX} bytes",
+                    "it is on {} and has more than {PACKET_BYTES_MAX} bytes",
                     message.topic
                 );
-                if !self.tolerates_errors {
-                    return Err(ConnectError::data(format!(
-                        "{reason}; hint: errors.tolerance=all skips it"
-                    )));
-                }
-                tracing::warn!(connector = self.connector, reason, "MQTT message skipped");
+                self.tolerance.skip("an MQTT message", ConnectError::data(reason))?;
                 self.pending_acks.hold(&message, false);
             }
             // PUBREC is sent only after the record is written, possibly before a restart.
@@ -153,13 +158,14 @@ impl Session {
                     "{server} refused the subscription to {filter}"
                 )));
             }
+            let subject = format!("QoS of {filter}");
             if qos < self.config.qos {
-                tracing::warn!(
-                    connector = self.connector,
-                    filter,
-                    qos,
-                    "the MQTT server granted a lower QoS than mqtt.qos"
+                warn(
+                    &subject,
+                    format!("{server} granted QoS {qos} for {filter}, which is below mqtt.qos"),
                 );
+            } else {
+                resolve(&subject);
             }
         }
         tracing::info!(
@@ -168,6 +174,7 @@ impl Session {
             client_id = self.config.client_id,
             "subscribed"
         );
+        resolve(CONNECTION);
         self.retries.succeeded();
         if !std::mem::replace(&mut self.has_subscribed, true) {
             self.send_event(Event::Subscribed);

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::config::{CLIENT_ID, ClientConfig, is_text, sink_definition};
 use super::connection::Connection;
 use super::packet::{self, AckKind, Message, PAYLOAD_BYTES_MAX, PINGREQ, Packet};
+use super::preflight;
 use super::retries::Retries;
 
 /// The maximum number of unacknowledged messages for each QoS. Servers allow few at QoS 2;
@@ -75,6 +76,14 @@ impl SinkConnector for MqttSink {
             };
             Ok(Box::new(task) as Box<dyn SinkTask>)
         })
+    }
+
+    /// Checks the TLS stores and the credentials.
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move { preflight::check(&sink_definition().parse(properties)?, true).await })
     }
 }
 

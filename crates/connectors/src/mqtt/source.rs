@@ -15,6 +15,8 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
     SourceRecord, SourceTask,
 };
+use ottla_connect_warnings::inherit;
+use ottla_connectors_common::tolerance::Tolerance;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
@@ -22,6 +24,7 @@ use tokio::time::timeout;
 use super::config::{CLEAN_SESSION, ClientConfig, is_text, source_definition};
 use super::packet::Message;
 use super::pending_acks::PendingAcks;
+use super::preflight;
 use super::retries::Retries;
 use super::session::{Event, Session};
 
@@ -64,6 +67,18 @@ impl SourceConnector for MqttSource {
         Box::pin(async move {
             let task = MqttTask::start(config, offsets.offset(&partition()))?;
             Ok(Box::new(task) as Box<dyn SourceTask>)
+        })
+    }
+
+    /// Checks the TLS stores and the credentials.
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+        _: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let settings = source_definition().parse(properties)?;
+            preflight::check(&settings, settings.flag(CLEAN_SESSION)).await
         })
     }
 
@@ -115,15 +130,13 @@ impl MqttTask {
         let (event_sender, events) = mpsc::unbounded_channel();
         let (written, written_receiver) = watch::channel(0);
         let (acked_sender, acked) = watch::channel(0);
-        let tolerance = properties.get("errors.tolerance");
         let session = Session {
             connector,
             stale_filters: earlier.split(',').map(str::to_owned).filter(is_stale).collect(),
             filters,
             expects_session: is_persistent && !earlier.is_empty(),
             has_subscribed: false,
-            tolerates_errors: tolerance
-                .is_some_and(|value| value.trim().eq_ignore_ascii_case("all")),
+            tolerance: Tolerance::new(properties, &[]),
             retries: Retries::new(config.retry_time_max),
             config,
             pending_acks: PendingAcks::new(count("records.buffer.queue.size")),
@@ -142,7 +155,7 @@ impl MqttTask {
                 number: schema(SchemaType::Int32),
                 flag: schema(SchemaType::Boolean),
             },
-            session: tokio::spawn(session.run()),
+            session: tokio::spawn(inherit(session.run())),
             events,
             written,
             acked,

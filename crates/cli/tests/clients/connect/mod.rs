@@ -6,6 +6,7 @@
 //! - `responses`: REST responses, checked against `tests/golden/connect`
 //! - `buffering`: sinks that buffer records
 //! - `tasks`: tasks across restarts, crashes and errors
+//! - `warnings`: task warnings and preflight checks
 //! - `exactly_once`: exactly-once sources
 //! - `plugins`: schema registry converters, and connectors that are external programs
 
@@ -15,6 +16,7 @@ mod in_process;
 mod plugins;
 mod responses;
 mod tasks;
+mod warnings;
 pub mod worker;
 
 pub use exactly_once::committed;

@@ -28,8 +28,8 @@ const WITHOUT_TASKS: &str = "/connectors/n1";
 /// Unordered lists: connector names, offsets and topics.
 const UNORDERED: [&str; 3] = ["", "offsets", "topics"];
 
-/// Removes the parts of a JSON member that vary between runs. `name` is empty for the top-level
-/// value.
+/// Removes the parts of a JSON member that vary between runs or that only Ottla has. `name` is
+/// empty for the top-level value.
 fn comparable(name: &str, json: Json) -> Json {
     match json {
         Json::Integer(_) if name == "last_modified" => "a time".into(),
@@ -39,7 +39,7 @@ fn comparable(name: &str, json: Json) -> Json {
                 .filter(|(name, _)| {
                     !matches!(
                         name.as_str(),
-                        "documentation" | "commit" | "kafka_cluster_id" | "trace"
+                        "documentation" | "commit" | "kafka_cluster_id" | "trace" | "warnings"
                     )
                 })
                 .map(|(name, value)| {

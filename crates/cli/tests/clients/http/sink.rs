@@ -260,3 +260,31 @@ fn no_record_is_lost_over_crashes_of_server_and_worker() {
     platform.wait_for_offset("sink", "\"kafka_offset\":5");
     assert_eq!(bodies(&server.wait_for_requests("/", 6)), ["1", "2", "3", "3", "4", "5"]);
 }
+
+#[test]
+fn nulls_can_be_kept_and_retries_and_skips_are_reported() {
+    let mut server = HttpServer::start(|_, _| (400, String::new()));
+    server.stop();
+    let platform = Platform::start(&["t"]);
+    let field = json!({"field": "n", "type": "int32", "optional": true, "default": 10});
+    let value = json!({"schema": {"type": "struct", "fields": [field]}, "payload": {"n": null}});
+    platform.write("t", &[("", &value.to_string())]);
+    let settings = json!({
+        "value.converter": "JsonConverter", "value.converter.replace.null.with.default": false,
+        "request.body.format": "json", "behavior.on.error": "ignore",
+    });
+    let config = |path: &str| with(&confluent("t", &server.url(path)), settings.clone());
+    platform.create("default", &config("/default"));
+    platform.create("kept", &with(&config("/kept"), json!({"replace.null.with.default": false})));
+    let incomplete = with(&config("/"), json!({"name": "new", "auth.type": "BASIC"})).to_string();
+    let (_, response) =
+        platform.request("PUT", "/connector-plugins/HttpSink/config/validate", Some(&incomplete));
+    assert!(response.contains("Missing required configuration"), "{response}");
+    platform.wait_for_status("kept", |status| status.contains("retrying"));
+    server.restart();
+    assert_eq!(bodies(&server.wait_for_requests("/default", 1)), [r#"[{"n":10}]"#]);
+    assert_eq!(bodies(&server.wait_for_requests("/kept", 1)), [r#"[{"n":null}]"#]);
+    platform.wait_for_status("kept", |status| {
+        status.contains("by behavior.on.error") && !status.contains("retrying")
+    });
+}

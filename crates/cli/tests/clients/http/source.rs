@@ -66,7 +66,9 @@ fn each_document_comes_once_over_crashes_of_server_and_worker() {
     platform.restart_worker();
     platform.create("source", &config);
     platform.status("source", "RUNNING,RUNNING");
+    platform.wait_for_status("source", |status| status.contains("cannot read from the source"));
     server.restart();
+    platform.wait_for_status("source", |status| !status.contains("warnings"));
     platform.wait_for_offset("source", "\"key\":\"8\"");
     let first = &server.wait_for_requests("/", before + 1)[before];
     assert!(first.body.contains(&format!("[{}]", BEGIN_MS + 3000)), "{first:?}");
@@ -120,6 +122,9 @@ fn the_example_for_jira_works_as_pasted_and_a_bad_element_follows_the_tolerance(
     }
     let status = platform.status("strict", "RUNNING,FAILED");
     assert!(status.contains("element 1 of the response has the timestamp yesterday"), "{status}");
+    platform.wait_for_status("tolerant", |status| {
+        status.contains("skipped an element") && !status.contains("yesterday")
+    });
     for topic in ["topic", "tolerant"] {
         let records = payloads(&platform.values(topic, 1));
         assert_eq!((records.len(), &records[0]["key"]), (1, &json!("10002")));

@@ -15,10 +15,10 @@ use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap};
 use ottla_http_client::{HttpClient, Method};
 
 use super::api::{Api, Grant, TokenSource};
-use super::config::{OnError, SinkConfig, common_keys};
+use super::config::{OnError, REPLACE_NULL, SinkConfig, common_keys};
 use super::requests::{BodyFormat, Format, Frame, OnNull};
 use super::task::HttpTask;
-use crate::http::text::{StatusCodes, header_value, headers, validate_url};
+use crate::http::text::{StatusCodes, header_value, headers, problems, validate_url};
 
 const TLS: TlsKeys = TlsKeys("http.ssl.");
 const RENEW_ON: &str = "oauth2.token.renew.on.status.codes";
@@ -70,6 +70,14 @@ impl SinkConnector for AivenHttpSink {
             };
             Ok(Box::new(HttpTask::new(config, None)) as Box<dyn SinkTask>)
         })
+    }
+
+    /// Loads the settings. No request is sent, because any request may have side effects.
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move { Ok(problems(api(&self.config().parse(properties)?))) })
     }
 }
 
@@ -199,7 +207,8 @@ fn format(settings: &Settings, properties: &Properties) -> Format {
         batch_max,
         frame,
         body: BodyFormat::TextOrJson,
-        json: JsonConverter::without_schemas(is_set_to(settings, "decimal.format", "NUMERIC")),
+        json: JsonConverter::without_schemas(is_set_to(settings, "decimal.format", "NUMERIC"))
+            .keeping_nulls(!settings.flag(REPLACE_NULL)),
         on_null: OnNull::Fail,
     }
 }

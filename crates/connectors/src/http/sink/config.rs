@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use ottla_connect_api::config::ConfigKey;
-use ottla_connectors_common::keys::{number, text};
+use ottla_connectors_common::keys::{flag, number, text};
 
 use super::api::Api;
 use super::requests::Format;
 use crate::http::text::StatusCodes;
+
+pub const REPLACE_NULL: &str = "replace.null.with.default";
 
 /// How to handle a failed record, in addition to the worker's `errors.tolerance`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +33,7 @@ pub struct SinkConfig {
 }
 
 /// Returns the settings that both connectors define.
-pub fn common_keys() -> [ConfigKey; 6] {
+pub fn common_keys() -> [ConfigKey; 7] {
     [
         text("oauth2.client.id", "OAuth 2 client ID."),
         text("oauth2.client.secret", "OAuth 2 client secret."),
@@ -43,5 +45,7 @@ pub fn common_keys() -> [ConfigKey; 6] {
         ),
         number("retry.backoff.ms", "Initial retry backoff, which doubles up to 30 seconds.")
             .or("3000"),
+        flag(REPLACE_NULL, "Whether to replace null with the field's default in a JSON body.")
+            .or("true"),
     ]
 }

@@ -13,11 +13,11 @@ use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderMap, HeaderVa
 use ottla_http_client::{HttpClient, Method, authorization};
 
 use super::api::{Api, Grant, TokenSource};
-use super::config::{OnError, SinkConfig, common_keys};
+use super::config::{OnError, REPLACE_NULL, SinkConfig, common_keys};
 use super::reporter::{self, Reporter};
 use super::requests::{BodyFormat, Format, Frame, OnNull};
 use super::task::HttpTask;
-use crate::http::text::{StatusCodes, headers, validate_url};
+use crate::http::text::{StatusCodes, headers, problems, validate_url};
 
 const TLS: TlsKeys = TlsKeys("https.ssl.");
 const RETRY_ON: &str = "retry.on.status.codes";
@@ -81,6 +81,16 @@ impl SinkConnector for ConfluentHttpSink {
             let reporter = Reporter::open(&settings, &properties).await?;
             Ok(Box::new(HttpTask::new(config, reporter)) as Box<dyn SinkTask>)
         })
+    }
+
+    /// Loads the settings. No request is sent, because any request may have side effects.
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(
+            async move { Ok(problems(sink_config(&self.config().parse(properties)?, properties))) },
+        )
     }
 }
 
@@ -271,7 +281,7 @@ fn format(settings: &Settings, properties: &Properties) -> Format {
         batch_max: settings.number("batch.max.size").unwrap_or(1).max(1) as usize,
         frame,
         body: if is_json { BodyFormat::Json } else { BodyFormat::Text },
-        json: JsonConverter::without_schemas(true),
+        json: JsonConverter::without_schemas(true).keeping_nulls(!settings.flag(REPLACE_NULL)),
         on_null: match settings.string("behavior.on.null.values").to_ascii_lowercase().as_str() {
             "log" => OnNull::Log,
             "delete" => OnNull::Delete,

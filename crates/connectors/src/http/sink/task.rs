@@ -10,6 +10,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, RecordPosition, SinkOffsets, SinkPartition, SinkTask,
 };
+use ottla_connect_warnings::skipped;
 use ottla_connectors_common::outbound::{AttemptError, Backoff, is_transient_status};
 use ottla_http_client::{Response, StatusCode};
 use tokio::time::Instant;
@@ -239,6 +240,11 @@ impl HttpTask {
         }
         if self.config.on_error == OnError::Fail || self.config.tolerates_errors {
             self.rejected.push((position.clone(), error));
+        } else {
+            // The error may quote the record.
+            let message =
+                format!("skipped a record of topic {} by behavior.on.error", position.topic);
+            skipped(&message, &message);
         }
         Ok(())
     }

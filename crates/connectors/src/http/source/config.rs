@@ -7,9 +7,10 @@ use ottla_connect_api::config::{
     ConfigDef, ConfigKey, ConfigValue, Importance, Properties, Settings, checks, invalid,
 };
 use ottla_connectors_common::keys::{
-    self, duration, invalid_setting, is_set_to, non_empty_text, number, required, text, unsupported,
+    duration, invalid_setting, is_set_to, non_empty_text, number, required, text, unsupported,
 };
 use ottla_connectors_common::outbound::client_tls;
+use ottla_connectors_common::tolerance::Tolerance;
 use ottla_http_client::{HttpClient, Method, authorization};
 use ottla_java::date_pattern::Pattern;
 
@@ -218,8 +219,7 @@ pub struct SourceConfig {
     pub skipped: StatusCodes,
     pub interval: Duration,
     pub catch_up_interval: Duration,
-    /// `errors.tolerance=all`
-    pub tolerates_errors: bool,
+    pub tolerance: Tolerance,
 }
 
 impl SourceConfig {
@@ -266,7 +266,7 @@ impl SourceConfig {
             } else {
                 "catchup.interval.millis"
             }),
-            tolerates_errors: keys::tolerates_errors(properties),
+            tolerance: Tolerance::new(properties, &[]),
         })
     }
 }

@@ -8,6 +8,7 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct,
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
+use ottla_connect_warnings::warn;
 use ottla_connectors_common::instants::{format_instant, parse_instant};
 use ottla_java::date_pattern::Pattern;
 
@@ -116,6 +117,13 @@ impl PageFormat {
         for pointer in &self.key_pointers {
             key.push(text_at(pointer)?);
         }
+        if key.len() > 1 && key.iter().any(|part| part.is_empty() || part.contains('+')) {
+            warn(
+                "ambiguous keys",
+                "a part of a key is empty or contains the separator +, so different elements can \
+                 get the same key; hint: point http.response.record.key.pointer at a unique field",
+            );
+        }
         key.retain(|part| !part.is_empty());
         if !key.is_empty() {
             offset.0.insert(KEY.to_owned(), key.join("+"));
@@ -146,6 +154,13 @@ impl PageFormat {
         let is_descending = time(elements.first()) > time(elements.last());
         if self.order == Order::Descending || (self.order == Order::Implicit && is_descending) {
             elements.reverse();
+        }
+        if self.filter != Filter::All && !elements.is_sorted_by_key(|element| element.timestamp) {
+            warn(
+                "unsorted responses",
+                "a response was not sorted by time, so elements can be missed or repeated; hint: \
+                 request a sorted list, and check http.response.list.order.direction",
+            );
         }
         let last_time = offset.timestamp();
         let mut is_past_offset = false;
@@ -237,6 +252,23 @@ mod tests {
         let offset = Offset(members.map(|(name, text)| (name.to_owned(), text.to_owned())).into());
         let unseen = format.unseen(elements.into_iter().flatten().collect(), &offset);
         unseen.iter().map(|element| element.offset.0[KEY].clone()).collect()
+    }
+
+    #[tokio::test]
+    async fn only_unsorted_lists_and_ambiguous_keys_draw_a_warning() {
+        let settings = [
+            ("http.response.record.key.pointer", "/0,/1"),
+            ("http.response.record.timestamp.pointer", "/2"),
+        ];
+        for (body, expected) in [
+            (r#"[["a","b",2],["a","c",1]]"#, 0),
+            (r#"[["a","b",1],["a","c",3],["a","d",2]]"#, 1),
+            (r#"[["a","",1],["","a",2]]"#, 1),
+        ] {
+            let warnings = ottla_connect_warnings::Warnings::new("task");
+            warnings.scope(async { unseen_keys(&settings, body) }).await;
+            assert_eq!(warnings.list().len(), expected, "{body}");
+        }
     }
 
     #[test]

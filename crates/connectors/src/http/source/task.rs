@@ -7,9 +7,10 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::{Bytes, BytesMut};
 use ottla_connect_api::{BoxFuture, ConnectError, SourceRecord, SourceTask};
+use ottla_connect_warnings::{resolve, warn};
 use ottla_connectors_common::outbound::{AttemptError, Backoff};
-use ottla_http_client::Response;
 use ottla_http_client::header::LOCATION;
+use ottla_http_client::{Response, StatusCode};
 use tokio::time::{Instant, sleep_until, timeout};
 
 use super::config::SourceConfig;
@@ -17,6 +18,9 @@ use super::offset::Offset;
 
 /// The maximum size of a response.
 const RESPONSE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// The subject of the warning about skipped responses.
+const SKIPPED: &str = "skipped responses";
 
 /// An in-flight request.
 type Exchange = BoxFuture<'static, Result<Response<Bytes>, AttemptError>>;
@@ -91,16 +95,17 @@ impl HttpTask {
         response: Response<Bytes>,
     ) -> Result<Vec<SourceRecord>, AttemptError> {
         let body = self.body(response)?;
-        let SourceConfig { page, server, interval, catch_up_interval, tolerates_errors, .. } =
-            &self.config;
+        let SourceConfig { page, interval, catch_up_interval, tolerance, .. } = &self.config;
         let mut elements = Vec::new();
         for element in page.elements(&body)? {
             match element {
                 Ok(element) => elements.push(element),
-                Err(error) if *tolerates_errors => {
-                    tracing::warn!(%server, %error, "element skipped")
+                Err(cause) => {
+                    // The cause quotes the element, so it appears only in the trace of a failure.
+                    let error =
+                        ConnectError::data("a field is missing or the timestamp is invalid");
+                    tolerance.skip("an element of a response", error.caused_by(cause))?;
                 }
-                Err(error) => return Err(error.into()),
             }
         }
         let elements = page.unseen(elements, &self.offset);
@@ -123,6 +128,7 @@ impl HttpTask {
         let status = response.status();
         let server = &self.config.server;
         if self.config.processed.contains(status) {
+            resolve(SKIPPED);
             return Ok(response.into_body());
         }
         // Skipping a redirect would hide the fact that no records ever arrive.
@@ -131,7 +137,15 @@ impl HttpTask {
             return Err(ConnectError::connect(message).into());
         }
         if self.config.skipped.contains(status) {
-            tracing::info!(%server, %status, "response skipped by http.response.policy.codes.skip");
+            if status.is_success() || status == StatusCode::NOT_MODIFIED {
+                resolve(SKIPPED);
+            } else {
+                let setting = "http.response.policy.codes.skip";
+                warn(
+                    SKIPPED,
+                    format!("no records arrive: {server} answers {status}, which is in {setting}"),
+                );
+            }
             return Ok(Bytes::new());
         }
         Err(AttemptError::from_response(server, &response))
