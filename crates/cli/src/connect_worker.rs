@@ -153,6 +153,7 @@ pub(crate) fn plugins() -> Plugins {
         .with_sink(ottla_connectors::AivenHttpSink)
         .with_sink(ottla_connectors::AivenJdbcSink)
         .with_source(ottla_connectors::AivenJdbcSource)
+        .with_sink(ottla_connectors::DebeziumJdbcSink)
         .with_sink(ottla_connectors::ConfluentHttpSink)
         .with_sink(ottla_connectors::SearchSink::ELASTICSEARCH)
         .with_sink(ottla_connectors::SearchSink::OPENSEARCH)

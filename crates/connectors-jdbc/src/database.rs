@@ -5,13 +5,17 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{
     ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
 };
+use ottla_connect_warnings::warn;
 use ottla_connectors_cdc::keys::no_classes;
+use ottla_connectors_common::keys::is_set_to;
 use ottla_connectors_common::zone::Zone;
 use ottla_connectors_mysql as mysql;
 use ottla_connectors_postgres as postgres;
 
 /// Setting for the time zone of columns that do not store a zone.
 pub const TIME_ZONE: &str = "db.timezone";
+
+const CALENDAR: &str = "date.calendar.system";
 
 const POSTGRES: &str = "PostgreSqlDatabaseDialect";
 const MYSQL: &str = "MySqlDatabaseDialect";
@@ -32,7 +36,7 @@ pub enum Database {
 }
 
 /// Returns the connection settings.
-pub fn keys() -> [ConfigKey; 6] {
+pub fn keys() -> [ConfigKey; 7] {
     let text = |name, text| ConfigKey::new(name, ConfigType::String, text);
     [
         text(
@@ -53,6 +57,15 @@ pub fn keys() -> [ConfigKey; 6] {
             .check(|name, value| {
                 Zone::parse(name, &value.to_property().unwrap_or_default()).map(drop)
             }),
+        text(
+            CALENDAR,
+            "Calendar of dates before 1582. LEGACY is not supported and causes a warning.",
+        )
+        .importance(Importance::Low)
+        .or("PROLEPTIC_GREGORIAN")
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["LEGACY", "PROLEPTIC_GREGORIAN"])
+        }),
         text("jdbc.credentials.provider.class", "Java class that provides credentials.")
             .importance(Importance::Low)
             .or("")
@@ -90,7 +103,15 @@ impl Database {
             Database::MySql(_) => mysql::client::is_driver_key,
         };
         for key in properties.keys().filter(|key| is_driver_key(key) && !is_read(key)) {
-            tracing::warn!(key, "property of another database's JDBC driver has no effect");
+            warn(key, format_args!("{key} has no effect: it belongs to another database's driver"));
+        }
+        if is_set_to(settings, CALENDAR, "LEGACY") {
+            warn(
+                CALENDAR,
+                format_args!(
+                    "{CALENDAR}=LEGACY has no effect: dates before 1582 are Gregorian too"
+                ),
+            );
         }
         match settings.string("dialect.name") {
             named if named.is_empty() || named == dialect => Ok(database),

@@ -16,6 +16,15 @@ pub trait Dialect: Sized + Send + 'static {
     /// defaults and triggers behave as they do for the database's other clients.
     fn open(server: &Self::Server) -> impl Future<Output = Result<Self, ConnectError>> + Send;
 
+    /// Begins a transaction, which the caller ends with `COMMIT`.
+    fn begin(&mut self) -> impl Future<Output = Result<(), Self::Error>> + Send;
+
+    /// Runs a query with a small result. `None` represents null.
+    fn query(
+        &mut self,
+        sql: &str,
+    ) -> impl Future<Output = Result<Vec<Vec<Option<String>>>, Self::Error>> + Send;
+
     /// Runs a statement that takes no parameters and returns no rows.
     fn run(&mut self, sql: &str) -> impl Future<Output = Result<(), Self::Error>> + Send;
 

@@ -39,6 +39,15 @@ const COPY_BOTH: u8 = b'W';
 /// The server's response when it accepts TLS.
 const TLS_ACCEPTED: u8 = b'S';
 
+/// Server parameters that select the text formats that the connectors parse.
+pub const FORMATS: [(&str, &str); 4] = [
+    ("IntervalStyle", "postgres"),
+    ("extra_float_digits", "3"),
+    ("bytea_output", "hex"),
+    // This makes `money` values use a decimal point.
+    ("lc_monetary", "C"),
+];
+
 /// A row's values as strings; `None` represents null.
 pub type Row = Vec<Option<String>>;
 
@@ -72,15 +81,15 @@ impl fmt::Debug for Connection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
     Queries,
-    /// Queries that involve the user's SQL. The session keeps the server's time zone and day/month
-    /// order.
+    /// Queries that involve the user's SQL and may pass through a connection pooler. The session
+    /// keeps the server's defaults, so each transaction must set the [`FORMATS`].
     UserQueries,
     /// Queries and replication commands.
     Replication,
 }
 
 impl Connection {
-    /// Connects and logs in. The session uses ISO dates and times, in UTC except for
+    /// Connects and logs in. The session uses ISO dates and times, in UTC, except for
     /// [`Purpose::UserQueries`].
     pub async fn open(server: &Server, purpose: Purpose) -> Result<Connection, PgError> {
         let attempts = if server.host.starts_with('/') {
@@ -120,11 +129,6 @@ impl Connection {
             let mut connection =
                 Connection { stream, input: BytesMut::new(), output: BytesMut::new() };
             connection.log_in(server, purpose).await?;
-            if purpose == Purpose::UserQueries {
-                // As a startup parameter, this would override the day and month order set for the
-                // database or role.
-                connection.query("SET DateStyle = ISO").await?;
-            }
             Ok(connection)
         };
         timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|_| {
@@ -138,13 +142,9 @@ impl Connection {
             ("database", server.database.as_str()),
             ("application_name", "ottla"),
             ("client_encoding", "UTF8"),
-            ("IntervalStyle", "postgres"),
-            ("extra_float_digits", "3"),
-            ("bytea_output", "hex"),
-            // This makes `money` values use a decimal point.
-            ("lc_monetary", "C"),
         ];
         if purpose != Purpose::UserQueries {
+            parameters.extend(FORMATS);
             parameters.extend([("DateStyle", "ISO, MDY"), ("TimeZone", "UTC")]);
         }
         parameters

@@ -73,6 +73,11 @@ impl PgError {
     pub(crate) fn is_transient(&self) -> bool {
         match self {
             PgError::Io(error) => TlsFailure::of(error).is_none(),
+            // PgBouncer uses this code for all of its errors.
+            PgError::Server { code, message, .. } if code == "08P01" => {
+                let permanent = ["startup parameter", "authentication failed", "no such database"];
+                !permanent.iter().any(|words| message.contains(words))
+            }
             PgError::Server { code, .. } => {
                 // Connection errors, insufficient resources, deadlocks and shutdown.
                 const CLASSES: [&str; 4] = ["08", "53", "40", "57P"];

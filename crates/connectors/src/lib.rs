@@ -25,7 +25,9 @@ pub use file::{FileStreamSink, FileStreamSource};
 pub use http::{AivenHttpSink, ConfluentHttpSink, HttpSource};
 pub use mqtt::{MqttSink, MqttSource};
 pub use ottla_connectors_clickhouse::ClickHouseSink;
-pub use ottla_connectors_jdbc::{AivenJdbcSink, AivenJdbcSource, JdbcSink, JdbcSource};
+pub use ottla_connectors_jdbc::{
+    AivenJdbcSink, AivenJdbcSource, DebeziumJdbcSink, JdbcSink, JdbcSource,
+};
 pub use ottla_connectors_mongodb::{MongoSink, MongoSource};
 pub use ottla_connectors_mysql::BinlogSource;
 pub use ottla_connectors_opensearch::SearchSink;

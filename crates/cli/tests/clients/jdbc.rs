@@ -1,15 +1,19 @@
-//! JDBC connector checks that apply to every database: time zones, and the columns used by `mode`.
+//! JDBC connector checks that apply to every database. This file covers time zones and the columns
+//! used by `mode`.
 //!
 //! The server's time zone is currently UTC-5. For MySQL and MariaDB, which convert instants to
 //! local time and back, it was UTC-4 until 2024-11-03 06:00 UTC, like New York's.
 
+mod debezium;
+mod losses;
+
 use ottla_connect::api::json::Json;
 
-use crate::stores::{Platform, until};
+use crate::stores::{Platform, json, until};
 
-const SOURCE: &str =
+pub const SOURCE: &str =
     "connector.class=io.confluent.connect.jdbc.JdbcSourceConnector\npoll.interval.ms=100";
-const SINK: &str = "connector.class=io.confluent.connect.jdbc.JdbcSinkConnector";
+pub const SINK: &str = "connector.class=io.confluent.connect.jdbc.JdbcSinkConnector";
 const TOPICS: [&str; 10] = [
     "daily-dated",
     "limited-tied",
@@ -44,7 +48,8 @@ pub struct TestDatabase<'a> {
 impl TestDatabase<'_> {
     /// Runs all checks.
     pub fn check(&self) {
-        let mut platform = Platform::start(&TOPICS);
+        let mut platform =
+            Platform::start(&[&TOPICS[..], &losses::TOPICS, &debezium::TOPICS].concat());
         self.new_rows_are_found_on_the_clock_of_the_server(&platform);
         self.queries_run_in_the_zone_of_the_server(&platform);
         self.columns_of_the_mode_are_checked(&platform);
@@ -52,6 +57,8 @@ impl TestDatabase<'_> {
         self.numbered_rows_with_todays_date_are_read_today(&platform);
         self.written_times_keep_their_meaning(&platform);
         self.read_times_keep_their_meaning_over_a_restart(&mut platform);
+        self.check_losses(&platform);
+        self.check_debezium_sink(&platform);
     }
 
     fn source(&self, platform: &Platform, name: &str, extra: &str) {
@@ -59,6 +66,16 @@ impl TestDatabase<'_> {
             name,
             &format!("{SOURCE}\n{}\ntopic.prefix={name}-\n{extra}", self.connection),
         );
+    }
+
+    /// Waits until a query returns the expected rows, which are separated by commas.
+    fn expect(&self, platform: &Platform, connector: &str, query: &str, expected: &str) {
+        let rows = || {
+            let status = status(platform, connector);
+            assert!(!status.contains("FAILED"), "{status}");
+            (self.sql)(query).replace('\n', ", ")
+        };
+        until(rows, |rows| rows == expected);
     }
 
     /// A row with a future timestamp would move the offset past rows inserted before that time.
@@ -253,9 +270,37 @@ impl TestDatabase<'_> {
     }
 }
 
+pub fn status(platform: &Platform, connector: &str) -> String {
+    platform.worker().send("GET", &format!("/connectors/{connector}/status"), None).1
+}
+
+/// Checks that a new connector's task fails for this reason.
+pub fn assert_fails(platform: &Platform, name: &str, settings: &str, reason: &str) {
+    platform.configure(name, settings);
+    let status = platform.worker().wait_for_states(name, "RUNNING,FAILED");
+    assert!(status.contains(reason), "{status}");
+}
+
+/// Checks that validation reports the reason for which the task then fails.
+pub fn assert_invalid(platform: &Platform, name: &str, settings: &str, reason: &str) {
+    let class =
+        settings.lines().find_map(|line| line.strip_prefix("connector.class=")).expect("a class");
+    let path = format!("/connector-plugins/{class}/config/validate");
+    let response = platform.worker().send("PUT", &path, Some(&json(name, settings))).1;
+    assert!(response.contains(reason), "{response}");
+    assert_fails(platform, name, settings, reason);
+}
+
+/// Formats a struct as `JsonConverter` does.
+fn with_schema(name: &str, fields: &str, payload: &str) -> String {
+    format!(
+        r#"{{"schema":{{"type":"struct","name":"{name}","fields":[{fields}]}},"payload":{payload}}}"#
+    )
+}
+
 /// Waits until a field has this many distinct values in a topic, and returns them in order of first
 /// appearance.
-fn numbers(platform: &Platform, topic: &str, field: &str, count: usize) -> Vec<i64> {
+pub fn numbers(platform: &Platform, topic: &str, field: &str, count: usize) -> Vec<i64> {
     let distinct = |records: &[ottla_client::ConsumerRecord]| {
         let mut numbers = Vec::new();
         for record in records {

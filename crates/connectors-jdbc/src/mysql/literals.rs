@@ -85,7 +85,8 @@ fn plain(value: &Value, schema: &Schema, kind: &str) -> Result<Option<Plain>, Co
         Value::Bytes(bytes) => Plain::Bytes(bytes.to_vec()),
         Value::Array(items) => Plain::Text(array(items, schema)?),
         Value::Struct(parts) => structure(parts, schema).ok_or_else(unsupported)?,
-        Value::Date(_) | Value::Map(_) => return Err(unsupported()),
+        Value::Map(entries) => Plain::Text(object(entries).ok_or_else(unsupported)?),
+        Value::Date(_) => return Err(unsupported()),
     }))
 }
 
@@ -170,6 +171,15 @@ fn array(items: &[Value], schema: &Schema) -> Result<String, ConnectError> {
     };
     let items = items.iter().map(item).collect::<Result<Vec<String>, ConnectError>>()?;
     Ok(format!("[{}]", items.join(",")))
+}
+
+/// Formats a map of strings as JSON.
+fn object(entries: &[(Value, Value)]) -> Option<String> {
+    let member = |(key, value): &(Value, Value)| {
+        let value = if value.is_null() { Json::Null } else { value.as_str()?.into() };
+        Some((key.as_str()?.to_owned(), value))
+    };
+    Some(Json::Object(entries.iter().map(member).collect::<Option<_>>()?).to_string())
 }
 
 /// Converts a variable-scale decimal or a geometry.

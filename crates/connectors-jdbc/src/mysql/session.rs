@@ -30,6 +30,14 @@ impl Dialect for MySql {
         Ok(MySql { connection, has_rows: false })
     }
 
+    async fn begin(&mut self) -> Result<(), MySqlError> {
+        self.run("BEGIN").await
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Vec<Row>, MySqlError> {
+        self.connection.query(sql).await
+    }
+
     async fn run(&mut self, sql: &str) -> Result<(), MySqlError> {
         self.connection.execute(sql).await.map(drop)
     }

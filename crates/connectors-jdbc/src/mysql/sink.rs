@@ -8,10 +8,10 @@ use ottla_connect_api::data::{Schema, Value};
 use ottla_connectors_mysql::client::{Flavor, MySqlError, Row};
 
 use super::session::{MySql, cell};
-use super::{literals, types};
+use super::{debezium_types, literals, types};
 use crate::sink::{
-    Action, ColumnTimes, ExistingColumn, KeyMode, Run, SinkColumn, SinkConfig, SinkDialect,
-    WriteError, statements,
+    Action, ColumnTimes, ExistingColumn, InsertMode, KeyMode, Run, SinkColumn, SinkConfig,
+    SinkDialect, WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
@@ -41,14 +41,23 @@ const INDEX_COLUMN: usize = 4;
 impl SinkDialect for MySql {
     const HAS_TRANSACTIONAL_DDL: bool = false;
     const CHECK_CONSTRAINTS: Option<&'static str> = None;
+    const IGNORES_COLUMN_CASE: bool = true;
 
-    fn table(full: &str) -> TableName {
+    fn table(full: &str, _folds_case: bool) -> TableName {
         match TableName::parse(full, Self::QUOTE) {
             (table, ..=2) => table,
             // Debezium's topic names include the source database. Ignore it, or a sink on the same
             // server would write to the source tables.
             (table, _) => TableName { schema: None, ..table },
         }
+    }
+
+    fn stored_name(name: &str, _folds_case: bool) -> String {
+        name.to_owned()
+    }
+
+    fn debezium_type_of(column: &SinkColumn) -> Option<String> {
+        debezium_types::type_of(column)
     }
 
     fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String> {
@@ -108,9 +117,11 @@ impl SinkDialect for MySql {
                 matches!(row.get(DEFAULT), Some(Some(_))) || !cell(row, EXTRA).is_empty();
             // A primary key column cannot be made nullable.
             let is_required = cell(row, NULL) == "NO" && !is_filled && cell(row, KEY) != "PRI";
+            let kind = cell(row, TYPE).to_lowercase();
+            let precision = types::precision_of(&kind);
             (
                 cell(row, NAME).to_owned(),
-                ExistingColumn { kind: cell(row, TYPE).to_lowercase(), is_required },
+                ExistingColumn { kind, is_required, is_identity: false, precision },
             )
         };
         Ok(rows.iter().map(column).collect())
@@ -137,11 +148,15 @@ impl SinkDialect for MySql {
         ))
     }
 
-    async fn upsert_warning(
+    async fn table_warning(
         &mut self,
+        config: &SinkConfig,
         table: &str,
         columns: &[SinkColumn],
     ) -> Result<Option<String>, MySqlError> {
+        if config.insert_mode != InsertMode::Upsert {
+            return Ok(None);
+        }
         let rows =
             self.connection.query(&format!("SHOW INDEX FROM {table} WHERE Non_unique = 0")).await?;
         let mut indexes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
@@ -289,7 +304,7 @@ mod tests {
 
     #[test]
     fn debezium_topics_do_not_select_a_database() {
-        let name = |full| MySql::table(full).full_name();
+        let name = |full| MySql::table(full, false).full_name();
         assert_eq!(
             ["srv.shop.orders", "shop.orders", "`a.b.c`"].map(name),
             ["orders", "shop.orders", "a.b.c"]

@@ -86,7 +86,8 @@ impl SourceDialect for MySql {
 
     fn value(column: &SourceColumn<ColumnType>, raw: &[u8]) -> Result<Value, String> {
         read(column.form, &column.schema, raw).ok_or_else(|| {
-            format!("{} is not a valid {}", String::from_utf8_lossy(raw), column.schema.kind.name())
+            let kind = column.schema.name.as_deref().unwrap_or(column.schema.kind.name());
+            format!("the value is not a valid {kind} (`query` can cast the column to CHAR)")
         })
     }
 
@@ -103,6 +104,27 @@ impl SourceDialect for MySql {
             name: cell(row, 1).to_owned(),
         };
         Ok(self.connection.query(sql).await?.iter().filter(is_included).map(name).collect())
+    }
+
+    async fn hides_rows(&mut self, _table: &TableName) -> Result<bool, MySqlError> {
+        Ok(false)
+    }
+
+    async fn may_repeat(&mut self, table: &TableName, column: &str) -> Result<bool, MySqlError> {
+        let is_table = format!(
+            "table_schema = {} AND table_name = {}",
+            client::quoted_text(table.schema.as_deref().unwrap_or_default()),
+            client::quoted_text(&table.name)
+        );
+        let column = client::quoted_text(column);
+        let sql = format!(
+            "SELECT 1 FROM information_schema.columns \
+             WHERE {is_table} AND column_name = {column} AND extra NOT LIKE '%auto_increment%' \
+             AND EXISTS (SELECT 1 FROM information_schema.tables WHERE {is_table} AND table_type <> 'VIEW') \
+             AND NOT EXISTS (SELECT 1 FROM information_schema.statistics WHERE {is_table} AND non_unique = 0 \
+               GROUP BY index_name HAVING count(*) = 1 AND min(column_name) = {column})"
+        );
+        Ok(!self.connection.query(&sql).await?.is_empty())
     }
 
     async fn columns(
@@ -220,18 +242,20 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8]) -> Option<Value> {
     fn number<T: FromStr>(raw: &[u8]) -> Option<T> {
         std::str::from_utf8(raw).ok()?.parse().ok()
     }
-    // A date with a zero component becomes null, or the Unix epoch in a NOT NULL column.
-    let date =
-        |ms: Option<i64>| ms.or((!schema.optional).then_some(0)).map_or(Value::Null, Value::Date);
+    // The zero date means "no date". A date that is only partly zero has no equivalent.
+    let is_zero = || !raw.iter().any(|byte| matches!(byte, b'1'..=b'9'));
+    let date = |ms: Option<i64>| {
+        ms.map(Value::Date).or_else(|| (schema.optional && is_zero()).then_some(Value::Null))
+    };
     let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));
     Some(match (form, schema.kind) {
         (ColumnType::Decimal, _) => {
             long_decimal::value(std::str::from_utf8(raw).ok()?, schema.scale()?)?
         }
-        (ColumnType::Date, _) => day(Date::parse(raw)?),
+        (ColumnType::Date, _) => day(Date::parse(raw)?)?,
         (ColumnType::Year, _) => match number(raw)? {
-            0 => date(None),
-            year => day(Date { year, month: 1, day: 1 }),
+            0 => date(None)?,
+            year => day(Date { year, month: 1, day: 1 })?,
         },
         (ColumnType::Time, _) => {
             let text = std::str::from_utf8(raw).ok()?;
@@ -240,10 +264,10 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8]) -> Option<Value> {
         }
         (ColumnType::Timestamp, _) => {
             let us = MySql::instant_us(std::str::from_utf8(raw).ok()?)?;
-            date((us != 0).then_some(us / 1000))
+            date((us != 0).then_some(us / 1000))?
         }
         (ColumnType::DateTime, _) => {
-            date(DateTime::parse(raw)?.epoch_us().map(|us| us.div_euclid(1000)))
+            date(DateTime::parse(raw)?.epoch_us().map(|us| us.div_euclid(1000)))?
         }
         (_, SchemaType::Int8) => Value::Int8(number(raw)?),
         (_, SchemaType::Int16) => Value::Int16(number(raw)?),

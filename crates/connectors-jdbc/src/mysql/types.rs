@@ -2,6 +2,7 @@
 
 use ottla_connect_api::data::{Schema, SchemaType, logical};
 
+use crate::precision::{Precision, type_argument};
 use crate::sink::SinkColumn;
 
 /// Maximum length of a string key column, in characters.
@@ -90,6 +91,20 @@ fn fixed_type(schema: &Schema) -> Option<String> {
 /// Strips the length and attributes from a type: `int(10) unsigned` becomes `int`.
 pub fn base(kind: &str) -> &str {
     kind.split(['(', ' ']).next().unwrap_or(kind)
+}
+
+/// Returns the precision to which a type rounds values, even in strict mode.
+pub fn precision_of(kind: &str) -> Option<Precision> {
+    let scale = |index| type_argument(kind, index).map(Precision::Scale);
+    Some(match base(kind) {
+        "tinyint" | "smallint" | "mediumint" | "int" | "bigint" => Precision::Scale(0),
+        "decimal" => scale(1)?,
+        "time" | "datetime" | "timestamp" => scale(0).unwrap_or(Precision::Scale(0)),
+        "date" => Precision::Day,
+        "float" => scale(1).unwrap_or(Precision::Float),
+        "double" => scale(1).unwrap_or(Precision::Double),
+        _ => return None,
+    })
 }
 
 /// Returns true if MySQL accepts a default for this type only as an expression.

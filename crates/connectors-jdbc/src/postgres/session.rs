@@ -1,9 +1,14 @@
 //! The JDBC connectors' connection to PostgreSQL, and its error classification.
+//!
+//! A pooler such as PgBouncer rejects most startup parameters, and may run each transaction in a
+//! different session that it shares with other clients. Settings are therefore local to each
+//! transaction.
 
 use ottla_connect_api::ConnectError;
-use ottla_connectors_postgres::connection::{Connection, Purpose};
+use ottla_connectors_postgres::connection::{Connection, FORMATS, Purpose, Row};
 use ottla_connectors_postgres::error::{PgError, failed};
 use ottla_connectors_postgres::settings::Server;
+use ottla_connectors_postgres::source::catalog::literal;
 use ottla_connectors_postgres::source::types::PgTypes;
 
 use crate::{DatabaseError, Dialect};
@@ -13,6 +18,26 @@ pub struct Postgres {
     pub(super) connection: Connection,
     /// The database's types, loaded when the source first needs them.
     pub(super) types: PgTypes,
+    /// Statements that begin a transaction and apply its settings. They return one row.
+    pub(super) begin_sql: String,
+}
+
+impl Postgres {
+    /// Returns true if row-level security may hide some of a table's rows from this user. `table`
+    /// is the name as written in SQL.
+    pub(super) async fn has_row_filter(&mut self, table: &str) -> Result<bool, PgError> {
+        // All rows are visible if a permissive policy and all restrictive policies are `true`.
+        let sql = format!(
+            "WITH policies AS (SELECT polpermissive, pg_get_expr(polqual, polrelid) = 'true' AS is_open \
+               FROM pg_policy WHERE polrelid = to_regclass({0}) AND polcmd IN ('r', '*') \
+               AND EXISTS (SELECT FROM unnest(polroles) r WHERE r = 0 OR pg_has_role(r, 'USAGE'))) \
+             SELECT 1 WHERE row_security_active(to_regclass({0})::oid) \
+             AND (NOT EXISTS (SELECT FROM policies WHERE polpermissive AND is_open) \
+               OR EXISTS (SELECT FROM policies WHERE NOT polpermissive AND NOT is_open))",
+            literal(table)
+        );
+        Ok(!self.connection.query(&sql).await?.is_empty())
+    }
 }
 
 impl Dialect for Postgres {
@@ -22,9 +47,27 @@ impl Dialect for Postgres {
 
     async fn open(server: &Server) -> Result<Postgres, ConnectError> {
         let context = format!("cannot connect to database {} on {}", server.database, server.host);
+        let mut server = server.clone();
+        let search_path = server.session.extract_if(.., |(name, _)| *name == "search_path").last();
+        let settings: Vec<String> = FORMATS
+            .into_iter()
+            // This keeps the order of day and month that is set for the database or role.
+            .chain([("DateStyle", "ISO")])
+            .chain(search_path.iter().map(|(name, path)| (*name, path.as_str())))
+            .map(|(name, value)| format!("set_config('{name}', {}, true)", literal(value)))
+            .collect();
+        let begin_sql = format!("BEGIN; SELECT {}", settings.join(", "));
         let connection =
-            Connection::open(server, Purpose::UserQueries).await.map_err(failed(&context))?;
-        Ok(Postgres { connection, types: PgTypes::new() })
+            Connection::open(&server, Purpose::UserQueries).await.map_err(failed(&context))?;
+        Ok(Postgres { connection, types: PgTypes::new(), begin_sql })
+    }
+
+    async fn begin(&mut self) -> Result<(), PgError> {
+        self.connection.query(&self.begin_sql).await.map(drop)
+    }
+
+    async fn query(&mut self, sql: &str) -> Result<Vec<Row>, PgError> {
+        self.connection.query(sql).await
     }
 
     async fn run(&mut self, sql: &str) -> Result<(), PgError> {

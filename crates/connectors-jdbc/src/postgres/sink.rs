@@ -9,22 +9,37 @@ use ottla_connectors_postgres::connection::Row;
 use ottla_connectors_postgres::error::PgError;
 use ottla_connectors_postgres::source::catalog::literal;
 
-use super::{Postgres, values};
+use super::{Postgres, debezium_types, values};
+use crate::precision::{Precision, type_argument};
 use crate::sink::{
-    Action, ColumnTimes, ExistingColumn, Run, SinkColumn, SinkConfig, SinkDialect, WriteError,
-    statements,
+    Action, ColumnTimes, ExistingColumn, InsertMode, Run, SinkColumn, SinkConfig, SinkDialect,
+    WriteError, statements,
 };
 use crate::{Dialect as _, Quotes, TableName};
 
 /// SQLSTATE for a null value in a `NOT NULL` column.
 const NOT_NULL_VIOLATION: &str = "23502";
+/// Length to which the server truncates identifiers.
+const NAME_BYTES_MAX: usize = 63;
 
 impl SinkDialect for Postgres {
     const HAS_TRANSACTIONAL_DDL: bool = true;
     const CHECK_CONSTRAINTS: Option<&'static str> = Some("SET CONSTRAINTS ALL IMMEDIATE");
+    const IGNORES_COLUMN_CASE: bool = false;
 
-    fn table(full: &str) -> TableName {
-        TableName::parse(full, Self::QUOTE).0
+    fn table(full: &str, folds_case: bool) -> TableName {
+        let TableName { schema, name } = TableName::parse(full, Self::QUOTE).0;
+        let stored = |name: String| Self::stored_name(&name, folds_case);
+        TableName { schema: schema.map(stored), name: stored(name) }
+    }
+
+    fn stored_name(name: &str, folds_case: bool) -> String {
+        let name = (0..=NAME_BYTES_MAX).rev().find_map(|end| name.get(..end)).unwrap_or(name);
+        if folds_case { name.to_ascii_lowercase() } else { name.to_owned() }
+    }
+
+    fn debezium_type_of(column: &SinkColumn) -> Option<String> {
+        debezium_types::type_of(&column.schema)
     }
 
     fn type_of(&self, column: &SinkColumn, _all: &[SinkColumn]) -> Option<String> {
@@ -34,9 +49,16 @@ impl SinkDialect for Postgres {
     fn default_of(
         value: &Value,
         schema: &Schema,
-        _kind: &str,
+        kind: &str,
     ) -> Result<Option<String>, ConnectError> {
-        Ok(values::text(value, schema, "")?.as_deref().map(literal))
+        // Only these types have a syntax that differs from that of their field.
+        let kind = match kind.split('(').next() {
+            Some("bit" | "varbit") => "bit",
+            Some("hstore") => "hstore",
+            Some("bigint") => "bigint",
+            _ => "",
+        };
+        Ok(values::text(value, schema, kind)?.as_deref().map(literal))
     }
 
     fn times_of(kind: &str) -> ColumnTimes {
@@ -60,14 +82,24 @@ impl SinkDialect for Postgres {
         // are written.
         let sql = format!(
             "SELECT attname, format_type(CASE WHEN typtype = 'd' AND typcategory = 'D' THEN typbasetype ELSE atttypid END, -1), \
-             attnotnull AND NOT atthasdef AND attidentity = '' FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
+             attnotnull AND NOT atthasdef AND attidentity = '', attidentity = 'a', \
+             CASE WHEN typtype = 'd' THEN format_type(typbasetype, typtypmod) ELSE format_type(atttypid, atttypmod) END \
+             FROM pg_attribute JOIN pg_type t ON t.oid = atttypid \
              WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped",
             literal(table)
         );
         let column = |row: Row| {
             let mut cells = row.into_iter().map(Option::unwrap_or_default);
             let name = cells.next()?;
-            Some((name, ExistingColumn { kind: cells.next()?, is_required: cells.next()? == "t" }))
+            Some((
+                name,
+                ExistingColumn {
+                    kind: cells.next()?,
+                    is_required: cells.next()? == "t",
+                    is_identity: cells.next()? == "t",
+                    precision: precision_of(&cells.next()?),
+                },
+            ))
         };
         Ok(self.connection.query(&sql).await?.into_iter().filter_map(column).collect())
     }
@@ -81,14 +113,17 @@ impl SinkDialect for Postgres {
         Ok(format!("ALTER TABLE {table} ALTER {} DROP NOT NULL", quotes.name(column)))
     }
 
-    async fn upsert_warning(
+    async fn table_warning(
         &mut self,
-        _table: &str,
+        config: &SinkConfig,
+        table: &str,
         _columns: &[SinkColumn],
     ) -> Result<Option<String>, PgError> {
-        // ON CONFLICT specifies the key, so the statement fails if no index matches it or if
-        // another unique index is violated.
-        Ok(None)
+        // An upsert fails if no index matches its key, or if the existing row is hidden.
+        let searches_rows = config.deletes || config.insert_mode == InsertMode::Update;
+        let warning = "updates and deletes miss the rows that row-level security hides; \
+                       hint: give the user BYPASSRLS";
+        Ok((searches_rows && self.has_row_filter(table).await?).then(|| warning.to_owned()))
     }
 
     async fn write(&mut self, quotes: Quotes, run: &Run) -> Result<(), WriteError> {
@@ -102,12 +137,28 @@ impl SinkDialect for Postgres {
     }
 }
 
+/// Returns the precision of a declared type. Integer types reject fractions by themselves.
+fn precision_of(declared: &str) -> Option<Precision> {
+    Some(match declared.split(['(', ' ', '[']).next()? {
+        "numeric" => Precision::Scale(type_argument(declared, 1)?),
+        "money" => Precision::Scale(2),
+        "time" | "timestamp" => Precision::Scale(type_argument(declared, 0).unwrap_or(6)),
+        "date" => Precision::Day,
+        "real" => Precision::Float,
+        "double" => Precision::Double,
+        _ => return None,
+    })
+}
+
 /// Builds the statement that is executed for each row of a run.
 fn statement(quotes: Quotes, run: &Run) -> String {
     let placeholders: Vec<String> =
         (1..=run.columns.len()).map(|index| format!("${index}")).collect();
     let placeholders: Vec<&str> = placeholders.iter().map(String::as_str).collect();
-    let insert = statements::insert(quotes, run);
+    let mut insert = statements::insert(quotes, run);
+    if run.columns.iter().any(|column| column.is_identity) {
+        insert.push_str(" OVERRIDING SYSTEM VALUE");
+    }
     match run.action {
         Action::Insert => format!("{insert} VALUES ({})", placeholders.join(",")),
         Action::Upsert => {

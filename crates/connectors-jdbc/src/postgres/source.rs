@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use ottla_connect_api::data::{Schema, Value};
+use ottla_connect_api::data::{Schema, SchemaType, Value};
 use ottla_connectors_common::time::{self, DAY_US};
+use ottla_connectors_postgres::connection::Connection;
 use ottla_connectors_postgres::error::PgError;
 use ottla_connectors_postgres::source::catalog;
 use ottla_connectors_postgres::source::types::{
@@ -12,6 +13,7 @@ use ottla_connectors_postgres::source::types::{
 
 use super::Postgres;
 use super::values::in_utc;
+use crate::precision::Precision;
 use crate::source::{
     Clock, ColumnRole, NumericMapping, Origin, Row, RowTime, SourceColumn, SourceDialect,
     TableType, TimeKind,
@@ -21,9 +23,27 @@ use crate::{Dialect as _, Quotes, TableName};
 /// OIDs of `timestamp` and `timestamptz`, which this source represents in the same way.
 const TIMESTAMP: u32 = 1114;
 const TIMESTAMPTZ: u32 = 1184;
+/// OID of `text`, which represents the types that have no equivalent in Kafka Connect.
+const TEXT: u32 = 25;
+const QUOTES: Quotes = Quotes(Some(Postgres::QUOTE));
+
+/// A column of a table or query.
+struct Column {
+    name: String,
+    type_id: u32,
+    modifier: i32,
+    is_required: bool,
+}
+
+/// How a column's values are parsed.
+pub struct Form {
+    converter: ColumnConverter,
+    /// Whether the values are decimals that are read as doubles, but must not be rounded.
+    is_exact_double: bool,
+}
 
 impl SourceDialect for Postgres {
-    type Form = ColumnConverter;
+    type Form = Form;
 
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
         let has_instant = columns.iter().any(|(_, kind)| *kind == TimeKind::Instant);
@@ -49,14 +69,15 @@ impl SourceDialect for Postgres {
     }
 
     async fn clock(&mut self) -> Result<Clock, PgError> {
-        let rows = self.connection.query("SELECT now(), localtimestamp").await?;
-        let us = |index: usize| time::timestamp_us(rows.first()?.get(index)?.as_deref()?);
+        let sql = format!("{}; SELECT now(), localtimestamp; COMMIT", self.begin_sql);
+        let rows = self.connection.query(&sql).await?;
+        let us = |index: usize| time::timestamp_us(rows.last()?.get(index)?.as_deref()?);
         let clock = us(0).zip(us(1)).map(|(instant_us, local_us)| Clock { instant_us, local_us });
         clock.ok_or_else(|| PgError::protocol("the server returned an invalid current time"))
     }
 
     async fn auto_increment_column(&mut self, origin: &Origin) -> Result<Option<String>, PgError> {
-        let rows = format!("SELECT * FROM {}", origin.sql(Quotes(Some(Self::QUOTE))));
+        let rows = format!("SELECT * FROM {}", origin.sql(QUOTES));
         for column in self.connection.describe(&rows).await? {
             let (table, number) = column.origin;
             let sql = format!(
@@ -71,13 +92,19 @@ impl SourceDialect for Postgres {
         Ok(None)
     }
 
-    fn value(column: &SourceColumn<ColumnConverter>, raw: &[u8]) -> Result<Value, String> {
+    fn value(column: &SourceColumn<Form>, raw: &[u8]) -> Result<Value, String> {
         let text = String::from_utf8_lossy(raw);
-        if column.form.is_non_finite(&text) {
-            Err(format!("{text} has no decimal form"))
+        let Form { converter, is_exact_double } = &column.form;
+        let reason = if converter.is_non_finite(&text) {
+            "NaN or infinity has no decimal form"
+        } else if *is_exact_double && !Precision::Double.holds(&text) {
+            "a double would round the number, which only numeric.mapping=best_fit_eager_double allows"
+        } else if let Ok(value) = converter.read(&text) {
+            return Ok(value);
         } else {
-            column.form.read(&text)
-        }
+            "the field's type cannot hold the value"
+        };
+        Err(format!("{reason} (`query` can cast the column to text)"))
     }
 
     async fn tables(&mut self, types: &[TableType]) -> Result<Vec<TableName>, PgError> {
@@ -88,30 +115,60 @@ impl SourceDialect for Postgres {
             TableType::MaterializedView => 'm',
             TableType::Foreign => 'f',
         };
-        let letters: Vec<char> = types.iter().map(letter).collect();
-        let listed = catalog::relations(&mut self.connection, &letters).await?.into_iter();
-        Ok(listed.map(|table| TableName { schema: Some(table.schema), name: table.name }).collect())
+        let letters: String = types.iter().map(letter).collect();
+        // A standby cannot read unlogged tables.
+        let sql = format!(
+            "SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace \
+             WHERE strpos('{letters}', relkind::text) > 0 AND (relpersistence = 'p' OR NOT pg_is_in_recovery()) \
+             AND nspname <> 'information_schema' AND nspname !~ '^pg_' ORDER BY 1, 2"
+        );
+        let tables = self.connection.query(&sql).await?.into_iter().filter_map(|row| {
+            let [schema, name]: [Option<String>; 2] = row.try_into().ok()?;
+            Some(TableName { schema, name: name? })
+        });
+        Ok(tables.collect())
+    }
+
+    async fn hides_rows(&mut self, table: &TableName) -> Result<bool, PgError> {
+        self.has_row_filter(&QUOTES.table(table)).await
+    }
+
+    async fn may_repeat(&mut self, table: &TableName, column: &str) -> Result<bool, PgError> {
+        let sql = format!(
+            "SELECT 1 FROM pg_attribute JOIN pg_class c ON c.oid = attrelid \
+             WHERE attrelid = to_regclass({}) AND relkind IN ('r', 'p') AND lower(attname) = lower({}) AND attidentity = '' \
+             AND NOT EXISTS (SELECT FROM pg_attrdef WHERE adrelid = attrelid AND adnum = attnum \
+               AND pg_get_expr(adbin, adrelid) LIKE 'nextval(%') \
+             AND NOT EXISTS (SELECT FROM pg_index WHERE indrelid = attrelid AND indisunique \
+               AND indpred IS NULL AND cardinality(indoption) = 1 AND indkey[0] = attnum)",
+            catalog::literal(&QUOTES.table(table)),
+            catalog::literal(column)
+        );
+        Ok(!self.connection.query(&sql).await?.is_empty())
     }
 
     async fn columns(
         &mut self,
         origin: &Origin,
         numbers: NumericMapping,
-    ) -> Result<Vec<SourceColumn<ColumnConverter>>, PgError> {
+    ) -> Result<Vec<SourceColumn<Form>>, PgError> {
         if self.types.is_empty() {
             self.types = catalog::types(&mut self.connection).await?;
         }
+        // Unlike describing a query, running it checks the user's privileges.
+        self.run(&format!("SELECT * FROM {} LIMIT 0", origin.sql(QUOTES))).await?;
         let all = match origin {
-            Origin::Query(query) => catalog::columns_of(&mut self.connection, query).await?,
-            Origin::Table(TableName { schema, name }) => {
-                let schema = schema.as_deref().unwrap_or_default();
-                catalog::table(&mut self.connection, schema, name).await?.columns
-            }
+            Origin::Query(query) => query_columns(&mut self.connection, query).await?,
+            Origin::Table(table) => table_columns(&mut self.connection, table).await?,
         };
         let known = all.into_iter().filter_map(|column| {
-            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers)?;
+            let kind = kind_of(&self.types, column.type_id, column.modifier, numbers)
+                .or_else(|| kind_of(&self.types, TEXT, -1, numbers))?;
             let schema = Arc::new(Schema { optional: !column.is_required, ..plain(&kind.schema) });
-            let form = kind.with_schema(Arc::clone(&schema));
+            let is_exact_double = schema.kind == SchemaType::Float64
+                && numbers != NumericMapping::All
+                && is_numeric(&self.types, column.type_id);
+            let form = Form { converter: kind.with_schema(Arc::clone(&schema)), is_exact_double };
             Some(SourceColumn {
                 role: role_of(&self.types, column.type_id, column.modifier),
                 selected: catalog::identifier(&column.name),
@@ -124,7 +181,10 @@ impl SourceDialect for Postgres {
     }
 
     async fn select(&mut self, sql: &str) -> Result<(), PgError> {
-        let declare = format!("BEGIN READ ONLY; DECLARE rows NO SCROLL CURSOR FOR {sql}");
+        let declare = format!(
+            "{}; SET TRANSACTION READ ONLY; DECLARE rows NO SCROLL CURSOR FOR {sql}",
+            self.begin_sql
+        );
         self.connection.query(&declare).await.map(drop)
     }
 
@@ -134,6 +194,46 @@ impl SourceDialect for Postgres {
             .map(|row| row.into_iter().map(|text| text.map(String::into_bytes)).collect())
             .collect())
     }
+}
+
+/// Returns a table's columns, including generated ones. Unlike the description of a query, the
+/// catalog distinguishes a domain from its base type.
+async fn table_columns(
+    connection: &mut Connection,
+    table: &TableName,
+) -> Result<Vec<Column>, PgError> {
+    let sql = format!(
+        "SELECT attname, atttypid, atttypmod, attnotnull FROM pg_attribute \
+         WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
+        catalog::literal(&QUOTES.table(table))
+    );
+    let column = |row: Vec<Option<String>>| {
+        let mut cells = row.into_iter().flatten();
+        Some(Column {
+            name: cells.next()?,
+            type_id: cells.next()?.parse().ok()?,
+            modifier: cells.next()?.parse().ok()?,
+            is_required: cells.next()? == "t",
+        })
+    };
+    let columns: Option<Vec<Column>> =
+        connection.query(&sql).await?.into_iter().map(column).collect();
+    columns.ok_or_else(|| PgError::protocol("the server returned an invalid column"))
+}
+
+/// Returns the result columns of a query.
+async fn query_columns(connection: &mut Connection, query: &str) -> Result<Vec<Column>, PgError> {
+    let columns = catalog::columns_of(connection, query).await?.into_iter().map(|column| Column {
+        name: column.name,
+        type_id: column.type_id,
+        modifier: column.modifier,
+        is_required: column.is_required,
+    });
+    Ok(columns.collect())
+}
+
+fn is_numeric(types: &PgTypes, id: u32) -> bool {
+    types.get(&id).is_some_and(|found| found.name == "numeric")
 }
 
 fn role_of(types: &PgTypes, id: u32, modifier: i32) -> ColumnRole {
@@ -184,7 +284,7 @@ fn kind_of(
     modifier: i32,
     numbers: NumericMapping,
 ) -> Option<ColumnConverter> {
-    let is_numeric = types.get(&id).is_some_and(|found| found.name == "numeric");
+    let is_numeric = is_numeric(types, id);
     let is_open = is_numeric && numeric(modifier).is_none();
     let number = is_numeric
         .then(|| number_type(modifier, numbers))

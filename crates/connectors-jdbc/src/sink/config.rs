@@ -10,10 +10,14 @@ use ottla_connect_api::config::{
 use ottla_connectors_common::placeholders::{self, PLACEHOLDER, Placeholders};
 use ottla_connectors_common::zone::Zone;
 
+use super::debezium::events::{EventReader, SOURCE_PLACEHOLDER};
+use super::fields::FieldFilter;
 use super::zones::DatabaseZone;
-use crate::database::{self, TIME_ZONE, Vendor};
+use crate::database::{self, Database, TIME_ZONE, Vendor};
 use crate::{Dialect, Quotes};
 
+/// Setting that lets the database round values.
+pub const ROUNDING: &str = "rounding.enabled";
 const MAPPING: &str = "topics.to.tables.mapping";
 
 /// `insert.mode`.
@@ -156,6 +160,10 @@ fn common_keys() -> Vec<ConfigKey> {
         .check(|name, value| {
             checks::one_of_any_case(name, value, &["microseconds", "nanoseconds"])
         }),
+        flag(
+            ROUNDING,
+            "Write numbers and times that their column rounds, instead of rejecting them.",
+        ),
         flag("auto.create", "Create missing tables."),
         flag("auto.evolve", "Add missing columns."),
         key(
@@ -177,10 +185,27 @@ fn common_keys() -> Vec<ConfigKey> {
     ]
 }
 
+/// Reads the settings.
+///
+/// # Errors
+/// A value is invalid, or two settings conflict.
+pub fn read(
+    vendor: Vendor,
+    properties: &Properties,
+) -> Result<(Database, SinkConfig), ConnectError> {
+    let settings = definition(vendor).parse(properties)?;
+    Ok((Database::new(&settings, properties)?, SinkConfig::new(vendor, &settings, properties)?))
+}
+
 /// Task settings.
 #[derive(Clone, Debug)]
 pub struct SinkConfig {
     pub connector: String,
+    /// The topics of the records, unless a pattern selects them or a transform may rename them.
+    pub topics: Vec<String>,
+    /// Set for Debezium's sink, which also has its own table names and column types.
+    pub debezium: Option<EventReader>,
+    pub allows_rounding: bool,
     pub insert_mode: InsertMode,
     pub batch_max: usize,
     pub deletes: bool,
@@ -192,8 +217,7 @@ pub struct SinkConfig {
     tables: BTreeMap<String, String>,
     pub key_mode: KeyMode,
     pub key_fields: Vec<String>,
-    /// Fields to write; empty means all.
-    pub fields: Vec<String>,
+    pub fields: FieldFilter,
     pub text_column: String,
     /// Fields that hold numeric timestamps, and the name of their logical type.
     pub timestamps: (Vec<String>, &'static str),
@@ -205,16 +229,14 @@ pub struct SinkConfig {
     pub auto_create: bool,
     pub auto_evolve: bool,
     quotes: bool,
+    /// Whether names have the case that the database gives to unquoted identifiers.
+    pub folds_case: bool,
     pub retries_max: Option<u64>,
     pub retry_backoff: Duration,
 }
 
 impl SinkConfig {
-    /// Reads the settings.
-    ///
-    /// # Errors
-    /// A value is invalid, or two settings conflict.
-    pub(super) fn new(
+    fn new(
         vendor: Vendor,
         settings: &Settings,
         properties: &Properties,
@@ -225,7 +247,15 @@ impl SinkConfig {
             items.cloned().collect::<Vec<String>>()
         };
         let zone = Zone::from_setting(settings, TIME_ZONE)?;
+        let quotes = lower("quote.sql.identifiers") != "never"
+            && (vendor != Vendor::Aiven || settings.flag("sql.quote.identifiers"));
+        let property = |name: &str| properties.get(name).map_or("", |text| text.trim());
+        let topics = if property("transforms").is_empty() { property("topics") } else { "" };
+        let topics = topics.split(',').map(str::trim).filter(|topic| !topic.is_empty());
         let config = SinkConfig {
+            topics: topics.map(str::to_owned).collect(),
+            debezium: None,
+            allows_rounding: settings.flag(ROUNDING),
             zone: (!zone.is_utc()).then(|| DatabaseZone {
                 zone,
                 applies_to_dates: lower("date.timezone") == "db_timezone",
@@ -250,7 +280,7 @@ impl SinkConfig {
                 _ => KeyMode::None,
             },
             key_fields: list("pk.fields"),
-            fields: list("fields.whitelist"),
+            fields: FieldFilter { included: list("fields.whitelist"), excluded: Vec::new() },
             text_column: settings.string("string.output.value.column.name"),
             timestamps: (
                 list("timestamp.fields.list"),
@@ -262,13 +292,11 @@ impl SinkConfig {
             placeholders: Placeholders::new(&placeholders::placeholder(
                 &settings.string("unavailable.value.placeholder"),
             )?),
-            tolerates_errors: properties
-                .get("errors.tolerance")
-                .is_some_and(|tolerance| tolerance.trim().eq_ignore_ascii_case("all")),
+            tolerates_errors: property("errors.tolerance").eq_ignore_ascii_case("all"),
             auto_create: settings.flag("auto.create"),
             auto_evolve: settings.flag("auto.evolve"),
-            quotes: lower("quote.sql.identifiers") != "never"
-                && (vendor != Vendor::Aiven || settings.flag("sql.quote.identifiers")),
+            quotes,
+            folds_case: !quotes,
             retries_max: settings.number("max.retries").map(|max| max.max(0).unsigned_abs()),
             retry_backoff: Duration::from_millis(
                 settings.number("retry.backoff.ms").unwrap_or(0).max(0).unsigned_abs(),
@@ -287,12 +315,25 @@ impl SinkConfig {
         if let Some(table) = self.tables.get(topic) {
             return table.clone();
         }
+        if self.debezium.is_some() {
+            return self.table_format.replace("${topic}", &topic.replace('.', "_"));
+        }
         let name = self.table_format.replace("${topic}", topic);
         if self.normalizes {
             name.replace(|character: char| !character.is_ascii_alphanumeric(), "_")
         } else {
             name
         }
+    }
+
+    /// Returns true if the name of a topic's table is derived from the topic's name.
+    pub fn names_table_after(&self, topic: &str) -> bool {
+        !self.tables.contains_key(topic) && self.table_format.contains("${topic}")
+    }
+
+    /// Returns true if table names depend on the source of each change event.
+    pub fn names_tables_by_source(&self) -> bool {
+        self.debezium.is_some() && self.table_format.contains(SOURCE_PLACEHOLDER)
     }
 
     /// Returns how identifiers are quoted in dialect `D`.

@@ -8,6 +8,7 @@ use ottla_connect_api::data::{Schema, Value};
 
 use super::config::SinkConfig;
 use super::fields::SinkColumn;
+use crate::precision::Precision;
 use crate::{DatabaseError, Dialect, Quotes, TableName};
 
 /// A database's types, statements and catalog queries.
@@ -18,8 +19,18 @@ pub trait SinkDialect: Dialect {
     /// Statement that checks deferred constraints immediately, if the database supports them.
     const CHECK_CONSTRAINTS: Option<&'static str>;
 
-    /// Resolves a dotted name to a table.
-    fn table(full: &str) -> TableName;
+    /// Whether two column names that differ only in case are the same name.
+    const IGNORES_COLUMN_CASE: bool;
+
+    /// Resolves a dotted name to the name that the database stores. `folds_case` treats it as
+    /// unquoted.
+    fn table(full: &str, folds_case: bool) -> TableName;
+
+    /// Returns an identifier as the database stores it.
+    fn stored_name(name: &str, folds_case: bool) -> String;
+
+    /// Returns the SQL type that Debezium's sink gives a new column, if it has its own.
+    fn debezium_type_of(column: &SinkColumn) -> Option<String>;
 
     /// Returns the SQL type for a new column. `all` lists every column of the table.
     fn type_of(&self, column: &SinkColumn, all: &[SinkColumn]) -> Option<String>;
@@ -63,10 +74,10 @@ pub trait SinkDialect: Dialect {
         column: &str,
     ) -> impl Future<Output = Result<String, Self::Error>> + Send;
 
-    /// Returns a warning if an upsert of these columns could silently miss the row with the
-    /// matching key.
-    fn upsert_warning(
+    /// Returns a warning if a write could silently miss the row with the matching key.
+    fn table_warning(
         &mut self,
+        config: &SinkConfig,
         table: &str,
         columns: &[SinkColumn],
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
@@ -126,6 +137,10 @@ pub struct ExistingColumn {
     pub kind: String,
     /// Whether an insert must supply a value.
     pub is_required: bool,
+    /// Whether the column is `GENERATED ALWAYS AS IDENTITY`.
+    pub is_identity: bool,
+    /// The precision to which the column rounds values.
+    pub precision: Option<Precision>,
 }
 
 /// The reason why a batch could not be written.

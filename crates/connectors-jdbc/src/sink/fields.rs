@@ -8,7 +8,8 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
 
-use super::config::{KeyMode, SinkConfig};
+use super::config::{KeyMode, ROUNDING, SinkConfig};
+use crate::precision::Precision;
 
 /// Default key columns for `pk.mode=kafka`.
 const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
@@ -27,6 +28,25 @@ enum Origin {
     ValueField(usize),
 }
 
+/// The value fields to write. An entry is `FIELD` or `TOPIC:FIELD`.
+#[derive(Clone, Debug)]
+pub struct FieldFilter {
+    /// Empty for all fields.
+    pub included: Vec<String>,
+    pub excluded: Vec<String>,
+}
+
+impl FieldFilter {
+    fn matches(&self, topic: &str, field: &str) -> bool {
+        let is_match = |entry: &String| {
+            let qualified = entry.split_once(':').map(|(left, right)| (left.trim(), right.trim()));
+            entry == field || qualified == Some((topic, field))
+        };
+        (self.included.is_empty() || self.included.iter().any(is_match))
+            && !self.excluded.iter().any(is_match)
+    }
+}
+
 /// A column that the sink writes.
 #[derive(Clone, Debug, PartialEq)]
 pub struct SinkColumn {
@@ -35,6 +55,10 @@ pub struct SinkColumn {
     pub is_key: bool,
     /// The column's SQL type, once known.
     pub kind: String,
+    /// The column's precision, if values must be checked against it.
+    pub precision: Option<Precision>,
+    /// Whether the column is `GENERATED ALWAYS AS IDENTITY`.
+    pub is_identity: bool,
     origin: Origin,
 }
 
@@ -49,8 +73,63 @@ impl SinkColumn {
         !self.is_optional() && self.schema.default.is_none()
     }
 
+    /// Returns true if the field can have values that a column with this precision would round.
+    pub fn can_exceed(&self, precision: Precision) -> bool {
+        let name = self.schema.name.as_deref().unwrap_or_default();
+        match (precision, self.schema.kind) {
+            (Precision::Scale(scale), _) => scale_of(&self.schema).is_none_or(|own| own > scale),
+            (Precision::Day, _) => !name.ends_with(".Date"),
+            (_, SchemaType::Float32) | (Precision::Double, SchemaType::Float64) => false,
+            _ => true,
+        }
+    }
+
+    /// Rejects a value that the column would round. `text` is the form that the database receives.
+    pub fn check_precision(&self, value: &Value, text: &str) -> Result<(), ConnectError> {
+        let Some(precision) = self.precision else { return Ok(()) };
+        // The text of a time has only microseconds.
+        let loses_nanoseconds = matches!(value, Value::Int64(ns) if ns % 1000 != 0)
+            && scale_of(&self.schema) == Some(9)
+            && text.contains(':');
+        if precision.holds(text) && !loses_nanoseconds {
+            return Ok(());
+        }
+        Err(ConnectError::data(format!(
+            "column {} of type {} would round a value; hint: give the column a more precise \
+             type, or set {ROUNDING}=true",
+            self.name, self.kind
+        )))
+    }
+
     fn new(name: &str, schema: Arc<Schema>, is_key: bool, origin: Origin) -> SinkColumn {
-        SinkColumn { name: name.to_owned(), schema, is_key, kind: String::new(), origin }
+        SinkColumn {
+            name: name.to_owned(),
+            schema,
+            is_key,
+            kind: String::new(),
+            precision: None,
+            is_identity: false,
+            origin,
+        }
+    }
+}
+
+/// Returns the maximum number of fractional digits in a field's values, if there is a maximum.
+fn scale_of(schema: &Schema) -> Option<i32> {
+    match (schema.name.as_deref().and_then(|name| name.rsplit('.').next()), schema.kind) {
+        (Some("Decimal"), _) => schema.scale(),
+        (Some("Time" | "Timestamp"), _) => Some(3),
+        (Some("MicroTime" | "MicroTimestamp" | "MicroDuration"), _) => Some(6),
+        (Some("NanoTime" | "NanoTimestamp"), _) => Some(9),
+        (
+            _,
+            SchemaType::Boolean
+            | SchemaType::Int8
+            | SchemaType::Int16
+            | SchemaType::Int32
+            | SchemaType::Int64,
+        ) => Some(0),
+        _ => None,
     }
 }
 
@@ -105,7 +184,8 @@ pub fn check(config: &SinkConfig, record: &ConnectRecord) -> Result<(), ConnectE
         return reject(&record.key, needs, "key");
     }
     let is_row = |kind| matches!(kind, SchemaType::Struct | SchemaType::String);
-    if !config.deletes && is_missing(&record.value, is_row) {
+    let is_delete = config.deletes && record.value.value.is_null();
+    if !is_delete && is_missing(&record.value, is_row) {
         let needs = "Struct or String value and non-null Struct or String schema";
         return reject(&record.value, needs, "value");
     }
@@ -141,7 +221,7 @@ pub fn columns(
         }
         Some(schema) => {
             for (index, field) in schema.fields.iter().enumerate() {
-                let is_included = config.fields.is_empty() || config.fields.contains(&field.name);
+                let is_included = config.fields.matches(&record.topic, &field.name);
                 if is_included && is_free(&columns, &field.name) {
                     let schema = Arc::clone(&field.schema);
                     let origin = Origin::ValueField(index);

@@ -8,7 +8,8 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::Schema;
 use ottla_connect_api::record::ConnectRecord;
 
-use super::config::{InsertMode, SinkConfig};
+use super::config::SinkConfig;
+use super::debezium::schemas;
 use super::dialect::{ExistingColumn, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
 use super::statements;
@@ -17,8 +18,9 @@ use crate::{DatabaseError, TableName};
 /// A table's columns by name.
 type Columns = BTreeMap<String, ExistingColumn>;
 
-/// The columns for the key and value schemas most recently written to a table.
+/// The columns for the topic and the key and value schemas most recently written to a table.
 struct CachedColumns {
+    topic: String,
     schemas: [Option<Arc<Schema>>; 2],
     columns: Arc<SinkColumns>,
 }
@@ -28,7 +30,7 @@ struct CachedColumns {
 pub struct TableCache {
     existing: BTreeMap<TableName, Columns>,
     known: BTreeMap<TableName, CachedColumns>,
-    /// Tables whose indexes have been checked for upserts.
+    /// Tables that have been checked for warnings.
     examined: BTreeSet<TableName>,
     /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
@@ -48,9 +50,11 @@ impl TableCache {
             (None, None) => true,
             _ => false,
         };
-        let CachedColumns { schemas: [key, value], columns } = self.known.get(table)?;
-        (same(key, &record.key.schema) && same(value, &record.value.schema))
-            .then(|| Arc::clone(columns))
+        let CachedColumns { topic, schemas: [key, value], columns } = self.known.get(table)?;
+        (*topic == record.topic
+            && same(key, &record.key.schema)
+            && same(value, &record.value.schema))
+        .then(|| Arc::clone(columns))
     }
 
     /// Returns a record's columns after ensuring that the table has all of them. Returns `None` for
@@ -63,6 +67,10 @@ impl TableCache {
         record: &ConnectRecord,
     ) -> Result<Option<Arc<SinkColumns>>, WriteError> {
         let mut columns = fields::columns(config, &table.name, record)?;
+        for column in &mut columns {
+            column.name = column_name::<D>(config, column);
+        }
+        check_names::<D>(table, &columns)?;
         let name = config.quotes::<D>().table(table);
         let mut editor = TableEditor { connection, config, name, is_frozen: self.is_frozen };
         let mut existing = match self.existing.remove(table) {
@@ -78,18 +86,23 @@ impl TableCache {
         } else {
             editor.create(&mut existing, &columns).await
         };
-        adopt(&existing, &mut columns);
+        adopt(config, &existing, &mut columns);
         if !existing.is_empty() {
             self.existing.insert(table.clone(), existing);
         }
         defined?;
-        if config.insert_mode == InsertMode::Upsert && has_row && !self.examined.contains(table) {
-            editor.check_indexes(&columns).await?;
+        // Two names may have matched one existing column.
+        check_names::<D>(table, &columns)?;
+        if has_row && !self.examined.contains(table) {
+            editor.examine(&columns).await?;
             self.examined.insert(table.clone());
         }
         let columns = Arc::new(columns);
         let schemas = [record.key.schema.clone(), record.value.schema.clone()];
-        self.known.insert(table.clone(), CachedColumns { schemas, columns: Arc::clone(&columns) });
+        self.known.insert(
+            table.clone(),
+            CachedColumns { topic: record.topic.clone(), schemas, columns: Arc::clone(&columns) },
+        );
         Ok(Some(columns))
     }
 
@@ -109,6 +122,45 @@ impl TableCache {
     }
 }
 
+/// Returns the message for a table that the sink may not create.
+pub fn missing_table(config: &SinkConfig, name: &str) -> String {
+    let setting =
+        if config.debezium.is_some() { "schema.evolution=basic" } else { "auto.create=true" };
+    format!(
+        "Table {name} is missing and auto-creation is disabled; hint: create it, or set {setting}"
+    )
+}
+
+/// Returns the name under which a field's column would be created.
+fn column_name<D: SinkDialect>(config: &SinkConfig, column: &SinkColumn) -> String {
+    if config.debezium.is_none() {
+        return D::stored_name(&column.name, config.folds_case);
+    }
+    let name =
+        schemas::parameter(&column.schema, "__debezium.source.column.name").unwrap_or(&column.name);
+    // Debezium uses lowercase names in every database.
+    let name = if config.folds_case { name.to_lowercase() } else { name.to_owned() };
+    D::stored_name(&name, config.folds_case)
+}
+
+/// Rejects fields that would share a column.
+fn check_names<D: SinkDialect>(
+    table: &TableName,
+    columns: &[SinkColumn],
+) -> Result<(), ConnectError> {
+    let mut names = BTreeSet::new();
+    for SinkColumn { name, .. } in columns {
+        if !names.insert(if D::IGNORES_COLUMN_CASE { name.to_lowercase() } else { name.clone() }) {
+            return Err(ConnectError::connect(format!(
+                "two fields would both be written to column {name} of {}; \
+                 hint: rename one with the ReplaceField transform",
+                table.full_name()
+            )));
+        }
+    }
+    Ok(())
+}
+
 /// Finds a column by name, falling back to a case-insensitive match.
 fn find<'a>(existing: &'a Columns, column_name: &str) -> Option<(&'a String, &'a ExistingColumn)> {
     let is_same =
@@ -118,11 +170,15 @@ fn find<'a>(existing: &'a Columns, column_name: &str) -> Option<(&'a String, &'a
 
 /// Copies each column's type and exact name from the table, because quoted names are
 /// case-sensitive.
-fn adopt(existing: &Columns, columns: &mut SinkColumns) {
+fn adopt(config: &SinkConfig, existing: &Columns, columns: &mut SinkColumns) {
     for column in columns {
         if let Some((name, found)) = find(existing, &column.name) {
             column.name.clone_from(name);
             column.kind.clone_from(&found.kind);
+            column.is_identity = found.is_identity;
+            column.precision = found
+                .precision
+                .filter(|precision| !config.allows_rounding && column.can_exceed(*precision));
         }
     }
 }
@@ -148,15 +204,14 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         all: &[SinkColumn],
     ) -> Result<(), WriteError> {
         if !self.config.auto_create {
-            let message = format!("Table {} is missing and auto-creation is disabled", self.name);
-            return Err(ConnectError::connect(message).into());
+            return Err(ConnectError::connect(missing_table(self.config, &self.name)).into());
         }
-        let (specifications, created) = self.specify(all, all)?;
+        let specifications = self.specify(all, all)?;
         let quotes = self.config.quotes::<D>();
         let keys = fields::keys_and_others(all).0;
         let sql = statements::create(quotes, &self.name, specifications, keys);
         self.run_ddl(&sql).await?;
-        *existing = created;
+        *existing = self.look_up().await?;
         Ok(())
     }
 
@@ -191,10 +246,10 @@ impl<D: SinkDialect> TableEditor<'_, D> {
             ))
             .into());
         }
-        let (specifications, created) = self.specify(&missing, all)?;
+        let specifications = self.specify(&missing, all)?;
         let sql = statements::alter(name, &specifications);
         self.run_ddl(&sql).await?;
-        existing.extend(created);
+        *existing = self.look_up().await?;
         Ok(())
     }
 
@@ -219,25 +274,22 @@ impl<D: SinkDialect> TableEditor<'_, D> {
         Ok(())
     }
 
-    /// Warns if the table's indexes could make an upsert miss the row with the matching key.
-    async fn check_indexes(&mut self, all: &[SinkColumn]) -> Result<(), WriteError> {
-        let warning = self.connection.upsert_warning(&self.name, all).await;
+    /// Warns if a write could miss the row with the matching key.
+    async fn examine(&mut self, all: &[SinkColumn]) -> Result<(), WriteError> {
+        let warning = self.connection.table_warning(self.config, &self.name, all).await;
         if let Some(warning) = warning.map_err(|error| read_error(error, &self.name))? {
-            tracing::warn!(table = self.name, "{warning}");
+            let subject = format!("table {}", self.name);
+            ottla_connect_warnings::warn(&subject, format_args!("{subject}: {warning}"));
         }
         Ok(())
     }
 
-    /// Returns the SQL definitions of new columns, and their metadata once created.
-    fn specify(
-        &self,
-        new: &[SinkColumn],
-        all: &[SinkColumn],
-    ) -> Result<(Vec<String>, Columns), ConnectError> {
+    /// Returns the SQL definitions of new columns.
+    fn specify(&self, new: &[SinkColumn], all: &[SinkColumn]) -> Result<Vec<String>, ConnectError> {
         let mut specifications = Vec::new();
-        let mut created = Columns::new();
         for column in new {
-            let kind = self.connection.type_of(column, all).ok_or_else(|| {
+            let own = self.config.debezium.and_then(|_| D::debezium_type_of(column));
+            let kind = own.or_else(|| self.connection.type_of(column, all)).ok_or_else(|| {
                 ConnectError::connect(format!(
                     "{} ({}) type doesn't have a mapping to the SQL database column type",
                     column.schema.name.as_deref().unwrap_or("null"),
@@ -245,17 +297,15 @@ impl<D: SinkDialect> TableEditor<'_, D> {
                 ))
             })?;
             let quotes = self.config.quotes::<D>();
-            specifications.push(statements::specification::<D>(
-                quotes,
-                column,
-                &kind,
-                self.config.zone.as_ref(),
-            )?);
-            let existing =
-                ExistingColumn { kind: kind.to_lowercase(), is_required: column.is_required() };
-            created.insert(column.name.clone(), existing);
+            let mut sql =
+                statements::specification::<D>(quotes, column, &kind, self.config.zone.as_ref())?;
+            // Unlike Confluent's sink, Debezium's keeps the constraint of a column with a default.
+            if self.config.debezium.is_some() && !column.is_optional() && !sql.ends_with("NULL") {
+                sql.push_str(" NOT NULL");
+            }
+            specifications.push(sql);
         }
-        Ok((specifications, created))
+        Ok(specifications)
     }
 
     /// Runs a DDL statement.

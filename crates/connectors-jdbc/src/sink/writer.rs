@@ -6,14 +6,14 @@
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::record::ConnectRecord;
 
+use super::changes::{Change, Operation};
 use super::config::SinkConfig;
 use super::dialect::{Action, Run, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
-use super::statements;
 use super::tables::TableCache;
-use crate::{DatabaseError as _, TableName};
+use super::{offset_keys, statements};
+use crate::{DatabaseError as _, Quotes};
 
 /// A connection and its cached table metadata.
 pub struct Writer<D: SinkDialect> {
@@ -59,35 +59,35 @@ impl<D: SinkDialect> Writer<D> {
     /// rejected record.
     pub async fn write(
         &mut self,
-        records: &[ConnectRecord],
+        changes: &[Change<'_>],
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
         self.makes_nullable = false;
         for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
-            let mut written = self.attempt(records, strategy).await;
+            let mut written = self.attempt(changes, strategy).await;
             if self.config.auto_evolve
                 && written.as_ref().is_err_and(|failure| failure.lacks_unavailable_value)
             {
                 self.makes_nullable = true;
-                written = self.attempt(records, strategy).await;
+                written = self.attempt(changes, strategy).await;
             }
             match written {
                 Err(failure) if failure.is_caused_by_record && self.config.tolerates_errors => {}
                 written => return written.map_err(|failure| failure.error),
             }
         }
-        self.attempt(records, WriteStrategy::Checked).await.map_err(|failure| failure.error)
+        self.attempt(changes, WriteStrategy::Checked).await.map_err(|failure| failure.error)
     }
 
     async fn attempt(
         &mut self,
-        records: &[ConnectRecord],
+        changes: &[Change<'_>],
         strategy: WriteStrategy,
     ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
             None => self.connect().await.map_err(WriteError::from_task_error)?,
         };
-        let written = self.transaction(&mut connection, records, strategy).await;
+        let written = self.transaction(&mut connection, changes, strategy).await;
         if written.is_ok() {
             self.connection = Some(connection);
         } else {
@@ -108,19 +108,19 @@ impl<D: SinkDialect> Writer<D> {
     async fn transaction(
         &mut self,
         connection: &mut D,
-        records: &[ConnectRecord],
+        changes: &[Change<'_>],
         strategy: WriteStrategy,
     ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
         if !D::HAS_TRANSACTIONAL_DDL {
-            self.define_tables(connection, records).await?;
+            self.define_tables(connection, changes).await?;
         }
-        let initialized = connection.run("BEGIN").await;
+        let initialized = connection.begin().await;
         initialized.map_err(|error| {
             WriteError::from_database_error(error, "cannot begin a transaction")
         })?;
         let left_out = match strategy {
-            WriteStrategy::Together => self.rows(connection, records).await.map(|()| Vec::new())?,
-            _ => self.one_by_one(connection, records, strategy).await?,
+            WriteStrategy::Together => self.rows(connection, changes).await.map(|()| Vec::new())?,
+            _ => self.one_by_one(connection, changes, strategy).await?,
         };
         connection
             .run("COMMIT")
@@ -133,17 +133,14 @@ impl<D: SinkDialect> Writer<D> {
     async fn define_tables(
         &mut self,
         connection: &mut D,
-        records: &[ConnectRecord],
+        changes: &[Change<'_>],
     ) -> Result<(), WriteError> {
         self.tables.is_frozen = false;
-        for record in records {
-            let table = D::table(&self.config.table(&record.topic));
-            if self.tables.known(&table, record).is_some()
-                || fields::check(&self.config, record).is_err()
-            {
+        for Change { operation, table, record, .. } in changes {
+            if *operation == Operation::Truncate || self.tables.known(table, record).is_some() {
                 continue;
             }
-            match self.tables.prepare(connection, &self.config, &table, record).await {
+            match self.tables.prepare(connection, &self.config, table, record).await {
                 // The record will be rejected again when it is written.
                 Err(failure) if failure.is_caused_by_record && self.config.tolerates_errors => {}
                 Err(failure) => return Err(failure),
@@ -158,17 +155,17 @@ impl<D: SinkDialect> Writer<D> {
     async fn one_by_one(
         &mut self,
         connection: &mut D,
-        records: &[ConnectRecord],
+        changes: &[Change<'_>],
         strategy: WriteStrategy,
     ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
         let action = "cannot write an individual record";
         let mut left_out = Vec::new();
-        for (index, record) in records.iter().enumerate() {
+        for change in changes {
             connection
                 .run("SAVEPOINT one")
                 .await
                 .map_err(|error| WriteError::from_database_error(error, action))?;
-            let mut written = self.rows(connection, std::slice::from_ref(record)).await;
+            let mut written = self.rows(connection, std::slice::from_ref(change)).await;
             if let Some(check) = D::CHECK_CONSTRAINTS
                 && written.is_ok()
                 && strategy == WriteStrategy::Checked
@@ -181,7 +178,7 @@ impl<D: SinkDialect> Writer<D> {
             let end = match written {
                 Ok(()) => "RELEASE SAVEPOINT one",
                 Err(failure) if failure.is_caused_by_record => {
-                    left_out.push((index, failure.error));
+                    left_out.push((change.index, failure.error));
                     if D::HAS_TRANSACTIONAL_DDL {
                         // The rollback also removes any table that was created for the record.
                         self.tables.forget();
@@ -198,61 +195,54 @@ impl<D: SinkDialect> Writer<D> {
         Ok(left_out)
     }
 
-    async fn rows(
-        &mut self,
-        connection: &mut D,
-        records: &[ConnectRecord],
-    ) -> Result<(), WriteError> {
+    async fn rows(&mut self, connection: &mut D, changes: &[Change<'_>]) -> Result<(), WriteError> {
         let quotes = self.config.quotes::<D>();
         let mut waiting: Option<Run> = None;
-        for record in records {
-            fields::check(&self.config, record)?;
-            let table = D::table(&self.config.table(&record.topic));
-            let mut columns = self.tables.known(&table, record);
+        for change in changes {
+            let Change { table, record, .. } = change;
+            if change.operation == Operation::Truncate {
+                flush(connection, quotes, waiting.take()).await?;
+                truncate(connection, &quotes.table(table)).await?;
+                continue;
+            }
+            let mut columns = self.tables.known(table, record);
             if columns.is_none() {
                 // Flush pending rows before their table is altered.
-                if let Some(run) = waiting.take() {
-                    connection.write(quotes, &run).await?;
-                }
-                columns = self.tables.prepare(connection, &self.config, &table, record).await?;
+                flush(connection, quotes, waiting.take()).await?;
+                columns = self.tables.prepare(connection, &self.config, table, record).await?;
             }
             // A table that does not exist has no rows to delete.
             let Some(columns) = columns else { continue };
-            let Some(next) = self.run_of(table, columns, record)? else { continue };
+            let Some(next) = self.run_of(change, columns)? else { continue };
             if self.makes_nullable && next.action == Action::Change {
-                if let Some(run) = waiting.take() {
-                    connection.write(quotes, &run).await?;
-                }
+                flush(connection, quotes, waiting.take()).await?;
                 self.tables
                     .make_nullable(connection, &self.config, &next.table, &next.columns)
                     .await?;
             }
             match &mut waiting {
+                _ if change.is_verified => {
+                    flush(connection, quotes, waiting.take()).await?;
+                    offset_keys::write_verified(connection, quotes, &next, record).await?;
+                }
                 Some(run) if continues(run, &next) && run.rows.len() < self.config.batch_max => {
                     run.rows.extend(next.rows);
                 }
-                _ => {
-                    if let Some(full) = waiting.replace(next) {
-                        connection.write(quotes, &full).await?;
-                    }
-                }
+                _ => flush(connection, quotes, waiting.replace(next)).await?,
             }
         }
-        if let Some(last) = waiting {
-            connection.write(quotes, &last).await?;
-        }
-        Ok(())
+        flush(connection, quotes, waiting).await
     }
 
     /// Converts a record to a single-row run. Returns `None` for an update with no column to write.
     fn run_of(
         &self,
-        table: TableName,
+        change: &Change<'_>,
         all: Arc<SinkColumns>,
-        record: &ConnectRecord,
     ) -> Result<Option<Run>, ConnectError> {
         let config = &self.config;
-        let is_deletion = record.value.value.is_null();
+        let Change { table, record, .. } = change;
+        let is_deletion = change.operation == Operation::Delete;
         // The source does not receive large values that an update left unchanged.
         let is_written = |column: &&SinkColumn| {
             let is_placeholder = || {
@@ -271,7 +261,7 @@ impl<D: SinkDialect> Writer<D> {
         } else if is_partial && columns.iter().all(|column| column.is_key) {
             return Ok(None);
         } else {
-            let name = || config.quotes::<D>().table(&table);
+            let name = || config.quotes::<D>().table(table);
             statements::action(config.insert_mode, name, &columns, is_partial)?
         };
         let parameter = |column: &SinkColumn| {
@@ -282,11 +272,36 @@ impl<D: SinkDialect> Writer<D> {
             let converted = config.zone.as_ref().and_then(|zone| {
                 zone.convert(&column.name, value, &column.schema, D::times_of(&column.kind))
             });
-            D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)
+            let text =
+                D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)?;
+            column.check_precision(value, text.as_deref().unwrap_or_default()).map(|()| text)
         };
         let row = columns.iter().map(parameter).collect::<Result<Vec<_>, _>>()?;
-        Ok(Some(Run { action, table, columns, rows: vec![row] }))
+        Ok(Some(Run { action, table: table.clone(), columns, rows: vec![row] }))
     }
+}
+
+async fn flush<D: SinkDialect>(
+    connection: &mut D,
+    quotes: Quotes,
+    run: Option<Run>,
+) -> Result<(), WriteError> {
+    match run {
+        Some(run) => connection.write(quotes, &run).await,
+        None => Ok(()),
+    }
+}
+
+/// Removes all rows of a table, if it exists, without committing the transaction.
+async fn truncate<D: SinkDialect>(connection: &mut D, table: &str) -> Result<(), WriteError> {
+    let failed = |error: D::Error| {
+        WriteError::from_database_error(error, &format!("cannot truncate {table}"))
+    };
+    if connection.existing(table).await.map_err(failed)?.is_empty() {
+        return Ok(());
+    }
+    let command = if D::HAS_TRANSACTIONAL_DDL { "TRUNCATE" } else { "DELETE FROM" };
+    connection.run(&format!("{command} {table}")).await.map_err(failed)
 }
 
 /// Returns true if both runs can be written with the same statement.

@@ -3,14 +3,21 @@
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Settings, checks};
+use ottla_connect_api::config::{
+    ConfigDef, ConfigKey, ConfigType, Importance, Properties, Settings, checks, invalid,
+};
 use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::filters::NamePatterns;
+use ottla_connectors_common::tolerance::Tolerance;
 use ottla_connectors_common::zone::Zone;
 
 use super::mode::Mode;
 use super::position::Position;
 use super::tables::{TableFilter, table_types};
 use crate::database::{self, Database, TIME_ZONE, Vendor};
+
+const TIMESTAMP_MAPPING: &str = "timestamp.columns.mapping";
+const INCREMENTING_MAPPING: &str = "incrementing.column.mapping";
 
 /// Returns the definitions of all settings.
 pub fn definition(vendor: Vendor) -> ConfigDef {
@@ -26,7 +33,7 @@ pub fn definition(vendor: Vendor) -> ConfigDef {
             number(
                 "incrementing.initial",
                 "Value of the incrementing column after which the first query of a table \
-                 starts; -1 if not set.",
+                 starts.",
             ),
         ]);
     }
@@ -54,6 +61,18 @@ fn common_keys() -> Vec<ConfigKey> {
             "timestamp.column.name",
             "Column that holds the last modification time. If several are listed, the first \
              non-null value is used.",
+        )
+        .or(""),
+        low(
+            INCREMENTING_MAPPING,
+            ConfigType::List,
+            "Incrementing column of each table, as REGEX:COLUMN. REGEX matches SCHEMA.TABLE.",
+        )
+        .or(""),
+        low(
+            TIMESTAMP_MAPPING,
+            ConfigType::List,
+            "Timestamp columns of each table, as REGEX:[COLUMN|COLUMN].",
         )
         .or(""),
         key(
@@ -162,8 +181,10 @@ pub enum StartPosition {
 /// Task settings.
 pub struct SourceConfig {
     pub numbers: NumericMapping,
-    /// If the incrementing column's name is empty, each table's auto-incremented column is used.
-    pub mode: Mode,
+    /// The columns that the mode requires.
+    timestamps: Option<ColumnChoice>,
+    incrementing: Option<ColumnChoice>,
+    pub tolerance: Tolerance,
     pub validates_non_null: bool,
     pub zone: Zone,
     pub delay_ms: i64,
@@ -177,12 +198,26 @@ pub struct SourceConfig {
     pub batch_rows: usize,
 }
 
+/// Reads the settings.
+///
+/// # Errors
+/// A value is invalid, or a column that the mode requires is not configured.
+pub fn read(
+    vendor: Vendor,
+    properties: &Properties,
+) -> Result<(Database, SourceConfig), ConnectError> {
+    let settings = definition(vendor).parse(properties)?;
+    let database = Database::new(&settings, properties)?;
+    let config = SourceConfig::new(&settings, &database, Tolerance::new(properties, &[]))?;
+    Ok((database, config))
+}
+
 impl SourceConfig {
-    /// Reads the settings.
-    ///
-    /// # Errors
-    /// A value is invalid, or a column that the mode requires is not configured.
-    pub fn new(settings: &Settings, database: &Database) -> Result<SourceConfig, ConnectError> {
+    fn new(
+        settings: &Settings,
+        database: &Database,
+        tolerance: Tolerance,
+    ) -> Result<SourceConfig, ConnectError> {
         let number = |key: &str| settings.number(key).unwrap_or(0);
         let numbers = match settings.string("numeric.mapping").to_ascii_lowercase().as_str() {
             "precision_only" => NumericMapping::PrecisionOnly,
@@ -192,7 +227,10 @@ impl SourceConfig {
             _ => NumericMapping::Decimals,
         };
         if numbers != NumericMapping::Decimals && matches!(database, Database::MySql(_)) {
-            tracing::warn!("numeric.mapping has no effect: MySQL's DECIMAL columns stay decimals");
+            ottla_connect_warnings::warn(
+                "numeric.mapping",
+                "numeric.mapping has no effect: MySQL's DECIMAL columns stay decimals",
+            );
         }
         let incrementing = settings.number("incrementing.initial");
         let start_position = match settings.number("timestamp.initial") {
@@ -203,9 +241,19 @@ impl SourceConfig {
                 StartPosition::Offset(Position { timestamp_us, incrementing })
             }
         };
+        let mode = settings.string("mode");
+        let choice = |part: &str, name, mapping| {
+            mode.contains(part).then(|| ColumnChoice::new(settings, name, mapping)).transpose()
+        };
+        let timestamps = choice("timestamp", "timestamp.column.name", TIMESTAMP_MAPPING)?;
+        if matches!(&timestamps, Some(ColumnChoice::Fixed(names)) if names.is_empty()) {
+            return Err(ConnectError::config(format!("mode={mode} needs timestamp.column.name")));
+        }
         Ok(SourceConfig {
             numbers,
-            mode: mode(settings)?,
+            timestamps,
+            incrementing: choice("incrementing", "incrementing.column.name", INCREMENTING_MAPPING)?,
+            tolerance,
             delay_ms: number("timestamp.delay.interval.ms"),
             start_position,
             validates_non_null: settings.flag("validate.non.null"),
@@ -222,21 +270,63 @@ impl SourceConfig {
             batch_rows: number("batch.max.rows").max(1) as usize,
         })
     }
+
+    /// Returns a table's timestamp and incrementing columns. An empty name stands for the
+    /// auto-incremented column.
+    ///
+    /// # Errors
+    /// A mapping has no entry for the table.
+    pub fn mode_of(&self, table: &str) -> Result<Mode, ConnectError> {
+        let mut mode = Mode::default();
+        if let Some(choice) = &self.timestamps {
+            mode.timestamps = choice.columns(table)?.to_vec();
+        }
+        if let Some(choice) = &self.incrementing {
+            mode.incrementing = Some(choice.columns(table)?.join(","));
+        }
+        Ok(mode)
+    }
 }
 
-fn mode(settings: &Settings) -> Result<Mode, ConnectError> {
-    let kind = settings.string("mode");
-    let mut mode = Mode::default();
-    if kind.contains("timestamp") {
-        let names = settings.string("timestamp.column.name");
-        let names = names.split(',').map(str::trim).filter(|name| !name.is_empty());
-        mode.timestamps = names.map(str::to_owned).collect();
-        if mode.timestamps.is_empty() {
-            return Err(ConnectError::config(format!("mode={kind} needs timestamp.column.name")));
+/// Column names, either for all tables or by table pattern.
+enum ColumnChoice {
+    Fixed(Vec<String>),
+    Mapped { setting: &'static str, entries: Vec<(NamePatterns, Vec<String>)> },
+}
+
+impl ColumnChoice {
+    fn new(settings: &Settings, name: &str, mapping: &'static str) -> Result<Self, ConnectError> {
+        let split = |text: &str, separator: char| -> Vec<String> {
+            let names = text.split(separator).map(str::trim).filter(|name| !name.is_empty());
+            names.map(str::to_owned).collect()
+        };
+        let fixed = split(&settings.string(name), ',');
+        if settings.list(mapping).is_empty() {
+            return Ok(ColumnChoice::Fixed(fixed));
+        }
+        if !fixed.is_empty() {
+            return Err(ConnectError::config(format!("{name} and {mapping} cannot both be set")));
+        }
+        let mut entries = Vec::new();
+        for entry in settings.list(mapping) {
+            let (tables, columns) = entry.rsplit_once(':').unwrap_or_default();
+            let columns = split(columns.trim_matches(['[', ']', ' ']), '|');
+            if columns.is_empty() {
+                return Err(ConnectError::config(invalid(mapping, entry, "expected REGEX:COLUMN")));
+            }
+            entries.push((NamePatterns::new(mapping, tables)?, columns));
+        }
+        Ok(ColumnChoice::Mapped { setting: mapping, entries })
+    }
+
+    fn columns(&self, table: &str) -> Result<&[String], ConnectError> {
+        match self {
+            ColumnChoice::Fixed(names) => Ok(names),
+            ColumnChoice::Mapped { setting, entries } => entries
+                .iter()
+                .find(|(tables, _)| tables.matches(table))
+                .map(|(_, names)| names.as_slice())
+                .ok_or_else(|| ConnectError::config(format!("{setting} has no entry for {table}"))),
         }
     }
-    if kind.contains("incrementing") {
-        mode.incrementing = Some(settings.string("incrementing.column.name"));
-    }
-    Ok(mode)
 }

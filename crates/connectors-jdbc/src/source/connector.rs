@@ -4,10 +4,12 @@ use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connect_warnings::inherit;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::config::{self, SourceConfig};
+use super::config;
+use super::inspection;
 use super::reader::{Batch, Reader};
 use crate::database::{Database, Vendor, is_driver_key};
 use crate::mysql::MySql;
@@ -60,6 +62,14 @@ impl SourceConnector for JdbcSource {
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move { start(Vendor::Confluent, config, offsets) })
     }
+
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        _offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(preflight(Vendor::Confluent, config))
+    }
 }
 
 impl Connector for AivenJdbcSource {
@@ -100,6 +110,14 @@ impl SourceConnector for AivenJdbcSource {
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move { start(Vendor::Aiven, config, offsets) })
     }
+
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        _offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(preflight(Vendor::Aiven, config))
+    }
 }
 
 fn start(
@@ -107,17 +125,26 @@ fn start(
     properties: &Properties,
     offsets: &dyn SourceOffsets,
 ) -> Result<Box<dyn SourceTask>, ConnectError> {
-    let settings = config::definition(vendor).parse(properties)?;
-    let database = Database::new(&settings, properties)?;
-    let config = SourceConfig::new(&settings, &database)?;
+    let (database, config) = config::read(vendor, properties)?;
     let (sender, batches) = mpsc::channel(BATCHES_MAX);
     let reader = Reader::new(config, offsets, sender);
     let mut background = JoinSet::new();
     match database {
-        Database::Postgres(server) => background.spawn(reader.run::<Postgres>(server)),
-        Database::MySql(server) => background.spawn(reader.run::<MySql>(server)),
+        Database::Postgres(server) => background.spawn(inherit(reader.run::<Postgres>(server))),
+        Database::MySql(server) => background.spawn(inherit(reader.run::<MySql>(server))),
     };
     Ok(Box::new(JdbcTask { batches, _background: background }))
+}
+
+async fn preflight(
+    vendor: Vendor,
+    properties: &Properties,
+) -> Result<Vec<(String, String)>, ConnectError> {
+    let (database, config) = config::read(vendor, properties)?;
+    match database {
+        Database::Postgres(server) => inspection::preflight::<Postgres>(&config, &server).await,
+        Database::MySql(server) => inspection::preflight::<MySql>(&config, &server).await,
+    }
 }
 
 struct JdbcTask {

@@ -43,7 +43,8 @@ pub trait SourceDialect: Dialect {
         origin: &Origin,
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
-    /// Parses a value, or returns the reason why it is invalid.
+    /// Parses a value, or returns the reason why its field cannot hold it. The reason must not
+    /// contain the value.
     fn value(column: &SourceColumn<Self::Form>, raw: &[u8]) -> Result<Value, String>;
 
     /// Lists the non-system tables of these types, qualified by schema and sorted by name.
@@ -52,7 +53,20 @@ pub trait SourceDialect: Dialect {
         types: &[TableType],
     ) -> impl Future<Output = Result<Vec<TableName>, Self::Error>> + Send;
 
-    /// Returns the columns whose types can be represented in records.
+    /// Returns true if the user may not be able to see all of a table's rows.
+    fn hides_rows(
+        &mut self,
+        table: &TableName,
+    ) -> impl Future<Output = Result<bool, Self::Error>> + Send;
+
+    /// Returns true if a base table has this column, and it is neither unique nor auto-incremented.
+    fn may_repeat(
+        &mut self,
+        table: &TableName,
+        column: &str,
+    ) -> impl Future<Output = Result<bool, Self::Error>> + Send;
+
+    /// Returns the columns of `SELECT *`. Fails if the user may not read all of them.
     fn columns(
         &mut self,
         origin: &Origin,

@@ -6,6 +6,7 @@
 //! - `connector`: the connectors and their task
 //! - `config`: settings with Confluent's names
 //! - `tables` (pure): table selection
+//! - `inspection`: checks that the selected tables can be read completely
 //! - `reader`: runs the queries
 //! - `rows` (pure): builds a table's query and converts its rows to records
 //! - `mode` (pure): the columns and the condition that detect new rows
@@ -15,6 +16,7 @@
 mod config;
 mod connector;
 mod dialect;
+mod inspection;
 mod mode;
 mod position;
 mod reader;

@@ -99,18 +99,13 @@ impl ModeColumns {
         Ok(ModeColumns { time, incrementing, null_conditions })
     }
 
-    /// Returns true if no two rows have the same position.
-    pub fn is_unique(&self) -> bool {
-        self.incrementing.is_some()
-    }
-
     /// Returns true if `query.suffix` can cut off the result between two rows with the same
     /// position.
     pub fn is_split_by(&self, suffix: &str) -> bool {
         let mut words = suffix.split(|letter: char| !letter.is_alphanumeric() && letter != '_');
         let has_limit = words
             .any(|word| word.eq_ignore_ascii_case("LIMIT") || word.eq_ignore_ascii_case("FETCH"));
-        has_limit && self.time.is_some() && !self.is_unique()
+        has_limit && self.time.is_some() && self.incrementing.is_none()
     }
 
     /// Returns the limit for a query that includes all rows with this time.
@@ -169,9 +164,11 @@ impl ModeColumns {
     /// Builds the `WHERE` and `ORDER BY` clauses for the rows after `position` and before
     /// `limit_us`.
     pub fn condition<D: SourceDialect>(&self, position: Position, limit_us: i64) -> String {
-        let number = position.incrementing.unwrap_or(-1);
         let Some(TimeColumns { sql, resolution_us, is_date }) = &self.time else {
-            let condition = |id: &String| format!(" WHERE {id} > {number} ORDER BY {id}");
+            let condition = |id: &String| match position.incrementing {
+                Some(number) => format!(" WHERE {id} > {number} ORDER BY {id}"),
+                None => format!(" WHERE {id} IS NOT NULL ORDER BY {id}"),
+            };
             return self.incrementing.as_ref().map(condition).unwrap_or_default();
         };
         let literal = |us: i64| match sql.kind {
@@ -191,6 +188,7 @@ impl ModeColumns {
         let indexed = D::index_condition(sql, since_us)
             .map(|condition| format!("{condition} AND "))
             .unwrap_or_default();
+        let number = position.incrementing.unwrap_or(-1);
         let RowTime { value: at, order, .. } = sql;
         match &self.incrementing {
             None => format!(" WHERE {indexed}{at} > {since} AND {at} < {limit} ORDER BY {order}"),

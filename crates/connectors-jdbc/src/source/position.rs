@@ -3,7 +3,7 @@
 use ottla_connect_api::json::Json;
 
 /// The position after the last row read.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     pub timestamp_us: Option<i64>,
     pub incrementing: Option<i64>,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceOffsets, SourceRecord};
+use ottla_connect_warnings::{resolve, retrying, warn};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_common::time::SECOND_US;
 use tokio::sync::mpsc;
@@ -12,12 +13,15 @@ use tokio::time::sleep;
 
 use super::config::{SourceConfig, StartPosition};
 use super::dialect::{Clock, Origin, SourceDialect};
+use super::inspection;
 use super::position::Position;
-use super::rows::{QUERY, Rows, name_of};
-use crate::{DatabaseError as _, Quotes};
+use super::rows::{QUERY, Rows};
+use crate::DatabaseError as _;
 
 /// Backoff after a failed poll.
 const RETRY_BACKOFF: Duration = Duration::from_secs(2);
+/// Subject of the warning about a failed poll.
+const POLL: &str = "database poll";
 
 /// A batch of records, or the error that fails the task.
 pub type Batch = Result<Vec<SourceRecord>, ConnectError>;
@@ -29,7 +33,6 @@ pub struct Reader {
     offsets: BTreeMap<String, Position>,
     /// The position of each table that has been read since then.
     positions: BTreeMap<String, Position>,
-    has_warned_of_zone: bool,
     out: mpsc::Sender<Batch>,
 }
 
@@ -44,22 +47,19 @@ impl Reader {
             let name = partition.get("table").or_else(|| partition.get(QUERY))?;
             Some((name.as_str()?.to_owned(), Position::from_json(&offset)))
         });
-        Reader {
-            config,
-            offsets: known.collect(),
-            positions: BTreeMap::new(),
-            has_warned_of_zone: false,
-            out,
-        }
+        Reader { config, offsets: known.collect(), positions: BTreeMap::new(), out }
     }
 
     /// Polls until a non-retriable error occurs.
     pub async fn run<D: SourceDialect>(mut self, server: D::Server) {
         loop {
             let delay = match self.read::<D>(&server).await {
-                Ok(()) => self.config.interval,
+                Ok(()) => {
+                    resolve(POLL);
+                    self.config.interval
+                }
                 Err(error) if error.is_retriable() => {
-                    tracing::warn!("{error}, will retry");
+                    retrying(POLL, format_args!("{error}, will retry"));
                     RETRY_BACKOFF
                 }
                 Err(error) => {
@@ -75,51 +75,16 @@ impl Reader {
     /// Reads the new rows from every table.
     async fn read<D: SourceDialect>(&mut self, server: &D::Server) -> Result<(), ConnectError> {
         let mut connection = D::open(server).await?;
-        let origins: Vec<Origin> = match &self.config.query {
-            Some(query) => vec![Origin::Query(query.clone())],
-            None => {
-                let all = connection
-                    .tables(&self.config.tables.types)
-                    .await
-                    .map_err(|error| error.into_task_error("cannot read the list of tables"))?;
-                let selected = all.into_iter().filter(|table| self.config.tables.matches(table));
-                selected.map(Origin::Table).collect()
-            }
-        };
-        for origin in origins {
-            let rows = self.describe(&mut connection, origin).await?;
-            if self.config.validates_non_null && matches!(rows.origin, Origin::Table(_)) {
-                check_nulls(&mut connection, &rows).await?;
+        for origin in inspection::origins(&mut connection, &self.config).await? {
+            let rows = inspection::describe(&mut connection, &self.config, origin).await?;
+            // A custom query may be expensive, so it is checked only once.
+            if matches!(rows.origin, Origin::Table(_)) || self.positions.is_empty() {
+                inspection::check_nulls(&mut connection, &self.config, &rows).await?;
             }
             self.read_rows(&mut connection, &rows).await?;
         }
         connection.close().await;
         Ok(())
-    }
-
-    async fn describe<D: SourceDialect>(
-        &mut self,
-        connection: &mut D,
-        origin: Origin,
-    ) -> Result<Rows<D::Form>, ConnectError> {
-        let failed = |error: D::Error| match &origin {
-            Origin::Query(_) => error.into_task_error("cannot run the query"),
-            Origin::Table(table) => {
-                error.into_task_error(&format!("cannot read table {}", table.full_name()))
-            }
-        };
-        let columns = connection.columns(&origin, self.config.numbers).await.map_err(failed)?;
-        let mut mode = self.config.mode.clone();
-        if mode.incrementing.as_ref().is_some_and(String::is_empty) {
-            mode.incrementing = connection.auto_increment_column(&origin).await.map_err(failed)?;
-            if mode.incrementing.is_none() {
-                return Err(ConnectError::connect(format!(
-                    "{} has no auto-incremented column; hint: set incrementing.column.name",
-                    name_of(&origin)
-                )));
-            }
-        }
-        Rows::new::<D>(&self.config, &mode, origin, columns)
     }
 
     /// Returns the starting position for the next query on a table.
@@ -140,18 +105,22 @@ impl Reader {
         }
     }
 
-    /// Warns once if local times are assumed to follow the server's clock, but are published as if they were in UTC.
-    fn warn_of_zone(&mut self, table: &str, clock: Clock) {
+    /// Warns if local times are assumed to follow the server's clock, but are published as if they
+    /// were in UTC.
+    fn warn_of_zone(&self, table: &str, clock: Clock) {
+        let subject = format!("time zone of {table}");
         let offset_minutes = (clock.local_us - clock.instant_us) / (60 * SECOND_US);
-        if offset_minutes != 0 && self.config.zone.is_utc() && !self.has_warned_of_zone {
-            self.has_warned_of_zone = true;
-            tracing::warn!(
-                table,
-                offset_minutes,
-                "the database session is not in UTC, but db.timezone is, and the timestamp column has no time zone; \
-                 hint: set db.timezone to the zone of the column, or if that is UTC, set the session's zone to UTC in connection.url"
-            );
+        if offset_minutes == 0 || !self.config.zone.is_utc() {
+            return resolve(&subject);
         }
+        warn(
+            &subject,
+            format_args!(
+                "the database session is not in UTC, but db.timezone is, and the timestamp column \
+                 of {table} has no time zone; hint: set db.timezone to the zone of the column, or \
+                 if that is UTC, set the session's zone to UTC in connection.url"
+            ),
+        );
     }
 
     async fn read_rows<D: SourceDialect>(
@@ -190,9 +159,9 @@ impl Reader {
             rows.select::<D>(complete, limit_us, suffix)
         };
         connection.select(&sql).await.map_err(read_error)?;
-        // A row's time can be used as an offset only if no other row with that time follows, so
-        // each record is held until the next row is read.
-        let mut waiting: Option<(ConnectRecord, Position)> = None;
+        // A row's position can be used as an offset only if no other row with that position follows,
+        // so each record is held until the next row is read. A skipped row has no record.
+        let mut waiting: Option<(Option<ConnectRecord>, Position)> = None;
         loop {
             let fetched = connection.fetch(self.config.batch_rows).await.map_err(read_error)?;
             let is_end = fetched.is_empty();
@@ -200,15 +169,15 @@ impl Reader {
             for row in fetched {
                 let next = rows.position::<D>(&row)?;
                 if let Some((record, position)) = waiting.replace((rows.record::<D>(&row)?, next)) {
-                    if rows.mode.is_unique() || next.timestamp_us > position.timestamp_us {
+                    if next > position {
                         complete = position;
                     }
-                    batch.push(source_record(record, complete));
+                    batch.extend(record.map(|record| source_record(record, complete)));
                 }
             }
             if is_end && let Some((record, last)) = waiting.take() {
                 complete = last;
-                batch.push(source_record(record, last));
+                batch.extend(record.map(|record| source_record(record, last)));
             }
             if !batch.is_empty() && self.out.send(Ok(batch)).await.is_err() {
                 return std::future::pending().await;
@@ -239,27 +208,4 @@ async fn last_time_us<D: SourceDialect>(
     }
     connection.run("COMMIT").await.map_err(read_error)?;
     Ok(last_us)
-}
-
-/// Fails if a table has rows that polling would miss because their timestamp or incrementing column
-/// is null.
-async fn check_nulls<D: SourceDialect>(
-    connection: &mut D,
-    rows: &Rows<D::Form>,
-) -> Result<(), ConnectError> {
-    let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
-    let table = rows.origin.sql(Quotes(Some(D::QUOTE)));
-    for condition in rows.mode.null_conditions() {
-        let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1");
-        connection.select(&sql).await.map_err(read_error)?;
-        if !connection.fetch(1).await.map_err(read_error)?.is_empty() {
-            return Err(ConnectError::connect(format!(
-                "Cannot make incremental queries on {}: its rows where {condition} would not be read; \
-                 hint: make the column NOT NULL, or set validate.non.null=false to skip these rows",
-                rows.name
-            )));
-        }
-        connection.run("COMMIT").await.map_err(read_error)?;
-    }
-    Ok(())
 }

@@ -7,6 +7,7 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value, logi
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_cdc::naming::topic_name;
+use ottla_connectors_common::tolerance::Tolerance;
 use ottla_connectors_common::zone::Zone;
 
 use super::config::SourceConfig;
@@ -31,6 +32,7 @@ pub struct Rows<Form> {
     zone: Option<Zone>,
     schema: Arc<Schema>,
     topic: String,
+    tolerance: Tolerance,
 }
 
 impl<Form> Rows<Form> {
@@ -61,13 +63,22 @@ impl<Form> Rows<Form> {
             }
         }
         let mode = ModeColumns::new::<D>(mode, &name, &columns)?;
-        let topic = format!("{}{}", config.prefix, title.as_deref().unwrap_or_default());
-        let topic = topic_name(&[&topic], "");
+        let topic = topic_of(config, &origin);
         let fields =
             columns.iter().map(|column| Field::new(&*column.name, Arc::clone(&column.schema)));
         let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
         let zone = Some(config.zone.clone()).filter(|zone| !zone.is_utc());
-        Ok(Rows { origin, mode, partition, name, columns, zone, schema, topic })
+        Ok(Rows {
+            origin,
+            mode,
+            partition,
+            name,
+            columns,
+            zone,
+            schema,
+            topic,
+            tolerance: config.tolerance,
+        })
     }
 
     /// Builds the query for the rows after `position` and before `limit_us`.
@@ -122,28 +133,37 @@ impl<Form> Rows<Form> {
         })
     }
 
-    /// Converts a row to a record.
+    /// Converts a row to a record, or to `None` if a required value had to be skipped.
     ///
     /// # Errors
-    /// A value does not match its column's schema.
+    /// A value does not match its column's schema, and errors are not tolerated.
     pub fn record<D: SourceDialect<Form = Form>>(
         &self,
         row: &Row,
-    ) -> Result<ConnectRecord, ConnectError> {
+    ) -> Result<Option<ConnectRecord>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, raw) in self.columns.iter().zip(row) {
-            let value = raw.as_ref().map_or(Ok(Value::Null), |raw| D::value(column, raw)).map_err(
-                |reason| {
-                    ConnectError::data(format!("column {}.{}: {reason}", self.name, column.name))
-                },
-            )?;
+            let value = match raw.as_ref().map_or(Ok(Value::Null), |raw| D::value(column, raw)) {
+                Ok(value) => value,
+                Err(reason) if column.schema.optional => {
+                    let what = format!("a value of {}.{}", self.name, column.name);
+                    self.tolerance.skip(&what, ConnectError::data(reason))?;
+                    Value::Null
+                }
+                Err(reason) => {
+                    let error = ConnectError::data(format!("column {}: {reason}", column.name));
+                    self.tolerance.skip(&format!("a row of {}", self.name), error)?;
+                    return Ok(None);
+                }
+            };
             values.push(match (&self.zone, column.role) {
                 (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
                 (Some(zone), _) => in_utc(value, &column.schema, zone),
             });
         }
         let value = Value::Struct(Struct { schema: Arc::clone(&self.schema), values });
-        Ok(ConnectRecord::new(&self.topic, SchemaAndValue::new(Arc::clone(&self.schema), value)))
+        let value = SchemaAndValue::new(Arc::clone(&self.schema), value);
+        Ok(Some(ConnectRecord::new(&self.topic, value)))
     }
 }
 
@@ -153,6 +173,15 @@ pub fn name_of(origin: &Origin) -> String {
         Origin::Query(_) => QUERY.to_owned(),
         Origin::Table(table) => table.full_name(),
     }
+}
+
+/// Returns the topic of a table or query.
+pub fn topic_of(config: &SourceConfig, origin: &Origin) -> String {
+    let table = match origin {
+        Origin::Query(_) => "",
+        Origin::Table(table) => &table.name,
+    };
+    topic_name(&[&format!("{}{table}", config.prefix)], "")
 }
 
 /// Converts local timestamps and times to UTC. Dates are unchanged.

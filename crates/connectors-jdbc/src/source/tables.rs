@@ -103,6 +103,27 @@ impl TableFilter {
         })
     }
 
+    /// Returns the name of the setting that selects the tables.
+    pub fn setting(&self) -> &'static str {
+        if self.include.is_empty() { "table.whitelist" } else { "table.include.list" }
+    }
+
+    /// Describes the part of the selection that matches none of the database's tables, if any.
+    pub fn unmatched(&self, tables: &[TableName]) -> Option<String> {
+        let selected: Vec<&TableName> = tables.iter().filter(|table| self.matches(table)).collect();
+        let full_names: Vec<String> = selected.iter().map(|table| table.full_name()).collect();
+        let is_found = |item: &String| {
+            full_names.contains(item) || selected.iter().any(|table| table.name == *item)
+        };
+        let mut missing: Vec<&str> =
+            self.whitelist.iter().filter(|item| !is_found(item)).map(String::as_str).collect();
+        missing.extend(self.include.unmatched(&full_names));
+        if missing.is_empty() {
+            return selected.is_empty().then(|| "the connector's settings".to_owned());
+        }
+        Some(format!("{} in {}", missing.join(", "), self.setting()))
+    }
+
     /// Returns true if the table should be read.
     pub fn matches(&self, table: &TableName) -> bool {
         let full = table.full_name();

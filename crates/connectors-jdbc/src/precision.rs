@@ -1,0 +1,93 @@
+//! Finds values that a type would round. Databases do so without an error. Performs no I/O.
+
+/// The limit of a numeric or temporal type.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Precision {
+    /// Number of fractional digits of a number or of a time's seconds.
+    Scale(i32),
+    /// A date without a time of day.
+    Day,
+    Float,
+    Double,
+}
+
+impl Precision {
+    /// Returns true if the type stores a value unchanged. `text` is a number, a time or an array of
+    /// them, and may be quoted. Invalid input is left for the database to reject.
+    pub fn holds(self, text: &str) -> bool {
+        let mut items = text.split(',').map(|item| item.trim_matches(['\'', '"', '{', '}']));
+        items.all(|item| match self {
+            Precision::Scale(scale) => digits(item).is_empty() || scale_of(item) <= scale,
+            Precision::Day => {
+                let time = item.split([' ', 'T']).nth(1).unwrap_or_default();
+                digits(time.split(['+', '-']).next().unwrap_or_default()).is_empty()
+            }
+            Precision::Float => item.parse::<f32>().ok().is_none_or(|number| {
+                is_written_as(item, number) || is_written_as(item, f64::from(number))
+            }),
+            Precision::Double => {
+                item.len() <= f64::DIGITS as usize
+                    || item.parse::<f64>().ok().is_none_or(|number| is_written_as(item, number))
+            }
+        })
+    }
+}
+
+/// Returns a number in a type's parentheses, such as the scale of `decimal(9,2)` for index 1.
+pub fn type_argument(declared: &str, index: usize) -> Option<i32> {
+    declared.split(['(', ')']).nth(1)?.split(',').nth(index)?.parse().ok()
+}
+
+/// Returns true if the shortest representation of `number` has the same digits as `text`.
+fn is_written_as(text: &str, number: impl ToString) -> bool {
+    digits(text).replace('.', "") == digits(&number.to_string()).replace('.', "")
+}
+
+/// Returns a number's text from its first to its last nonzero digit, without the exponent.
+fn digits(text: &str) -> &str {
+    split_exponent(text).0.trim_matches(|character| !matches!(character, '1'..='9'))
+}
+
+fn split_exponent(text: &str) -> (&str, i32) {
+    text.rsplit_once(['e', 'E'])
+        .and_then(|(mantissa, exponent)| Some((mantissa, exponent.parse().ok()?)))
+        .unwrap_or((text, 0))
+}
+
+/// Returns the smallest scale that stores a value. It is negative for a multiple of ten.
+fn scale_of(text: &str) -> i32 {
+    let (mantissa, exponent) = split_exponent(text);
+    let (whole, rest) = mantissa.split_once('.').unwrap_or((mantissa, ""));
+    let fraction = rest.split(|character: char| !character.is_ascii_digit()).next();
+    let scale = match fraction.unwrap_or_default().trim_end_matches('0') {
+        "" => whole.trim_end_matches('0').len() as i32 - whole.len() as i32,
+        fraction => fraction.len() as i32,
+    };
+    scale.saturating_sub(exponent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Precision::{Day, Double, Float, Scale};
+
+    #[test]
+    fn values_that_would_be_rounded_are_found() {
+        for (precision, exact, rounded) in [
+            (Scale(2), "-1.2300", "1.235"),
+            (Scale(2), "1.2345e2", "1E-3"),
+            (Scale(-2), "1200.0", "1230"),
+            (Scale(0), "0E-10", r#"{"1","2.5"}"#),
+            (Scale(0), "'2024-02-29 12:34:56.000'", "'2024-02-29 12:34:56.001'"),
+            (Scale(3), "12:34:56.789+02", "CONVERT_TZ('2024-02-29 12:34:56.7891','+00:00',@@a)"),
+            (Day, "0044-03-15 BC", "2024-02-29T10:00:00Z"),
+            (Day, "2024-02-29 00:00:00.000", "2024-02-29 00:00:00.001"),
+            (Float, "0.1", "16777217"),
+            (Float, "0.10000000149011612", "0.123456789"),
+            (Double, "0.10000000000000000000", "1234567890123456789.01"),
+            (Double, "NaN", "9007199254740993"),
+        ] {
+            assert!(precision.holds(exact), "{precision:?} {exact}");
+            assert!(!precision.holds(rounded), "{precision:?} {rounded}");
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! Determines each record's operation and table, and rejects topics that would share a table by
+//! accident. Performs no I/O.
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use ottla_connect_api::ConnectError;
+use ottla_connect_api::record::ConnectRecord;
+
+use super::config::SinkConfig;
+use super::debezium::events::fill_in_source;
+use super::dialect::{SinkDialect, WriteError};
+use super::fields;
+use crate::TableName;
+
+/// What a record asks for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    Write,
+    Delete,
+    Truncate,
+}
+
+/// A record that is ready to be written.
+pub struct Change<'a> {
+    /// The record's index in its batch.
+    pub index: usize,
+    pub operation: Operation,
+    pub table: TableName,
+    /// The key and the row.
+    pub record: Cow<'a, ConnectRecord>,
+    /// Whether to check that the row does not replace another record's row.
+    pub is_verified: bool,
+}
+
+/// The tables of the topics that a task has seen.
+#[derive(Default)]
+pub struct Routes {
+    by_topic: BTreeMap<String, TableName>,
+    /// The topic that each table is named after.
+    owners: BTreeMap<TableName, String>,
+}
+
+impl Routes {
+    /// Resolves the topics that are known in advance.
+    ///
+    /// # Errors
+    /// Two topics would share a table by accident.
+    pub fn new<D: SinkDialect>(config: &SinkConfig) -> Result<Routes, ConnectError> {
+        let mut routes = Routes::default();
+        if !config.names_tables_by_source() {
+            for topic in &config.topics {
+                routes.table::<D>(config, topic)?;
+            }
+        }
+        Ok(routes)
+    }
+
+    /// Returns the tables that have been resolved.
+    pub fn tables(&self) -> impl Iterator<Item = &TableName> {
+        self.by_topic.values()
+    }
+
+    /// Converts a record to a change, or to `None` if there is nothing to write.
+    pub fn change<'a, D: SinkDialect>(
+        &mut self,
+        config: &SinkConfig,
+        index: usize,
+        original: &'a ConnectRecord,
+    ) -> Result<Option<Change<'a>>, WriteError> {
+        let (operation, record) = match config.debezium {
+            Some(reader) => match reader.read(config, original)? {
+                Some((operation, row)) => (operation, Cow::Owned(row)),
+                None => return Ok(None),
+            },
+            None if original.value.value.is_null() => (Operation::Delete, Cow::Borrowed(original)),
+            None => (Operation::Write, Cow::Borrowed(original)),
+        };
+        if operation != Operation::Truncate {
+            fields::check(config, &record)?;
+        }
+        let table = if config.names_tables_by_source() {
+            D::table(&fill_in_source(&config.table(&record.topic), original)?, config.folds_case)
+        } else {
+            self.table::<D>(config, &record.topic).map_err(WriteError::from_task_error)?
+        };
+        Ok(Some(Change { index, operation, table, record, is_verified: false }))
+    }
+
+    fn table<D: SinkDialect>(
+        &mut self,
+        config: &SinkConfig,
+        topic: &str,
+    ) -> Result<TableName, ConnectError> {
+        if let Some(table) = self.by_topic.get(topic) {
+            return Ok(table.clone());
+        }
+        let table = D::table(&config.table(topic), config.folds_case);
+        if config.names_table_after(topic)
+            && let Some(other) = self.owners.insert(table.clone(), topic.to_owned())
+        {
+            return Err(ConnectError::connect(format!(
+                "topics {other} and {topic} would both be written to table {}; hint: use \
+                 RegexRouter to give the topics distinct table names, or one name to merge them",
+                table.full_name()
+            )));
+        }
+        self.by_topic.insert(topic.to_owned(), table.clone());
+        Ok(table)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::config::config;
+    use super::*;
+    use crate::postgres::Postgres;
+
+    #[test]
+    fn topics_share_a_table_only_on_request() {
+        let long = format!("{0}1,{0}2", "x".repeat(63));
+        for (topics, setting, is_accepted) in [
+            ("a,A", ("", ""), true),
+            ("a,A", ("quote.sql.identifiers", "never"), false),
+            ("a-b,a.b", ("table.name.normalize", "true"), false),
+            ("eu.public.a,us.public.a", ("", ""), false),
+            (&long, ("", ""), false),
+            ("a,b", ("table.name.format", "merged"), true),
+            ("a,b", ("topics.to.tables.mapping", "a:b"), true),
+        ] {
+            let config = config(&[("topics", topics), setting]).expect("valid");
+            assert_eq!(Routes::new::<Postgres>(&config).is_ok(), is_accepted, "{topics}");
+        }
+    }
+}
