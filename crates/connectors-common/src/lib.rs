@@ -4,6 +4,7 @@
 //! - [`keys`]: helpers that define and read settings
 //! - [`outbound`]: sockets, TLS and retries for the connectors' clients
 //! - [`topics`]: creates the topics that a connector needs
+//! - [`routing`]: the names that a sink's transforms give to its topics
 //! - [`tolerance`]: the policy for a value that cannot be converted
 //! - [`placeholders`]: placeholders for large values that a database did not send
 //! - [`time`], [`instants`], [`zone`]: SQL dates and times, ISO 8601 timestamps and time zones
@@ -14,6 +15,7 @@ pub mod instants;
 pub mod keys;
 pub mod outbound;
 pub mod placeholders;
+pub mod routing;
 pub mod time;
 pub mod tolerance;
 pub mod topics;
