@@ -20,17 +20,29 @@ pub struct Column {
 /// The type of a column or nested element.
 #[derive(Debug, PartialEq, Eq)]
 pub enum ColumnType {
+    Nullable(Box<ColumnType>),
     Integer(RangeInclusive<i128>),
+    /// An integer of 128 or 256 bits, with its number of bits other than the sign.
+    WideInteger(i32),
+    /// An enum, with the range of its underlying integer.
+    Enum(RangeInclusive<i128>),
+    /// A decimal, with its scale.
+    Decimal(i64),
+    Float32,
     Text,
-    /// A date, with its valid range in days since 1970.
-    Date(RangeInclusive<i64>),
+    Date,
+    Date32,
     DateTime,
     /// A timestamp, with its number of fractional digits.
     DateTime64(u32),
     Array(Box<ColumnType>),
-    /// A map, with its value type.
-    Map(Box<ColumnType>),
+    /// A map, with its key and value types.
+    Map(Box<ColumnType>, Box<ColumnType>),
+    /// A tuple. Unnamed elements have empty names.
     Tuple(Vec<(String, ColumnType)>),
+    /// A type that accepts null and values of several types, or a type that is not known.
+    Any,
+    /// A type whose values the server checks.
     Other,
 }
 
@@ -56,51 +68,82 @@ impl ColumnType {
         let (name, rest) = text.split_once('(').unwrap_or((text, ""));
         let arguments = arguments(rest.strip_suffix(')').unwrap_or(rest));
         let last = || ColumnType::parse(arguments.last().unwrap_or(&""), depth + 1);
-        let tuple = || {
-            ColumnType::Tuple(arguments.iter().filter_map(|text| element(text, depth)).collect())
-        };
+        let tuple =
+            || ColumnType::Tuple(arguments.iter().map(|text| element(text, depth)).collect());
         match name {
-            _ if depth > DEPTH_MAX => ColumnType::Other,
-            "Nullable" | "LowCardinality" | "SimpleAggregateFunction" => last(),
+            _ if depth > DEPTH_MAX => ColumnType::Any,
+            "Variant" | "Dynamic" | "JSON" | "Object" => ColumnType::Any,
+            "Nullable" => ColumnType::Nullable(Box::new(last())),
+            "LowCardinality" | "SimpleAggregateFunction" => last(),
             "Array" => ColumnType::Array(Box::new(last())),
-            "Map" => ColumnType::Map(Box::new(last())),
+            "Map" => ColumnType::Map(
+                Box::new(ColumnType::parse(arguments[0], depth + 1)),
+                Box::new(last()),
+            ),
             "Tuple" => tuple(),
             "Nested" => ColumnType::Array(Box::new(tuple())),
             "String" | "FixedString" => ColumnType::Text,
-            "Date" => ColumnType::Date(0..=u16::MAX.into()),
-            "Date32" => ColumnType::Date(-25_567..=120_529),
+            "Enum8" => ColumnType::Enum(i8::MIN.into()..=i8::MAX.into()),
+            "Enum16" => ColumnType::Enum(i16::MIN.into()..=i16::MAX.into()),
+            "Decimal" => ColumnType::Decimal(
+                arguments.get(1).and_then(|scale| scale.trim().parse().ok()).unwrap_or(0),
+            ),
+            "Float32" => ColumnType::Float32,
+            "Date" => ColumnType::Date,
+            "Date32" => ColumnType::Date32,
             "DateTime" => ColumnType::DateTime,
             "DateTime64" => ColumnType::DateTime64(arguments[0].trim().parse().unwrap_or(3).min(9)),
-            _ => match name.split_once("Int").map(|(sign, bits)| (sign, bits.parse::<u32>())) {
+            _ => match name.split_once("Int").map(|(sign, bits)| (sign, bits.parse::<i32>())) {
                 Some(("U", Ok(bits @ 8..=64))) => ColumnType::Integer(0..=(1 << bits) - 1),
                 Some(("", Ok(bits @ 8..=64))) => {
                     ColumnType::Integer(-1 << (bits - 1)..=(1 << (bits - 1)) - 1)
                 }
+                Some(("U", Ok(bits @ (128 | 256)))) => ColumnType::WideInteger(bits),
+                Some(("", Ok(bits @ (128 | 256)))) => ColumnType::WideInteger(bits - 1),
                 _ => ColumnType::Other,
             },
         }
     }
 
-    /// Returns the type of the named map entry or tuple element.
-    pub fn member(&self, name: &str) -> &ColumnType {
+    pub fn is_temporal(&self) -> bool {
+        matches!(self, Self::Date | Self::Date32 | Self::DateTime | Self::DateTime64(_))
+    }
+
+    /// Returns whether the server stores null without inventing a value. Arrays and maps cannot be
+    /// `Nullable`, and become empty.
+    pub fn accepts_null(&self) -> bool {
+        matches!(self, Self::Nullable(_) | Self::Any | Self::Array(_) | Self::Map(..))
+    }
+
+    /// Returns the type of the named map entry or tuple element, or `None` if a tuple lacks it.
+    pub fn member(&self, name: &str) -> Option<&ColumnType> {
         match self {
-            ColumnType::Map(values) => values,
-            ColumnType::Tuple(elements) => elements
-                .iter()
-                .find(|element| element.0 == name)
-                .map_or(&ColumnType::Other, |found| &found.1),
-            _ => &ColumnType::Other,
+            ColumnType::Map(_, values) => Some(values),
+            ColumnType::Tuple(elements) => {
+                elements.iter().find(|element| element.0 == name).map(|found| &found.1)
+            }
+            _ => Some(&ColumnType::Any),
+        }
+    }
+
+    /// Returns the type of the array or tuple element at `index`.
+    pub fn item(&self, index: usize) -> &ColumnType {
+        match self {
+            ColumnType::Array(element) => element,
+            ColumnType::Tuple(elements) if index < elements.len() => &elements[index].1,
+            _ => &ColumnType::Any,
         }
     }
 }
 
 /// Parses the name and type of a tuple element.
-fn element(text: &str, depth: usize) -> Option<(String, ColumnType)> {
-    let (name, kind) = match text.trim().strip_prefix('`') {
-        Some(quoted) => quoted.split_once('`')?,
-        None => text.trim().split_once(' ')?,
+fn element(text: &str, depth: usize) -> (String, ColumnType) {
+    let named = match text.trim().strip_prefix('`') {
+        Some(quoted) => quoted.split_once('`'),
+        None => text.trim().split_once(' ').filter(|(name, _)| !name.contains('(')),
     };
-    Some((name.to_owned(), ColumnType::parse(kind, depth + 1)))
+    let (name, kind) = named.unwrap_or(("", text));
+    (name.to_owned(), ColumnType::parse(kind, depth + 1))
 }
 
 /// Splits at the commas outside parentheses and quotes.

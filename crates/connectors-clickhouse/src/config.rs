@@ -15,6 +15,9 @@ use ottla_connectors_common::keys::{
 /// it.
 pub const CONNECTION_PROPERTIES: &str = "jdbcConnectionProperties";
 
+/// The server setting that identifies an insert.
+pub const TOKEN: &str = "insert_deduplication_token";
+
 pub fn definition() -> ConfigDef {
     ConfigDef::new([
         required("hostname", "Server hostname."),
@@ -57,6 +60,11 @@ pub fn definition() -> ConfigDef {
             "Write a struct even if it lacks a value for a non-nullable column that has no \
              default.",
         ),
+        flag(
+            "replace.null.with.default",
+            "Whether to replace null with the default of its field or column.",
+        )
+        .or("true"),
         flag(
             "ignorePartitionsWhenBatching",
             "Write the records of all partitions of a topic in one insert.",
@@ -123,6 +131,11 @@ impl SinkConfig {
         let waits = config.server_settings.get("wait_for_async_insert");
         if waits.is_some_and(|waits| waits == "0" || waits.eq_ignore_ascii_case("false")) {
             let reason = "With wait_for_async_insert=0 records would be lost unnoticed";
+            return Err(invalid_setting("clickhouseSettings", reason));
+        }
+        if config.server_settings.get(TOKEN).is_some_and(|token| !token.is_empty()) {
+            let reason =
+                "With a fixed insert_deduplication_token all inserts but one would be lost";
             return Err(invalid_setting("clickhouseSettings", reason));
         }
         config.read_connection(
@@ -210,6 +223,7 @@ mod tests {
         for (line, reason) in [
             ("exactlyOnce=true", "duplicated"),
             ("clickhouseSettings=async_insert=1,wait_for_async_insert=0", "lost"),
+            ("clickhouseSettings=insert_deduplication_token=a", "lost"),
             ("jdbcConnectionProperties=?password=xyzzy", "sslmode"),
         ] {
             let message = config(line).err().expect(line).message;

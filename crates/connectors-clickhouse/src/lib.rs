@@ -5,12 +5,15 @@
 //! - `sink`: the connector and its task, which bisects a failed insert to isolate the rejected rows
 //! - `config`: settings; no I/O
 //! - `server`: runs statements over HTTP and classifies errors
-//! - `columns`, `rows`: column types and row encoding; no I/O
+//! - `columns`, `rows`, `scalars`: column types, row encoding and range checks; no I/O
+//! - `warnings`: reports the data that the server leaves out without an error
 
 mod columns;
 mod config;
 mod rows;
+mod scalars;
 mod server;
 mod sink;
+mod warnings;
 
 pub use sink::ClickHouseSink;

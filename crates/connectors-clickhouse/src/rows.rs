@@ -1,190 +1,203 @@
 //! Encodes a record as a row in the `JSONEachRow` format. Performs no I/O.
-//!
-//! The server silently wraps integers and clamps times that are out of range, so ranges are checked
-//! here. Server versions interpret a number for `DateTime64` differently, so a value with a schema
-//! is sent as a string.
 
-use std::ops::RangeInclusive;
+use std::collections::BTreeSet;
 
 use ottla_connect_api::ConnectError;
-use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal};
 use ottla_connect_api::json::Json;
 
 use crate::columns::{Column, ColumnType};
+use crate::scalars::{self, Mismatch, Timestamp};
 
 pub const JSON: &str = "JSONEachRow";
-/// The range of `DateTime64` in seconds since 1970: the years 1900 to 2299.
-const WIDE_SECONDS: RangeInclusive<i64> = -2_208_988_800..=10_413_791_999;
+/// The maximum number of field names that a warning lists.
+const LISTED_FIELDS_MAX: usize = 20;
 
 /// A struct field or map entry.
 type Member<'a> = (String, Option<&'a Schema>, &'a Value);
 
-/// Encodes a struct or map as a row. If `validates` is set, a struct must have a value for every
-/// required column.
-///
-/// # Errors
-/// Fails if the value does not fit the columns.
-pub fn row(
-    columns: &[Column],
-    data: &SchemaAndValue,
-    validates: bool,
-) -> Result<Vec<u8>, ConnectError> {
-    let members = members(data.schema.as_deref(), &data.value)
-        .ok_or_else(|| ConnectError::data("the value must be a struct, map or string"))?;
-    if validates && matches!(data.value, Value::Struct(_)) {
-        let has = |name: &str| members.iter().any(|member| member.0 == name && !member.2.is_null());
-        if let Some(column) = columns.iter().find(|column| column.is_required && !has(&column.name))
-        {
-            return Err(ConnectError::data(format!("the column {} needs a value", column.name)));
-        }
-    }
-    let kind_of = |name: &str| {
-        columns
-            .iter()
-            .find(|column| column.name == name)
-            .map_or(&ColumnType::Other, |found| &found.kind)
-    };
-    let mut out = Vec::new();
-    write_object(&mut out, &members, &kind_of).map_err(|name| {
-        ConnectError::data(format!("the value of {name} is outside the range of its column"))
-    })?;
-    Ok(out)
+/// Encodes the rows of one table, and notes what the table leaves out.
+#[derive(Default)]
+pub struct RowEncoder {
+    /// Whether a struct must have a value for every required column.
+    pub validates: bool,
+    /// `replace.null.with.default`
+    pub fills_defaults: bool,
+    /// Whether the server's `Date32` and `DateTime64` extend beyond the years 1900 to 2299.
+    pub has_all_years: bool,
+    /// The fields that had a value but no column or tuple element.
+    pub dropped_fields: BTreeSet<String>,
+    /// The fields that had a time more precise than their column.
+    pub truncated_fields: BTreeSet<String>,
 }
 
-/// Returns the value's fields that have no matching column.
-pub fn unknown_fields(columns: &[Column], value: &Value) -> Vec<String> {
-    let names = members(None, value).into_iter().flatten().map(|member| member.0);
-    names.filter(|name| columns.iter().all(|column| column.name != *name)).collect()
-}
-
-fn members<'a>(schema: Option<&'a Schema>, value: &'a Value) -> Option<Vec<Member<'a>>> {
-    match value {
-        Value::Struct(record) => {
-            let members = record.fields().map(|(field, value)| {
-                let default = field.schema.default.as_ref().filter(|_| value.is_null());
-                (field.name.clone(), Some(&*field.schema), default.unwrap_or(value))
-            });
-            Some(members.collect())
-        }
-        Value::Map(entries) => {
-            let element = schema.and_then(|schema| schema.element.as_deref());
-            Some(entries.iter().map(|(key, value)| (key.to_string(), element, value)).collect())
-        }
-        _ => None,
-    }
-}
-
-/// Writes a JSON object. The error is the name of a member that is out of range.
-fn write_object<'k>(
-    out: &mut Vec<u8>,
-    members: &[Member<'_>],
-    kind_of: &dyn Fn(&str) -> &'k ColumnType,
-) -> Result<(), String> {
-    out.push(b'{');
-    for (index, (name, schema, value)) in members.iter().enumerate() {
-        out.extend((index > 0).then_some(b','));
-        write_string(out, name.as_bytes());
-        out.push(b':');
-        write_value(out, kind_of(name), *schema, value).ok_or_else(|| name.clone())?;
-    }
-    out.push(b'}');
-    Ok(())
-}
-
-/// Writes a value. Returns `None` if it is out of range.
-fn write_value(
-    out: &mut Vec<u8>,
-    kind: &ColumnType,
-    schema: Option<&Schema>,
-    value: &Value,
-) -> Option<()> {
-    let decimal = |digits: String| {
-        if *kind == ColumnType::Text { Json::String(digits) } else { Json::Number(digits) }
-    };
-    let scalar = match value {
-        Value::Struct(_) | Value::Map(_) => {
-            return write_object(out, &members(schema, value)?, &|name| kind.member(name)).ok();
-        }
-        Value::Array(items) => {
-            let kind =
-                if let ColumnType::Array(element) = kind { element } else { &ColumnType::Other };
-            out.push(b'[');
-            for (index, item) in items.iter().enumerate() {
-                out.extend((index > 0).then_some(b','));
-                write_value(out, kind, schema.and_then(|schema| schema.element.as_deref()), item)?;
+impl RowEncoder {
+    /// Encodes a struct or map as a row.
+    ///
+    /// # Errors
+    /// Fails if the value does not fit the columns.
+    pub fn row(
+        &mut self,
+        columns: &[Column],
+        data: &SchemaAndValue,
+    ) -> Result<Vec<u8>, ConnectError> {
+        let members = self
+            .members(data.schema.as_deref(), &data.value)
+            .ok_or_else(|| ConnectError::data("the value must be a struct, map or string"))?;
+        if self.validates && matches!(data.value, Value::Struct(_)) {
+            let has =
+                |name: &str| members.iter().any(|member| member.0 == name && !member.2.is_null());
+            if let Some(column) =
+                columns.iter().find(|column| column.is_required && !has(&column.name))
+            {
+                return Err(ConnectError::data(format!(
+                    "the column {} needs a value",
+                    column.name
+                )));
             }
-            out.push(b']');
-            return Some(());
         }
-        Value::Bytes(bytes) if schema.is_some_and(|schema| schema.is(logical::DECIMAL)) => {
-            decimal(long_decimal::text(bytes, schema?.scale()?))
-        }
-        Value::Bytes(bytes) => {
-            write_string(out, bytes);
-            return Some(());
-        }
-        Value::String(text) => {
-            write_string(out, text.as_bytes());
-            return Some(());
-        }
-        Value::Decimal(number) => decimal(long_decimal::text(&number.to_bytes(), number.scale)),
-        Value::Null => Json::Null,
-        Value::Boolean(flag) => Json::Boolean(*flag),
-        Value::Float32(number) => Json::Double((*number).into()),
-        Value::Float64(number) => Json::Double(*number),
-        Value::Int8(number) => integer(kind, schema, (*number).into())?,
-        Value::Int16(number) => integer(kind, schema, (*number).into())?,
-        Value::Int32(number) => integer(kind, schema, (*number).into())?,
-        Value::Int64(number) => integer(kind, schema, *number)?,
-        Value::Date(ms) => temporal(kind, schema, *ms)?,
-    };
-    out.extend(scalar.to_string().bytes());
-    Some(())
-}
+        let kind_of =
+            |name: &str| columns.iter().find(|column| column.name == name).map(|found| &found.kind);
+        let mut out = Vec::new();
+        self.write_object(&mut out, None, &members, &kind_of)?;
+        Ok(out)
+    }
 
-/// Converts an integer. For a date or time column, it is interpreted in the column's unit.
-fn integer(kind: &ColumnType, schema: Option<&Schema>, number: i64) -> Option<Json> {
-    match kind {
-        ColumnType::Integer(range) => {
-            range.contains(&number.into()).then_some(Json::Integer(number))
+    fn members<'a>(&self, schema: Option<&'a Schema>, value: &'a Value) -> Option<Vec<Member<'a>>> {
+        match value {
+            Value::Struct(record) => {
+                let members = record.fields().map(|(field, value)| {
+                    let default = field
+                        .schema
+                        .default
+                        .as_ref()
+                        .filter(|_| self.fills_defaults && value.is_null());
+                    (field.name.clone(), Some(&*field.schema), default.unwrap_or(value))
+                });
+                Some(members.collect())
+            }
+            Value::Map(entries) => {
+                let element = schema.and_then(|schema| schema.element.as_deref());
+                Some(entries.iter().map(|(key, value)| (key.to_string(), element, value)).collect())
+            }
+            _ => None,
         }
-        ColumnType::DateTime => u32::try_from(number).ok().map(|_| Json::Integer(number)),
-        ColumnType::Date(range) => range
-            .contains(&number)
-            .then(|| DateTime::from_ms(number * DAY_MS).local_date_text().into()),
-        ColumnType::DateTime64(digits) if schema.is_some() => instant(number, *digits),
-        _ => Some(Json::Integer(number)),
+    }
+
+    /// Writes a JSON object: the row itself, or a value within `column`.
+    fn write_object<'k>(
+        &mut self,
+        out: &mut Vec<u8>,
+        column: Option<&str>,
+        members: &[Member<'_>],
+        kind_of: &dyn Fn(&str) -> Option<&'k ColumnType>,
+    ) -> Result<(), ConnectError> {
+        out.push(b'{');
+        for (index, (name, schema, value)) in members.iter().enumerate() {
+            let kind = kind_of(name);
+            if kind.is_none() && !value.is_null() {
+                note(&mut self.dropped_fields, name);
+            }
+            out.extend((index > 0).then_some(b','));
+            write_string(out, name.as_bytes());
+            out.push(b':');
+            let kind = kind.unwrap_or(&ColumnType::Any);
+            self.write_value(out, column.unwrap_or(name), kind, *schema, value)?;
+        }
+        out.push(b'}');
+        Ok(())
+    }
+
+    fn write_value(
+        &mut self,
+        out: &mut Vec<u8>,
+        column: &str,
+        declared: &ColumnType,
+        schema: Option<&Schema>,
+        value: &Value,
+    ) -> Result<(), ConnectError> {
+        let error = |mismatch| ConnectError::data(format!("the value of {column} {mismatch}"));
+        let kind = if let ColumnType::Nullable(inner) = declared { inner } else { declared };
+        let scalar = match value {
+            Value::Struct(_) | Value::Map(_) => {
+                let members = self.members(schema, value).expect("structs and maps have members");
+                if let ColumnType::Map(keys, _) = kind {
+                    for (key, ..) in &members {
+                        scalars::check_string(keys, key, self.has_all_years).map_err(error)?;
+                    }
+                }
+                return self.write_object(out, Some(column), &members, &|name| kind.member(name));
+            }
+            Value::Array(items) => {
+                let element = schema.and_then(|schema| schema.element.as_deref());
+                out.push(b'[');
+                for (index, item) in items.iter().enumerate() {
+                    out.extend((index > 0).then_some(b','));
+                    self.write_value(out, column, kind.item(index), element, item)?;
+                }
+                out.push(b']');
+                return Ok(());
+            }
+            Value::Bytes(bytes) if schema.is_some_and(|schema| schema.is(logical::DECIMAL)) => {
+                let scale = schema.and_then(Schema::scale).ok_or_else(|| error(Mismatch::Scale))?;
+                scalars::decimal(kind, long_decimal::text(bytes, scale))
+            }
+            Value::Bytes(bytes) => {
+                write_string(out, bytes);
+                return Ok(());
+            }
+            Value::String(text) => {
+                write_string(out, text.as_bytes());
+                return scalars::check_string(kind, text, self.has_all_years).map_err(error);
+            }
+            Value::Decimal(number) => {
+                scalars::decimal(kind, long_decimal::text(&number.to_bytes(), number.scale))
+            }
+            Value::Null if self.fills_defaults || declared.accepts_null() => Ok(Json::Null),
+            Value::Null => Err(Mismatch::Null),
+            Value::Boolean(flag) => Ok(Json::Boolean(*flag)),
+            Value::Float32(number) => scalars::float(kind, *number),
+            Value::Float64(number) => scalars::float(kind, *number),
+            Value::Int8(number) => self.integer(column, kind, schema, (*number).into()),
+            Value::Int16(number) => self.integer(column, kind, schema, (*number).into()),
+            Value::Int32(number) => self.integer(column, kind, schema, (*number).into()),
+            Value::Int64(number) => self.integer(column, kind, schema, *number),
+            Value::Date(ms) if kind.is_temporal() => {
+                self.time(column, kind, Timestamp { ticks: *ms, digits: 3 })
+            }
+            Value::Date(ms) => scalars::integer(kind, schema, scalars::logical_units(schema, *ms)),
+        };
+        out.extend(scalar.map_err(error)?.to_string().bytes());
+        Ok(())
+    }
+
+    fn integer(
+        &mut self,
+        column: &str,
+        kind: &ColumnType,
+        schema: Option<&Schema>,
+        number: i64,
+    ) -> Result<Json, Mismatch> {
+        if kind.is_temporal()
+            && let Some(time) = schema.and_then(|schema| Timestamp::from_debezium(schema, number))
+        {
+            return self.time(column, kind, time);
+        }
+        scalars::integer(kind, schema, number)
+    }
+
+    fn time(&mut self, column: &str, kind: &ColumnType, time: Timestamp) -> Result<Json, Mismatch> {
+        if !time.is_exact_in(kind) {
+            note(&mut self.truncated_fields, column);
+        }
+        time.to_json(kind)
     }
 }
 
-/// Converts a value of the logical type `Date`, `Time` or `Timestamp`.
-fn temporal(kind: &ColumnType, schema: Option<&Schema>, ms: i64) -> Option<Json> {
-    let is_day = schema.is_some_and(|schema| schema.is(logical::DATE));
-    let units = match kind {
-        ColumnType::DateTime64(_) => return instant(ms, 3),
-        ColumnType::DateTime => ms.div_euclid(1000),
-        _ if is_day || matches!(kind, ColumnType::Date(_)) => ms.div_euclid(DAY_MS),
-        _ => ms,
-    };
-    integer(kind, schema, units)
-}
-
-/// Formats a timestamp as ISO 8601 in UTC. `ticks` counts seconds with `digits` decimal places.
-fn instant(ticks: i64, digits: u32) -> Option<Json> {
-    let seconds = ticks.div_euclid(10i64.pow(digits));
-    let fraction = ticks.rem_euclid(10i64.pow(digits));
-    let date_time = WIDE_SECONDS.contains(&seconds).then(|| DateTime::from_ms(seconds * 1000))?;
-    let day = date_time.local_date_text();
-    let second_of_day = date_time.ms_of_day / 1000;
-    let width = digits as usize;
-    let time = format!(
-        "{:02}:{:02}:{:02}",
-        second_of_day / 3600,
-        second_of_day / 60 % 60,
-        second_of_day % 60
-    );
-    Some(format!("{day}T{time}.{fraction:0width$}Z").into())
+fn note(fields: &mut BTreeSet<String>, name: &str) {
+    if fields.len() < LISTED_FIELDS_MAX && !fields.contains(name) {
+        fields.insert(name.to_owned());
+    }
 }
 
 /// Writes a JSON string. The server accepts arbitrary bytes in it, even invalid UTF-8.
@@ -210,24 +223,55 @@ mod tests {
     /// ClickHouse 26.11 stored.
     const CASES: &str = include_str!("../fixtures/rows.txt");
 
-    fn written(kind: &str, schema: &str, payload: &str) -> Result<String, ConnectError> {
+    fn written(
+        encoder: &mut RowEncoder,
+        kind: &str,
+        schema: &str,
+        payload: &str,
+    ) -> Result<String, ConnectError> {
         let described = [("name", "c"), ("type", kind), ("default_type", "")];
         let described = Json::object(described.map(|(name, text)| (name, text.into())));
-        let field = format!(r#"{{"field":"c","optional":true,{schema}}}"#);
-        let json = format!(
-            r#"{{"schema":{{"type":"struct","fields":[{field}]}},"payload":{{"c":{payload}}}}}"#
-        );
-        let data =
-            JsonConverter::with_schemas().read(&Json::parse(json.as_bytes()).expect(&json))?;
-        let row = row(&[Column::from_description(&described).expect("a column")], &data, true)?;
+        let schema = match schema {
+            "none" => "null".to_owned(),
+            _ => format!(
+                r#"{{"type":"struct","fields":[{{"field":"c","optional":true,{schema}}}]}}"#
+            ),
+        };
+        let json = format!(r#"{{"schema":{schema},"payload":{{"c":{payload}}}}}"#);
+        let converter = JsonConverter::with_schemas().keeping_nulls(true);
+        let data = converter.read(&Json::parse(json.as_bytes()).expect(&json))?;
+        let row = encoder.row(&[Column::from_description(&described).expect("a column")], &data)?;
         Ok(String::from_utf8_lossy(&row).into_owned())
+    }
+
+    #[test]
+    fn nulls_are_kept_or_rejected_if_defaults_do_not_replace_them() {
+        let write = |kind| {
+            written(&mut RowEncoder::default(), kind, r#""type":"int32","default":7"#, "null")
+        };
+        assert_eq!(write("LowCardinality(Nullable(Int32))").as_deref(), Ok(r#"{"c":null}"#));
+        assert!(write("Int32").unwrap_err().message.contains("not Nullable"));
+    }
+
+    #[test]
+    fn dropped_fields_and_truncated_times_are_noted() {
+        let mut encoder = RowEncoder::default();
+        written(&mut encoder, "Tuple(a Int8)", "none", r#"{"a":1,"b":2,"n":null}"#).unwrap();
+        assert_eq!(Vec::from_iter(&encoder.dropped_fields), ["b"]);
+        let micros = r#""type":"int64","name":"io.debezium.time.MicroTimestamp""#;
+        for (time, count) in [("1000", 0), ("1001", 1)] {
+            written(&mut encoder, "DateTime64(3)", micros, time).unwrap();
+            assert_eq!(encoder.truncated_fields.len(), count);
+        }
     }
 
     #[test]
     fn values_are_written_by_the_types_of_their_columns() {
         for line in CASES.lines().filter(|line| !line.starts_with('#')) {
             let parts: Vec<&str> = line.split(" | ").collect();
-            match written(parts[0], parts[1], parts[2]) {
+            let mut encoder =
+                RowEncoder { validates: true, fills_defaults: true, ..RowEncoder::default() };
+            match written(&mut encoder, parts[0], parts[1], parts[2]) {
                 Ok(row) => assert_eq!(row, format!(r#"{{"c":{}}}"#, parts[3]), "{line}"),
                 Err(error) => assert!(
                     parts[3] == "refused" && error.message.contains(parts[4]),

@@ -14,7 +14,7 @@ use ottla_http_client::{HttpClient, Request, Response, authority, authorization,
 use ottla_tls::ClientTls;
 
 use crate::columns::Column;
-use crate::config::{SinkConfig, Table};
+use crate::config::{SinkConfig, TOKEN, Table};
 
 /// Transient error codes: timeouts; memory, disk and part limits; unreachable replicas or Keeper;
 /// and read-only tables.
@@ -34,12 +34,14 @@ const ROW_ERROR_PHRASES: [&str; 2] = ["(at row ", "the value of key "];
 /// Identifies an insert that succeeds only if it is split. It shares its code with the transient
 /// "too many parts" error.
 const TOO_WIDE: &str = "Too many partitions for single INSERT";
+/// Identifies an error in a materialized view.
+const IN_VIEW: &str = "while pushing to view";
 
-const TOKEN: &str = "insert_deduplication_token";
 /// Default settings for each insert, applied if the server supports them.
-const DEFAULT_INSERT_SETTINGS: [(&str, &str); 5] = [
+const DEFAULT_INSERT_SETTINGS: [(&str, &str); 6] = [
     ("input_format_skip_unknown_fields", "1"),
     ("date_time_input_format", "best_effort"),
+    ("date_time_overflow_behavior", "throw"),
     ("async_insert", "0"),
     ("wait_for_async_insert", "1"),
     (TOKEN, ""),
@@ -47,8 +49,10 @@ const DEFAULT_INSERT_SETTINGS: [(&str, &str); 5] = [
 
 /// The error from a failed statement.
 pub enum StatementError {
-    /// At least one row is bad.
+    /// At least one row is bad, and no row was written.
     Rows(ConnectError),
+    /// A materialized view rejected a row. The table may have stored all rows by then.
+    View(ConnectError),
     /// The table does not exist. This is retriable because a migration may be replacing the table.
     Missing(AttemptError),
     Other(AttemptError),
@@ -57,7 +61,7 @@ pub enum StatementError {
 impl From<StatementError> for AttemptError {
     fn from(rejection: StatementError) -> AttemptError {
         match rejection {
-            StatementError::Rows(error) => error.into(),
+            StatementError::Rows(error) | StatementError::View(error) => error.into(),
             StatementError::Missing(failure) | StatementError::Other(failure) => failure,
         }
     }
@@ -74,6 +78,7 @@ pub struct Server {
     settings: BTreeMap<String, String>,
     /// The default settings that the server supports; `None` until it has been queried.
     known: Option<Vec<(&'static str, &'static str)>>,
+    has_all_years: Option<bool>,
 }
 
 impl Server {
@@ -94,6 +99,7 @@ impl Server {
             insert_timeout: duration(settings, "clickhouseClientInsertTimeoutMs"),
             settings: config.server_settings.clone(),
             known: None,
+            has_all_years: None,
         })
     }
 
@@ -104,6 +110,23 @@ impl Server {
     pub async fn columns(&self, table: &Table) -> Result<Vec<Column>, StatementError> {
         let rows = self.query(&format!("DESCRIBE TABLE {}", quoted(table))).await?;
         Ok(rows.iter().filter_map(Column::from_description).collect())
+    }
+
+    /// Returns whether `Date32` and `DateTime64` extend beyond the years 1900 to 2299, to which older
+    /// servers clamp them.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable.
+    pub async fn has_all_years(&mut self) -> Result<bool, AttemptError> {
+        if let Some(known) = self.has_all_years {
+            return Ok(known);
+        }
+        let probe = "SELECT 1 WHERE toString(toDate32('9999-12-31')) = '9999-12-31'";
+        let has_all_years = match self.query(probe).await.map_err(AttemptError::from) {
+            Err(failure) if failure.error.is_retriable() => return Err(failure),
+            rows => rows.is_ok_and(|rows| !rows.is_empty()),
+        };
+        Ok(*self.has_all_years.insert(has_all_years))
     }
 
     /// Inserts rows. A table with deduplication accepts each `token` only once.
@@ -132,7 +155,13 @@ impl Server {
         self.post(&parameters, rows.into(), self.insert_timeout).await.map(drop)
     }
 
-    async fn known_settings(&self) -> Result<Vec<(&'static str, &'static str)>, StatementError> {
+    /// Fetches the default insert settings that the server supports.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable or rejects the credentials.
+    pub async fn known_settings(
+        &self,
+    ) -> Result<Vec<(&'static str, &'static str)>, StatementError> {
         let names = DEFAULT_INSERT_SETTINGS.map(|(name, _)| format!("'{name}'")).join(", ");
         let rows = self
             .query(&format!("SELECT name FROM system.settings WHERE name IN ({names})"))
@@ -187,9 +216,16 @@ fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
     let is_transient = TRANSIENT_CODES.contains(&code);
     // Out-of-memory and timeout errors also mention the row that the server was reading.
     let is_row_error = ROW_ERROR_PHRASES.iter().any(|words| text.contains(words)) && !is_transient;
-    if ROW_ERROR_CODES.contains(&code) || is_row_error || text.contains(TOO_WIDE) {
+    let is_in_view = text.contains(IN_VIEW) && !is_row_error;
+    let is_data_error = ROW_ERROR_CODES.contains(&code) || is_row_error || text.contains(TOO_WIDE);
+    if is_data_error && is_in_view {
+        StatementError::View(ConnectError::data(format!(
+            "a materialized view rejected an insert whose rows may already be in the table: \
+             {message}; hint: make the view accept every row, such as with toInt32OrNull"
+        )))
+    } else if is_data_error {
         StatementError::Rows(ConnectError::data(message))
-    } else if MISSING.contains(&code) {
+    } else if MISSING.contains(&code) && !is_in_view {
         StatementError::Missing(ConnectError::retriable(message).into())
     } else if is_transient {
         StatementError::Other(ConnectError::retriable(message).into())
@@ -225,12 +261,15 @@ mod tests {
             ("Code: 252. DB::Exception: Too many parts (3001)", "passes"),
             ("Code: 241. DB::Exception: memory limit exceeded: (at row 7)", "passes"),
             (r#"{"exception": "Code: 60. DB::Exception: Table a.b does not exist"}"#, "missing"),
+            ("Code: 6. DB::Exception: Cannot parse string: while pushing to view a.v", "view"),
+            ("Code: 60. DB::Exception: No table a.b: while pushing to view a.v", "fails"),
             ("Code: 497. DB::Exception: Not enough privileges", "fails"),
             ("upstream connect error", "passes"),
         ] {
             let response = Response::builder().status(500).body(Bytes::from(body)).expect("valid");
             let found = match classify_error("h:1", &response) {
                 StatementError::Rows(_) => "rows",
+                StatementError::View(_) => "view",
                 StatementError::Missing(_) => "missing",
                 StatementError::Other(failure) if failure.error.is_retriable() => "passes",
                 StatementError::Other(_) => "fails",

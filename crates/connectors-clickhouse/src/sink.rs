@@ -4,25 +4,27 @@
 //! with the same deduplication tokens.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
 use ottla_connectors_common::outbound::{AttemptError, Backoff};
+use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use sha2::{Digest as _, Sha256};
 
 use crate::columns::Column;
 use crate::config::{CONNECTION_PROPERTIES, SinkConfig, Table, definition};
-use crate::rows::{JSON, row, unknown_fields};
+use crate::rows::{JSON, RowEncoder};
 use crate::server::{Server, StatementError};
+use crate::warnings::{FieldWarnings, warn_about_settings};
 
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
-/// The maximum number of unmatched fields to log.
-const LOGGED_FIELDS_MAX: usize = 100;
+const SKIP_MISSING: &str = "suppressTableExistenceException";
 
 /// ClickHouse's `ClickHouseSinkConnector`.
 pub struct ClickHouseSink;
@@ -65,18 +67,47 @@ impl SinkConnector for ClickHouseSink {
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
         Box::pin(async move {
             let config = SinkConfig::new(properties)?;
+            warn_about_settings(&config);
             let task = ClickHouseTask {
                 server: Server::new(&config)?,
                 config,
                 backoff: Backoff::new(INITIAL_BACKOFF, None),
                 queue: VecDeque::new(),
                 rejected: Vec::new(),
-                logged_fields: BTreeSet::new(),
+                topic_ids: BTreeMap::new(),
+                warnings: FieldWarnings::default(),
             };
             Ok(Box::new(task) as Box<dyn SinkTask>)
         })
     }
+
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let config = SinkConfig::new(properties)?;
+            let server = Server::new(&config)?;
+            server.known_settings().await.map_err(|error| AttemptError::from(error).error)?;
+            let mut problems = Vec::new();
+            for (topic, name) in TopicRouting::new(properties)?.fixed_names() {
+                match table_columns(&server, &config, &name).await {
+                    Ok(_) => {}
+                    Err(StatementError::Missing(failure)) => {
+                        let hint = "hint: create the table, or name it in topic2TableMap";
+                        let message = format!("{topic} has no table: {}; {hint}", failure.error);
+                        problems.push(("topics".to_owned(), message));
+                    }
+                    Err(error) => return Err(AttemptError::from(error).error),
+                }
+            }
+            Ok(problems)
+        })
+    }
 }
+
+/// The columns and the encoder for each topic in a batch.
+type Tables<'r> = BTreeMap<&'r str, (Vec<Column>, RowEncoder)>;
 
 /// Rows that the server has not confirmed.
 struct Insert {
@@ -93,8 +124,8 @@ struct ClickHouseTask {
     /// Empty between batches.
     queue: VecDeque<Insert>,
     rejected: Vec<(usize, ConnectError)>,
-    /// The unmatched fields already logged, as (topic, field name) pairs.
-    logged_fields: BTreeSet<(String, String)>,
+    topic_ids: BTreeMap<Arc<str>, String>,
+    warnings: FieldWarnings,
 }
 
 impl SinkTask for ClickHouseTask {
@@ -102,12 +133,24 @@ impl SinkTask for ClickHouseTask {
         &'a mut self,
         records: &'a [ConnectRecord],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(async move { self.put_from(records, &own_positions(records)?).await })
+    }
+
+    fn put_from<'a>(
+        &'a mut self,
+        records: &'a [ConnectRecord],
+        positions: &'a [RecordPosition],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             self.backoff.ready().await?;
-            self.write(records).await.map_err(|failure| self.backoff.failed(failure))?;
+            self.write(records, positions).await.map_err(|failure| self.backoff.failed(failure))?;
             self.backoff.succeeded();
             Ok(())
         })
+    }
+
+    fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
+        self.topic_ids.insert(Arc::clone(&partition.topic), topic_id.to_owned());
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
@@ -130,20 +173,30 @@ impl SinkTask for ClickHouseTask {
 }
 
 impl ClickHouseTask {
-    async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), AttemptError> {
+    async fn write(
+        &mut self,
+        records: &[ConnectRecord],
+        positions: &[RecordPosition],
+    ) -> Result<(), AttemptError> {
         if self.queue.is_empty() {
-            let columns = self.columns(records).await?;
-            self.prepare(records, &columns);
+            let tables = self.tables(records).await?;
+            self.prepare(records, tables);
         }
         while let Some(mut insert) = self.queue.pop_front() {
             let rows = insert.rows.iter().map(|(_, row)| row.as_slice());
             let mut body = rows.collect::<Vec<_>>().join(&b'\n');
             body.push(b'\n');
-            let token = token(records, &insert, &body);
+            let first = &positions[insert.rows[0].0];
+            let topic_id = self.topic_ids.get(&first.topic).map_or("", String::as_str);
+            let token = token(first, topic_id, &body);
             match self.server.insert(&insert.table, insert.format, body, &token).await {
                 Ok(()) => {}
                 Err(StatementError::Rows(error)) if insert.rows.len() == 1 => {
                     self.rejected.push((insert.rows[0].0, error));
+                }
+                // Splitting the insert would store its rows again at each level.
+                Err(StatementError::View(error)) => {
+                    self.rejected.extend(insert.rows.iter().map(|row| (row.0, error.clone())));
                 }
                 Err(StatementError::Rows(_)) => {
                     let rows = insert.rows.split_off(insert.rows.len() / 2);
@@ -161,41 +214,43 @@ impl ClickHouseTask {
 
     /// Fetches the columns for each topic that is not skipped. This runs for every batch because
     /// tables can change.
-    async fn columns<'r>(
-        &self,
+    async fn tables<'r>(
+        &mut self,
         records: &'r [ConnectRecord],
-    ) -> Result<BTreeMap<&'r str, Vec<Column>>, AttemptError> {
-        let skips = self.config.settings.flag("suppressTableExistenceException");
+    ) -> Result<Tables<'r>, AttemptError> {
         let topics: BTreeSet<&str> = records.iter().map(|record| record.topic.as_str()).collect();
-        let mut all = BTreeMap::new();
+        let mut tables = BTreeMap::new();
         for topic in topics {
-            match self.server.columns(&self.config.table(topic)).await {
-                Ok(columns) => drop(all.insert(topic, columns)),
-                Err(StatementError::Missing(_)) if skips => {
-                    tracing::warn!(
-                        topic,
-                        "records skipped: their table in ClickHouse does not exist"
-                    );
-                }
-                Err(error) => return Err(error.into()),
-            }
+            let Some(columns) = table_columns(&self.server, &self.config, topic).await? else {
+                ottla_connect_warnings::skipped(
+                    &format!("table of {topic}"),
+                    format_args!("skipped records of {topic}: their table does not exist"),
+                );
+                continue;
+            };
+            let encoder = RowEncoder {
+                validates: !self.config.settings.flag("bypassSchemaValidation"),
+                fills_defaults: self.config.settings.flag("replace.null.with.default"),
+                has_all_years: self.server.has_all_years().await?,
+                ..RowEncoder::default()
+            };
+            tables.insert(topic, (columns, encoder));
         }
-        Ok(all)
+        Ok(tables)
     }
 
-    fn prepare(&mut self, records: &[ConnectRecord], tables: &BTreeMap<&str, Vec<Column>>) {
+    fn prepare(&mut self, records: &[ConnectRecord], mut tables: Tables<'_>) {
         self.rejected.clear();
-        let validates = !self.config.settings.flag("bypassSchemaValidation");
         let splits = !self.config.settings.flag("ignorePartitionsWhenBatching");
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (index, record) in records.iter().enumerate() {
-            let Some(columns) = tables.get(record.topic.as_str()) else { continue };
+            let Some((columns, encoder)) = tables.get_mut(record.topic.as_str()) else { continue };
             let (format, row) = match &record.value.value {
                 Value::Null => continue,
                 Value::String(text) => {
                     (self.config.text_format(), Ok(text.trim_end_matches('\n').as_bytes().to_vec()))
                 }
-                _ => (JSON, row(columns, &record.value, validates)),
+                _ => (JSON, encoder.row(columns, &record.value)),
             };
             let group = (record.topic.as_str(), record.partition.filter(|_| splits), format);
             match row {
@@ -204,30 +259,44 @@ impl ClickHouseTask {
             }
         }
         for ((topic, _, format), rows) in groups {
-            let newest = &records[rows[rows.len() - 1].0].value.value;
-            self.log_unmatched_fields(topic, unknown_fields(&tables[topic], newest));
             self.queue.push_back(Insert { table: self.config.table(topic), format, rows });
         }
-    }
-
-    fn log_unmatched_fields(&mut self, topic: &str, fields: Vec<String>) {
-        for field in fields {
-            if self.logged_fields.len() < LOGGED_FIELDS_MAX
-                && self.logged_fields.insert((topic.to_owned(), field.clone()))
-            {
-                tracing::warn!(topic, field, "the table in ClickHouse has no column for a field");
-            }
+        for (topic, (_, encoder)) in &tables {
+            self.warnings.report(topic, encoder);
         }
     }
 }
 
-/// Builds a deduplication token from the rows' position and hash. If it used only offsets, records
-/// from a recreated topic would be dropped as duplicates.
-fn token(records: &[ConnectRecord], insert: &Insert, body: &[u8]) -> String {
-    let first = &records[insert.rows[0].0];
-    let partition = first.partition.unwrap_or(0);
-    let offset = first.offset.unwrap_or(0);
-    let hash = Sha256::digest(body);
+/// Fetches the columns of a topic's table, or returns `None` if the topic is skipped.
+async fn table_columns(
+    server: &Server,
+    config: &SinkConfig,
+    topic: &str,
+) -> Result<Option<Vec<Column>>, StatementError> {
+    match server.columns(&config.table(topic)).await {
+        Err(StatementError::Missing(_)) if config.settings.flag(SKIP_MISSING) => Ok(None),
+        columns => columns.map(Some),
+    }
+}
+
+/// Builds a deduplication token. Topics that are routed to one table, or recreated, can have equal
+/// rows at equal offsets, so the token covers the original topic and its ID.
+fn token(first: &RecordPosition, topic_id: &str, body: &[u8]) -> String {
+    let RecordPosition { topic, partition, offset } = first;
+    let hash = Sha256::new().chain_update(topic_id).chain_update(body).finalize();
     let hash = hash[..8].iter().fold(0, |number, byte| number << 8 | u64::from(*byte));
-    format!("{}-{partition}-{offset}-{hash:016x}", first.topic)
+    format!("{topic}-{partition}-{offset}-{hash:016x}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn equal_rows_of_different_topics_have_different_tokens() {
+        let tokens = [("a", "1"), ("b", "1"), ("a", "2")].map(|(topic, id)| {
+            token(&RecordPosition { topic: topic.into(), partition: 0, offset: 0 }, id, b"{}")
+        });
+        assert_eq!(BTreeSet::from(tokens).len(), 3);
+    }
 }
