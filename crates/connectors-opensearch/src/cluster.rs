@@ -6,7 +6,9 @@ use bytes::Bytes;
 use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::{AttemptError, client_tls, is_transient_status};
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
-use ottla_http_client::{HttpClient, HttpError, Method, Request, Response, authorization};
+use ottla_http_client::{
+    HttpClient, HttpError, Method, Request, Response, StatusCode, authorization,
+};
 use ottla_tls::ClientTls;
 
 use crate::config::SinkConfig;
@@ -83,6 +85,19 @@ impl Cluster {
             if !is_unsent || untried == 0 {
                 return Err(failure);
             }
+        }
+    }
+
+    /// Checks that a server responds and accepts the credentials. It needs no privilege.
+    ///
+    /// # Errors
+    /// Fails if either is not the case.
+    pub async fn check_credentials(&mut self) -> Result<(), AttemptError> {
+        let response = self.send(Method::GET, "/", String::new()).await?;
+        if response.status() == StatusCode::UNAUTHORIZED {
+            Err(self.failure(&response))
+        } else {
+            Ok(())
         }
     }
 

@@ -142,6 +142,12 @@ impl SinkConfig {
         }
     }
 
+    /// Returns whether documents with such IDs can have external versions. Upserts use internal
+    /// versioning, so a delete versioned by offset could have a lower version than the document.
+    pub fn is_versioned(&self, ids: IdStrategy) -> bool {
+        ids == IdStrategy::Key && !self.upserts && !self.targets.is_stream
+    }
+
     /// Returns whether a topic's schemas are ignored when building mappings and documents.
     pub fn ignores_schema(&self, topic: &str) -> bool {
         self.is_set_for("schema.ignore", "topic.schema.ignore", topic)
@@ -169,6 +175,9 @@ impl SinkConfig {
             }
             _ if self.upserts && strategy.eq_ignore_ascii_case("none") => {
                 "An upsert needs an id: key.ignore.id.strategy can't be none"
+            }
+            _ if self.upserts && self.version_header.is_some() => {
+                "Upserts have no external version: remove external.version.header or write.method"
             }
             Routing::Value(pointer) if !pointer.starts_with('/') => {
                 "routing.type=value needs a routing.type.record.value.path such as /customer/id"
@@ -246,6 +255,12 @@ mod tests {
             ),
             (Vendor::Confluent, &[("connection.url", "ftp://a.invalid")][..], "expected a URL"),
             (Vendor::Confluent, &[("connection.url", "http://a b")][..], "expected a URL"),
+            (Vendor::Confluent, &[("topic.index.map", "t:i")][..], "RegexRouter"),
+            (
+                Vendor::Confluent,
+                &[("write.method", "upsert"), ("external.version.header", "v")][..],
+                "no external version",
+            ),
             (Vendor::Aiven, &[("aws.region", "r")][..], "aws.region"),
             (
                 Vendor::Aiven,

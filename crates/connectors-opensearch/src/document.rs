@@ -1,6 +1,6 @@
 //! Converts a record's value to a document. Performs no I/O.
 //!
-//! The output matches JsonConverter's, except that decimals become doubles and maps may become
+//! The output matches JsonConverter's, except that decimals become numbers and maps may become
 //! lists of entries.
 
 use ottla_connect_api::ConnectError;
@@ -66,10 +66,14 @@ impl<'a> DocumentBuilder<'a> {
             _ => value,
         };
         Ok(match (value, schema.key.as_deref(), schema.element.as_deref()) {
-            (Value::Decimal(decimal), ..) => Json::Double(decimal.to_f64()),
+            (Value::Decimal(number), ..)
+                if number.unscaled.unsigned_abs() < 10_u128.pow(f64::DIGITS) =>
+            {
+                Json::Double(number.to_f64())
+            }
+            (Value::Decimal(number), ..) => long_number(&number.to_bytes(), number.scale),
             (Value::Bytes(bytes), ..) if schema.is(logical::DECIMAL) => {
-                let digits = long_decimal::text(bytes, schema.scale().unwrap_or(0));
-                Json::Double(digits.parse().unwrap_or(f64::NAN))
+                long_number(bytes, schema.scale().unwrap_or(0))
             }
             (Value::Array(items), _, Some(element)) => {
                 let items = items.iter().map(|item| self.json(element, item));
@@ -169,6 +173,19 @@ impl<'a> DocumentBuilder<'a> {
     }
 }
 
+/// Converts a decimal to a double if that loses no digits, and otherwise writes all digits.
+fn long_number(unscaled: &[u8], scale: i32) -> Json {
+    let digits = long_decimal::text(unscaled, scale);
+    let significant =
+        if scale > 0 { digits.trim_end_matches('0').trim_end_matches('.') } else { &digits };
+    match digits.parse::<f64>() {
+        Ok(double) if double.to_string() == significant => Json::Double(double),
+        _ if scale > 0 => Json::Number(digits),
+        // Dynamic mapping must still see a floating-point number.
+        _ => Json::Number(digits + ".0"),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -179,6 +196,15 @@ mod tests {
         DocumentBuilder::new(&config)
             .build(record)
             .map_or_else(|error| error.message, |json| json.to_string())
+    }
+
+    #[test]
+    fn decimals_keep_the_digits_that_a_double_lacks() {
+        let number =
+            |unscaled: i128, scale| long_number(&unscaled.to_be_bytes(), scale).to_string();
+        assert_eq!(number(123_456_789_012_345_678_901, 2), "1234567890123456789.01");
+        assert_eq!(number(9_007_199_254_740_993, 0), "9007199254740993.0");
+        assert_eq!(number(1_500_000_000_000_000_000, 18), "1.5");
     }
 
     #[test]

@@ -17,6 +17,7 @@ use crate::config::SinkConfig;
 use crate::document::{DocumentBuilder, TIMESTAMP};
 use crate::keys::Vendor;
 use crate::mapping::properties;
+use crate::origins::TOPIC_IDS;
 use crate::response::error_in;
 
 /// The maximum number of cached targets. Time-based routing creates new targets indefinitely.
@@ -47,25 +48,17 @@ impl Indices {
         if self.known.get(name).is_some_and(|is_mapped| *is_mapped || schema.is_none()) {
             return Ok(());
         }
-        let path = format!("/{}/_mapping", escaped(name));
-        let mut found = cluster.send(Method::GET, &path, String::new()).await?;
+        let mut found = mappings(cluster, name).await?;
         let mut is_new = false;
-        if found.status() == StatusCode::NOT_FOUND && config.targets.are_created() {
+        if found.is_none() && config.targets.are_created() {
             is_new = create(cluster, config, name).await?;
             // A template may have added a mapping.
-            found = cluster.send(Method::GET, &path, String::new()).await?;
+            found = mappings(cluster, name).await?;
         }
-        if found.status() == StatusCode::NOT_FOUND {
-            // This is retriable because a server that is still starting reports no indices.
-            let message = format!("the server has no index, data stream or alias '{name}'");
-            return Err(ConnectError::retriable(message).into());
-        }
-        if !found.status().is_success() {
-            return Err(cluster.failure(&found));
-        }
+        let found = found.ok_or_else(|| missing(name))?;
         let adds_fields = config.targets.is_stream || (is_new && config.vendor == Vendor::Aiven);
         if let Some(schema) = schema.filter(|_| adds_fields || !has_mapping(&found)) {
-            put_mapping(cluster, config, &path, schema).await?;
+            put_mapping(cluster, config, name, schema).await?;
         }
         if self.known.len() >= KNOWN_TARGETS_MAX {
             self.known.clear();
@@ -80,16 +73,41 @@ impl Indices {
     }
 }
 
+/// Fetches the mappings of a target's indices, or returns `None` if the target does not exist.
+///
+/// # Errors
+/// Fails if the server is unavailable or rejects the request.
+pub async fn mappings(cluster: &mut Cluster, name: &str) -> Result<Option<Json>, AttemptError> {
+    let response = cluster.send(Method::GET, &mapping_path(name), String::new()).await?;
+    match response.status() {
+        StatusCode::NOT_FOUND => Ok(None),
+        status if status.is_success() => Ok(Some(json_of(&response))),
+        _ => Err(cluster.failure(&response)),
+    }
+}
+
+pub fn mapping_path(name: &str) -> String {
+    format!("/{}/_mapping", escaped(name))
+}
+
+/// Builds the error for a missing target. It is retriable because a server that is still starting
+/// reports no indices.
+pub fn missing(name: &str) -> ConnectError {
+    ConnectError::retriable(format!("the server has no index, data stream or alias '{name}'"))
+}
+
 /// Parses a response body, or returns null if it is not JSON.
 pub fn json_of(response: &Response<Bytes>) -> Json {
     Json::parse(response.body()).unwrap_or(Json::Null)
 }
 
-/// Returns whether any index in the response has a mapping.
-fn has_mapping(response: &Response<Bytes>) -> bool {
-    let indices = json_of(response);
+/// Returns whether any index has a mapping, apart from the sink's own list of topic IDs.
+fn has_mapping(indices: &Json) -> bool {
+    let is_own = |(name, part): &(String, Json)| {
+        name == "_meta" && matches!(part.members(), [(member, _)] if member == TOPIC_IDS)
+    };
     let mut mappings = indices.members().iter().filter_map(|(_, index)| index.get("mappings"));
-    mappings.any(|mapping| !mapping.members().is_empty())
+    mappings.any(|mapping| !mapping.members().iter().all(is_own))
 }
 
 /// Creates an index or data stream. Returns `false` if it already exists.
@@ -150,7 +168,7 @@ async fn create_template(
 async fn put_mapping(
     cluster: &mut Cluster,
     config: &SinkConfig,
-    path: &str,
+    name: &str,
     schema: &Schema,
 ) -> Result<(), AttemptError> {
     let mut fields = properties(&DocumentBuilder::new(config), schema);
@@ -160,17 +178,15 @@ async fn put_mapping(
         return Ok(());
     }
     let mapping = Json::object([("properties", Json::Object(fields))]).to_string();
-    let response = cluster.send(Method::PUT, path, mapping).await?;
+    let response = cluster.send(Method::PUT, &mapping_path(name), mapping).await?;
     match error_in(&json_of(&response)) {
         _ if response.status().is_success() => Ok(()),
         // The schema may come from a single bad record, so let the server accept or reject each
         // document.
         Some((_, reason)) if response.status() == StatusCode::BAD_REQUEST => {
-            tracing::warn!(
-                connector = config.connector,
-                path,
-                reason,
-                "the mapping derived from a schema was rejected: using the server's mapping"
+            ottla_connect_warnings::warn(
+                &format!("mapping of {name}"),
+                format_args!("'{name}' keeps its own mapping and rejected the schema's: {reason}"),
             );
             Ok(())
         }

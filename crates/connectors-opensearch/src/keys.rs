@@ -129,6 +129,10 @@ fn documents() -> Vec<ConfigKey> {
         .or("true"),
         flag("replace.null.with.default", "Whether to replace null with the field's default.")
             .or("true"),
+        ottla_connectors_common::unsupported!(
+            "topic.index.map",
+            "rename topics with the RegexRouter transform"
+        ),
         flag("drop.invalid.message", "Skip records that cannot be converted to a document."),
         text(
             "unavailable.value.placeholder",

@@ -9,6 +9,7 @@
 //! - `progress`: tracks completed records and conflicts caused by redelivery; no I/O
 //! - `cluster`: sends requests, with failover between servers
 //! - `indices`: creates missing indices, data streams and mappings
+//! - `origins`: keeps the offsets of merged and recreated topics apart
 //! - `task`: writes each batch as sequential bulk requests
 
 mod cluster;
@@ -18,6 +19,7 @@ mod indices;
 mod keys;
 mod mapping;
 mod operation;
+mod origins;
 mod progress;
 mod response;
 mod targets;
@@ -27,7 +29,9 @@ mod tests;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::routing::TopicRouting;
 
+use self::cluster::Cluster;
 use self::config::SinkConfig;
 use self::keys::Vendor;
 use self::task::SearchTask;
@@ -97,8 +101,37 @@ impl SinkConnector for SearchSink {
         config: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
         Box::pin(async move {
-            let task = SearchTask::new(SinkConfig::new(self.vendor, config)?)?;
+            let task =
+                SearchTask::new(SinkConfig::new(self.vendor, config)?, TopicRouting::new(config)?)?;
             Ok(Box::new(task) as Box<dyn SinkTask>)
+        })
+    }
+
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let config = SinkConfig::new(self.vendor, properties)?;
+            let mut cluster = Cluster::new(&config)?;
+            let routing = TopicRouting::new(properties)?;
+            let names = routing.fixed_names();
+            if names.is_empty() {
+                cluster.check_credentials().await.map_err(|failure| failure.error)?;
+            }
+            let mut problems = Vec::new();
+            for (_, name) in names {
+                let problem = match config.targets.for_topic(&name) {
+                    Ok(target) => match indices::mappings(&mut cluster, &target).await {
+                        Ok(None) if !config.targets.are_created() => indices::missing(&target),
+                        Ok(_) => continue,
+                        Err(failure) => return Err(failure.error),
+                    },
+                    Err(error) => error,
+                };
+                problems.push(("topics".to_owned(), problem.message));
+            }
+            Ok(problems)
         })
     }
 }

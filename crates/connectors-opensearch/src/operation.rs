@@ -8,6 +8,7 @@ use ottla_connect_api::{ConnectError, RecordPosition};
 
 use crate::config::{IdStrategy, OnNull, Routing, SinkConfig};
 use crate::document::DocumentBuilder;
+use crate::origins::Origin;
 
 /// How many times the server retries an upsert if another writer changes the document concurrently.
 const UPSERT_RETRIES: i64 = 3;
@@ -24,8 +25,6 @@ pub struct Operation {
 
 /// Builds the operation for a record, or returns `None` if there is nothing to do.
 ///
-/// It uses the topic after transforms, and the record's original offset.
-///
 /// # Errors
 /// Fails if the record cannot be converted to a valid operation.
 pub fn operation(
@@ -33,6 +32,7 @@ pub fn operation(
     documents: &DocumentBuilder<'_>,
     record: &ConnectRecord,
     position: &RecordPosition,
+    origin: Origin,
 ) -> Result<Option<Operation>, ConnectError> {
     let ids = config.ids(&record.topic);
     let document = match (record.value.value.is_null(), config.on_null) {
@@ -46,22 +46,22 @@ pub fn operation(
         }
     };
     let target = config.targets.for_topic(&record.topic)?;
-    let partition = record.partition.unwrap_or(position.partition);
     let id = match ids {
         IdStrategy::Key => Some(key_text(&record.key.value)?),
-        IdStrategy::TopicPartitionOffset => {
-            Some(format!("{}+{partition}+{}", record.topic, position.offset))
-        }
+        IdStrategy::TopicPartitionOffset => Some(origin.id(record, position)),
         IdStrategy::Generated => None,
     };
     let mut metadata = vec![("_index", Json::from(target.as_str()))];
     metadata.extend(id.as_deref().map(|id| ("_id", Json::from(id))));
     metadata
         .extend(routing(config, record, document.as_ref())?.map(|by| ("routing", Json::from(by))));
-    // Upserts use internal versioning, so a delete versioned by offset could have a lower version
-    // than the document.
-    if ids == IdStrategy::Key && !config.upserts && !config.targets.is_stream {
-        metadata.push(("version", version(config, record, position)?.into()));
+    let version = match &config.version_header {
+        _ if !config.is_versioned(ids) => None,
+        Some(name) => Some(header_version(name, record)?),
+        None => origin.version(position.offset),
+    };
+    if let Some(version) = version {
+        metadata.push(("version", version.into()));
         metadata.push(("version_type", "external".into()));
     }
     let (action, source) = match document {
@@ -125,13 +125,8 @@ fn resolve_pointer<'a>(document: &'a Json, pointer: &str) -> Option<&'a Json> {
     })
 }
 
-fn version(
-    config: &SinkConfig,
-    record: &ConnectRecord,
-    position: &RecordPosition,
-) -> Result<i64, ConnectError> {
-    let Some(name) = &config.version_header else { return Ok(position.offset) };
-    let header = record.headers.iter().rfind(|header| header.key == *name);
+fn header_version(name: &str, record: &ConnectRecord) -> Result<i64, ConnectError> {
+    let header = record.headers.iter().rfind(|header| header.key == name);
     let version = header.and_then(|header| to_text(&header.value.value).parse::<i64>().ok());
     version.filter(|version| *version >= 0).ok_or_else(|| {
         ConnectError::data(format!(
@@ -154,7 +149,13 @@ mod tests {
     fn lines(vendor: Vendor, pairs: &[(&str, &str)], record: &ConnectRecord) -> String {
         let config = config(vendor, pairs).expect("valid");
         let location = RecordPosition { topic: "read".into(), ..position(9) };
-        match operation(&config, &DocumentBuilder::new(&config), record, &location) {
+        match operation(
+            &config,
+            &DocumentBuilder::new(&config),
+            record,
+            &location,
+            Origin::default(),
+        ) {
             Ok(built) => built
                 .map(|built| built.lines)
                 .unwrap_or_default()

@@ -4,13 +4,15 @@
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, RecordPosition, SinkPartition, SinkTask};
 use ottla_connectors_common::outbound::{AttemptError, Backoff};
+use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use ottla_http_client::{Method, StatusCode};
 
 use crate::cluster::Cluster;
-use crate::config::{FailureHandling, SinkConfig};
+use crate::config::{FailureHandling, IdStrategy, SinkConfig};
 use crate::document::DocumentBuilder;
 use crate::indices::{Indices, json_of, response_error};
 use crate::operation::{Operation, operation};
+use crate::origins::{Origin, Origins};
 use crate::progress::TaskProgress;
 use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes};
 
@@ -18,6 +20,8 @@ use crate::response::{BULK_PATH, OperationOutcome, error_in, outcomes};
 struct PendingRecord<'a> {
     record: &'a ConnectRecord,
     position: &'a RecordPosition,
+    /// `None` if the origin has yet to be resolved. The operation must then be built again.
+    origin: Option<Origin>,
     operation: Operation,
 }
 
@@ -26,6 +30,7 @@ pub struct SearchTask {
     config: SinkConfig,
     cluster: Cluster,
     indices: Indices,
+    origins: Origins,
     progress: TaskProgress,
     backoff: Backoff,
     /// Rejected records from the last batch, to be reported to the worker.
@@ -37,12 +42,13 @@ impl SearchTask {
     ///
     /// # Errors
     /// Fails if the key store or trust store cannot be read.
-    pub fn new(config: SinkConfig) -> Result<SearchTask, ConnectError> {
+    pub fn new(config: SinkConfig, routing: TopicRouting) -> Result<SearchTask, ConnectError> {
         let retries_max =
             config.settings.number("max.retries").map(|max| max.max(0).unsigned_abs());
         Ok(SearchTask {
             cluster: Cluster::new(&config)?,
             indices: Indices::default(),
+            origins: Origins::new(routing),
             progress: TaskProgress::default(),
             backoff: Backoff::new(config.duration("retry.backoff.ms"), retries_max),
             rejected: Vec::new(),
@@ -61,6 +67,9 @@ impl SearchTask {
         if written.is_ok() || self.progress.settled_count() > settled_before {
             self.backoff.succeeded();
         }
+        if written.is_err() {
+            self.origins.forget();
+        }
         written.map_err(|failure| self.backoff.failed(failure))?;
         self.rejected = self.progress.finish(positions);
         Ok(())
@@ -71,14 +80,21 @@ impl SearchTask {
         records: &[ConnectRecord],
         positions: &[RecordPosition],
     ) -> Result<(), AttemptError> {
-        let pending = self.pending(records, positions);
-        for PendingRecord { record, operation, .. } in &pending {
+        self.origins.trim();
+        let mut pending = self.pending(records, positions);
+        for PendingRecord { record, position, origin, operation } in &pending {
             let is_used =
                 !record.value.value.is_null() && !self.config.ignores_schema(&record.topic);
             let schema = record.value.schema.as_deref().filter(|_| is_used);
             self.indices
                 .prepare(&mut self.cluster, &self.config, &operation.target, schema)
                 .await?;
+            if origin.is_none() {
+                self.origins.resolve(&mut self.cluster, &self.config, record, position).await?;
+            }
+        }
+        if pending.iter().any(|item| item.origin.is_none()) {
+            pending = self.pending(records, positions);
         }
         let mut rest = &pending[..];
         while !rest.is_empty() {
@@ -102,8 +118,12 @@ impl SearchTask {
             if self.progress.is_settled(position) {
                 continue;
             }
-            match operation(&self.config, &documents, record, position) {
-                Ok(Some(operation)) => pending.push(PendingRecord { record, position, operation }),
+            let origin = self.origins.get(record, position);
+            match operation(&self.config, &documents, record, position, origin.unwrap_or_default())
+            {
+                Ok(Some(operation)) => {
+                    pending.push(PendingRecord { record, position, origin, operation })
+                }
                 Ok(None) => self.progress.settle(position, None),
                 Err(error) => invalid.push((position, error)),
             }
@@ -169,7 +189,9 @@ impl SearchTask {
         let mut failure = None;
         let mut dropped = Vec::new();
         let mut is_suspect = false;
-        for (PendingRecord { position, operation, .. }, outcome) in request.iter().zip(outcomes) {
+        for (PendingRecord { position, origin, operation, .. }, outcome) in
+            request.iter().zip(outcomes)
+        {
             let about = |reason: String| {
                 format!("'{}' did not accept a record: {reason}", operation.target)
             };
@@ -182,9 +204,10 @@ impl SearchTask {
                     self.progress
                         .settle(position, is_rejected.then(|| ConnectError::data(about(reason))));
                     if !is_rejected {
-                        // A topic that was recreated while no task was running looks like a
-                        // redelivery from offset 0.
-                        is_suspect |= !is_explained || position.offset == 0;
+                        // Unless the index lists the topic, a recreation looks like a redelivery
+                        // from offset 0.
+                        let is_listed = origin.is_some_and(|origin| origin.is_listed);
+                        is_suspect |= !is_explained || (position.offset == 0 && !is_listed);
                         dropped.push(*position);
                     }
                 }
@@ -204,21 +227,23 @@ impl SearchTask {
                 }
             }
         }
-        self.log_conflicts(&dropped, is_suspect);
+        self.report_conflicts(&dropped, is_suspect);
         failure.map_or(Ok(()), Err)
     }
 
-    fn log_conflicts(&self, dropped: &[&RecordPosition], is_suspect: bool) {
+    fn report_conflicts(&self, dropped: &[&RecordPosition], is_suspect: bool) {
         let Some(RecordPosition { topic, partition, offset }) = dropped.first() else { return };
         let connector = &self.config.connector;
         let count = dropped.len();
         match self.config.on_conflict {
             FailureHandling::Ignore => {}
-            _ if is_suspect => tracing::warn!(
-                %connector, %topic, partition, offset, count,
-                "records dropped because their documents already exist with the same or a \
-                 later version: if the topic was recreated or keys have moved between \
-                 partitions, write to a new index"
+            _ if is_suspect => ottla_connect_warnings::skipped(
+                &format!("conflicts in {topic}"),
+                format_args!(
+                    "skipped {count} records, starting at offset {offset} of {topic}-{partition}, \
+                     whose documents exist with the same or a later version; hint: if keys have \
+                     moved between partitions or topics, use upserts or write to a new index"
+                ),
             ),
             _ => tracing::info!(
                 %connector, %topic, partition, offset, count,
@@ -229,10 +254,17 @@ impl SearchTask {
 
     /// Settles an invalid record according to `handling`.
     fn skip(&mut self, position: &RecordPosition, handling: FailureHandling, error: ConnectError) {
+        let RecordPosition { topic, partition, offset } = position;
+        if handling != FailureHandling::Reject {
+            ottla_connect_warnings::skipped(
+                &format!("records of {topic}"),
+                format_args!("skipped an invalid record at offset {offset} of {topic}-{partition}"),
+            );
+        }
         if handling == FailureHandling::Warn {
-            let RecordPosition { topic, partition, offset } = position;
+            // The reason may quote the record, so it appears only in the log.
             let connector = &self.config.connector;
-            tracing::warn!(%connector, %topic, partition, offset, %error, "record skipped");
+            tracing::warn!(%connector, %topic, partition, offset, %error, "record is invalid");
         }
         self.progress.settle(position, (handling == FailureHandling::Reject).then_some(error));
     }
@@ -243,16 +275,7 @@ impl SinkTask for SearchTask {
         &'a mut self,
         records: &'a [ConnectRecord],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        let position = |record: &ConnectRecord| {
-            let topic = record.topic.as_str().into();
-            Some(RecordPosition { topic, partition: record.partition?, offset: record.offset? })
-        };
-        let positions: Option<Vec<RecordPosition>> = records.iter().map(position).collect();
-        Box::pin(async move {
-            let positions =
-                positions.ok_or_else(|| ConnectError::connect("a record has no offset"))?;
-            self.attempt(records, &positions).await
-        })
+        Box::pin(async move { self.attempt(records, &own_positions(records)?).await })
     }
 
     fn put_from<'a>(
@@ -267,12 +290,25 @@ impl SinkTask for SearchTask {
         std::mem::take(&mut self.rejected)
     }
 
+    fn topics_matched(&mut self, topics: &[String]) {
+        self.origins.routing.add_topics(topics);
+    }
+
+    fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
+        self.origins.topic_identified(&partition.topic, topic_id);
+    }
+
     fn assigned<'a>(
         &'a mut self,
         configured: &'a [SinkPartition],
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         configured.iter().chain(taken).for_each(|key| self.progress.reassigned(key));
+        self.origins.forget();
+        self.origins.routing.warn_about_shared_keys(|name| {
+            let target = self.config.targets.for_topic(name).ok()?;
+            (self.config.ids(name) == IdStrategy::Key).then(|| format!("the index '{target}'"))
+        });
         Box::pin(std::future::ready(Ok(())))
     }
 }

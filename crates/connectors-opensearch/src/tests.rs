@@ -2,10 +2,12 @@
 
 use std::sync::Arc;
 
+use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPosition, SinkTask as _};
+use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition, SinkTask as _};
+use ottla_connectors_common::routing::TopicRouting;
 use ottla_http_client::Stream;
 use ottla_tls::ServerTls;
 use parking_lot::Mutex;
@@ -21,10 +23,14 @@ const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixture
 /// Builds a configuration with a placeholder URL that is never contacted, unless `pairs` overrides
 /// it.
 pub fn config(vendor: Vendor, pairs: &[(&str, &str)]) -> Result<SinkConfig, ConnectError> {
+    SinkConfig::new(vendor, &properties(pairs))
+}
+
+fn properties(pairs: &[(&str, &str)]) -> Properties {
     let base = [("connection.url", "http://a.invalid"), ("retry.backoff.ms", "0")];
     let pairs =
         base.iter().chain(pairs).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-    SinkConfig::new(vendor, &pairs.collect())
+    pairs.collect()
 }
 
 pub fn position(offset: i64) -> RecordPosition {
@@ -80,6 +86,7 @@ impl Mock {
         let seen = Arc::clone(&requests);
         tokio::spawn(async move {
             let mut responses = responses.into_iter();
+            let mut mapping = r#"{"_meta":{"owner":"ann"}}"#.to_owned();
             while let Ok((plain, _)) = listener.accept().await {
                 let mut stream: Box<dyn Stream> = match &tls {
                     None => Box::new(plain),
@@ -92,8 +99,12 @@ impl Mock {
                 let (status, body) = if request.starts_with("POST /_bulk") {
                     seen.lock().push(request);
                     responses.next().expect("another scripted response")
-                } else {
+                } else if request.starts_with("PUT /t/_mapping") {
+                    mapping = request.lines().last().expect("a body").to_owned();
+                    assert!(mapping.contains(r#""owner":"ann""#), "{mapping}");
                     (200, "{}".to_owned())
+                } else {
+                    (200, format!(r#"{{"t":{{"mappings":{mapping}}}}}"#))
                 };
                 let length = body.len();
                 let response = format!(
@@ -143,7 +154,8 @@ fn items(statuses: &[u16]) -> (u16, String) {
 
 fn task(vendor: Vendor, url: &str, pairs: &[(&str, &str)]) -> SearchTask {
     let pairs = [&[("connection.url", url), ("read.timeout.ms", "30000")][..], pairs].concat();
-    SearchTask::new(config(vendor, &pairs).expect("valid")).expect("started")
+    let routing = TopicRouting::new(&properties(&pairs)).expect("valid");
+    SearchTask::new(config(vendor, &pairs).expect("valid"), routing).expect("started")
 }
 
 /// Builds records with the given keys, each with its offset in the field `n`.
@@ -242,4 +254,37 @@ async fn fails_over_to_the_next_server_with_tls_and_credentials() {
     let denied = secure.put(&records).await.expect_err("a wrong password should be rejected");
     assert!(!denied.is_retriable() && denied.message.contains("401"), "{denied}");
     assert!(!denied.trace().contains("xyzzy"), "{denied}");
+}
+
+/// Writes offset 0 of a topic, renamed to `t`, with a new task. Returns the request.
+async fn first_request(server: &Mock, pairs: &[(&str, &str)], topic: &str, id: &str) -> String {
+    let router = [
+        ("transforms", "r"),
+        ("transforms.r.type", "RegexRouter"),
+        ("transforms.r.regex", ".*"),
+        ("transforms.r.replacement", "t"),
+    ];
+    let mut task = task(Vendor::Confluent, &server.address, &[&router[..], pairs].concat());
+    task.topic_identified(&SinkPartition { topic: topic.into(), partition: 0 }, id);
+    let position = RecordPosition { topic: topic.into(), ..position(0) };
+    task.put_from(&numbered(&["1"]), &[position]).await.expect("written");
+    server.requests.lock().pop().expect("a request").replace('"', "'")
+}
+
+#[tokio::test]
+async fn merged_and_recreated_topics_get_their_own_ids_and_versions() {
+    let cases = [
+        ("a", "true", "first", "'_id':'t+0+0'}"),
+        ("a", "false", "first", "'version':0,"),
+        ("a", "true", "second", "'_id':'t+0+0+1'}"),
+        ("a", "false", "second", "'version':281474976710656,"),
+        ("a,b", "true", "second", "'_id':'a+0+0'}"),
+        ("a,b", "false", "second", "'_id':'1'}"),
+    ];
+    let server = Mock::start(None, vec![items(&[200]); cases.len()]).await;
+    for (topics, ignores_keys, id, expected) in cases {
+        let pairs = [("topics", topics), ("key.ignore", ignores_keys)];
+        let request = first_request(&server, &pairs, "a", id).await;
+        assert!(request.contains(expected), "{expected}: {request}");
+    }
 }

@@ -1,0 +1,211 @@
+//! Keeps the offsets of different topics apart in document IDs and versions.
+//!
+//! Offsets repeat when several topics are routed to one index, and when a topic is recreated. The
+//! first case follows from the configuration. For the second, the `_meta` of each index lists the
+//! topic IDs that have been written under each name. A topic's position in that list is its
+//! generation. Generation 0 has the same IDs and versions as in the Java connectors.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::json::Json;
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPosition};
+use ottla_connectors_common::outbound::AttemptError;
+use ottla_connectors_common::routing::TopicRouting;
+use ottla_http_client::Method;
+
+use crate::cluster::Cluster;
+use crate::config::{IdStrategy, SinkConfig};
+use crate::indices::{mapping_path, mappings, response_error};
+
+/// The member of `_meta` that lists the topic IDs.
+pub const TOPIC_IDS: &str = "ottla_topic_ids";
+/// The number of bits in a version that hold the offset. The generation is stored above them.
+const OFFSET_BITS: u32 = 48;
+/// The maximum number of cached names per topic. Time-based routing creates names indefinitely.
+const NAMES_MAX: usize = 1000;
+
+/// How one topic's offsets are used in one target. The default is right for the only topic that the
+/// target has ever had.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Origin {
+    /// Whether the offsets of other topics would compete for the same IDs or versions.
+    is_shared: bool,
+    generation: i64,
+    /// Whether the index already listed this topic, so that a conflict is not due to a recreation.
+    pub is_listed: bool,
+}
+
+impl Origin {
+    /// Returns the document ID for a record whose key is ignored.
+    pub fn id(self, record: &ConnectRecord, position: &RecordPosition) -> String {
+        let name = self.name(record, position);
+        let partition = record.partition.unwrap_or(position.partition);
+        let offset = position.offset;
+        match self.generation {
+            0 => format!("{name}+{partition}+{offset}"),
+            generation => format!("{name}+{partition}+{offset}+{generation}"),
+        }
+    }
+
+    /// Returns the external version for an offset, or `None` if offsets are not comparable.
+    pub fn version(self, offset: i64) -> Option<i64> {
+        (!self.is_shared).then(|| (self.generation << OFFSET_BITS).saturating_add(offset))
+    }
+
+    fn name<'a>(self, record: &'a ConnectRecord, position: &'a RecordPosition) -> &'a str {
+        if self.is_shared { &position.topic } else { &record.topic }
+    }
+}
+
+/// The origins that a task has resolved.
+pub struct Origins {
+    pub routing: TopicRouting,
+    topics: BTreeMap<Arc<str>, Topic>,
+}
+
+#[derive(Default)]
+struct Topic {
+    /// `None` if the cluster has no topic IDs.
+    id: Option<String>,
+    /// Whether the ID has changed while the task was running.
+    is_recreated: bool,
+    /// The origins by the name after transforms.
+    origins: BTreeMap<String, Origin>,
+}
+
+impl Origins {
+    pub fn new(routing: TopicRouting) -> Origins {
+        Origins { routing, topics: BTreeMap::new() }
+    }
+
+    pub fn topic_identified(&mut self, name: &Arc<str>, id: &str) {
+        let topic = self.topics.entry(Arc::clone(name)).or_default();
+        if topic.id.replace(id.to_owned()).is_some_and(|former| former != id) {
+            topic.is_recreated = true;
+            topic.origins.clear();
+        }
+    }
+
+    /// Discards the origins, because the topics or indices may have changed.
+    pub fn forget(&mut self) {
+        self.topics.values_mut().for_each(|topic| topic.origins.clear());
+    }
+
+    /// Bounds the cache. It must not be called during a batch.
+    pub fn trim(&mut self) {
+        if self.topics.values().any(|topic| topic.origins.len() > NAMES_MAX) {
+            self.forget();
+        }
+    }
+
+    /// Returns a record's origin if it has been resolved.
+    pub fn get(&self, record: &ConnectRecord, position: &RecordPosition) -> Option<Origin> {
+        self.topics.get(&position.topic)?.origins.get(&record.topic).copied()
+    }
+
+    /// Determines a record's origin. Its target must exist.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable, or if the ID of a recreated topic cannot be stored.
+    pub async fn resolve(
+        &mut self,
+        cluster: &mut Cluster,
+        config: &SinkConfig,
+        record: &ConnectRecord,
+        position: &RecordPosition,
+    ) -> Result<(), AttemptError> {
+        if self.get(record, position).is_some() {
+            return Ok(());
+        }
+        let target = config.targets.for_topic(&record.topic)?;
+        let ids = config.ids(&record.topic);
+        let is_shared =
+            self.routing.is_shared(&position.topic, record.timestamp, |name| match ids {
+                IdStrategy::Key => {
+                    config.targets.for_topic(name).is_ok_and(|other| other == target)
+                }
+                _ => name == record.topic,
+            });
+        let uses_offsets = ids == IdStrategy::TopicPartitionOffset
+            || (config.is_versioned(ids) && config.version_header.is_none() && !is_shared);
+        let mut origin = Origin { is_shared, ..Origin::default() };
+        let topic = self.topics.entry(Arc::clone(&position.topic)).or_default();
+        if let Some(id) = topic.id.as_deref().filter(|_| uses_offsets) {
+            let name = origin.name(record, position);
+            let indices = mappings(cluster, &target).await?.unwrap_or(Json::Null);
+            let mut listed = listed_ids(&indices, name).to_vec();
+            let found = listed.iter().position(|other| other.as_str() == Some(id));
+            origin.is_listed = found.is_some();
+            origin.generation = found.unwrap_or(listed.len()) as i64;
+            listed.extend(found.is_none().then(|| Json::from(id)));
+            let subject = format!("ID of {name} in {target}");
+            match store_ids(cluster, &indices, name, listed).await {
+                Ok(()) => ottla_connect_warnings::resolve(&subject),
+                Err(failure)
+                    if found.is_none() && (origin.generation > 0 || topic.is_recreated) =>
+                {
+                    return Err(recreated(name, &target, failure));
+                }
+                Err(failure) => ottla_connect_warnings::warn(
+                    &subject,
+                    format_args!(
+                        "cannot store the ID of the topic {name} in the mapping of '{target}', so \
+                         records may be lost if the topic is recreated: {}",
+                        failure.error
+                    ),
+                ),
+            }
+        }
+        topic.origins.insert(record.topic.clone(), origin);
+        Ok(())
+    }
+}
+
+fn meta(index: &Json) -> &Json {
+    index.get("mappings").and_then(|mapping| mapping.get("_meta")).unwrap_or(&Json::Null)
+}
+
+fn ids_in<'a>(index: &'a Json, name: &str) -> &'a [Json] {
+    meta(index).get(TOPIC_IDS).and_then(|ids| ids.get(name)).map_or(&[], Json::elements)
+}
+
+/// Returns the latest list among the indices of an alias or data stream. Lists only grow.
+fn listed_ids<'a>(indices: &'a Json, name: &str) -> &'a [Json] {
+    let lists = indices.members().iter().map(|(_, index)| ids_in(index, name));
+    lists.max_by_key(|ids| ids.len()).unwrap_or_default()
+}
+
+/// Stores a list in the index with the last name, which after a rollover is the newest index.
+async fn store_ids(
+    cluster: &mut Cluster,
+    indices: &Json,
+    name: &str,
+    ids: Vec<Json>,
+) -> Result<(), AttemptError> {
+    let newest = indices.members().iter().max_by_key(|(index_name, _)| index_name);
+    let Some((index_name, index)) = newest.filter(|(_, index)| ids_in(index, name) != ids) else {
+        return Ok(());
+    };
+    // The server replaces `_meta` as a whole, so its other members must be sent too.
+    let meta = meta(index);
+    let lists = with_member(meta.get(TOPIC_IDS).unwrap_or(&Json::Null), name, Json::Array(ids));
+    let body = Json::object([("_meta", with_member(meta, TOPIC_IDS, lists))]).to_string();
+    let response = cluster.send(Method::PUT, &mapping_path(index_name), body).await?;
+    if response.status().is_success() { Ok(()) } else { Err(response_error(cluster, &response)) }
+}
+
+fn with_member(object: &Json, name: &str, value: Json) -> Json {
+    let others = object.members().iter().filter(|member| member.0 != name).cloned();
+    Json::object(others.chain([(name.to_owned(), value)]))
+}
+
+fn recreated(name: &str, target: &str, failure: AttemptError) -> AttemptError {
+    let message = format!(
+        "the topic {name} was recreated, and its new ID cannot be stored in '{target}': {}; hint: \
+         allow the user to update the mapping, or write to a new index",
+        failure.error
+    );
+    ConnectError { message, ..failure.error }.into()
+}
