@@ -8,7 +8,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{Connector, unread};
 
-use crate::bson::{Document, Style};
+use crate::bson::{Bson, Document, Style};
 use crate::client::Uri;
 use crate::sink::config::SinkConfig;
 use crate::sink::writes::writes;
@@ -54,7 +54,7 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
         Some(text) => SchemaAndValue::string(text),
         None => {
             let converter = if text.starts_with(r#"{"schema""#) {
-                JsonConverter::with_schemas()
+                JsonConverter::with_schemas().keeping_nulls(true)
             } else {
                 JsonConverter::without_schemas(false)
             };
@@ -62,11 +62,11 @@ fn sink(settings: &str, key: &str, value: &str) -> String {
         }
     };
     let key = data(key);
-    let partition = Some(3);
-    let offset = Some(7);
-    let record = ConnectRecord { key, partition, offset, ..ConnectRecord::new("t", data(value)) };
+    let record = ConnectRecord { key, ..ConnectRecord::new("t", data(value)) };
     let config = SinkConfig::new(&properties(settings)).expect(settings);
-    let Ok(((database, collection), writes)) = writes(config.for_topic("t"), &record, 0) else {
+    let Ok(((database, collection), writes)) =
+        writes(config.for_topic("t"), &record, Some("t#3#7".to_owned()), 0)
+    else {
         return "refused".to_owned();
     };
     let writes: Vec<_> = writes.iter().map(|write| write.element.to_json(Style::Legacy)).collect();
@@ -115,7 +115,49 @@ fn ids_that_would_find_other_documents_are_rejected() {
     let by_business_key =
         "writemodel.strategy=~sink.writemodel.strategy.DeleteOneBusinessKeyStrategy";
     assert_eq!(sink(by_business_key, "null", "text {_id: {}}"), "refused");
-    assert_eq!(sink("", "null", "text {$set: {a: 1}, _id: 1}"), "refused");
+}
+
+#[test]
+fn field_names_are_not_taken_for_operators_or_paths() {
+    let write = sink("", "null", "text {$set: {a: 1}, _id: 1}");
+    assert!(write.contains(r#"[{"$replaceWith": {"$literal": {"$set""#), "{write}");
+    let write = sink("", "null", r#"{"_id":"a","b.c":true,"d":"__debezium_unavailable_value"}"#);
+    assert!(write.contains(r#""$$ROOT", {"$literal""#), "{write}");
+    let model = "writemodel.strategy=~sink.writemodel.strategy.ReplaceOneBusinessKeyStrategy";
+    assert_eq!(sink(model, "null", "text {_id: {'a.b': 1}, 'a.b': 1}"), "refused");
+    let resembles = |name| Bson::from(Document::from_field(name, 5)).resembles_wrapper();
+    assert_eq!(["$date", "$oid", "$price"].map(resembles), [true, true, false]);
+}
+
+#[test]
+fn null_becomes_the_default_only_if_the_setting_says_so() {
+    let value = r#"{"schema":{"type":"struct","fields":[{"field":"n","type":"int32","optional":true,"default":7}]},"payload":{"n":null}}"#;
+    assert!(sink("", "null", value).contains(r#""n": 7"#));
+    assert!(sink("replace.null.with.default=false", "null", value).contains(r#""n": null"#));
+}
+
+#[test]
+fn numbers_that_would_lose_digits_become_null_if_errors_are_tolerated() {
+    for (kind, number, expected) in [
+        ("int", "2.0", "2"),
+        ("int", "2.5", "null"),
+        ("long", "NumberDecimal('2.00')", "2"),
+        ("long", "NumberDecimal('2.50')", "null"),
+        ("double", "NumberDecimal('0.10')", "0.1"),
+        ("double", "NumberDecimal('1234567890123456789.01')", "null"),
+        ("double", "9007199254740993", "null"),
+        ("float", "1e300", "null"),
+    ] {
+        let schema = format!(
+            r#"{{"type":"record","name":"r","fields":[{{"name":"n","type":["null","{kind}"]}}]}}"#
+        );
+        let settings = format!(
+            "errors.tolerance=all ; output.format.value=schema ; output.schema.value={schema}"
+        );
+        let event = Document::parse(&format!("{{ns: {{db: 'd'}}, n: {number}}}")).expect("valid");
+        let record = source(&settings, &[event]).concat();
+        assert!(record.contains(&format!(r#"{{"n":{expected}}}"#)), "{number}: {record}");
+    }
 }
 
 #[test]

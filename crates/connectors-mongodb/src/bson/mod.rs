@@ -20,4 +20,4 @@ pub use value::{Bson, Document};
 pub use writer::Style;
 
 /// The maximum nesting depth. The server allows 200.
-const DEPTH_MAX: usize = 220;
+pub(crate) const DEPTH_MAX: usize = 220;

@@ -36,6 +36,23 @@ pub fn unwrap_extended_json(object: Document) -> Option<Bson> {
     })
 }
 
+impl Bson {
+    /// Returns whether the value contains a document, such as `{"$oid": "…"}`, that a reader of
+    /// Extended JSON would take for a value of another type.
+    pub fn resembles_wrapper(&self) -> bool {
+        match self {
+            Bson::Array(items) => items.iter().any(Bson::resembles_wrapper),
+            Bson::Document(document) => {
+                let may_be_wrapper = matches!(&document.0[..], [(name, _)] | [(name, _), _] if name.starts_with('$'));
+                (may_be_wrapper
+                    && !matches!(unwrap_extended_json(document.clone()), Some(Bson::Document(_))))
+                    || document.0.iter().any(|(_, value)| value.resembles_wrapper())
+            }
+            _ => false,
+        }
+    }
+}
+
 /// Evaluates a shell constructor such as `ObjectId`.
 pub fn from_constructor(function: &str, argument: &str) -> Option<Bson> {
     Some(match function {

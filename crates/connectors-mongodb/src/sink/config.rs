@@ -31,6 +31,8 @@ pub struct TopicConfig {
     pub deletion: Option<WriteModel>,
     /// Whether values are change stream events.
     pub has_events: bool,
+    /// `replace.null.with.default`
+    pub fills_defaults: bool,
     pub placeholders: Placeholders,
     pub writes_max: usize,
     /// `mongo.errors.tolerance`, if set.
@@ -80,6 +82,17 @@ impl SinkConfig {
 }
 
 impl TopicConfig {
+    /// Describes a topic's collection if it is fixed and the records choose their documents' IDs.
+    pub fn keyed_collection(&self, topic: &str) -> Option<String> {
+        use IdStrategy::{KafkaMetadata, ObjectId, Uuid};
+        let is_keyed =
+            self.has_events || !matches!(self.chain.strategy, KafkaMetadata | ObjectId | Uuid);
+        let is_fixed = self.database.field.is_none() && self.collection.field.is_none();
+        let database = self.database.default.as_deref()?;
+        let collection = self.collection.default.as_deref().unwrap_or(topic);
+        (is_keyed && is_fixed).then(|| format!("the collection {database}.{collection}"))
+    }
+
     fn new(properties: &Properties) -> Result<TopicConfig, ConnectError> {
         let settings = &ConfigDef::new(topic_keys()).parse(properties)?;
         let chain = Chain::new(settings)?;
@@ -97,6 +110,7 @@ impl TopicConfig {
             deletion: deletion(settings, chain.strategy)?,
             chain,
             has_events,
+            fills_defaults: settings.flag("replace.null.with.default"),
             placeholders: Placeholders::new(PLACEHOLDER),
             writes_max: match settings.number("max.batch.size") {
                 Some(writes @ 1..) => writes as usize,

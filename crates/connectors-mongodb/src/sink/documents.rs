@@ -11,14 +11,17 @@ use crate::bson::{Bson, Decimal128, Document};
 ///
 /// # Errors
 /// Fails for any other data.
-pub fn document(data: &SchemaAndValue) -> Result<Option<Document>, ConnectError> {
+pub fn document(
+    data: &SchemaAndValue,
+    fills_defaults: bool,
+) -> Result<Option<Document>, ConnectError> {
     let document = match &data.value {
         Value::Null => return Ok(None),
         Value::String(text) => Document::parse(text),
         Value::Bytes(bytes) => {
             Document::decode(bytes).ok_or("the bytes are not valid BSON".to_owned())
         }
-        value => match bson(data.schema.as_deref(), value)? {
+        value => match bson(data.schema.as_deref(), value, fills_defaults)? {
             Bson::Document(document) => Ok(document),
             _ => Err("expected a struct, a map, JSON or BSON".to_owned()),
         },
@@ -45,7 +48,11 @@ pub fn unavailable_fields<'a>(placeholders: &Placeholders, value: &'a Value) -> 
     }
 }
 
-fn bson(schema: Option<&Schema>, value: &Value) -> Result<Bson, ConnectError> {
+fn bson(
+    schema: Option<&Schema>,
+    value: &Value,
+    fills_defaults: bool,
+) -> Result<Bson, ConnectError> {
     let element = schema.and_then(|schema| schema.element.as_deref());
     let too_long = || ConnectError::data("a decimal has more than the 34 digits of Decimal128");
     Ok(match value {
@@ -64,20 +71,28 @@ fn bson(schema: Option<&Schema>, value: &Value) -> Result<Bson, ConnectError> {
             return Err(too_long());
         }
         Value::Bytes(bytes) => Bson::Binary(0, bytes.to_vec()),
-        Value::Array(items) => {
-            Bson::Array(items.iter().map(|item| bson(element, item)).collect::<Result<_, _>>()?)
-        }
+        Value::Array(items) => Bson::Array(
+            items
+                .iter()
+                .map(|item| bson(element, item, fills_defaults))
+                .collect::<Result<_, _>>()?,
+        ),
         Value::Map(entries) => {
             // Field order must match the Java connector's, because a reordered `_id` is a different
             // ID.
             let entries = hash_map_order(entries).into_iter();
-            let fields = entries.map(|(name, value)| Ok((name.to_string(), bson(element, value)?)));
+            let fields = entries
+                .map(|(name, value)| Ok((name.to_string(), bson(element, value, fills_defaults)?)));
             Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))
         }
         Value::Struct(record) => {
             let fields = record.fields().map(|(field, value)| {
-                let default = field.schema.default.as_ref().filter(|_| value.is_null());
-                Ok((field.name.clone(), bson(Some(&field.schema), default.unwrap_or(value))?))
+                let default =
+                    field.schema.default.as_ref().filter(|_| fills_defaults && value.is_null());
+                Ok((
+                    field.name.clone(),
+                    bson(Some(&field.schema), default.unwrap_or(value), fills_defaults)?,
+                ))
             });
             Bson::Document(Document(fields.collect::<Result<_, ConnectError>>()?))
         }

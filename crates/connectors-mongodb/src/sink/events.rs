@@ -2,6 +2,7 @@
 
 use ottla_connect_api::ConnectError;
 
+use super::literal_names::{Edit, ROOT, edited, pipeline, steps};
 use super::writes::Write;
 use crate::bson::{Bson, Document};
 
@@ -23,9 +24,10 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
         ("update", Err(_)) => updates(key?, &part("updateDescription")?),
         ("delete", _) => Ok(vec![Write::delete(key?)?]),
         _ => {
-            tracing::warn!(
-                operation,
-                "skipped a MongoDB event that does not change an individual document"
+            ottla_connect_warnings::skipped(
+                "collection events",
+                "skipped an event that does not change an individual document, such as the drop \
+                 or rename of a collection",
             );
             Ok(Vec::new())
         }
@@ -35,36 +37,47 @@ pub fn writes(mut event: Document) -> Result<Vec<Write>, ConnectError> {
 /// Builds the writes for an update. Arrays are truncated in a separate write, because the same
 /// update may also set their elements.
 fn updates(key: Document, description: &Document) -> Result<Vec<Write>, ConnectError> {
-    let truncation = |array: &Bson| {
+    let mut truncated = Document::default();
+    let mut updated = Document::default();
+    let mut removed = Document::default();
+    let mut pipelines = Vec::new();
+    for (path, edit) in edits(description)? {
+        if let Some(steps) = steps(description, path) {
+            pipelines.push(pipeline(edited(ROOT.into(), &steps, edit)));
+            continue;
+        }
+        let (fields, argument) = match edit {
+            Edit::Truncate(length) => {
+                let push = Document::from_field("$each", Bson::Array(Vec::new()));
+                (&mut truncated, push.with("$slice", length).into())
+            }
+            Edit::Set(value) => (&mut updated, value.clone()),
+            Edit::Remove => (&mut removed, "".into()),
+        };
+        fields.0.push((path.to_owned(), argument));
+    }
+    let truncation = (!truncated.0.is_empty()).then(|| Document::from_field("$push", truncated));
+    let mut change = Document::from_field("$set", updated);
+    if !removed.0.is_empty() {
+        change.set("$unset", removed);
+    }
+    let changes = truncation.into_iter().chain([change]).map(Bson::from).chain(pipelines);
+    changes.map(|change| Write::update(key.clone(), change, false)).collect()
+}
+
+/// Returns the paths that an update changes, starting with the truncated arrays.
+fn edits(description: &Document) -> Result<Vec<(&str, Edit<'_>)>, ConnectError> {
+    let truncations = description.items("truncatedArrays").iter().map(|array| {
         let array = array.as_document()?;
-        let push = Document::from_field("$each", Bson::Array(Vec::new()))
-            .with("$slice", array.number("newSize")?);
-        Some((array.text("field")?.to_owned(), push.into()))
-    };
-    let truncations: Option<Vec<_>> =
-        description.items("truncatedArrays").iter().map(truncation).collect();
-    let truncations = truncations.ok_or_else(|| missing("valid truncatedArrays"))?;
-    let mut writes = Vec::new();
-    if !truncations.is_empty() {
-        writes.push(Write::update(
-            key.clone(),
-            Document::from_field("$push", Document(truncations)),
-            false,
-        )?);
-    }
+        Some((array.text("field")?, Edit::Truncate(array.number("newSize")?)))
+    });
+    let mut edits =
+        truncations.collect::<Option<Vec<_>>>().ok_or_else(|| missing("valid truncatedArrays"))?;
     let updated = description.document("updatedFields").ok_or_else(|| missing("updatedFields"))?;
-    let mut change = Document::from_field("$set", updated.clone());
-    let removed: Vec<_> = description
-        .items("removedFields")
-        .iter()
-        .filter_map(Bson::as_str)
-        .map(|name| (name.to_owned(), "".into()))
-        .collect();
-    if !removed.is_empty() {
-        change.set("$unset", Document(removed));
-    }
-    writes.push(Write::update(key, change, false)?);
-    Ok(writes)
+    edits.extend(updated.0.iter().map(|(path, value)| (path.as_str(), Edit::Set(value))));
+    let removed = description.items("removedFields").iter().filter_map(Bson::as_str);
+    edits.extend(removed.map(|path| (path, Edit::Remove)));
+    Ok(edits)
 }
 
 fn missing(field: &str) -> ConnectError {

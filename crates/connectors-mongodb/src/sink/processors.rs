@@ -6,7 +6,6 @@ use std::time::UNIX_EPOCH;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
-use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_common::keys::{is_set_to, non_empty_text};
 
 use super::keys::{ID_STRATEGIES, PROCESSORS};
@@ -49,6 +48,8 @@ pub struct Documents {
     /// A conversion error is reported only if the key is needed.
     pub key: Result<Option<Document>, ConnectError>,
     pub value: Option<Document>,
+    /// The ID for [`IdStrategy::KafkaMetadata`].
+    pub offset_id: Option<String>,
 }
 
 /// A topic's processors and their settings.
@@ -140,11 +141,7 @@ impl Chain {
     ///
     /// # Errors
     /// The record has no ID.
-    pub fn apply(
-        &self,
-        record: &ConnectRecord,
-        documents: &mut Documents,
-    ) -> Result<(), ConnectError> {
+    pub fn apply(&self, documents: &mut Documents) -> Result<(), ConnectError> {
         // In the Java connector, `_id` aliases the key and changes along with it. A later delete
         // finds the document only if this behavior is matched.
         let mut id_is_key = false;
@@ -174,7 +171,7 @@ impl Chain {
                     let wants_id =
                         |value: &Document| self.overwrites_ids || value.get("_id").is_none();
                     if documents.value.as_ref().is_some_and(wants_id) {
-                        let id = self.id(record, documents)?;
+                        let id = self.id(documents)?;
                         documents.value.get_or_insert_default().set("_id", id);
                         id_is_key = self.strategy == IdStrategy::FullKey;
                     }
@@ -188,7 +185,7 @@ impl Chain {
     ///
     /// # Errors
     /// Fails if the record lacks the data that the strategy needs.
-    pub fn id(&self, record: &ConnectRecord, documents: &Documents) -> Result<Bson, ConnectError> {
+    pub fn id(&self, documents: &Documents) -> Result<Bson, ConnectError> {
         let missing = |part: &str| ConnectError::data(format!("document.id.strategy needs {part}"));
         let whole =
             |side: Side| documents.get(side)?.ok_or_else(|| missing(&format!("a {}", side.name())));
@@ -200,9 +197,7 @@ impl Chain {
             IdStrategy::ObjectId => new_object_id(),
             IdStrategy::Uuid => new_uuid(self.has_binary_uuids),
             IdStrategy::KafkaMetadata => {
-                let partition = record.partition.unwrap_or(0);
-                let offset = record.offset.unwrap_or(0);
-                Bson::String(format!("{}#{partition}#{offset}", record.topic))
+                Bson::String(documents.offset_id.clone().ok_or_else(|| missing("an offset"))?)
             }
             IdStrategy::FullKey => whole(Side::Key)?.clone().into(),
             IdStrategy::Partial(side) => {

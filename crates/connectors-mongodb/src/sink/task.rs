@@ -9,13 +9,16 @@ use std::time::{Duration, UNIX_EPOCH};
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
 use ottla_connectors_common::keys::tolerates_errors;
 use ottla_connectors_common::outbound::Backoff;
+use ottla_connectors_common::routing::{TopicRouting, own_positions};
 
-use super::config::{SinkConfig, parse_override};
+use super::config::{SinkConfig, TopicConfig, parse_override};
 use super::keys::definition;
+use super::offset_ids::OffsetIds;
+use super::processors::IdStrategy;
 use super::writes::{Namespace, writes};
 use crate::bson::{Bson, Document};
 use crate::client::{Connection, Deployment, MongoError, SECRET_KEYS};
@@ -74,6 +77,17 @@ impl SinkConnector for MongoSink {
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
         Box::pin(async move { Ok(Box::new(MongoTask::new(config)?) as Box<dyn SinkTask>) })
     }
+
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let deployment = MongoTask::new(config)?.deployment;
+            deployment.connect().await.map_err(|failure| failure.error)?;
+            Ok(Vec::new())
+        })
+    }
 }
 
 /// A write that the server has not confirmed.
@@ -92,6 +106,8 @@ struct QueuedWrite {
 struct MongoTask {
     config: SinkConfig,
     deployment: Deployment,
+    routing: TopicRouting,
+    offset_ids: OffsetIds,
     worker_tolerates_errors: bool,
     connection: Option<Connection>,
     backoff: Backoff,
@@ -105,10 +121,20 @@ impl SinkTask for MongoTask {
         &'a mut self,
         records: &'a [ConnectRecord],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        Box::pin(async move { self.put_from(records, &own_positions(records)?).await })
+    }
+
+    fn put_from<'a>(
+        &'a mut self,
+        records: &'a [ConnectRecord],
+        positions: &'a [RecordPosition],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
         Box::pin(async move {
             self.backoff.ready().await?;
             if self.queue.is_empty() {
-                self.prepare(records);
+                self.prepare(records, positions)
+                    .await
+                    .map_err(|failure| self.backoff.failed(failure))?;
             }
             self.write_queue().await.map_err(|failure| self.backoff.failed(failure))?;
             self.backoff.succeeded();
@@ -118,6 +144,14 @@ impl SinkTask for MongoTask {
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {
         std::mem::take(&mut self.rejected)
+    }
+
+    fn topics_matched(&mut self, topics: &[String]) {
+        self.routing.add_topics(topics);
+    }
+
+    fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
+        self.offset_ids.topic_identified(&partition.topic, topic_id);
     }
 
     fn assigned<'a>(
@@ -130,6 +164,8 @@ impl SinkTask for MongoTask {
         if !taken.is_empty() {
             self.queue.clear();
         }
+        self.routing
+            .warn_about_shared_keys(|name| self.config.for_topic(name).keyed_collection(name));
         Box::pin(std::future::ready(Ok(())))
     }
 }
@@ -140,6 +176,8 @@ impl MongoTask {
             deployment: Deployment::new(properties, &definition().parse(properties)?)?,
             config: SinkConfig::new(properties)?,
             worker_tolerates_errors: tolerates_errors(properties),
+            routing: TopicRouting::new(properties)?,
+            offset_ids: OffsetIds::default(),
             connection: None,
             backoff: Backoff::new(INITIAL_BACKOFF, None),
             queue: VecDeque::new(),
@@ -147,25 +185,42 @@ impl MongoTask {
         })
     }
 
-    fn prepare(&mut self, records: &[ConnectRecord]) {
+    async fn prepare(
+        &mut self,
+        records: &[ConnectRecord],
+        positions: &[RecordPosition],
+    ) -> Result<(), MongoError> {
         self.rejected.clear();
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
-        for (index, record) in records.iter().enumerate() {
-            match self.queued(index, record, now_ms) {
-                Ok(queued) => self.queue.extend(queued),
+        // A partial queue would be taken for the whole batch after a failure.
+        let mut queue = VecDeque::new();
+        for (index, (record, position)) in records.iter().zip(positions).enumerate() {
+            let config = self.config.for_topic(&record.topic);
+            let offset_id = match config.chain.strategy {
+                IdStrategy::KafkaMetadata => Some(
+                    self.offset_ids
+                        .id(&self.deployment, &self.routing, config, record, position)
+                        .await?,
+                ),
+                _ => None,
+            };
+            match Self::queued(config, index, record, offset_id, now_ms) {
+                Ok(queued) => queue.extend(queued),
                 Err(error) => self.rejected.push((index, error)),
             }
         }
+        self.queue = queue;
+        Ok(())
     }
 
     fn queued(
-        &self,
+        config: &TopicConfig,
         index: usize,
         record: &ConnectRecord,
+        offset_id: Option<String>,
         now_ms: i64,
     ) -> Result<Vec<QueuedWrite>, ConnectError> {
-        let config = self.config.for_topic(&record.topic);
-        let (namespace, writes) = writes(config, record, now_ms)?;
+        let (namespace, writes) = writes(config, record, offset_id, now_ms)?;
         let queued = writes.into_iter().map(|write| {
             let bytes = write.element.encode().filter(|bytes| bytes.len() <= BYTES_MAX);
             let reason = "the document is larger than 16 MiB, or has a zero byte in a field name";
@@ -267,7 +322,12 @@ impl MongoTask {
             match (self.config.for_topic(topic).tolerates_errors, self.worker_tolerates_errors) {
                 (Some(false), true) => return Err(error),
                 (Some(true), false) => {
-                    tracing::warn!(topic, partition, offset, %error, "record skipped: it cannot be written to MongoDB");
+                    // The reason may quote the record, so it appears only in the log.
+                    tracing::warn!(topic, partition, offset, %error, "record is invalid");
+                    ottla_connect_warnings::skipped(
+                        &format!("records of {topic}"),
+                        format_args!("skipped a record of {topic} that cannot be written"),
+                    );
                 }
                 _ => self.rejected.push((index, error)),
             }

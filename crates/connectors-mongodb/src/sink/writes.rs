@@ -6,6 +6,7 @@ use ottla_connect_api::record::ConnectRecord;
 use super::config::{Name, TopicConfig};
 use super::documents::{document, unavailable_fields};
 use super::events;
+use super::literal_names::{constant, merged, pipeline};
 use super::processors::{Documents, IdStrategy, Side};
 use crate::bson::{Bson, Document};
 
@@ -39,10 +40,10 @@ impl Write {
         Write { command: ("insert", "documents"), element: document }
     }
 
-    /// Applies operators such as `$set` to one document.
+    /// Applies operators such as `$set`, or a pipeline, to one document.
     pub fn update(
         filter: Document,
-        change: Document,
+        change: impl Into<Bson>,
         upserts: bool,
     ) -> Result<Write, ConnectError> {
         let element =
@@ -51,11 +52,10 @@ impl Write {
     }
 
     pub fn replace(filter: Document, new: Document, upserts: bool) -> Result<Write, ConnectError> {
-        match new.0.iter().find(|(name, _)| name.starts_with('$')) {
-            Some((name, _)) => Err(ConnectError::data(format!(
-                "the field {name} would be interpreted as an operator"
-            ))),
-            None => Write::update(filter, new, upserts),
+        if has_dollar_name(&new) {
+            Write::update(filter, pipeline(constant(new)), upserts)
+        } else {
+            Write::update(filter, new, upserts)
         }
     }
 
@@ -72,11 +72,13 @@ impl Write {
 pub fn writes(
     config: &TopicConfig,
     record: &ConnectRecord,
+    offset_id: Option<String>,
     now_ms: i64,
 ) -> Result<(Namespace, Vec<Write>), ConnectError> {
-    let value = document(&record.value)
+    let value = document(&record.value, config.fills_defaults)
         .map_err(|error| ConnectError::data(format!("the value is {error}")))?;
-    let mut documents = Documents { key: document(&record.key), value };
+    let mut documents =
+        Documents { key: document(&record.key, config.fills_defaults), value, offset_id };
     let name = |name: &Name| name_of(name, config.needs_names, &record.topic, &documents);
     let namespace = (name(&config.database)?, name(&config.collection)?);
     if config.has_events {
@@ -86,15 +88,13 @@ pub fn writes(
     if let Some(value) = &mut documents.value {
         value.0.retain(|(name, _)| !unavailable.contains(&name.as_str()));
     }
-    config.chain.apply(record, &mut documents)?;
+    config.chain.apply(&mut documents)?;
     let (model, value) = match (documents.value.take(), config.deletion) {
         (Some(_), _) if config.model == WriteModel::Delete => {
             (WriteModel::Delete, id_in_key(&documents)?)
         }
         (Some(value), _) => (config.model, value),
-        (None, Some(model)) => {
-            (model, Document::from_field("_id", config.chain.id(record, &documents)?))
-        }
+        (None, Some(model)) => (model, Document::from_field("_id", config.chain.id(&documents)?)),
         (None, None) => return Err(ConnectError::data("a null value needs delete.on.null.values")),
     };
     let is_partial = matches!(config.chain.strategy, IdStrategy::Partial(_));
@@ -136,19 +136,50 @@ fn write(
             )
         }
     };
-    match model {
-        WriteModel::Delete | DeleteByBusinessKey => Write::delete(filter),
-        WriteModel::Replace | ReplaceByBusinessKey if !lacks_fields => {
-            Write::replace(filter, value, true)
-        }
-        WriteModel::UpdateWithTimes | UpdateByBusinessKey => {
-            let change =
-                Document::from_field("$set", value.with("_modifiedTS", Bson::Date(now_ms)))
-                    .with("$setOnInsert", Document::from_field("_insertedTS", Bson::Date(now_ms)));
-            Write::update(filter, change, true)
-        }
-        _ => Write::update(filter, Document::from_field("$set", value), true),
+    let replaces = matches!(model, WriteModel::Replace | ReplaceByBusinessKey);
+    // The filter would look for a nested field, and each record would insert another document.
+    if replaces && filter.0.iter().any(|(name, _)| name.contains('.') && value.get(name).is_some())
+    {
+        return Err(ConnectError::data(
+            "a field of the business key has a dot in its name; hint: rename the field",
+        ));
     }
+    let mut on_insert = Document::default();
+    match model {
+        WriteModel::Delete | DeleteByBusinessKey => return Write::delete(filter),
+        _ if replaces && !lacks_fields => return Write::replace(filter, value, true),
+        WriteModel::UpdateWithTimes | UpdateByBusinessKey => {
+            value.set("_modifiedTS", Bson::Date(now_ms));
+            on_insert.set("_insertedTS", Bson::Date(now_ms));
+        }
+        _ => {}
+    }
+    Write::update(filter, assignment(value, on_insert, replaces), true)
+}
+
+/// Builds the update that sets `fields`. The update strategies treat a name with a dot as a path, as
+/// in the Java connector, where that is the way to change a part of a nested document.
+fn assignment(fields: Document, on_insert: Document, keeps_dots: bool) -> Bson {
+    let has_dots = fields.0.iter().any(|(name, _)| name.contains('.'));
+    if has_dollar_name(&fields) || (has_dots && keeps_dots) {
+        return pipeline(merged(on_insert, fields));
+    }
+    if has_dots {
+        ottla_connect_warnings::warn(
+            "dots in field names",
+            "the update strategy writes fields with a dot in their name as nested fields; hint: \
+             ReplaceOneDefaultStrategy keeps such names",
+        );
+    }
+    let mut change = Document::from_field("$set", fields);
+    if !on_insert.0.is_empty() {
+        change.set("$setOnInsert", on_insert);
+    }
+    change.into()
+}
+
+fn has_dollar_name(document: &Document) -> bool {
+    document.0.iter().any(|(name, _)| name.starts_with('$'))
 }
 
 /// Returns a document whose `_id` is the key's `_id` or, failing that, the entire key.

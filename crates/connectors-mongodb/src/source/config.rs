@@ -10,6 +10,7 @@ use ottla_connectors_common::instants::parse_instant;
 use ottla_connectors_common::keys::{duration, is_set_to, non_empty_text};
 
 use super::fragments::SPLIT_STAGE;
+use super::stream::REDUCING_STAGES;
 use crate::bson::{Bson, Document};
 use crate::client::Uri;
 use crate::keys::{invalid_value, object, objects};
@@ -108,9 +109,15 @@ impl SourceConfig {
         self.splits_events
     }
 
+    /// Returns whether the configured update events have neither the document nor unambiguous paths.
+    pub fn has_ambiguous_paths(&self) -> bool {
+        !self.options.flag("showExpandedEvents")
+            && !matches!(self.options.text("fullDocument"), Some("updateLookup" | "required"))
+    }
+
     /// Returns the database and command that open the change stream after a resume token. The first
     /// batch is empty but carries a token.
-    pub fn watch(&self, token: Option<&Document>) -> (&str, Document) {
+    pub fn watch(&self, token: Option<&Document>, disambiguates_paths: bool) -> (&str, Document) {
         let mut options = self.options.clone();
         match (token, &self.start_time) {
             (Some(token), _) => options.set("startAfter", token.clone()),
@@ -122,8 +129,15 @@ impl SourceConfig {
         }
         let target =
             if self.collection.is_empty() { 1.into() } else { self.collection.as_str().into() };
+        let mut reducing = Vec::new();
+        if disambiguates_paths {
+            options.set("showExpandedEvents", true);
+            reducing
+                .extend(REDUCING_STAGES.map(|stage| Document::parse(stage).expect("valid JSON")));
+        }
         let mut stages =
-            [&[Document::from_field("$changeStream", options)], &self.pipeline[..]].concat();
+            [&[Document::from_field("$changeStream", options)], &reducing[..], &self.pipeline[..]]
+                .concat();
         if self.splits_events {
             stages.push(Document::from_field(SPLIT_STAGE, Document::default()));
         }

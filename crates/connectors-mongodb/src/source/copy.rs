@@ -75,7 +75,7 @@ async fn namespaces(
     let mut namespaces = VecDeque::new();
     for database in databases {
         let collections = if config.collection.is_empty() {
-            collections(connection, &database).await?
+            collections(connection, &database, Document::default()).await?
         } else {
             vec![config.collection.clone()]
         };
@@ -87,11 +87,40 @@ async fn namespaces(
     Ok(namespaces)
 }
 
+/// Warns about the time series collections in a watched database, which have no change events.
+///
+/// # Errors
+/// Fails if the connection is lost. The user does not need the privilege to list collections.
+pub async fn warn_about_time_series(
+    connection: &mut Connection,
+    config: &SourceConfig,
+) -> Result<(), MongoError> {
+    const SUBJECT: &str = "time series";
+    let database = &config.database;
+    if database.is_empty() || !config.collection.is_empty() {
+        return Ok(());
+    }
+    match collections(connection, database, Document::from_field("type", "timeseries")).await {
+        Err(failure) if failure.code == 0 => return Err(failure),
+        Ok(names) if !names.is_empty() => ottla_connect_warnings::warn(
+            SUBJECT,
+            format_args!(
+                "MongoDB reports no changes for the time series in {database}: {}",
+                names.join(", ")
+            ),
+        ),
+        _ => ottla_connect_warnings::resolve(SUBJECT),
+    }
+    Ok(())
+}
+
 async fn collections(
     connection: &mut Connection,
     database: &str,
+    filter: Document,
 ) -> Result<Vec<String>, MongoError> {
-    let command = Document::from_field("listCollections", 1).with("nameOnly", true);
+    let command =
+        Document::from_field("listCollections", 1).with("filter", filter).with("nameOnly", true);
     let mut cursor = Cursor::open(connection, database, command).await?;
     let mut all = names(&cursor.batch);
     while !cursor.is_exhausted() {

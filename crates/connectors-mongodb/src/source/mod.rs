@@ -2,7 +2,7 @@
 //!
 //! # Layout
 //! - `task`: the connector and its task
-//! - `reader`, `copy`: read the change stream and the initial snapshot
+//! - `reader`, `stream`, `copy`: read the change stream and the initial snapshot
 //! - `keys`, `config`: settings and the commands built from them; no I/O
 //! - `records`, `topics`: build the record and topic name for an event; no I/O
 //! - `schemas`, `values`: configured or inferred schemas, and conversion to them; no I/O
@@ -15,6 +15,7 @@ pub(super) mod keys;
 mod reader;
 pub(super) mod records;
 mod schemas;
+mod stream;
 mod task;
 mod topics;
 mod values;

@@ -9,8 +9,9 @@ use ottla_connect_api::ConnectError;
 use ottla_connectors_common::outbound::Backoff;
 
 use super::config::SourceConfig;
-use super::copy::Snapshot;
+use super::copy::{Snapshot, warn_about_time_series};
 use super::fragments::{Fragments, SPLIT_STAGE};
+use super::stream;
 use crate::bson::Document;
 use crate::client::{Connection, Cursor, Deployment, MongoError};
 
@@ -87,6 +88,26 @@ impl Reader {
         }
     }
 
+    /// Opens and closes the change stream, and returns the error that would fail the task.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable or rejects the credentials.
+    pub async fn check(mut self) -> Result<Option<ConnectError>, MongoError> {
+        let mut connection = self.deployment.connect().await?;
+        // The server looks for the resume token only when the first events are requested.
+        let first = Document::from_field("batchSize", 1).with("maxTimeMS", 1);
+        let read = match stream::open(&mut connection, &self.config, self.token.as_ref()).await {
+            Ok(stream) if !stream.is_exhausted() => stream.next(&mut connection, first).await,
+            opened => opened,
+        };
+        match read {
+            Ok(stream) if stream.is_exhausted() => Ok(None),
+            Ok(stream) => stream.close(&mut connection).await.map(|()| None),
+            Err(failure) if failure.error.is_retriable() => Err(failure),
+            Err(failure) => Ok(Some(self.recover(failure)).filter(|error| !error.is_retriable())),
+        }
+    }
+
     async fn read(&mut self) -> Result<Batch, MongoError> {
         let mut connection = match self.connection.take() {
             Some(connection) => connection,
@@ -108,8 +129,7 @@ impl Reader {
     ) -> Result<Option<Vec<Document>>, MongoError> {
         if let (Some(copy), Some(settings)) = (&mut self.copy, &self.config.copy) {
             if self.token.is_none() {
-                let (database, command) = self.config.watch(None);
-                let stream = Cursor::open(connection, database, command).await?;
+                let stream = stream::open(connection, &self.config, None).await?;
                 self.token.clone_from(&stream.resume_token);
                 stream.close(connection).await?;
             }
@@ -133,8 +153,8 @@ impl Reader {
             }
             None => {
                 self.fragments = Fragments::default();
-                let (database, command) = self.config.watch(self.token.as_ref());
-                Cursor::open(connection, database, command).await?
+                warn_about_time_series(connection, &self.config).await?;
+                stream::open(connection, &self.config, self.token.as_ref()).await?
             }
         };
         let mut events = std::mem::take(&mut stream.batch);
@@ -188,6 +208,7 @@ impl Reader {
             let hint = format!("hint: {hint}, or set mongo.errors.tolerance=all");
             return ConnectError::connect(format!("{message}; {hint}")).caused_by(cause);
         }
+        ottla_connect_warnings::skipped("gap", message);
         self.config.start_now();
         self.token = None;
         self.copy = Some(Snapshot::default());

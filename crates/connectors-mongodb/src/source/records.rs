@@ -9,8 +9,9 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_common::keys::{is_set_to, non_empty_text, tolerates_errors};
 
 use super::keys::FORMATTERS;
+use super::schemas;
 use super::topics::TopicMapper;
-use super::{schemas, values};
+use super::values::{self, Conversion};
 use crate::bson::{Bson, Document, Style};
 use crate::keys::invalid_value;
 
@@ -73,9 +74,9 @@ impl RecordBuilder {
         let name = |path: &str| event.get_path(path).and_then(Bson::as_str);
         let Some(database) = name("ns.db") else {
             if event.text("operationType") != Some("invalidate") {
-                tracing::warn!(
-                    "MongoDB event skipped: the pipeline has removed ns, which determines the \
-                     topic"
+                ottla_connect_warnings::skipped(
+                    "events without ns",
+                    "skipped an event because the pipeline has removed ns, which names the topic",
                 );
             }
             return Ok(None);
@@ -92,12 +93,48 @@ impl RecordBuilder {
             Format::Schema(_) => event,
             _ => event.document("documentKey").filter(|_| self.has_document_keys).unwrap_or(&token),
         };
-        match (self.key.data(Some(key), self.style), self.value.data(value, self.style)) {
-            (Ok(key), Ok(value)) => {
-                Ok(Some(ConnectRecord { key, ..ConnectRecord::new(topic, value) }))
-            }
-            (Err(reason), _) | (_, Err(reason)) => self.dead_letter(&topic, key, value, &reason),
+        let conversion = Conversion { style: self.style, skips_values: false };
+        let data = self
+            .key
+            .data(Some(key), conversion)
+            .and_then(|key| Ok((key, self.value_data(&topic, value, conversion)?)));
+        match data {
+            Ok((key, value)) => Ok(Some(ConnectRecord { key, ..ConnectRecord::new(topic, value) })),
+            Err(reason) => self.dead_letter(&topic, key, value, &reason),
         }
+    }
+
+    /// Converts a value. If errors are tolerated and no dead-letter topic would keep the event, the
+    /// optional fields that do not fit are left out.
+    fn value_data(
+        &self,
+        topic: &str,
+        value: Option<&Document>,
+        conversion: Conversion,
+    ) -> Result<SchemaAndValue, String> {
+        let data = match self.value.data(value, conversion) {
+            Err(reason) if self.tolerates_errors && self.dead_letter_topic.is_none() => {
+                let data =
+                    self.value.data(value, Conversion { skips_values: true, ..conversion })?;
+                ottla_connect_warnings::skipped(
+                    &format!("values for {topic}"),
+                    format_args!("skipped a value for {topic}: {reason}"),
+                );
+                data
+            }
+            data => data?,
+        };
+        let mut fields = value.into_iter().flat_map(|value| &value.0);
+        if matches!(self.value, Format::Json) && fields.any(|field| field.1.resembles_wrapper()) {
+            ottla_connect_warnings::warn(
+                &format!("names in {topic}"),
+                format_args!(
+                    "a document for {topic} has a field named like $oid or $date, which readers of \
+                     Extended JSON take for a type; hint: set output.format.value=bson"
+                ),
+            );
+        }
+        Ok(data)
     }
 
     fn dead_letter(
@@ -109,9 +146,11 @@ impl RecordBuilder {
     ) -> Result<Option<ConnectRecord>, ConnectError> {
         let message = format!("an event for {topic} does not fit the schema: {reason}");
         if !self.tolerates_errors {
-            return Err(ConnectError::data(message));
+            return Err(ConnectError::data(format!(
+                "{message}; hint: change the schema, or set errors.tolerance=all"
+            )));
         }
-        tracing::warn!("{message}");
+        ottla_connect_warnings::skipped(&format!("events for {topic}"), message);
         let text = |document: &Document| SchemaAndValue::string(document.to_json(Style::Relaxed));
         let value = value.map_or(SchemaAndValue::NULL, text);
         let dead_letter =
@@ -140,10 +179,14 @@ impl Format {
         Ok(Format::Schema(schema.map_err(|reason| invalid_value(settings, &key, &reason))?.into()))
     }
 
-    fn data(&self, document: Option<&Document>, style: Style) -> Result<SchemaAndValue, String> {
+    fn data(
+        &self,
+        document: Option<&Document>,
+        conversion: Conversion,
+    ) -> Result<SchemaAndValue, String> {
         let Some(document) = document else { return Ok(SchemaAndValue::NULL) };
         let schema = match self {
-            Format::Json => return Ok(SchemaAndValue::string(document.to_json(style))),
+            Format::Json => return Ok(SchemaAndValue::string(document.to_json(conversion.style))),
             Format::Bson => {
                 let bytes = Value::Bytes(document.encode().ok_or("a name has a zero byte")?.into());
                 return Ok(SchemaAndValue::new(Schema::new(SchemaType::Bytes), bytes));
@@ -151,7 +194,7 @@ impl Format {
             Format::Schema(schema) => Arc::clone(schema),
             Format::Inferred => schemas::infer(document).into(),
         };
-        let value = values::record(&schema, document, style)?;
+        let value = values::record(&schema, document, conversion)?;
         Ok(SchemaAndValue::new(schema, value))
     }
 }

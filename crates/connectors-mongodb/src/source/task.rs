@@ -6,7 +6,7 @@
 
 use std::time::{Duration, Instant};
 
-use ottla_connect_api::config::{ConfigDef, Properties};
+use ottla_connect_api::config::{ConfigDef, Properties, Settings};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
@@ -64,6 +64,21 @@ impl SourceConnector for MongoSource {
         })
     }
 
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let settings = definition().parse(config)?;
+            let deployment = Deployment::new(config, &settings)?;
+            let offset = offsets.offset(&partition(&deployment.uri, &settings));
+            let reader = reader_at(&settings, deployment, &offset.unwrap_or(Json::Null))?;
+            let problem = reader.check().await.map_err(|failure| failure.error)?;
+            Ok(Vec::from_iter(problem.map(|error| ("database".to_owned(), error.message))))
+        })
+    }
+
     /// Exactly-once delivery excludes the initial snapshot, which repeats records if it is
     /// interrupted.
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
@@ -118,9 +133,7 @@ impl MongoTask {
         let deployment = Deployment::new(properties, &settings)?;
         let partition = partition(&deployment.uri, &settings);
         let offset = offset_of(&partition).unwrap_or(Json::Null);
-        let token = if offset.is_null() { None } else { token_of(&offset)? };
-        let may_snapshot = offset.is_null() || offset.get("copy").is_some();
-        let reader = Reader::new(SourceConfig::new(&settings)?, deployment, token, may_snapshot);
+        let reader = reader_at(&settings, deployment, &offset)?;
         Ok(MongoTask {
             pending_read: start_read(Box::new(reader)),
             records: RecordBuilder::new(properties, &settings)?,
@@ -175,6 +188,17 @@ impl MongoTask {
             offset: offset(token, &[("HEARTBEAT", "true")]),
         }
     }
+}
+
+/// Creates the reader that resumes from an offset, which is null for a new connector.
+fn reader_at(
+    settings: &Settings,
+    deployment: Deployment,
+    offset: &Json,
+) -> Result<Reader, ConnectError> {
+    let token = if offset.is_null() { None } else { token_of(offset)? };
+    let may_snapshot = offset.is_null() || offset.get("copy").is_some();
+    Ok(Reader::new(SourceConfig::new(settings)?, deployment, token, may_snapshot))
 }
 
 fn start_read(mut reader: Box<Reader>) -> PendingRead {

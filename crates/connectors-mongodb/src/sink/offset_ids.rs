@@ -1,0 +1,119 @@
+//! Builds the IDs of `KafkaMetaDataStrategy`, and keeps those of different topics apart.
+//!
+//! Offsets repeat when several topics are routed to one name, and when a topic is recreated. The
+//! first case follows from the configuration. For the second, a collection lists the topic IDs that
+//! have been written under each name. A topic's position in that list is its generation.
+//! Generation 0 has the same IDs as in the Java connector.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPosition};
+use ottla_connectors_common::routing::TopicRouting;
+
+use super::config::TopicConfig;
+use crate::bson::Document;
+use crate::client::{Deployment, MongoError};
+
+/// The collection that lists the topic IDs, in the database of the `database` setting.
+const TOPIC_IDS: &str = "__ottla_topic_ids";
+/// The maximum number of cached names per topic. Time-based routing creates names indefinitely.
+const NAMES_MAX: usize = 1000;
+
+/// The parts of the IDs that a task has resolved.
+#[derive(Default)]
+pub struct OffsetIds {
+    topics: BTreeMap<Arc<str>, Topic>,
+}
+
+#[derive(Default)]
+struct Topic {
+    /// `None` if the cluster has no topic IDs.
+    id: Option<String>,
+    /// Whether the ID has changed while the task was running.
+    is_recreated: bool,
+    /// The name and generation to use in IDs, by the name after transforms.
+    names: BTreeMap<String, (String, usize)>,
+}
+
+impl OffsetIds {
+    pub fn topic_identified(&mut self, name: &Arc<str>, id: &str) {
+        let topic = self.topics.entry(Arc::clone(name)).or_default();
+        topic.is_recreated |= topic.id.replace(id.to_owned()).is_some_and(|former| former != id);
+        topic.names.clear();
+    }
+
+    /// Returns `TOPIC#PARTITION#OFFSET`, followed by `#GENERATION` for a recreated topic.
+    ///
+    /// # Errors
+    /// Fails if the server is unavailable, or if the ID of a recreated topic cannot be stored.
+    pub async fn id(
+        &mut self,
+        deployment: &Deployment,
+        routing: &TopicRouting,
+        config: &TopicConfig,
+        record: &ConnectRecord,
+        position: &RecordPosition,
+    ) -> Result<String, MongoError> {
+        let topic = self.topics.entry(Arc::clone(&position.topic)).or_default();
+        if !topic.names.contains_key(&record.topic) {
+            let name = routing.name_for_ids(&position.topic, record);
+            let collection = config.collection.default.as_deref().unwrap_or(&record.topic);
+            let database = config.database.default.as_deref().expect("database is required");
+            let generation = topic.generation(deployment, database, collection, name).await?;
+            if topic.names.len() >= NAMES_MAX {
+                topic.names.clear();
+            }
+            topic.names.insert(record.topic.clone(), (name.to_owned(), generation));
+        }
+        let RecordPosition { partition, offset, .. } = position;
+        Ok(match &topic.names[&record.topic] {
+            (name, 0) => format!("{name}#{partition}#{offset}"),
+            (name, generation) => format!("{name}#{partition}#{offset}#{generation}"),
+        })
+    }
+}
+
+impl Topic {
+    /// Adds the topic's ID to the list for a name, atomically, and returns its position.
+    async fn generation(
+        &self,
+        deployment: &Deployment,
+        database: &str,
+        collection: &str,
+        name: &str,
+    ) -> Result<usize, MongoError> {
+        let Some(id) = self.id.as_deref() else { return Ok(0) };
+        let key = Document::from_field("collection", collection).with("topic", name);
+        let command = Document::from_field("findAndModify", TOPIC_IDS)
+            .with("query", Document::from_field("_id", key))
+            .with("update", Document::from_field("$addToSet", Document::from_field("ids", id)))
+            .with("upsert", true)
+            .with("new", true)
+            .with("writeConcern", deployment.uri.write_concern.clone());
+        let mut connection = deployment.connect().await?;
+        let reply = match connection.run(database, command).await {
+            Err(MongoError { error, .. }) if !error.is_retriable() => {
+                let message = format!(
+                    "cannot store the ID of the topic {name}, so the records of a recreated topic \
+                     would replace older documents: {error}; hint: allow find, insert and update \
+                     on {database}.{TOPIC_IDS}"
+                );
+                if self.is_recreated {
+                    return Err(ConnectError::connect(message).into());
+                }
+                ottla_connect_warnings::warn(TOPIC_IDS, message);
+                return Ok(0);
+            }
+            reply => reply?,
+        };
+        if let Some(report) = reply.document("writeConcernError") {
+            return Err(MongoError::from_reply(&connection.name, report));
+        }
+        ottla_connect_warnings::resolve(TOPIC_IDS);
+        let ids = reply.document("value").map(|list| list.items("ids")).unwrap_or_default();
+        let position = ids.iter().position(|other| other.as_str() == Some(id));
+        Ok(position.ok_or_else(|| connection.malformed())?)
+    }
+}
