@@ -63,6 +63,11 @@ impl Cluster {
         Ok(cluster)
     }
 
+    /// Returns one of the open connections.
+    pub fn any_connection(&self) -> Option<&Connection> {
+        self.connections.values().next()
+    }
+
     /// Writes records, following redirections.
     ///
     /// # Errors

@@ -4,14 +4,13 @@ use std::borrow::Cow;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::convert::JsonConverter;
-use ottla_connect_api::data::Value;
+use ottla_connect_api::data::{Schema, Value};
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 use redis::{Cmd, cmd};
 
 use crate::config::{SinkConfig, TIME_TO_LIVE, Target};
-
-type Text<'a> = Cow<'a, [u8]>;
+use crate::values::{Text, field_text, key_text, text};
 
 /// A record's commands, which all write to the same key.
 pub struct Commands {
@@ -53,8 +52,8 @@ pub fn commands(
         return Ok(commands);
     }
     match config.target {
-        Target::Hash => write_hash(&mut commands, key, &fields(value, Some(placeholders))?),
-        Target::Stream => write_entry(&mut commands, key, &fields(value, None)?)?,
+        Target::Hash => write_hash(&mut commands, key, &fields(config, value, Some(placeholders))?),
+        Target::Stream => write_entry(&mut commands, key, &fields(config, value, None)?)?,
         Target::String => match value {
             Value::String(_) | Value::Bytes(_) => commands.push("SET", &[key, &text(value)]),
             _ => {
@@ -64,7 +63,7 @@ pub fn commands(
                 ));
             }
         },
-        Target::Json => commands.push("JSON.SET", &[key, b"$", &json(record)?]),
+        Target::Json => commands.push("JSON.SET", &[key, b"$", &json(config, record)?]),
         Target::List(command) => commands.push(command, &[key, &member(record)?]),
         Target::Set => commands.push("SADD", &[key, &member(record)?]),
         Target::SortedSet => commands.push("ZADD", &[key, &number(value)?, &member(record)?]),
@@ -81,7 +80,7 @@ pub fn commands(
 
 fn key(config: &SinkConfig, record: &ConnectRecord) -> Result<Vec<u8>, ConnectError> {
     let mut key = config.keyspace.replace("${topic}", &record.topic).into_bytes();
-    if matches!(config.target, Target::Hash | Target::Json | Target::String | Target::Deletion) {
+    if config.target.is_keyed() {
         if !key.is_empty() {
             key.extend_from_slice(config.separator.as_bytes());
         }
@@ -94,16 +93,7 @@ fn key(config: &SinkConfig, record: &ConnectRecord) -> Result<Vec<u8>, ConnectEr
 fn member(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     match &record.key.value {
         Value::Null => Err(type_error("key", "non-null")),
-        key => Ok(text(key)),
-    }
-}
-
-/// Returns bytes unchanged, and formats any other value as Java does.
-fn text(value: &Value) -> Text<'_> {
-    match value {
-        Value::String(text) => Cow::Borrowed(text.as_bytes()),
-        Value::Bytes(bytes) => Cow::Borrowed(&bytes[..]),
-        other => Cow::Owned(other.to_string().into_bytes()),
+        key => key_text(key),
     }
 }
 
@@ -112,7 +102,9 @@ fn is_integer(value: &Value) -> bool {
 }
 
 fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
-    if is_integer(value)
+    if matches!(value, Value::Int64(whole) if *whole as f64 as i128 != i128::from(*whole)) {
+        Err(type_error("value", "a number that a double can hold, because Redis would round it"))
+    } else if is_integer(value)
         || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
     {
         Ok(text(value))
@@ -129,12 +121,12 @@ fn time(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
     }
 }
 
-fn json(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
+fn json<'a>(config: &SinkConfig, record: &'a ConnectRecord) -> Result<Text<'a>, ConnectError> {
     let value = &record.value.value;
     if matches!(value, Value::String(_) | Value::Bytes(_)) {
         return Ok(text(value));
     }
-    let converter = JsonConverter::without_schemas(false).keeping_nulls(true);
+    let converter = JsonConverter::without_schemas(false).keeping_nulls(!config.fills_defaults);
     let json = converter.to_json(record.value.schema.as_deref(), value)?;
     Ok(Cow::Owned(json.to_string().into_bytes()))
 }
@@ -142,25 +134,31 @@ fn json(record: &ConnectRecord) -> Result<Text<'_>, ConnectError> {
 /// Returns the fields of a struct or map, except for unavailable-value placeholders (`placeholders`). Null
 /// becomes `None`.
 fn fields<'a>(
+    config: &SinkConfig,
     value: &'a Value,
     placeholders: Option<&Placeholders>,
 ) -> Result<Vec<(Text<'a>, Option<Text<'a>>)>, ConnectError> {
-    let present = |value: &'a Value| (!value.is_null()).then(|| text(value));
+    let present = |schema: Option<&'a Schema>, value: &'a Value| {
+        let default = schema.filter(|_| config.fills_defaults && value.is_null());
+        let value = default.and_then(|schema| schema.default.as_ref()).unwrap_or(value);
+        (!value.is_null()).then(|| field_text(schema, value)).transpose()
+    };
     match value {
         Value::Struct(row) => {
             let sent = row.fields().filter(|(field, value)| {
                 !placeholders
                     .is_some_and(|placeholders| placeholders.is_placeholder(&field.schema, value))
             });
-            Ok(sent
-                .map(|(field, value)| (Cow::Borrowed(field.name.as_bytes()), present(value)))
-                .collect())
+            sent.map(|(field, value)| {
+                Ok((Cow::Borrowed(field.name.as_bytes()), present(Some(&field.schema), value)?))
+            })
+            .collect()
         }
         Value::Map(entries) => {
             let sent = entries
                 .iter()
                 .filter(|(_, value)| placeholders.is_none() || value.as_str() != Some(PLACEHOLDER));
-            Ok(sent.map(|(name, value)| (text(name), present(value))).collect())
+            sent.map(|(name, value)| Ok((text(name), present(None, value)?))).collect()
         }
         _ => Err(type_error("value", "a struct or a map, such as an Avro record or a JSON object")),
     }
@@ -216,7 +214,7 @@ fn type_error(part: &str, expected: &str) -> ConnectError {
 #[cfg(test)]
 mod tests {
     use ottla_connect_api::config::Properties;
-    use ottla_connect_api::data::SchemaAndValue;
+    use ottla_connect_api::data::{Field, SchemaAndValue, SchemaType, Struct, logical};
 
     use super::*;
     use crate::config::definition;
@@ -224,8 +222,11 @@ mod tests {
     /// Returns the commands for a record from the topic `t` as words, or the error message.
     fn words(settings: &str, key: Value, value: Value) -> String {
         let pairs = settings.split(' ').filter_map(|pair| pair.split_once('='));
+        let name = |key: &str| {
+            if key.starts_with("replace.") { key.to_owned() } else { format!("redis.{key}") }
+        };
         let properties: Properties =
-            pairs.map(|(key, value)| (format!("redis.{key}"), value.to_owned())).collect();
+            pairs.map(|(key, value)| (name(key), value.to_owned())).collect();
         let record = ConnectRecord {
             key: SchemaAndValue { schema: None, value: key },
             ..ConnectRecord::new("t", SchemaAndValue { schema: None, value })
@@ -243,6 +244,18 @@ mod tests {
             }
             Err(error) => error.message,
         }
+    }
+
+    #[test]
+    fn fields_are_written_according_to_their_schemas() {
+        let count =
+            Schema { default: Some(Value::Int32(7)), ..Schema::optional(SchemaType::Int32) };
+        let fields =
+            vec![Field::new("a", Schema::logical(logical::DECIMAL, 1)), Field::new("b", count)];
+        let values = vec![Value::Bytes(vec![15].into()), Value::Null];
+        let row = Value::Struct(Struct { schema: Schema::structure(fields).into(), values });
+        assert_eq!(words("", Value::Null, row.clone()), "XADD t * a 1.5");
+        assert_eq!(words("replace.null.with.default=true", Value::Null, row), "XADD t * a 1.5 b 7");
     }
 
     #[test]
@@ -277,6 +290,9 @@ mod tests {
         }
         for (settings, key, value, reason) in [
             ("type=HASH", Value::Null, row(), "non-null"),
+            ("type=HASH", Value::Array(vec![Value::Bytes("a".into())]), row(), "no string form"),
+            ("type=HASH", Value::Date(1500), row(), "would be lost"),
+            ("type=ZSET", text("k"), Value::Int64((1 << 53) + 1), "would round"),
             ("type=STRING", text("k"), row(), "a string or bytes"),
             ("type=TIMESERIES", text("k"), Value::Int64(1), "milliseconds"),
             ("", Value::Null, Value::Map(Vec::new()), "at least one field that is not null"),

@@ -28,6 +28,22 @@ pub enum Target {
     Deletion,
 }
 
+impl Target {
+    /// Returns whether each record key has its own Redis key.
+    pub fn is_keyed(self) -> bool {
+        matches!(self, Target::Hash | Target::Json | Target::String | Target::Deletion)
+    }
+
+    /// Returns the command that writes this type, if not every server has it.
+    pub fn module_command(self) -> Option<&'static str> {
+        match self {
+            Target::Json => Some("JSON.SET"),
+            Target::TimeSeries => Some("TS.ADD"),
+            _ => None,
+        }
+    }
+}
+
 const TYPES: [(&str, Target); 8] = [
     ("HASH", Target::Hash),
     ("JSON", Target::Json),
@@ -144,6 +160,7 @@ fn write_keys() -> Vec<ConfigKey> {
         ConfigKey::new(TIME_TO_LIVE, ConfigType::Long, "Seconds after its last write until a key expires, or -1 for no expiration. A record \
              header with this name takes precedence.")
             .or("-1"),
+        flag("replace.null.with.default", "Whether to replace null with the field's default."),
         flag("redis.multiexec", "Write each batch between MULTI and EXEC."),
         ConfigKey::new("redis.wait.replicas", ConfigType::Int, "Number of replicas that must acknowledge a batch before it is considered written.")
             .or("0")
@@ -163,6 +180,8 @@ pub struct SinkConfig {
     pub keyspace: String,
     pub separator: String,
     pub time_to_live_seconds: Option<i64>,
+    /// `replace.null.with.default`
+    pub fills_defaults: bool,
     pub is_transactional: bool,
     pub replicas: i64,
     pub replicas_timeout: Duration,
@@ -204,6 +223,7 @@ impl SinkConfig {
             keyspace: current_or_legacy(properties, keyspace, legacy_keyspace)?,
             separator: settings.string("redis.separator"),
             time_to_live_seconds: settings.number(TIME_TO_LIVE).filter(|seconds| *seconds > 0),
+            fills_defaults: settings.flag("replace.null.with.default"),
             is_transactional: settings.flag("redis.multiexec"),
             replicas: number("redis.wait.replicas"),
             replicas_timeout: match number("redis.wait.timeout") {

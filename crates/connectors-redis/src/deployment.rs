@@ -13,6 +13,7 @@ use crate::batch::{RejectedRecords, Write, write_pipeline, write_transaction};
 use crate::cluster::Cluster;
 use crate::config::SinkConfig;
 use crate::connection::{Connection, Transport};
+use crate::errors::error_of;
 use crate::server::{Sentinel, Server, Topology};
 
 /// Open connections. They are dropped after any error, and the servers are then looked up again.
@@ -58,6 +59,31 @@ impl Deployment {
                 Ok(Deployment::Cluster(cluster))
             }
         }
+    }
+
+    /// Returns the error that every write would get, because the server requires credentials or
+    /// lacks a module. The user does not need the permission to run `COMMAND`.
+    ///
+    /// # Errors
+    /// Fails if the connection is lost.
+    pub async fn write_error(
+        &self,
+        config: &SinkConfig,
+    ) -> Result<Option<ConnectError>, ConnectError> {
+        let connection = match self {
+            Deployment::Single(connection) | Deployment::Monitored { primary: connection, .. } => {
+                Some(connection)
+            }
+            Deployment::Cluster(cluster) => cluster.any_connection(),
+        };
+        let Some(connection) = connection else { return Ok(None) };
+        let name = config.target.module_command().unwrap_or("PING");
+        let reply = connection.request(cmd("COMMAND").arg("INFO").arg(name)).await?;
+        let error = match reply.as_sequence() {
+            Some([Value::Nil]) => Some(format!("ERR unknown command '{name}'")),
+            _ => error_of(&reply).filter(|error| error.starts_with("NOAUTH")),
+        };
+        Ok(error.map(|error| connection.server_error(&error)))
     }
 
     /// Writes records, and returns those that a server has rejected.

@@ -10,7 +10,7 @@
 //! # Layout
 //! - `sink`: the connector and its task
 //! - `config`, `server`: settings, including addresses, credentials and TLS
-//! - `commands`: builds the commands for a record; no I/O
+//! - `commands`, `values`: build the commands for a record; no I/O
 //! - `deployment`: finds the servers to write to
 //! - `cluster`: routes keys to the primaries of a cluster
 //! - `batch`: writes records to one server, as a pipeline or transaction
@@ -28,5 +28,6 @@ mod errors;
 mod server;
 mod sink;
 mod stream;
+mod values;
 
 pub use sink::RedisSink;

@@ -11,6 +11,7 @@ use ottla_connect_api::{
 };
 use ottla_connectors_common::outbound::{Address, Backoff};
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
+use ottla_connectors_common::routing::TopicRouting;
 
 use crate::batch::{RejectedRecords, Write};
 use crate::commands::commands;
@@ -63,29 +64,26 @@ impl SinkConnector for RedisSink {
         &'a self,
         properties: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
+        Box::pin(async move { Ok(Box::new(RedisTask::new(properties)?) as Box<dyn SinkTask>) })
+    }
+
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
         Box::pin(async move {
-            let settings = definition().parse(properties)?;
-            let config = SinkConfig::new(properties, &settings)?;
-            let task = RedisTask {
-                transport: Transport {
-                    tls: config.server.tls(&settings)?,
-                    timeout: config.timeout.saturating_add(config.replicas_timeout),
-                },
-                config,
-                placeholders: Placeholders::new(PLACEHOLDER),
-                deployment: None,
-                known_nodes: BTreeSet::new(),
-                backoff: Backoff::new(INITIAL_BACKOFF, None),
-                rejected: Vec::new(),
-                awaits_confirmation: false,
-            };
-            Ok(Box::new(task) as Box<dyn SinkTask>)
+            let RedisTask { config, transport, mut known_nodes, .. } = RedisTask::new(properties)?;
+            let deployment =
+                Deployment::connect(&transport, &config.server, &mut known_nodes).await?;
+            let problem = deployment.write_error(&config).await?;
+            Ok(Vec::from_iter(problem.map(|error| (URI.to_owned(), error.message))))
         })
     }
 }
 
 struct RedisTask {
     config: SinkConfig,
+    routing: TopicRouting,
     transport: Transport,
     placeholders: Placeholders,
     deployment: Option<Deployment>,
@@ -115,6 +113,10 @@ impl SinkTask for RedisTask {
         std::mem::take(&mut self.rejected)
     }
 
+    fn topics_matched(&mut self, topics: &[String]) {
+        self.routing.add_topics(topics);
+    }
+
     fn assigned<'a>(
         &'a mut self,
         _: &'a [SinkPartition],
@@ -122,11 +124,34 @@ impl SinkTask for RedisTask {
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         // The retried batch will lack the revoked partitions' records, so it must be written again.
         self.awaits_confirmation &= taken.is_empty();
+        self.routing.warn_about_shared_keys(|name| {
+            let keyspace = self.config.keyspace.replace("${topic}", name);
+            self.config.target.is_keyed().then(|| format!("the keyspace '{keyspace}'"))
+        });
         Box::pin(std::future::ready(Ok(())))
     }
 }
 
 impl RedisTask {
+    fn new(properties: &Properties) -> Result<RedisTask, ConnectError> {
+        let settings = definition().parse(properties)?;
+        let config = SinkConfig::new(properties, &settings)?;
+        Ok(RedisTask {
+            transport: Transport {
+                tls: config.server.tls(&settings)?,
+                timeout: config.timeout.saturating_add(config.replicas_timeout),
+            },
+            config,
+            routing: TopicRouting::new(properties)?,
+            placeholders: Placeholders::new(PLACEHOLDER),
+            deployment: None,
+            known_nodes: BTreeSet::new(),
+            backoff: Backoff::new(INITIAL_BACKOFF, None),
+            rejected: Vec::new(),
+            awaits_confirmation: false,
+        })
+    }
+
     async fn write(&mut self, records: &[ConnectRecord]) -> Result<(), ConnectError> {
         let config = &self.config;
         let is_written = std::mem::take(&mut self.awaits_confirmation);
