@@ -4,9 +4,13 @@
 //! - `process`: the MirrorMaker process
 //! - `permissions`: clusters with authorizers
 //! - `settings`: the configuration file, and multiple processes
+//! - `migration`: the manual's procedure for copying a cluster
+//! - `gaps`: recreated topics, deleted records and rejected topics
 //! - `comparison`: Ottla's and Apache's MirrorMaker on the same seeded input
 
 mod comparison;
+mod gaps;
+mod migration;
 mod permissions;
 mod process;
 mod settings;
@@ -21,7 +25,7 @@ use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, TopicPartition};
 use tempfile::TempDir;
 
-use self::process::{MirrorMaker, TIMEOUT, commit, committed_offset, file, until};
+use self::process::{MirrorMaker, TIMEOUT, commit, committed_offset, file, until, write_aborted};
 use crate::connect::{Worker, committed, wait};
 use crate::node::Node;
 
@@ -168,21 +172,7 @@ fn committed_records_are_replicated_once_while_workers_are_killed() {
         runtime.block_on(async {
             a.write("orders", 0, values.clone()).await;
             // Aborted records are not replicated.
-            let config = ProducerConfig {
-                transactional_id: Some("taken-back".to_owned()),
-                ..ProducerConfig::new(&a.address)
-            };
-            let producer = Producer::new(config).expect("the config is valid");
-            producer.init_transactions().await.expect("the producer initializes");
-            producer.begin_transaction().expect("the transaction begins");
-            let record = ProducerRecord::new("orders", "taken back").with_partition(0);
-            producer
-                .send(record)
-                .await
-                .expect("the record is queued")
-                .await
-                .expect("the write succeeds");
-            producer.abort_transaction().await.expect("the call succeeds");
+            write_aborted(&a, "orders").await;
         });
         expected.extend(values.map(|value| value.to_string()));
         let copied = || runtime.block_on(committed(&b, "a.orders"));

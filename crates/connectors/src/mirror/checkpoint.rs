@@ -11,6 +11,7 @@
 
 mod group;
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,18 +23,20 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connect_warnings::{self as warnings, inherit};
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep};
 
 use self::group::GroupReplicator;
-use super::formats::{Checkpoint, OffsetSync};
+use super::formats::{Checkpoint, OffsetSync, TOPIC_ID_HEADER};
 use super::internal_topics::{self, TopicReader};
 use super::offsets;
+use super::problems::Problems;
 use super::settings::{
-    MirrorConfig, NameFilter, Side, TaskShare, definition, interval, patterns, replication_keys,
-    task_configs,
+    MirrorConfig, NameFilter, Side, TaskShare, blacklist_key, definition, interval, patterns,
+    replication_keys, task_configs,
 };
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(2);
@@ -58,6 +61,7 @@ fn keys() -> Vec<ConfigKey> {
             .or("console-consumer-.*, connect-.*, __.*")
             .importance(Importance::High)
             .check(patterns),
+        blacklist_key("groups.blacklist"),
         key("group.filter.class", ConfigType::Class, "Class that selects the groups to replicate.")
             .or("org.apache.kafka.connect.mirror.DefaultGroupFilter")
             .check(|name, value| {
@@ -180,7 +184,7 @@ impl SourceConnector for MirrorCheckpoint {
                 ),
                 topic: syncs_topic,
             };
-            let filter = NameFilter::new(settings.list("groups"), settings.list("groups.exclude"))?;
+            let filter = NameFilter::new(settings.list("groups"), &config.excluded("groups"))?;
             let (sender, records) = mpsc::channel(WAITING_GROUPS_MAX);
             let replicator = GroupReplicator {
                 source: config.admin(Side::Source, "checkpoint-source-admin")?,
@@ -199,10 +203,27 @@ impl SourceConnector for MirrorCheckpoint {
                 rounds: watch::Sender::new(()),
                 groups: BTreeMap::new(),
                 tasks: JoinSet::new(),
+                share_groups: Problems::conditions(),
             };
             let mut background = JoinSet::new();
-            background.spawn(checkpoints.run());
+            background.spawn(inherit(checkpoints.run()));
             Ok(Box::new(CheckpointTask { records, _background: background }) as Box<dyn SourceTask>)
+        })
+    }
+
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        _offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            if self.task_configs(config, 1)?.is_empty() {
+                return Ok(Vec::new());
+            }
+            let config = MirrorConfig::new(&self.config(), config)?;
+            config.check_connection(Side::Source).await?;
+            config.check_connection(Side::Target).await?;
+            Ok(Vec::new())
         })
     }
 
@@ -246,29 +267,32 @@ struct Checkpoints {
     rounds: watch::Sender<()>,
     groups: BTreeMap<String, AbortHandle>,
     tasks: JoinSet<()>,
+    /// The warnings about selected share groups.
+    share_groups: Problems,
 }
 
 impl Checkpoints {
     async fn run(mut self) {
+        let mut failures = Problems::retrying();
         while let Err(error) = self.load().await {
-            tracing::warn!(%error, "checkpoints cannot be read, will retry");
+            failures.set([format!("cannot read the checkpoints and offset syncs: {error}")]);
             sleep(RETRY_BACKOFF).await;
         }
+        failures.set([]);
         let config = &self.replicator.config;
         let emit = config.interval("emit.checkpoints").unwrap_or_default().max(INTERVAL_MIN);
         let refresh = config.interval("refresh.groups");
         // A listing waits for every broker, so it runs concurrently with the rounds.
         let (found, mut listings) = mpsc::channel(1);
-        self.tasks.spawn(list_groups(self.replicator.source.clone(), refresh, found));
+        self.tasks.spawn(inherit(list_groups(self.replicator.source.clone(), refresh, found)));
         let mut started = Instant::now();
         loop {
             tokio::select! {
                 Some(listing) = listings.recv() => self.update_groups(listing),
                 () = sleep(emit.saturating_sub(started.elapsed())) => {
                     started = Instant::now();
-                    if let Err(error) = self.read_syncs(false).await {
-                        tracing::warn!(%error, "offset syncs cannot be read, will retry");
-                    }
+                    let error = self.read_syncs(false).await.err();
+                    failures.set(error.map(|error| format!("cannot read offset syncs: {error}")));
                     self.rounds.send_replace(());
                 }
             }
@@ -288,7 +312,12 @@ impl Checkpoints {
             Ok(()) => false,
             Err(error) if error.is_retriable() => return Err(error),
             Err(error) => {
-                tracing::warn!(topic, %error, "earlier checkpoints cannot be read: only later offsets are translated");
+                warnings::warn(
+                    &topic,
+                    format_args!(
+                        "cannot read {topic}, so only later offsets are translated: {error}"
+                    ),
+                );
                 true
             }
         };
@@ -315,13 +344,17 @@ impl Checkpoints {
     async fn read_syncs(&mut self, only_latest: bool) -> Result<(), Error> {
         for record in self.syncs.reader.read_to_end().await? {
             let (Some(key), Some(value)) = (&record.key, &record.value) else { continue };
-            match OffsetSync::decode(key, value) {
+            let header = record.headers.iter().find(|header| header.key == TOPIC_ID_HEADER);
+            match OffsetSync::decode(key, value, header.and_then(|header| header.value.as_deref()))
+            {
                 Some(sync) => self.replicator.translator.lock().apply(sync, only_latest),
                 None => {
-                    tracing::warn!(
-                        topic = self.syncs.topic,
-                        offset = record.offset,
-                        "skipped an invalid offset-sync record"
+                    warnings::skipped(
+                        &self.syncs.topic,
+                        format_args!(
+                            "skipped the invalid offset sync at offset {} of {}",
+                            record.offset, self.syncs.topic
+                        ),
                     );
                 }
             }
@@ -341,20 +374,33 @@ impl Checkpoints {
             });
         }
         while self.tasks.try_join_next().is_some() {}
-        for group in listing.groups {
-            let is_included = self.filter.matches(&group) && self.share.owns(&group, 0);
-            if is_included && !self.groups.contains_key(&group) {
+        let is_included = |group: &String| self.filter.matches(group) && self.share.owns(group, 0);
+        if self.replicator.config.interval("sync.group.offsets").is_some() {
+            self.share_groups
+                .set(listing.share_groups.into_iter().filter(is_included).map(|group| {
+                format!(
+                    "the offsets of share group {group} are not replicated; hint: set its start \
+                     offsets on the target cluster, and add it to groups.exclude"
+                )
+            }));
+        }
+        for group in listing.groups.into_iter().filter(is_included) {
+            if let Entry::Vacant(entry) = self.groups.entry(group.clone()) {
                 let replicator = Arc::clone(&self.replicator);
-                let task = self.tasks.spawn(replicator.run(group.clone(), self.rounds.subscribe()));
-                self.groups.insert(group, task);
+                entry.insert(
+                    self.tasks.spawn(inherit(replicator.run(group, self.rounds.subscribe()))),
+                );
             }
         }
     }
 }
 
-/// The source cluster's consumer groups.
+/// The source cluster's groups.
+#[derive(Default)]
 struct Listing {
+    /// Consumer groups and streams groups, which commit offsets in the same way.
     groups: BTreeSet<String>,
+    share_groups: Vec<String>,
     /// False if a broker did not respond, in which case its groups are missing.
     is_complete: bool,
 }
@@ -362,19 +408,27 @@ struct Listing {
 /// Lists the groups immediately and then every `refresh` interval. An incomplete listing is retried
 /// sooner.
 async fn list_groups(source: Admin, refresh: Option<Duration>, found: mpsc::Sender<Listing>) {
-    let filter = GroupsFilter {
-        protocol_types: vec!["consumer".to_owned(), String::new()],
-        ..GroupsFilter::default()
-    };
+    let mut failures = Problems::retrying();
     loop {
-        let listed = source.list_groups(&filter).await;
+        let listed = source.list_groups(&GroupsFilter::default()).await;
         let (groups, errors) = listed.unwrap_or_else(|error| (Vec::new(), vec![error]));
-        if let Some(error) = errors.first() {
-            tracing::warn!(%error, "cannot list all groups of the source cluster, will retry");
-        }
-        let groups = groups.into_iter().map(|group| group.group_id).collect();
+        failures.set(
+            errors
+                .first()
+                .map(|error| format!("cannot list all groups of the source cluster: {error}")),
+        );
         let is_complete = errors.is_empty();
-        if found.send(Listing { groups, is_complete }).await.is_err() {
+        let mut listing = Listing { is_complete, ..Listing::default() };
+        for group in groups {
+            match group.protocol_type.as_str() {
+                "consumer" | "streams" | "" => {
+                    listing.groups.insert(group.group_id);
+                }
+                "share" => listing.share_groups.push(group.group_id),
+                _ => {}
+            }
+        }
+        if found.send(listing).await.is_err() {
             return;
         }
         match refresh {

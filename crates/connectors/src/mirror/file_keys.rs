@@ -76,13 +76,6 @@ const REST_KEYS: [&str; 6] = [
 const SYSTEM_PROPERTIES: [&str; 2] =
     ["java.security.auth.login.config", "org.apache.kafka.sasl.oauthbearer.allowed.urls"];
 
-/// Settings that Kafka 4.0 removed, with their replacements.
-const REMOVED_KEYS: [(&str, &str); 3] = [
-    ("topics.blacklist", "topics.exclude"),
-    ("groups.blacklist", "groups.exclude"),
-    ("config.properties.blacklist", "config.properties.exclude"),
-];
-
 /// JMX metrics settings for Kafka's connectors.
 const METRICS_KEYS: [&str; 2] = ["metric.reporters", "metric.names.formats"];
 
@@ -198,9 +191,6 @@ impl FileKeys {
 
     /// Explains where a setting belongs when it appears at the wrong level.
     fn misplaced_key_hint(&self, name: &str) -> String {
-        if let Some((_, replacement)) = REMOVED_KEYS.iter().find(|(removed, _)| *removed == name) {
-            return format!("Kafka 4.0 removed it; hint: use {replacement}");
-        }
         if METRICS_KEYS.contains(&name) {
             return "there is no JVM, and so there are no JMX metrics".to_owned();
         }
@@ -309,7 +299,6 @@ mod tests {
             ("b.replication.factor", "write it as SOURCE->TARGET.replication.factor"),
             ("b.admin.timeout.ms", "write it as SOURCE->TARGET.admin.timeout.ms"),
             ("a->b.sasl.mechanism", "write it as CLUSTER.sasl.mechanism"),
-            ("a->b.topics.blacklist", "use topics.exclude"),
             ("a->c.enabled", "two different aliases"),
             ("a->b.source.cluster.linger.ms", "the key is unknown"),
             ("c.bootstrap.servers", "the key is unknown"),

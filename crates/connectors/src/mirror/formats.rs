@@ -2,15 +2,20 @@
 //! MirrorMaker.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use ottla_client::TopicPartition;
+use ottla_client::{TopicPartition, Uuid};
 
 /// The format version at the start of heartbeat and checkpoint values.
 const VERSION: i16 = 0;
+
+/// The header of an offset sync that holds the topic ID's 16 bytes. Apache's MirrorMaker ignores it.
+pub const TOPIC_ID_HEADER: &str = "topicId";
 
 /// A record's offsets on both clusters. `partition` uses the source topic name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OffsetSync {
     pub partition: TopicPartition,
+    /// The ID of the source topic, or zero if it is unknown.
+    pub topic_id: Uuid,
     pub upstream: i64,
     pub downstream: i64,
 }
@@ -38,12 +43,19 @@ impl OffsetSync {
     }
 
     /// Decodes a record. Returns `None` if it is not a valid offset sync.
-    pub fn decode(mut key: &[u8], mut value: &[u8]) -> Option<OffsetSync> {
+    pub fn decode(mut key: &[u8], mut value: &[u8], topic_id: Option<&[u8]>) -> Option<OffsetSync> {
+        let topic_id =
+            topic_id.and_then(|id| id.try_into().ok()).map_or(Uuid::ZERO, Uuid::from_bytes);
         let topic = take_string(&mut key)?;
         let partition = key.try_get_i32().ok()?;
         let upstream = value.try_get_i64().ok()?;
         let downstream = value.try_get_i64().ok()?;
-        Some(OffsetSync { partition: TopicPartition::new(topic, partition), upstream, downstream })
+        Some(OffsetSync {
+            partition: TopicPartition::new(topic, partition),
+            topic_id,
+            upstream,
+            downstream,
+        })
     }
 }
 
@@ -111,12 +123,16 @@ mod tests {
 
     #[test]
     fn records_match_apache_kafkas_encoding() {
-        let sync =
-            OffsetSync { partition: TopicPartition::new("t", 1), upstream: 5, downstream: 3 };
+        let sync = OffsetSync {
+            partition: TopicPartition::new("t", 1),
+            topic_id: Uuid::ZERO,
+            upstream: 5,
+            downstream: 3,
+        };
         let (key, value) = sync.encode();
         assert_eq!(&key[..], b"\x00\x01t\x00\x00\x00\x01");
         assert_eq!(&value[..], b"\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00\x00\x00\x00\x03");
-        assert_eq!(OffsetSync::decode(&key, &value), Some(sync));
+        assert_eq!(OffsetSync::decode(&key, &value, None), Some(sync));
 
         let checkpoint = Checkpoint {
             group: "g".to_owned(),
@@ -137,13 +153,17 @@ mod tests {
 
     #[test]
     fn truncated_records_are_rejected() {
-        let sync =
-            OffsetSync { partition: TopicPartition::new("topic", 1), upstream: 5, downstream: 3 };
+        let sync = OffsetSync {
+            partition: TopicPartition::new("topic", 1),
+            topic_id: Uuid::ZERO,
+            upstream: 5,
+            downstream: 3,
+        };
         let (key, value) = sync.encode();
         for len in 0..key.len() {
-            assert_eq!(OffsetSync::decode(&key[..len], &value), None);
+            assert_eq!(OffsetSync::decode(&key[..len], &value, None), None);
             assert_eq!(Checkpoint::decode(&key[..len], &value), None);
         }
-        assert_eq!(OffsetSync::decode(&key, &value[..15]), None);
+        assert_eq!(OffsetSync::decode(&key, &value[..15], None), None);
     }
 }

@@ -94,6 +94,21 @@ impl SourceConnector for MirrorHeartbeat {
         })
     }
 
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        _offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            if self.task_configs(config, 1)?.is_empty() {
+                return Ok(Vec::new());
+            }
+            let config = MirrorConfig::new(&self.config(), config)?;
+            config.check_connection(Side::Target).await?;
+            Ok(Vec::new())
+        })
+    }
+
     fn check_offset(&self, partition: &Json, offset: &Json) -> Result<(), ConnectError> {
         offsets::check(
             partition,

@@ -8,9 +8,14 @@
 //! - `policy`, `formats`, `offsets`: topic names, record formats and source offsets compatible with
 //!   Apache Kafka's MirrorMaker
 //! - `topics`: replicates topics, partitions, configurations and ACLs
+//! - `creation`: creates topics with the settings that the target accepts
+//! - `discovery`: the source task's periodic work on topics
+//! - `problems`: the warnings of periodic work
 //! - `translation`, `offset_syncs`, `internal_topics`: offset translation between clusters
 
 mod checkpoint;
+mod creation;
+mod discovery;
 mod file_keys;
 pub mod flows;
 mod formats;
@@ -19,6 +24,7 @@ mod internal_topics;
 mod offset_syncs;
 mod offsets;
 mod policy;
+mod problems;
 mod settings;
 mod source;
 mod topics;

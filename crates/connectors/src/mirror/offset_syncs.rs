@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use ottla_client::{Admin, Producer, ProducerRecord, TopicPartition};
 use ottla_connect_api::ConnectError;
+use ottla_connect_warnings as warnings;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-use super::formats::OffsetSync;
+use super::formats::{OffsetSync, TOPIC_ID_HEADER};
 use super::internal_topics;
 use super::settings::MirrorConfig;
 use super::translation::SyncState;
@@ -26,18 +27,18 @@ const QUEUED_MAX: usize = 100;
 struct Queue {
     states: BTreeMap<TopicPartition, SyncState>,
     /// Syncs to write immediately, in order.
-    due: BTreeMap<TopicPartition, Vec<(i64, i64)>>,
+    due: BTreeMap<TopicPartition, Vec<OffsetSync>>,
     /// The latest sync for each partition, to be written at the next offset commit.
-    deferred: BTreeMap<TopicPartition, (i64, i64)>,
+    deferred: BTreeMap<TopicPartition, OffsetSync>,
 }
 
 impl Queue {
-    fn add_due(&mut self, partition: TopicPartition, pair: (i64, i64)) {
-        let waiting = self.due.entry(partition).or_default();
+    fn add_due(&mut self, sync: OffsetSync) {
+        let waiting = self.due.entry(sync.partition.clone()).or_default();
         if waiting.len() >= QUEUED_MAX {
             waiting.pop();
         }
-        waiting.push(pair);
+        waiting.push(sync);
     }
 }
 
@@ -75,28 +76,28 @@ impl OffsetSyncs {
             writing: tokio::sync::Mutex::new(false),
         });
         let in_background = Arc::clone(&writer);
-        background.spawn(async move {
+        background.spawn(warnings::inherit(async move {
             loop {
                 in_background.is_due.notified().await;
                 while !in_background.write_due().await {
                     tokio::time::sleep(RETRY_BACKOFF).await;
                 }
             }
-        });
+        }));
         Ok(Self(writer))
     }
 
     /// Records the offsets of a record that the target cluster has acknowledged.
-    pub fn add(&self, partition: TopicPartition, upstream: i64, downstream: i64) {
+    pub fn add(&self, sync: OffsetSync) {
         let mut queue = self.0.queue.lock();
-        let state = queue.states.entry(partition.clone());
+        let state = queue.states.entry(sync.partition.clone());
         let state = state.or_insert_with(|| SyncState::new(self.0.lag_max));
-        if state.update(upstream, downstream) {
-            queue.deferred.remove(&partition);
-            queue.add_due(partition, (upstream, downstream));
+        if state.update(sync.upstream, sync.downstream) {
+            queue.deferred.remove(&sync.partition);
+            queue.add_due(sync);
             self.0.is_due.notify_one();
         } else {
-            queue.deferred.insert(partition, (upstream, downstream));
+            queue.deferred.insert(sync.partition.clone(), sync);
         }
     }
 
@@ -104,8 +105,8 @@ impl OffsetSyncs {
     pub async fn write_all(&self) {
         {
             let mut queue = self.0.queue.lock();
-            for (partition, pair) in std::mem::take(&mut queue.deferred) {
-                queue.add_due(partition, pair);
+            for sync in std::mem::take(&mut queue.deferred).into_values() {
+                queue.add_due(sync);
             }
         }
         self.0.write_due().await;
@@ -120,40 +121,48 @@ impl Writer {
             if let Err(error) =
                 internal_topics::ensure(&self.admin, &self.topic, self.replication_factor).await
             {
-                tracing::warn!(topic = self.topic, %error, "topic cannot be created, will retry");
+                warnings::retrying(
+                    &self.topic,
+                    format_args!("cannot create topic {}: {error}", self.topic),
+                );
                 return false;
             }
             *is_created = true;
         }
         let due = std::mem::take(&mut self.queue.lock().due);
         let mut sent = Vec::new();
-        for (partition, pairs) in due {
-            for (upstream, downstream) in pairs {
-                let sync = OffsetSync { partition: partition.clone(), upstream, downstream };
-                let (key, value) = sync.encode();
-                let record =
-                    ProducerRecord::new(self.topic.as_str(), value).with_key(key).with_partition(0);
-                sent.push((sync, self.producer.send(record).await));
-            }
+        for sync in due.into_values().flatten() {
+            let (key, value) = sync.encode();
+            let record = ProducerRecord::new(self.topic.as_str(), value)
+                .with_key(key)
+                .with_header(TOPIC_ID_HEADER, sync.topic_id.as_bytes().to_vec())
+                .with_partition(0);
+            sent.push((sync, self.producer.send(record).await));
         }
-        let mut failed: BTreeMap<TopicPartition, Vec<(i64, i64)>> = BTreeMap::new();
+        let mut failed: BTreeMap<TopicPartition, Vec<OffsetSync>> = BTreeMap::new();
         for (sync, sent) in sent {
             let written = match sent {
                 Ok(delivery) => delivery.await.map(drop),
                 Err(error) => Err(error),
             };
             if let Err(error) = written {
-                tracing::warn!(topic = self.topic, %error, "offset sync not written, will retry");
-                failed.entry(sync.partition).or_default().push((sync.upstream, sync.downstream));
+                warnings::retrying(
+                    &self.topic,
+                    format_args!("cannot write an offset sync to {}: {error}", self.topic),
+                );
+                failed.entry(sync.partition.clone()).or_default().push(sync);
             }
         }
         let is_done = failed.is_empty();
+        if is_done {
+            warnings::resolve(&self.topic);
+        }
         let mut queue = self.queue.lock();
-        for (partition, mut pairs) in failed {
+        for (partition, mut syncs) in failed {
             // Requeue the failed syncs ahead of any that arrived in the meantime.
             let waiting = queue.due.entry(partition).or_default();
-            pairs.append(waiting);
-            *waiting = pairs;
+            syncs.append(waiting);
+            *waiting = syncs;
         }
         is_done
     }

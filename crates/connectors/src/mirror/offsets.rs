@@ -1,18 +1,62 @@
 //! The source partitions and offsets that MirrorMaker's connectors commit, with their fields in the
 //! same order as in Apache Kafka.
 
-use ottla_client::{ConsumerRecord, TopicPartition};
+use ottla_client::{TopicPartition, Uuid};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 
 use super::formats::Checkpoint;
 
+/// The offset of a replicated record, and the topic that it belongs to. A topic that is deleted and
+/// created again reuses the offsets, but not the ID.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SourceOffset {
+    /// Zero if it is unknown, as in the offsets of Apache's MirrorMaker.
+    pub topic_id: Uuid,
+    pub offset: i64,
+}
+
+impl SourceOffset {
+    /// Returns the form that is committed. Apache's MirrorMaker reads only `offset`.
+    pub fn to_stored(self) -> Json {
+        if self.topic_id.is_zero() {
+            return offset(self.offset);
+        }
+        Json::object([
+            ("offset", Json::Integer(self.offset)),
+            ("topicId", Json::String(self.topic_id.to_string())),
+        ])
+    }
+
+    pub fn from_stored(json: &Json) -> Option<Self> {
+        let topic_id = match json.get("topicId") {
+            Some(id) => id.as_str()?.parse().ok()?,
+            None => Uuid::ZERO,
+        };
+        Some(Self { topic_id, offset: json.get("offset")?.as_i64()? })
+    }
+
+    /// Returns the form that each record carries, which needs no strings.
+    pub fn to_compact(self) -> Json {
+        let id = u128::from_be_bytes(*self.topic_id.as_bytes());
+        Json::Array([self.offset, (id >> 64) as i64, id as i64].map(Json::Integer).into())
+    }
+
+    pub fn from_compact(json: &Json) -> Option<Self> {
+        let Json::Array(parts) = json else { return None };
+        let [Json::Integer(offset), Json::Integer(high), Json::Integer(low)] = parts[..] else {
+            return None;
+        };
+        Some(Self { topic_id: Uuid::from_halves(high as u64, low as u64), offset })
+    }
+}
+
 /// Returns a record's source partition, which includes the cluster alias.
-pub fn partition(cluster: &str, record: &ConsumerRecord) -> Json {
+pub fn partition(cluster: &str, key: &TopicPartition) -> Json {
     Json::object([
         ("cluster", cluster.into()),
-        ("partition", Json::Integer(record.partition.into())),
-        ("topic", Json::from(&*record.topic)),
+        ("partition", Json::Integer(key.partition.into())),
+        ("topic", Json::from(&*key.topic)),
     ])
 }
 
@@ -25,7 +69,7 @@ pub fn checkpoint_partition(checkpoint: &Checkpoint) -> Json {
     ])
 }
 
-/// Returns a record's source offset. Replication resumes after this offset.
+/// Returns a source offset without a topic ID.
 pub fn offset(offset: i64) -> Json {
     Json::object([("offset", Json::Integer(offset))])
 }
@@ -149,5 +193,15 @@ mod tests {
         );
         let zero = check(&json(partition), &["topic"], true, &json(r#"{"offset":1}"#), true);
         assert!(zero.is_err_and(|error| error.message.ends_with("the only accepted value is 0")));
+    }
+
+    #[test]
+    fn offsets_round_trip_with_and_without_a_topic_id() {
+        for topic_id in [Uuid::ZERO, Uuid::from_halves(u64::MAX - 1, 1 << 63)] {
+            let offset = SourceOffset { topic_id, offset: 5 };
+            assert_eq!(SourceOffset::from_compact(&offset.to_compact()), Some(offset));
+            assert_eq!(SourceOffset::from_stored(&offset.to_stored()), Some(offset));
+            assert_eq!(offset.to_stored().get("offset"), Some(&Json::Integer(5)));
+        }
     }
 }

@@ -31,6 +31,10 @@ impl ReplicationPolicy {
         if self.keeps_names && !is_heartbeat(topic) {
             return Some(&self.source);
         }
+        // Without a separator, an alias cannot be distinguished from the start of a name.
+        if self.separator.is_empty() {
+            return None;
+        }
         let (source, rest) = topic.split_once(&self.separator)?;
         // Trailing separators do not make a topic remote.
         (!rest.replace(&self.separator, "").is_empty()).then_some(source)
@@ -57,6 +61,13 @@ impl ReplicationPolicy {
     /// Returns whether a topic has passed through `target`, so that replicating it there would
     /// create a cycle.
     pub fn is_cycle(&self, topic: &str, target: &str) -> bool {
+        // Every policy prefixes heartbeats, so two flows would otherwise create topics endlessly.
+        if self.separator.is_empty()
+            && !target.is_empty()
+            && topic.strip_prefix(target) == Some(HEARTBEATS)
+        {
+            return true;
+        }
         let mut name = topic;
         while let Some(source) = self.source_of(name) {
             if source == target {
@@ -163,5 +174,16 @@ mod tests {
             assert!(!policy.is_internal(topic), "{topic}");
         }
         assert!(!policy.is_internal("internal.orders"));
+    }
+
+    #[test]
+    fn an_empty_separator_hides_no_topic() {
+        let unnamed = ReplicationPolicy { source: String::new(), ..policy(false, "") };
+        for policy in [policy(true, ""), unnamed] {
+            assert_eq!(policy.remote_topic("western"), "western");
+            assert!(!policy.is_cycle("western", "west") && !policy.is_cycle("western", ""));
+            assert!(policy.is_cycle("westheartbeats", "west"));
+            assert!(policy.is_internal(&policy.checkpoints_topic()));
+        }
     }
 }

@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use fancy_regex::Regex;
+use ottla_client::cluster::Topics;
 use ottla_client::config::ConfigError;
+use ottla_client::consumer::OffsetReset;
 use ottla_client::{
     Admin, ClientConfig, Cluster, Consumer, ConsumerConfig, Producer, ProducerConfig,
 };
@@ -26,6 +28,11 @@ const POLICIES: [&str; 2] = [
     "org.apache.kafka.connect.mirror.DefaultReplicationPolicy",
     "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
 ];
+
+/// The consumer settings that select the replicated records, and their defaults. Kafka's default
+/// isolation level would turn aborted records into ordinary records on the target.
+const READ_DEFAULTS: [(&str, &str); 2] =
+    [("isolation.level", "read_committed"), ("auto.offset.reset", "earliest")];
 
 /// One of the two clusters in a flow.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +110,7 @@ pub fn replication_keys() -> Vec<ConfigKey> {
             .or("mm2.*\\.internal, .*\\.replica, __.*")
             .importance(Importance::High)
             .check(patterns),
+        blacklist_key("topics.blacklist"),
         key("topic.filter.class", ConfigType::Class, "Class that selects the topics to replicate.")
             .or("org.apache.kafka.connect.mirror.DefaultTopicFilter")
             .check(|name, value| {
@@ -134,6 +142,15 @@ pub fn replication_keys() -> Vec<ConfigKey> {
         )
         .or("true"),
     ]
+}
+
+/// Defines the former name of an exclude list. Kafka 4.0 and later ignore it, and so replicate what
+/// the user has excluded.
+pub fn blacklist_key(name: &'static str) -> ConfigKey {
+    ConfigKey::new(name, ConfigType::List, "Deprecated. Extends the corresponding exclude list.")
+        .or("")
+        .importance(Importance::Low)
+        .check(patterns)
 }
 
 /// Validates a list of regular expressions.
@@ -202,13 +219,6 @@ impl MirrorConfig {
             internal_separator,
             source: settings.string(SOURCE_ALIAS),
         };
-        if policy.separator.is_empty() {
-            let reason = format!(
-                "String must be non-empty; hint: to keep the names of topics, set {POLICY}={}",
-                POLICIES[1]
-            );
-            return Err(ConnectError::config(invalid(SEPARATOR, "", &reason)));
-        }
         let target = settings.string(TARGET_ALIAS);
         Ok(Self { settings, policy, target, properties: properties.clone() })
     }
@@ -234,7 +244,12 @@ impl MirrorConfig {
 
     /// Builds the topic filter.
     pub fn topic_filter(&self) -> Result<NameFilter, ConnectError> {
-        NameFilter::new(self.settings.list("topics"), self.settings.list("topics.exclude"))
+        NameFilter::new(self.settings.list("topics"), &self.excluded("topics"))
+    }
+
+    /// Returns the patterns that exclude `topics`, `groups` or `config.properties`.
+    pub fn excluded(&self, kind: &str) -> Vec<String> {
+        ["exclude", "blacklist"].map(|list| self.settings.list(&format!("{kind}.{list}"))).concat()
     }
 
     /// Builds a client's properties from, in increasing precedence, the settings for the cluster,
@@ -275,14 +290,49 @@ impl MirrorConfig {
     pub fn reads_committed(&self) -> bool {
         let consumer = self.client(Side::Source, "consumer", "");
         let level = consumer.ok().and_then(|mut consumer| consumer.remove("isolation.level"));
-        level.is_some_and(|level| level.trim() == "read_committed")
+        level.is_none_or(|level| level.trim() == "read_committed")
     }
 
-    /// Creates a consumer with no group, which starts at the earliest offset by default.
+    /// Creates the consumer of the records to replicate.
+    pub fn replication_consumer(&self) -> Result<Consumer, ConnectError> {
+        let mut values = self.client(Side::Source, "consumer", "replication-consumer")?;
+        values.insert("enable.auto.commit".to_owned(), "false".to_owned());
+        // A deleted topic stays assigned until the next refresh.
+        values.insert("allow.auto.create.topics".to_owned(), "false".to_owned());
+        for (name, default) in READ_DEFAULTS {
+            let value = values.entry(name.to_owned()).or_insert_with(|| default.to_owned());
+            self.warn_if_misplaced(name, value);
+        }
+        let configured = ConsumerConfig::from_properties(&values).map_err(config_error)?;
+        let config = configured.with_logged_warnings();
+        let resets_offsets = config.offset_reset != OffsetReset::None;
+        let mut consumer = Consumer::new(config).map_err(client_error)?;
+        consumer.disable_discontinuity_warnings();
+        if resets_offsets {
+            consumer.resume_lost_positions_at_log_start();
+        }
+        Ok(consumer)
+    }
+
+    /// Warns if a consumer setting has another value under a prefix that does not reach the consumer.
+    fn warn_if_misplaced(&self, name: &str, effective: &str) {
+        for prefix in ["", "source.", "source.cluster.", "source.cluster.consumer."] {
+            let key = format!("{prefix}{name}");
+            if self.properties.get(&key).is_some_and(|value| value.trim() != effective.trim()) {
+                let message = format!(
+                    "the source cluster is read with {name}={effective}, because {key} does not \
+                     configure the consumer; hint: write it as source.consumer.{name}"
+                );
+                ottla_connect_warnings::warn(&key, message);
+            }
+        }
+    }
+
+    /// Creates a consumer that reads an internal topic from its beginning.
     pub fn consumer(&self, side: Side, role: &str) -> Result<Consumer, ConnectError> {
         let mut values = self.client(side, "consumer", role)?;
         values.insert("enable.auto.commit".to_owned(), "false".to_owned());
-        values.entry("auto.offset.reset".to_owned()).or_insert_with(|| "earliest".to_owned());
+        values.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
         let configured = ConsumerConfig::from_properties(&values).map_err(config_error)?;
         Consumer::new(configured.with_logged_warnings()).map_err(client_error)
     }
@@ -292,6 +342,14 @@ impl MirrorConfig {
         let values = self.client(side, "producer", role)?;
         let configured = ProducerConfig::from_properties(&values).map_err(config_error)?;
         Producer::new(configured.with_logged_warnings()).map_err(client_error)
+    }
+
+    /// Checks that a cluster is reachable and accepts the credentials.
+    pub async fn check_connection(&self, side: Side) -> Result<(), ConnectError> {
+        let admin = self.admin(side, "preflight-admin")?;
+        admin.cluster().refresh(Topics::None).await.map(drop).map_err(|error| {
+            ConnectError::connect(format!("cannot reach the {} cluster: {error}", side.name()))
+        })
     }
 
     /// Creates an admin client.
@@ -450,5 +508,12 @@ mod tests {
             }
             assert_eq!(owned, [3; 3], "{name}");
         }
+    }
+
+    #[test]
+    fn the_former_name_of_an_exclude_list_extends_it() {
+        let filter = config(&[("topics.blacklist", "secret.*")]).unwrap().topic_filter().unwrap();
+        assert!(filter.matches("orders"));
+        assert!(!filter.matches("secrets") && !filter.matches("orders.replica"));
     }
 }

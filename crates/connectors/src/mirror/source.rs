@@ -4,11 +4,10 @@
 //! do not restart running tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use ottla_client::{Consumer, ConsumerRecord, TopicPartition};
+use ottla_client::consumer::Discontinuity;
+use ottla_client::{Consumer, ConsumerRecord, ErrorCode, TopicPartition};
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
@@ -17,22 +16,22 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SourceConnector, SourceOffsets,
     SourceRecord, SourceTask,
 };
-use ottla_time::ExponentialBackoff;
+use ottla_connect_warnings as warnings;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
 
+use super::discovery;
+use super::formats::OffsetSync;
 use super::offset_syncs::OffsetSyncs;
-use super::offsets;
+use super::offsets::{self, SourceOffset};
 use super::settings::{
-    MirrorConfig, NameFilter, Side, TaskShare, definition, one_class, patterns, replication_keys,
+    MirrorConfig, TaskShare, blacklist_key, definition, one_class, patterns, replication_keys,
     task_configs,
 };
 use super::topics::TopicReplicator;
 
-/// The initial backoff while topics are missing on the target. It doubles after each attempt.
-const RETRY_BACKOFF_MIN: Duration = Duration::from_secs(1);
-const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(60);
+/// How long a denied fetch is reported if it does not happen again.
+const DENIAL_EXPIRY: Duration = Duration::from_secs(15);
 
 const CONFIG_FILTER: &str = "org.apache.kafka.connect.mirror.DefaultConfigPropertyFilter";
 
@@ -60,6 +59,7 @@ fn keys() -> Vec<ConfigKey> {
         .or(EXCLUDED_CONFIGS)
         .importance(Importance::High)
         .check(patterns),
+        blacklist_key("config.properties.blacklist"),
         key(
             "config.property.filter.class",
             ConfigType::Class,
@@ -86,9 +86,9 @@ fn keys() -> Vec<ConfigKey> {
         key(
             "replication.factor",
             ConfigType::Int,
-            "Replication factor of new topics on the target cluster.",
+            "Replication factor of new topics on the target cluster, or -1 for its default.",
         )
-        .or("2"),
+        .or("-1"),
         key(
             "offset.lag.max",
             ConfigType::Long,
@@ -152,13 +152,41 @@ impl SourceConnector for MirrorSource {
         })
     }
 
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        _offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            if self.task_configs(config, 1)?.is_empty() {
+                return Ok(Vec::new());
+            }
+            let config = MirrorConfig::new(&self.config(), config)?;
+            let comparison =
+                TopicReplicator::new(&config)?.replicate(true).await.map_err(|error| {
+                    ConnectError::connect(format!(
+                        "cannot compare the topics of the clusters: {error}"
+                    ))
+                })?;
+            Ok(comparison
+                .rejections
+                .into_iter()
+                .map(|message| ("topics".to_owned(), message))
+                .collect())
+        })
+    }
+
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
         let config = MirrorConfig::new(&self.config(), config);
         Some(config.is_ok_and(|config| config.reads_committed()))
     }
 
     fn check_offset(&self, partition: &Json, offset: &Json) -> Result<(), ConnectError> {
-        offsets::check(partition, &["cluster", "topic"], true, offset, false)
+        offsets::check(partition, &["cluster", "topic"], true, offset, false)?;
+        if !offset.is_null() && SourceOffset::from_stored(offset).is_none() {
+            return Err(ConnectError::connect("The offset's 'topicId' key must be a topic ID"));
+        }
+        Ok(())
     }
 }
 
@@ -168,8 +196,12 @@ struct MirrorSourceTask {
     /// This task's source partitions that also exist on the target cluster.
     desired: watch::Receiver<BTreeSet<TopicPartition>>,
     assigned: BTreeSet<TopicPartition>,
-    /// The next offset for each partition, where known.
-    positions: BTreeMap<TopicPartition, i64>,
+    /// The offset after which each partition continues, where known.
+    positions: BTreeMap<TopicPartition, SourceOffset>,
+    /// Partitions whose committed offset has no topic ID yet.
+    unidentified: BTreeSet<TopicPartition>,
+    /// The time of the last denied fetch, while it is reported.
+    denied_at: Option<Instant>,
     syncs: Option<OffsetSyncs>,
     /// Aborted when the task is dropped.
     _background: JoinSet<()>,
@@ -189,44 +221,25 @@ impl MirrorSourceTask {
         } else {
             None
         };
-        let settings = &config.settings;
-        let topics = TopicReplicator {
-            source: config.admin(Side::Source, "replication-source-admin")?,
-            target: config.admin(Side::Target, "replication-target-admin")?,
-            policy: config.policy.clone(),
-            target_alias: config.target.clone(),
-            topics: config.topic_filter()?,
-            with_heartbeats: settings.flag("heartbeats.replication.enabled"),
-            replication_factor: settings.number("replication.factor").unwrap_or(-1),
-            excluded_configs: NameFilter::new(settings.list("config.properties.exclude"), &[])?,
-            with_source_defaults: settings.text("use.defaults.from") == Some("source"),
-            is_without_acls: AtomicBool::new(false),
-        };
-        let topics = Arc::new(topics);
-        let (found, desired) = watch::channel(BTreeSet::new());
-        let refresh = config.interval("refresh.topics");
-        background.spawn(find_partitions(Arc::clone(&topics), share, refresh, found));
-        // Only the first task syncs topic configurations and ACLs.
-        if share.index == 0 {
-            for (aspect, key) in
-                [(Aspect::Configs, "sync.topic.configs"), (Aspect::Acls, "sync.topic.acls")]
-            {
-                if let Some(interval) = config.interval(key) {
-                    background.spawn(sync_periodically(Arc::clone(&topics), aspect, interval));
-                }
-            }
-        }
+        let desired = discovery::start(&config, share, &mut background)?;
         let parse_position = |(partition, offset): (Json, Json)| {
             let cluster = partition.get("cluster")?.as_str()?;
             let key = offsets::topic_partition(&partition)?;
-            let offset = offset.get("offset")?.as_i64()?;
-            (cluster == config.policy.source).then_some((key, offset + 1))
+            let offset = SourceOffset::from_stored(&offset)?;
+            (cluster == config.policy.source).then_some((key, offset))
         };
+        let positions: BTreeMap<_, _> =
+            committed.all().into_iter().filter_map(parse_position).collect();
+        let unidentified = positions.iter().filter(|(key, position)| {
+            position.topic_id.is_zero() && share.owns(&key.topic, key.partition)
+        });
         Ok(Self {
-            consumer: config.consumer(Side::Source, "replication-consumer")?,
+            consumer: config.replication_consumer()?,
             desired,
             assigned: BTreeSet::new(),
-            positions: committed.all().into_iter().filter_map(parse_position).collect(),
+            unidentified: unidentified.map(|(key, _)| key.clone()).collect(),
+            positions,
+            denied_at: None,
             syncs,
             config,
             _background: background,
@@ -243,7 +256,11 @@ impl MirrorSourceTask {
         self.consumer.assign(&all).await?;
         for partition in desired.difference(&self.assigned) {
             if let Some(position) = self.positions.get(partition) {
-                self.consumer.seek(partition, *position)?;
+                self.consumer.seek_in_topic(
+                    partition,
+                    position.topic_id,
+                    position.offset.saturating_add(1),
+                )?;
             }
         }
         tracing::info!(
@@ -274,10 +291,70 @@ impl MirrorSourceTask {
         }
     }
 
-    fn record(&mut self, record: ConsumerRecord) -> SourceRecord {
-        let partition = offsets::partition(&self.config.policy.source, &record);
-        let offset = offsets::offset(record.offset);
-        self.positions.insert(record.topic_partition(), record.offset + 1);
+    /// Reports the positions that the consumer could not continue from.
+    fn report_discontinuities(&mut self) {
+        for discontinuity in self.consumer.take_discontinuities() {
+            let partition = discontinuity.partition();
+            self.unidentified.remove(partition);
+            let subject = format!("position in {partition}");
+            match &discontinuity {
+                Discontinuity::Deleted { .. } => warnings::skipped(
+                    &subject,
+                    format_args!("{discontinuity}, so the target cluster lacks their records"),
+                ),
+                Discontinuity::Recreated { .. } => warnings::warn(
+                    &format!("ID of {}", partition.topic),
+                    format_args!(
+                        "{discontinuity}; on the target cluster, its records follow those of the \
+                         deleted topic"
+                    ),
+                ),
+                _ => warnings::warn(
+                    &subject,
+                    format_args!("{discontinuity}, so the partition is replicated from its start"),
+                ),
+            }
+        }
+    }
+
+    /// Keeps a denied topic in the task's status while the polls for other topics succeed.
+    fn report_denial(&mut self, error: Option<&ottla_client::Error>) {
+        if let Some(error) = error
+            && error.code() == Some(ErrorCode::TopicAuthorizationFailed)
+        {
+            warnings::warn("denial", format_args!("not all topics are replicated: {error}"));
+            self.denied_at = Some(Instant::now());
+        } else if self.denied_at.take_if(|at| at.elapsed() > DENIAL_EXPIRY).is_some() {
+            warnings::resolve("denial");
+        }
+    }
+
+    /// Converts the records of the latest poll, and advances the positions.
+    fn convert(&mut self, records: Vec<ConsumerRecord>) -> Vec<SourceRecord> {
+        let mut copies = Vec::with_capacity(records.len());
+        let mut records = records.into_iter().peekable();
+        // Records from the same partition are consecutive.
+        while let Some(first) = records.peek() {
+            let key = first.topic_partition();
+            let topic_id = self.consumer.topic_id(&key).unwrap_or_default();
+            let mut position = SourceOffset { topic_id, offset: first.offset };
+            while let Some(record) = records
+                .next_if(|record| record.partition == key.partition && record.topic == key.topic)
+            {
+                position.offset = record.offset;
+                copies.push(SourceRecord {
+                    record: self.copy(record),
+                    partition: offsets::partition(&self.config.policy.source, &key),
+                    offset: position.to_compact(),
+                });
+            }
+            self.unidentified.remove(&key);
+            self.positions.insert(key, position);
+        }
+        copies
+    }
+
+    fn copy(&self, record: ConsumerRecord) -> ConnectRecord {
         let bytes = |schema: Schema, bytes: Option<ottla_client::Bytes>| {
             SchemaAndValue::new(schema, bytes.map_or(Value::Null, Value::Bytes))
         };
@@ -293,7 +370,7 @@ impl MirrorSourceTask {
             value: bytes(Schema::optional(SchemaType::Bytes), header.value),
         };
         copy.headers = record.headers.into_iter().map(header).collect();
-        SourceRecord { record: copy, partition, offset }
+        copy
     }
 }
 
@@ -301,6 +378,8 @@ impl SourceTask for MirrorSourceTask {
     fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
         Box::pin(async move {
             let records = self.next().await;
+            self.report_discontinuities();
+            self.report_denial(records.as_ref().err());
             // As in Kafka, errors from the source cluster do not fail the task.
             let records = records.map_err(|error| {
                 ConnectError::retriable(format!(
@@ -308,17 +387,40 @@ impl SourceTask for MirrorSourceTask {
                     self.config.policy.source
                 ))
             })?;
-            Ok(records.into_iter().map(|record| self.record(record)).collect())
+            Ok(self.convert(records))
         })
+    }
+
+    /// Adds topic IDs to the offsets of idle partitions, which no record would update.
+    fn passed_offsets(&mut self) -> Vec<(Json, Json)> {
+        let mut identified = Vec::new();
+        self.unidentified.retain(|key| {
+            let known = self.consumer.topic_id(key).zip(self.positions.get_mut(key));
+            let Some((topic_id, position)) = known else { return true };
+            position.topic_id = topic_id;
+            identified
+                .push((offsets::partition(&self.config.policy.source, key), position.to_compact()));
+            false
+        });
+        identified
+    }
+
+    fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
+        (partition, SourceOffset::from_compact(&offset).map_or(offset, SourceOffset::to_stored))
     }
 
     fn acknowledged(&mut self, partition: &Json, offset: &Json, position: Option<&RecordPosition>) {
         let (Some(syncs), Some(position)) = (&self.syncs, position) else { return };
-        let upstream = offset.get("offset").and_then(Json::as_i64);
+        let upstream = SourceOffset::from_compact(offset);
         if let (Some(partition), Some(upstream)) = (offsets::topic_partition(partition), upstream)
             && position.offset >= 0
         {
-            syncs.add(partition, upstream, position.offset);
+            syncs.add(OffsetSync {
+                partition,
+                topic_id: upstream.topic_id,
+                upstream: upstream.offset,
+                downstream: position.offset,
+            });
         }
     }
 
@@ -331,75 +433,9 @@ impl SourceTask for MirrorSourceTask {
     }
 }
 
-/// Continuously discovers partitions and creates any that the target lacks.
-async fn find_partitions(
-    topics: Arc<TopicReplicator>,
-    share: TaskShare,
-    refresh: Option<Duration>,
-    found: watch::Sender<BTreeSet<TopicPartition>>,
-) {
-    let mut backoff = ExponentialBackoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
-    loop {
-        let is_complete = match topics.replicate().await {
-            Ok((mut partitions, is_complete)) => {
-                partitions.retain(|key| share.owns(&key.topic, key.partition));
-                found.send_if_modified(|known| {
-                    let is_new = *known != partitions;
-                    *known = partitions;
-                    is_new
-                });
-                is_complete
-            }
-            Err(error) => {
-                tracing::warn!(%error, "topics cannot be compared, will retry");
-                false
-            }
-        };
-        if is_complete {
-            backoff.reset();
-            match refresh {
-                Some(refresh) => sleep(refresh.max(RETRY_BACKOFF_MIN)).await,
-                None => std::future::pending().await,
-            }
-        } else {
-            // New topics take a moment to appear in the metadata, and some can never be created.
-            sleep(backoff.next_delay()).await;
-        }
-    }
-}
-
-/// A kind of topic metadata that is synced periodically.
-#[derive(Clone, Copy, Debug)]
-enum Aspect {
-    Configs,
-    Acls,
-}
-
-/// Replicates an aspect of all topics immediately and then at every interval. A failed attempt is
-/// retried sooner.
-async fn sync_periodically(topics: Arc<TopicReplicator>, aspect: Aspect, interval: Duration) {
-    let interval = interval.max(RETRY_BACKOFF_MIN);
-    let mut backoff = ExponentialBackoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
-    loop {
-        let done = match aspect {
-            Aspect::Configs => topics.sync_configs().await,
-            Aspect::Acls => topics.sync_acls().await,
-        };
-        match done {
-            Ok(()) => {
-                backoff.reset();
-                sleep(interval).await;
-            }
-            Err(error) => {
-                tracing::warn!(%error, "{aspect:?} of topics cannot be replicated, will retry");
-                sleep(backoff.next_delay().min(interval)).await;
-            }
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use super::super::settings::NameFilter;
     use super::*;
 
     #[test]

@@ -9,11 +9,12 @@ use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, ConfigSource, DescribeConfigsOptions, NewPartitions,
     NewTopic, PatternType, ResourceType,
 };
-use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
-use ottla_connectors_common::topics;
+use ottla_client::{Admin, ApiError, Error, ErrorCode, TopicPartition};
+use ottla_connect_api::ConnectError;
 
+use super::creation;
 use super::policy::ReplicationPolicy;
-use super::settings::NameFilter;
+use super::settings::{MirrorConfig, NameFilter, Side};
 
 /// The maximum number of ACLs per request. A controller rejects any request that needs more than
 /// 10,000 metadata records.
@@ -22,33 +23,70 @@ const ACLS_PER_REQUEST: usize = 1000;
 /// A cluster's audit log, which only that cluster may write. It can be replicated under another name.
 const AUDIT_TOPIC: &str = "_ottla-audit-log";
 
-/// The maximum number of partitions created per request, for the same reason. A larger topic gets a
-/// separate request.
-const PARTITIONS_PER_REQUEST: i32 = 500;
-
 /// Partition counts by topic.
 type PartitionCounts = BTreeMap<String, i32>;
 
 /// Replicates everything about topics except their records.
 pub struct TopicReplicator {
     pub source: Admin,
-    pub target: Admin,
-    pub policy: ReplicationPolicy,
+    target: Admin,
+    policy: ReplicationPolicy,
     /// Alias of the target cluster.
-    pub target_alias: String,
-    pub topics: NameFilter,
+    target_alias: String,
+    topics: NameFilter,
+    /// The entries of `topics` that are names instead of regular expressions.
+    named_topics: Vec<String>,
     /// `heartbeats.replication.enabled`.
-    pub with_heartbeats: bool,
-    pub replication_factor: i64,
+    with_heartbeats: bool,
+    replication_factor: i64,
     /// Configurations that are not replicated.
-    pub excluded_configs: NameFilter,
+    excluded_configs: NameFilter,
     /// `use.defaults.from=source`.
-    pub with_source_defaults: bool,
+    with_source_defaults: bool,
     /// Set once the source cluster has reported that it has no authorizer.
-    pub is_without_acls: AtomicBool,
+    is_without_acls: AtomicBool,
+}
+
+/// The result of comparing the topics of both clusters.
+pub struct Comparison {
+    /// The source partitions that exist on the target.
+    pub partitions: BTreeSet<TopicPartition>,
+    /// Whether all source partitions exist on the target.
+    pub is_complete: bool,
+    /// The reasons why topics or partitions cannot be created on the target.
+    pub rejections: Vec<String>,
+    /// Topics that are selected by name, but that neither cluster shows.
+    pub unknown_topics: Vec<String>,
 }
 
 impl TopicReplicator {
+    /// Creates the clients for a source connector's configuration.
+    pub fn new(config: &MirrorConfig) -> Result<Self, ConnectError> {
+        if config.policy.keeps_names && config.policy.source == config.target {
+            return Err(ConnectError::config(
+                "source.cluster.alias and target.cluster.alias must differ, or else every topic \
+                 appears to come from the target cluster and is not replicated",
+            ));
+        }
+        let settings = &config.settings;
+        let is_name = |entry: &&String| {
+            entry.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte))
+        };
+        Ok(Self {
+            source: config.admin(Side::Source, "replication-source-admin")?,
+            target: config.admin(Side::Target, "replication-target-admin")?,
+            policy: config.policy.clone(),
+            target_alias: config.target.clone(),
+            topics: config.topic_filter()?,
+            named_topics: settings.list("topics").iter().filter(is_name).cloned().collect(),
+            with_heartbeats: settings.flag("heartbeats.replication.enabled"),
+            replication_factor: settings.number("replication.factor").unwrap_or(-1),
+            excluded_configs: NameFilter::new(&config.excluded("config.properties"), &[])?,
+            with_source_defaults: settings.text("use.defaults.from") == Some("source"),
+            is_without_acls: AtomicBool::new(false),
+        })
+    }
+
     fn is_replicated(&self, topic: &str) -> bool {
         let is_included = self.topics.matches(topic)
             || (self.with_heartbeats && self.policy.is_heartbeats_topic(topic));
@@ -66,18 +104,19 @@ impl TopicReplicator {
         Ok(image.topics.values().map(size).collect())
     }
 
-    /// Creates missing topics and partitions. Returns the source partitions that exist on the
-    /// target, and whether all of them do.
-    pub async fn replicate(&self) -> Result<(BTreeSet<TopicPartition>, bool), Error> {
+    /// Creates missing topics and partitions, or only checks that the target would accept them.
+    pub async fn replicate(&self, validate_only: bool) -> Result<Comparison, Error> {
         let mut source = Self::sizes(&self.source).await?;
         source.retain(|topic, _| self.is_replicated(topic));
         let mut target = Self::sizes(&self.target).await?;
         let missing = missing(&source, &target, &self.policy);
+        let mut rejections = Vec::new();
         if !missing.is_empty() {
             // Partitions that already exist on the target are replicated regardless.
-            if let Err(error) = self.create(&missing, &target).await {
-                tracing::warn!(%error, "cannot create topics on the target cluster, will retry");
-            }
+            rejections =
+                self.create(&missing, &target, validate_only).await.unwrap_or_else(|error| {
+                    vec![format!("cannot create topics on the target cluster: {error}")]
+                });
             target = Self::sizes(&self.target).await?;
         }
         let is_complete = self::missing(&source, &target, &self.policy).is_empty();
@@ -86,19 +125,28 @@ impl TopicReplicator {
             (0..(*size).min(target_count))
                 .map(|partition| TopicPartition::new(topic.as_str(), partition))
         });
-        Ok((partitions.collect(), is_complete))
+        // If both directions share `topics`, a name can refer to a topic on the target.
+        let unknown_topics = self.named_topics.iter().filter(|topic| {
+            self.is_replicated(topic)
+                && !source.contains_key(*topic)
+                && !target.contains_key(*topic)
+        });
+        let unknown_topics = unknown_topics.cloned().collect();
+        Ok(Comparison { partitions: partitions.collect(), is_complete, rejections, unknown_topics })
     }
 
     async fn create(
         &self,
         missing: &PartitionCounts,
         target: &PartitionCounts,
-    ) -> Result<(), Error> {
+        validate_only: bool,
+    ) -> Result<Vec<String>, Error> {
+        let mut rejections = Vec::new();
         let exists = |topic: &String| target.contains_key(&self.policy.remote_topic(topic));
         let (larger, new): (Vec<&String>, Vec<&String>) =
             missing.keys().partition(|topic| exists(topic));
         let mut topics = Vec::new();
-        for (topic, configs) in self.source_configs(&new).await? {
+        for (topic, configs) in self.source_configs(&new, &mut rejections).await? {
             let configs = configs
                 .into_iter()
                 .filter(|entry| self.with_source_defaults || entry.source != ConfigSource::Default);
@@ -112,9 +160,7 @@ impl TopicReplicator {
                 ..NewTopic::default()
             });
         }
-        for batch in batches(topics) {
-            topics::create(&self.target, batch).await?;
-        }
+        rejections.extend(creation::create(&self.target, topics, validate_only).await?);
         let additions: Vec<NewPartitions> = larger
             .into_iter()
             .map(|topic| NewPartitions {
@@ -124,22 +170,28 @@ impl TopicReplicator {
             })
             .collect();
         if !additions.is_empty() {
-            for (topic, outcome) in self.target.create_partitions(&additions, false).await? {
+            for (topic, outcome) in self.target.create_partitions(&additions, validate_only).await?
+            {
                 match outcome {
-                    Ok(()) => tracing::info!(topic, "partitions added"),
+                    Ok(()) if validate_only => {}
+Ok(()) => tracing::info!(topic, "partitions added"),
                     // Another task got there first.
                     Err(error) if error.code == ErrorCode::InvalidPartitions => {}
-                    Err(error) => tracing::warn!(topic, %error, "cannot add partitions"),
+                    Err(error) => rejections.push(format!(
+                        "the new partitions of topic {topic} are not replicated, because the target \
+                         cluster rejects them: {error}; hint: add the partitions there"
+                    )),
                 }
             }
         }
-        Ok(())
+        Ok(rejections)
     }
 
     /// Fetches the source topic settings that are eligible for replication, including defaults.
     async fn source_configs(
         &self,
         topics: &[&String],
+        problems: &mut Vec<String>,
     ) -> Result<Vec<(String, Vec<ConfigEntry>)>, Error> {
         if topics.is_empty() {
             return Ok(Vec::new());
@@ -159,16 +211,21 @@ impl TopicReplicator {
                     });
                     all.push((resource.name, entries));
                 }
-                Err(error) => {
-                    tracing::warn!(topic = resource.name, %error, "cannot read the configuration of a topic");
-                }
+                // The topic has just been created or deleted.
+                Err(error) if error.code == ErrorCode::UnknownTopicOrPartition => {}
+                Err(error) => problems.push(format!(
+                    "cannot read the configuration of topic {} on the source cluster: {error}",
+                    resource.name
+                )),
             }
         }
         Ok(all)
     }
 
-    /// Copies the current source topic configurations to the target topics.
-    pub async fn sync_configs(&self) -> Result<(), Error> {
+    /// Copies the current source topic configurations to the target topics. Returns a message for
+    /// everything that was left out.
+    pub async fn sync_configs(&self) -> Result<Vec<String>, Error> {
+        let mut problems = Vec::new();
         let target = Self::sizes(&self.target).await?;
         let source = Self::sizes(&self.source).await?;
         let exists = |topic: &&String| {
@@ -176,7 +233,7 @@ impl TopicReplicator {
         };
         let topics: Vec<&String> = source.keys().filter(exists).collect();
         let mut alterations = Vec::new();
-        for (topic, entries) in self.source_configs(&topics).await? {
+        for (topic, entries) in self.source_configs(&topics, &mut problems).await? {
             let change = |entry: ConfigEntry| {
                 let is_default = entry.source == ConfigSource::Default;
                 let change = match entry.value {
@@ -193,18 +250,40 @@ impl TopicReplicator {
             });
         }
         if alterations.is_empty() {
-            return Ok(());
+            return Ok(problems);
         }
         for (resource, outcome) in self.target.alter_configs(&alterations, false).await? {
-            if let Err(error) = outcome {
-                tracing::warn!(topic = resource.name, %error, "cannot replicate the configuration of a topic");
+            let Err(error) = outcome else { continue };
+            let topic = &resource.name;
+            let alteration = alterations.iter().find(|alteration| alteration.resource == resource);
+            match alteration {
+                Some(alteration) if error.code == ErrorCode::InvalidConfig => {
+                    // The attempts that succeed apply the valid settings.
+                    let attempt = |changes| {
+                        self.alter(ConfigAlteration { resource: resource.clone(), changes })
+                    };
+                    for (name, error) in
+                        creation::invalid_settings(alteration.changes.clone(), attempt).await?
+                    {
+                        problems.push(creation::setting_left_out(topic, &name, &error));
+                    }
+                }
+                _ => problems
+                    .push(format!("cannot replicate the configuration of topic {topic}: {error}")),
             }
         }
-        Ok(())
+        Ok(problems)
     }
 
-    /// Copies the replicated topics' ACLs to the target cluster.
-    pub async fn sync_acls(&self) -> Result<(), Error> {
+    /// Changes one target topic's settings, and returns the cluster's rejection.
+    async fn alter(&self, alteration: ConfigAlteration) -> Result<Option<ApiError>, Error> {
+        let outcomes = self.target.alter_configs(&[alteration], false).await?;
+        Ok(outcomes.into_iter().find_map(|(_, outcome)| outcome.err()))
+    }
+
+    /// Copies the replicated topics' ACLs to the target cluster. Returns a message for each ACL
+    /// that was left out.
+    pub async fn sync_acls(&self) -> Result<Vec<String>, Error> {
         let filter = AclFilter { resource: Some(ResourceType::Topic), ..AclFilter::ANY };
         let acls = match self.source.describe_acls(&filter).await {
             Ok(acls) => acls,
@@ -214,7 +293,7 @@ impl TopicReplicator {
                         "the source cluster has no authorizer, so there are no ACLs to replicate"
                     );
                 }
-                return Ok(());
+                return Ok(Vec::new());
             }
             Err(error) => return Err(error),
         };
@@ -223,14 +302,16 @@ impl TopicReplicator {
             .filter(|acl| self.is_replicated(&acl.name))
             .filter_map(|acl| target_acl(acl, &self.policy))
             .collect();
+        let mut problems = Vec::new();
         for batch in acls.chunks(ACLS_PER_REQUEST) {
             for (acl, outcome) in self.target.create_acls(batch).await? {
                 if let Err(error) = outcome {
-                    tracing::warn!(topic = &*acl.name, %error, "cannot replicate an ACL");
+                    problems
+                        .push(format!("cannot replicate an ACL of topic {}: {error}", acl.name));
                 }
             }
         }
-        Ok(())
+        Ok(problems)
     }
 }
 
@@ -249,24 +330,6 @@ fn missing(
     };
     let missing = source.iter().filter(|(topic, size)| is_missing(topic, **size));
     missing.map(|(topic, size)| (topic.clone(), *size)).collect()
-}
-
-/// Splits new topics into requests of at most [`PARTITIONS_PER_REQUEST`] partitions.
-fn batches(topics: Vec<NewTopic>) -> Vec<Vec<NewTopic>> {
-    let mut batches: Vec<Vec<NewTopic>> = Vec::new();
-    let mut remaining = 0;
-    for topic in topics {
-        let partitions = topic.partitions.unwrap_or(1);
-        match batches.last_mut() {
-            Some(batch) if partitions <= remaining => batch.push(topic),
-            _ => {
-                remaining = PARTITIONS_PER_REQUEST;
-                batches.push(vec![topic]);
-            }
-        }
-        remaining -= partitions;
-    }
-    batches
 }
 
 /// Returns the ACL for the remote topic, if any. Only MirrorMaker writes to remote topics, so write
@@ -330,13 +393,5 @@ mod tests {
         assert_eq!(replicated(All, Deny, PatternType::Literal), Some(All));
         assert_eq!(replicated(Describe, Allow, PatternType::Literal), Some(Describe));
         assert_eq!(replicated(Read, Allow, PatternType::Prefixed), None);
-    }
-
-    #[test]
-    fn many_partitions_are_created_in_several_requests() {
-        let topic = |partitions| NewTopic { partitions: Some(partitions), ..NewTopic::default() };
-        let topics = [300, 200, 1, 2000, 1, 1].map(topic).into();
-        let sizes: Vec<usize> = batches(topics).iter().map(Vec::len).collect();
-        assert_eq!(sizes, [2, 1, 1, 2]);
     }
 }

@@ -12,7 +12,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::TopicPartition;
+use ottla_client::{TopicPartition, Uuid};
 
 use super::formats::OffsetSync;
 
@@ -57,6 +57,8 @@ type Pair = (i64, i64);
 #[derive(Debug, Default)]
 pub struct OffsetTranslator {
     pairs: BTreeMap<TopicPartition, Box<[Pair; PAIRS]>>,
+    /// The source topic that each partition's pairs belong to.
+    topic_ids: BTreeMap<TopicPartition, Uuid>,
 }
 
 impl OffsetTranslator {
@@ -65,13 +67,23 @@ impl OffsetTranslator {
     /// not be rewound.
     pub fn apply(&mut self, sync: OffsetSync, only_latest: bool) {
         let pair = (sync.upstream, sync.downstream);
+        let is_continued = !only_latest && self.has_syncs(&sync.partition, sync.topic_id);
+        self.topic_ids.insert(sync.partition.clone(), sync.topic_id);
         match self.pairs.get_mut(&sync.partition) {
-            Some(pairs) if !only_latest && pair.0 >= pairs[0].0 => insert(pairs, pair),
+            Some(pairs) if is_continued && pair.0 >= pairs[0].0 => insert(pairs, pair),
             Some(pairs) => **pairs = [pair; PAIRS],
             None => {
                 self.pairs.insert(sync.partition, Box::new([pair; PAIRS]));
             }
         }
+    }
+
+    /// Returns whether the partition has syncs, and they do not belong to another topic with the
+    /// same name. An unknown ID matches any ID.
+    pub fn has_syncs(&self, partition: &TopicPartition, topic_id: Uuid) -> bool {
+        self.topic_ids
+            .get(partition)
+            .is_some_and(|known| *known == topic_id || known.is_zero() || topic_id.is_zero())
     }
 
     /// Returns the highest target offset that is known not to skip any records. Returns `None` if
@@ -137,7 +149,12 @@ mod tests {
     use super::*;
 
     fn sync(upstream: i64, downstream: i64) -> OffsetSync {
-        OffsetSync { partition: TopicPartition::new("t", 0), upstream, downstream }
+        OffsetSync {
+            partition: TopicPartition::new("t", 0),
+            topic_id: Uuid::ZERO,
+            upstream,
+            downstream,
+        }
     }
 
     #[test]
@@ -191,5 +208,19 @@ mod tests {
                 );
             }
         }
+    }
+
+    #[test]
+    fn syncs_of_a_deleted_topic_do_not_apply_to_its_successor() {
+        let [old, new] = [1, 2].map(|byte| Uuid::from_bytes([byte; 16]));
+        let partition = TopicPartition::new("t", 0);
+        let mut translator = OffsetTranslator::default();
+        translator.apply(sync(0, 0), false);
+        translator.apply(OffsetSync { topic_id: old, ..sync(4, 4) }, false);
+        assert_eq!(translator.translate(&partition, 2), Some(1));
+        assert!(!translator.has_syncs(&partition, new));
+        translator.apply(OffsetSync { topic_id: new, ..sync(10, 5) }, false);
+        assert!(translator.has_syncs(&partition, new));
+        assert_eq!(translator.translate(&partition, 2), None);
     }
 }

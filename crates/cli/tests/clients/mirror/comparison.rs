@@ -25,6 +25,9 @@ const PHASE_TIMEOUT: Duration = Duration::from_secs(300);
 /// Spares Apache's MirrorMaker a slow scan of its class path.
 const FAST_START: &str = "plugin.discovery=service_load\nb.plugin.discovery=service_load\n";
 
+/// Ottla's defaults that differ from Apache's. Only Apache's MirrorMaker is given them.
+const OTTLA_DEFAULTS: &str = "a.consumer.isolation.level=read_committed\nreplication.factor=-1\n";
+
 /// The number of attempts to translate a phase's offsets, and the timeout per attempt.
 const TRANSLATION_ATTEMPTS: usize = 10;
 const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,19 +39,20 @@ async fn both_mirror_makers_produce_the_same_target() {
     let clients = Clients { root: tooling::root().to_owned(), cache };
     for seed in seeds(2).map(SeedGuard) {
         println!("seed {}: Apache's MirrorMaker", seed.0);
-        replicate(seed.0, || clients.mirror_maker().expect("Apache's MirrorMaker")).await;
+        replicate(seed.0, OTTLA_DEFAULTS, || clients.mirror_maker().expect("Apache's MirrorMaker"))
+            .await;
         println!("seed {}: Ottla's MirrorMaker", seed.0);
-        replicate(seed.0, MirrorMaker::command).await;
+        replicate(seed.0, "", MirrorMaker::command).await;
     }
 }
 
-async fn replicate(seed: u64, command: impl Fn() -> Command) {
+async fn replicate(seed: u64, defaults: &str, command: impl Fn() -> Command) {
     let a = Node::start_with(&[AUTHORIZER, SUPER_USER]);
     let b = Node::start_with(&[AUTHORIZER, SUPER_USER]);
     let mut input = Input::new(&a, seed);
     let settings = input.settings();
     let start = |host: &str| {
-        let settings = format!("{FAST_START}{settings}{}", exactly_once_on(host).0);
+        let settings = format!("{FAST_START}{defaults}{settings}{}", exactly_once_on(host).0);
         MirrorMaker::run(command(), &file(&a.address, &b.address, &settings))
     };
 

@@ -88,6 +88,7 @@ async fn a_denied_group_or_topic_does_not_stop_the_others() {
         })
         .await;
     }
+    maker.wait_for_log("not all topics are replicated").await;
     maker.wait_for_log(groups[1]).await;
     maker.wait_for_log(groups[2]).await;
 }

@@ -8,6 +8,7 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{
     Acl, AclOperation, AclPermission, OffsetAndMetadata, PatternType, ResourceType,
 };
+use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tempfile::TempDir;
 
 use crate::node::{Node, ottla};
@@ -86,7 +87,7 @@ impl Drop for MirrorMaker {
 pub fn file(a: &str, b: &str, settings: &str) -> String {
     format!(
         "clusters=a, b\na.bootstrap.servers={a}\nb.bootstrap.servers={b}\na->b.enabled=true\n\
-         replication.factor=1\ncheckpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\n\
+         checkpoints.topic.replication.factor=1\nheartbeats.topic.replication.factor=1\n\
          offset-syncs.topic.replication.factor=1\noffset.storage.replication.factor=1\n\
          status.storage.replication.factor=1\nconfig.storage.replication.factor=1\n\
          offset.storage.partitions=1\nstatus.storage.partitions=1\n\
@@ -105,7 +106,7 @@ pub fn exactly_once_on(host: &str) -> (String, String) {
     let address = free.local_addr().expect("the socket is bound").to_string();
     let settings = format!(
         "tasks.max=4\nemit.heartbeats.enabled=false\nb.exactly.once.source.support=enabled\n\
-         a.consumer.isolation.level=read_committed\ndedicated.mode.enable.internal.rest=true\n\
+         dedicated.mode.enable.internal.rest=true\n\
          listeners=http://{address}\n"
     );
     (settings, address)
@@ -166,4 +167,18 @@ pub async fn committed_offset(node: &Node, group: &str, partition: &TopicPartiti
     let listed = node.admin().list_group_offsets(group, None).await.ok()?;
     let (_, committed) = listed.into_iter().find(|(listed, _)| listed == partition)?;
     Some(committed.ok()??.offset)
+}
+
+/// Writes a record to partition 0 in a transaction that is aborted.
+pub async fn write_aborted(node: &Node, topic: &str) {
+    let config = ProducerConfig {
+        transactional_id: Some("aborting".to_owned()),
+        ..ProducerConfig::new(&node.address)
+    };
+    let producer = Producer::new(config).expect("the config is valid");
+    producer.init_transactions().await.expect("the producer initializes");
+    producer.begin_transaction().expect("the transaction begins");
+    let delivery = producer.send(ProducerRecord::new(topic, "aborted").with_partition(0)).await;
+    delivery.expect("the record is queued").await.expect("the write succeeds");
+    producer.abort_transaction().await.expect("the abort succeeds");
 }

@@ -18,7 +18,7 @@ async fn topics_named_internal_are_replicated_and_only_ignored_keys_get_warnings
         a.write(topic, 0, 0..1).await;
     }
     let settings = "emit.heartbeats.enabled=false\ntasks.max=2\nadmin.timeout.ms=90000\n\
-                    a->b.producer.override.linger.ms=1\ntopics.blacklist=audit.*";
+                    a->b.producer.override.linger.ms=1\ntopics.exlude=audit.*";
     let maker = MirrorMaker::start(&a, &b, settings);
     for topic in topics {
         read_until(&b, &format!("a.{topic}"), 0, |records| !records.is_empty()).await;
@@ -28,7 +28,7 @@ async fn topics_named_internal_are_replicated_and_only_ignored_keys_get_warnings
         .lines()
         .filter(|line| line.contains("ignored") || line.contains("unknown setting"))
         .collect();
-    assert!(matches!(warnings[..], [only] if only.contains("hint: use topics.exclude")), "{log}");
+    assert!(matches!(warnings[..], [only] if only.contains("did you mean topics.exclude")), "{log}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

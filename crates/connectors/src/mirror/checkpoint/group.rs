@@ -1,15 +1,17 @@
 //! Replicates one consumer group's offsets: reads them on the source cluster, translates them, and
 //! writes them to the target cluster.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ottla_client::admin::{CommittedOffset, OffsetAndMetadata};
-use ottla_client::{Admin, ApiError, Error, ErrorCode, TopicPartition};
+use ottla_client::cluster::Topics;
+use ottla_client::{Admin, ApiError, Error, ErrorCode, TopicPartition, Uuid};
 use ottla_connect_api::SourceRecord;
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_warnings as warnings;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
@@ -17,6 +19,7 @@ use tokio::time::{Instant, sleep};
 use super::INTERVAL_MIN;
 use crate::mirror::formats::Checkpoint;
 use crate::mirror::offsets;
+use crate::mirror::problems::Problems;
 use crate::mirror::settings::{MirrorConfig, NameFilter};
 use crate::mirror::translation::OffsetTranslator;
 
@@ -56,44 +59,49 @@ impl GroupReplicator {
     }
 
     async fn emit_in_each_round(&self, group: &str, mut rounds: watch::Receiver<()>) {
-        let mut untranslated = BTreeSet::new();
+        let mut failures = Problems::retrying();
+        let mut untranslated = Problems::conditions();
         loop {
-            if let Err(error) = self.emit(group, &mut untranslated).await {
-                tracing::warn!(group, %error, "cannot read the offsets of a group on the source cluster, will retry");
-            }
+            let error = self.emit(group, &mut untranslated).await.err();
+            failures.set(error.map(|error| {
+                format!("cannot read the offsets of group {group} on the source cluster: {error}")
+            }));
             if rounds.changed().await.is_err() {
                 return;
             }
         }
     }
 
-    /// Hands the worker a checkpoint for each offset that has changed. `untranslated` holds the
-    /// partitions for which an untranslatable rewind has already been logged.
-    async fn emit(
-        &self,
-        group: &str,
-        untranslated: &mut BTreeSet<TopicPartition>,
-    ) -> Result<(), Error> {
+    /// Hands the worker a checkpoint for each offset that has changed, and reports the offsets that
+    /// cannot be translated.
+    async fn emit(&self, group: &str, untranslated: &mut Problems) -> Result<(), Error> {
+        let mut offsets = self.source.list_group_offsets(group, None).await?;
+        offsets.retain(|(partition, _)| self.topics.matches(&partition.topic));
+        // The topic IDs are read after the offsets, so that an offset in a recreated topic is never
+        // translated with the deleted topic's syncs.
+        let mut names: Vec<&str> = offsets.iter().map(|(key, _)| &*key.topic).collect();
+        names.dedup();
+        let image =
+            self.source.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
         let mut checkpoints = Vec::new();
-        for (partition, committed) in self.source.list_group_offsets(group, None).await? {
-            if !self.topics.matches(&partition.topic) {
-                continue;
-            }
-            match committed {
+        let mut problems = Vec::new();
+        for (partition, committed) in offsets {
+            let Some(topic) = image.topic(&partition.topic) else { continue };
+            let translated = match committed {
                 Ok(Some(committed)) => {
-                    checkpoints.extend(self.new_checkpoint(
-                        group,
-                        &partition,
-                        committed,
-                        untranslated,
-                    ));
+                    self.new_checkpoint(group, &partition, topic.topic_id, committed)
                 }
-                Ok(None) => {}
-                Err(error) => {
-                    tracing::warn!(group, %partition, %error, "cannot read an offset on the source cluster, will retry");
-                }
+                Ok(None) => continue,
+                Err(error) => Err(error.to_string()),
+            };
+            match translated {
+                Ok(checkpoint) => checkpoints.extend(checkpoint),
+                Err(reason) => problems.push(format!(
+                    "the offset of group {group} in {partition} cannot be translated: {reason}"
+                )),
             }
         }
+        untranslated.set(problems);
         if checkpoints.is_empty() {
             return Ok(());
         }
@@ -111,21 +119,27 @@ impl GroupReplicator {
         &self,
         group: &str,
         partition: &TopicPartition,
+        topic_id: Uuid,
         committed: CommittedOffset,
-        untranslated: &mut BTreeSet<TopicPartition>,
-    ) -> Option<Checkpoint> {
-        let downstream = self.translator.lock().translate(partition, committed.offset);
+    ) -> Result<Option<Checkpoint>, String> {
+        let translator = self.translator.lock();
+        if !translator.has_syncs(partition, topic_id) {
+            return Ok(None);
+        }
+        let downstream = translator.translate(partition, committed.offset);
+        drop(translator);
         let target_partition = self.target_partition(partition);
         let emitted = self.emitted.lock();
         let previous = emitted.get(group).and_then(|emitted| emitted.get(&target_partition));
         let Some(downstream) = downstream else {
-            let is_rewound = previous.is_some_and(|previous| committed.offset < previous.upstream);
-            if is_rewound && untranslated.insert(partition.clone()) {
-                tracing::warn!(group, %partition, "the group was rewound on the source cluster to an offset that cannot be translated; hint: reset its offset on the target cluster");
+            // Compaction removes old syncs, but an earlier checkpoint skips no records.
+            if previous.is_some_and(|previous| previous.upstream <= committed.offset) {
+                return Ok(None);
             }
-            return None;
+            return Err("it is before the oldest offset sync; hint: reset the offset on the \
+                        target cluster"
+                .to_owned());
         };
-        untranslated.remove(partition);
         let checkpoint = Checkpoint {
             group: group.to_owned(),
             partition: target_partition,
@@ -133,7 +147,7 @@ impl GroupReplicator {
             downstream,
             metadata: committed.metadata,
         };
-        supersedes(&checkpoint, previous).then_some(checkpoint)
+        Ok(supersedes(&checkpoint, previous).then_some(checkpoint))
     }
 
     /// Returns a source partition's name on the target cluster.
@@ -165,41 +179,63 @@ impl GroupReplicator {
 
     async fn commit_periodically(&self, group: &str, mut synced: GroupCheckpoints) {
         let Some(interval) = self.config.interval("sync.group.offsets") else { return };
+        let mut failures = Problems::retrying();
         let mut started = Instant::now();
         loop {
             sleep(interval.saturating_sub(started.elapsed()).max(INTERVAL_MIN)).await;
             started = Instant::now();
-            if let Err(error) = self.commit(group, &mut synced).await {
-                tracing::warn!(group, %error, "cannot commit the offsets of a group on the target cluster, will retry");
-            }
+            let errors = self.commit(group, &mut synced).await.unwrap_or_else(|error| {
+                vec![format!("cannot commit offsets on the target cluster: {error}")]
+            });
+            failures.set(errors.iter().map(|error| format!("group {group}: {error}")));
         }
     }
 
     /// Commits a group's checkpoints on the target cluster, unless the group has members there.
-    async fn commit(&self, group: &str, synced: &mut GroupCheckpoints) -> Result<(), Error> {
-        let Some(checkpoints) = self.emitted.lock().get(group).cloned() else { return Ok(()) };
+    /// Returns a message for each partition that failed.
+    async fn commit(
+        &self,
+        group: &str,
+        synced: &mut GroupCheckpoints,
+    ) -> Result<Vec<String>, Error> {
+        let mut failures = Vec::new();
+        let Some(checkpoints) = self.emitted.lock().get(group).cloned() else {
+            return Ok(failures);
+        };
         if !self.is_idle_on_target(group).await? {
             tracing::debug!(
                 group,
                 "offsets not committed: the group has members on the target cluster"
             );
-            return Ok(());
+            return Ok(failures);
         }
         // A request for all partitions would omit the topics that cannot be described, instead of reporting an error.
         let partitions: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
         let committed = self.target.list_group_offsets(group, Some(&partitions)).await?;
+        failures.extend(committed.iter().filter_map(|(partition, committed)| {
+            let error = committed.as_ref().err()?;
+            Some(format!("cannot read an offset on the target cluster for {partition}: {error}"))
+        }));
         let offsets = offsets_to_commit(group, &checkpoints, synced, committed);
         if offsets.is_empty() {
-            return Ok(());
+            return Ok(failures);
         }
         for (partition, outcome) in self.target.alter_group_offsets(group, &offsets).await? {
-            if let Err(error) = outcome {
-                tracing::warn!(group, %partition, %error, "cannot commit an offset on the target cluster, will retry");
-            } else if let Some(checkpoint) = checkpoints.get(&partition) {
-                synced.insert(partition, checkpoint.clone());
+            match outcome {
+                Ok(()) => {
+                    warnings::resolve(&rewind_subject(group, &partition));
+                    if let Some(checkpoint) = checkpoints.get(&partition) {
+                        synced.insert(partition, checkpoint.clone());
+                    }
+                }
+                // The group has members after all. A streams group is not described above.
+                Err(error) if error.code == ErrorCode::UnknownMemberId => {}
+                Err(error) => failures.push(format!(
+                    "cannot commit an offset on the target cluster for {partition}: {error}"
+                )),
             }
         }
-        Ok(())
+        Ok(failures)
     }
 
     async fn is_idle_on_target(&self, group: &str) -> Result<bool, Error> {
@@ -240,13 +276,8 @@ fn offsets_to_commit(
     let mut offsets = Vec::new();
     for (partition, committed) in committed {
         let Some(checkpoint) = checkpoints.get(&partition) else { continue };
-        let target_offset = match committed {
-            Ok(committed) => committed.map(|committed| committed.offset),
-            Err(error) => {
-                tracing::warn!(group, %partition, %error, "cannot read an offset on the target cluster, will retry");
-                continue;
-            }
-        };
+        let Ok(committed) = committed else { continue };
+        let target_offset = committed.map(|committed| committed.offset);
         match sync_action(checkpoint, synced.get(&partition), target_offset) {
             SyncAction::Commit => {
                 let offset = OffsetAndMetadata {
@@ -261,12 +292,21 @@ fn offsets_to_commit(
                 synced.insert(partition, checkpoint.clone());
             }
             SyncAction::SkipRewind => {
-                tracing::warn!(group, %partition, "the group was rewound on the source cluster, but keeps its offset on the target cluster, which is not the one that MirrorMaker last committed; hint: reset the offset on the target cluster");
+                let message = format!(
+                    "group {group} was rewound on the source cluster, but keeps its offset in \
+                     {partition} on the target cluster, which is not the one that MirrorMaker last \
+                     committed; hint: reset the offset on the target cluster"
+                );
+                warnings::warn(&rewind_subject(group, &partition), message);
                 synced.insert(partition, checkpoint.clone());
             }
         }
     }
     offsets
+}
+
+fn rewind_subject(group: &str, partition: &TopicPartition) -> String {
+    format!("rewind of {group} in {partition}")
 }
 
 /// The effect of a checkpoint on the group's offset on the target cluster.
