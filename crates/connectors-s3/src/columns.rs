@@ -83,16 +83,20 @@ fn has_text_keys(schema: &Schema) -> bool {
 }
 
 /// Converts a struct to a row, without checking the values against their columns.
-pub fn row(value: &Value) -> Result<Vec<parquet::Value>, ConnectError> {
+pub fn row(value: &Value, keeps_nulls: bool) -> Result<Vec<parquet::Value>, ConnectError> {
     let Value::Struct(fields) = value else {
         return Err(ConnectError::data(
             "Parquet requires structs with a schema, and the record has none",
         ));
     };
-    fields.fields().map(|(field, value)| cell(Some(&field.schema), value)).collect()
+    fields.fields().map(|(field, value)| cell(Some(&field.schema), value, keeps_nulls)).collect()
 }
 
-fn cell(schema: Option<&Schema>, value: &Value) -> Result<parquet::Value, ConnectError> {
+fn cell(
+    schema: Option<&Schema>,
+    value: &Value,
+    keeps_nulls: bool,
+) -> Result<parquet::Value, ConnectError> {
     use parquet::Value as Cell;
     let schema =
         schema.ok_or_else(|| ConnectError::data("a list or map has no schema for its elements"))?;
@@ -101,7 +105,8 @@ fn cell(schema: Option<&Schema>, value: &Value) -> Result<parquet::Value, Connec
     };
     Ok(match value {
         Value::Null => match &schema.default {
-            Some(default) if !schema.optional && !default.is_null() => cell(Some(schema), default)?,
+            _ if schema.optional && keeps_nulls => Cell::Null,
+            Some(default) if !default.is_null() => cell(Some(schema), default, keeps_nulls)?,
             _ => Cell::Null,
         },
         Value::Int8(number) => Cell::Int((*number).into()),
@@ -125,16 +130,19 @@ fn cell(schema: Option<&Schema>, value: &Value) -> Result<parquet::Value, Connec
         Value::Date(ms) if schema.is(logical::DATE) => Cell::Int(int(ms.div_euclid(DAY_MS))?),
         Value::Date(ms) if schema.is(logical::TIME) => Cell::Int(int(*ms)?),
         Value::Date(ms) => Cell::Long(*ms),
-        Value::Struct(_) => Cell::Struct(row(value)?),
+        Value::Struct(_) => Cell::Struct(row(value, keeps_nulls)?),
         Value::Array(items) => Cell::List(
             items
                 .iter()
-                .map(|item| cell(schema.element.as_deref(), item))
+                .map(|item| cell(schema.element.as_deref(), item, keeps_nulls))
                 .collect::<Result<_, _>>()?,
         ),
         Value::Map(entries) => {
             let entry = |(key, value): &(Value, Value)| {
-                Ok((cell(schema.key.as_deref(), key)?, cell(schema.element.as_deref(), value)?))
+                Ok((
+                    cell(schema.key.as_deref(), key, keeps_nulls)?,
+                    cell(schema.element.as_deref(), value, keeps_nulls)?,
+                ))
             };
             let entries: Vec<_> = entries.iter().map(entry).collect::<Result<_, ConnectError>>()?;
             if has_text_keys(schema) {

@@ -25,6 +25,8 @@ pub struct SinkConfig {
     /// The objects that make up a file, and their formats.
     pub parts: Vec<(Part, Format)>,
     pub partitioner: Partitioner,
+    /// The topics that name directories. Empty if a regular expression or a transform chooses them.
+    pub known_topics: Vec<String>,
     pub rotation: Rotation,
     pub compatibility: Compatibility,
     pub on_null: OnNull,
@@ -78,6 +80,7 @@ impl SinkConfig {
         Ok(Self {
             parts,
             partitioner,
+            known_topics: known_topics(properties),
             rotation,
             compatibility: Compatibility::from_name(&settings.string("schema.compatibility")),
             on_null: on_null(properties, settings)?,
@@ -93,6 +96,14 @@ impl SinkConfig {
     pub fn stem(&self, prefix: &str, offset: i64) -> String {
         format!("{prefix}{offset:0width$}", width = self.offset_digits)
     }
+}
+
+fn known_topics(properties: &Properties) -> Vec<String> {
+    let list = |key: &str| -> Vec<String> {
+        let items = properties.get(key).map_or("", String::as_str).split(',').map(str::trim);
+        items.filter(|item| !item.is_empty()).map(str::to_owned).collect()
+    };
+    if list("transforms").is_empty() { list("topics") } else { Vec::new() }
 }
 
 fn on_null(properties: &Properties, settings: &Settings) -> Result<OnNull, ConnectError> {

@@ -1,9 +1,12 @@
 //! The S3 sink connector, which validates its configuration and starts tasks.
 
+use std::sync::Arc;
+
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
-use ottla_object_store::Environment;
+use ottla_object_store::{Environment, ObjectStore};
 
+use crate::access;
 use crate::config::{SinkConfig, store_settings};
 use crate::keys::{CUSTOMER_KEY, definition};
 use crate::task::S3Task;
@@ -18,6 +21,15 @@ impl S3Sink {
     #[must_use]
     pub fn new(environment: Environment) -> Self {
         Self { environment }
+    }
+
+    fn open(
+        &self,
+        properties: &Properties,
+    ) -> Result<(SinkConfig, Arc<dyn ObjectStore>), ConnectError> {
+        let settings = definition().parse(properties)?;
+        let store = store_settings(properties, &settings, &self.environment)?.open();
+        Ok((SinkConfig::new(properties, &settings)?, store.map_err(ConnectError::config)?))
     }
 }
 
@@ -74,11 +86,22 @@ impl SinkConnector for S3Sink {
         properties: &'a Properties,
     ) -> BoxFuture<'a, Result<Box<dyn SinkTask>, ConnectError>> {
         Box::pin(async move {
-            let settings = definition().parse(properties)?;
-            let store = store_settings(properties, &settings, &self.environment)?.open();
-            let store = store.map_err(ConnectError::config)?;
-            Ok(Box::new(S3Task::new(SinkConfig::new(properties, &settings)?, store))
-                as Box<dyn SinkTask>)
+            let (config, store) = self.open(properties)?;
+            Ok(Box::new(S3Task::new(config, store)) as Box<dyn SinkTask>)
+        })
+    }
+
+    fn preflight<'a>(
+        &'a self,
+        properties: &'a Properties,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let (config, store) = self.open(properties)?;
+            match access::check(&*store, &config).await {
+                Ok(()) => Ok(Vec::new()),
+                Err(error) if error.is_retriable() => Err(error),
+                Err(error) => Ok(vec![("s3.bucket.name".to_owned(), error.message)]),
+            }
         })
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, HashMap};
 
-use ottla_object_store::{ObjectStore, StoreError};
+use ottla_object_store::{Object, ObjectStore, StoreError};
 
 use crate::config::SinkConfig;
 
@@ -48,6 +48,12 @@ impl ExistingObjects {
         }
         Ok(has)
     }
+}
+
+/// Looks up an object. A listing needs no read permission and, unlike HEAD, explains why it was
+/// denied.
+pub async fn find(store: &dyn ObjectStore, key: &str) -> Result<Option<Object>, StoreError> {
+    Ok(store.list(key, None).await?.into_iter().find(|object| object.key == key))
 }
 
 async fn list(

@@ -1,11 +1,13 @@
 //! The output formats. A record is fully encoded before it is appended, so a rejected record leaves
 //! no partial data. Performs no I/O.
 
-use std::io::Write as _;
+use std::io::{Read as _, Write as _};
 use std::mem;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use flate2::Compression;
+use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use md5::{Digest as _, Md5};
 use ottla_connect_api::ConnectError;
@@ -21,10 +23,14 @@ use crate::{columns, keys};
 const GZIP_BYTES: usize = 400 << 10;
 const COLUMN_BYTES: usize = 1 << 10;
 
+/// The maximum size of an Avro block that is read back.
+const AVRO_BLOCK_BYTES_MAX: usize = 64 << 20;
+
 pub struct Format {
     /// For example, `.json.gz`.
     pub extension: String,
     kind: Kind,
+    keeps_nulls: bool,
 }
 
 enum Kind {
@@ -39,7 +45,7 @@ pub enum Encoder {
     Json(Box<JsonConverter>, Option<Compression>),
     Bytes(String, Option<Compression>),
     Avro(Box<AvroEncoder>, avro::Codec),
-    Parquet(parquet::Schema, parquet::Codec),
+    Parquet { schema: parquet::Schema, codec: parquet::Codec, keeps_nulls: bool },
 }
 
 /// An encoded value, for a writer created by the same encoder.
@@ -63,6 +69,7 @@ impl Format {
         properties: &Properties,
         settings: &Settings,
     ) -> Result<Self, ConnectError> {
+        let keeps_nulls = !settings.flag("replace.null.with.default");
         let level = settings.number("s3.compression.level").and_then(|level| level.try_into().ok());
         let gzip = (settings.string("s3.compression.type") == "gzip")
             .then(|| level.map_or_else(Compression::default, Compression::new));
@@ -89,7 +96,7 @@ impl Format {
                     "s3.compression.type is for JSON and bytes, and {key} is neither: see avro.codec and parquet.codec"
                 )));
             }
-            keys::AVRO => (".avro".to_owned(), avro_kind(settings)),
+            keys::AVRO => (".avro".to_owned(), avro_kind(settings, keeps_nulls)),
             _ => {
                 let (infix, codec) =
                     match settings.string("parquet.codec").to_ascii_lowercase().as_str() {
@@ -101,7 +108,7 @@ impl Format {
                 (format!("{infix}.parquet"), Kind::Parquet(codec))
             }
         };
-        Ok(Self { extension, kind })
+        Ok(Self { extension, kind, keeps_nulls })
     }
 
     pub fn is_json(&self) -> bool {
@@ -120,24 +127,26 @@ impl Format {
         Ok(match &self.kind {
             Kind::Json { has_numeric_decimals, gzip } => {
                 let converter = JsonConverter::without_schemas(*has_numeric_decimals);
-                Encoder::Json(Box::new(converter.keeping_nulls(true)), *gzip)
+                Encoder::Json(Box::new(converter.keeping_nulls(self.keeps_nulls)), *gzip)
             }
             Kind::Bytes { separator, gzip } => Encoder::Bytes(separator.clone(), *gzip),
             Kind::Avro { settings, codec } => {
                 Encoder::Avro(Box::new(AvroEncoder::new(settings, schema)?), *codec)
             }
-            Kind::Parquet(codec) => {
-                Encoder::Parquet(columns::schema(schema.map(Arc::as_ref))?, *codec)
-            }
+            Kind::Parquet(codec) => Encoder::Parquet {
+                schema: columns::schema(schema.map(Arc::as_ref))?,
+                codec: *codec,
+                keeps_nulls: self.keeps_nulls,
+            },
         })
     }
 }
 
-fn avro_kind(settings: &Settings) -> Kind {
+fn avro_kind(settings: &Settings, keeps_nulls: bool) -> Kind {
     let flags = ["connect.meta.data", "enhanced.avro.schema.support"]
         .map(|key| (key, settings.flag(key)))
         .into_iter()
-        .chain([("ignore.default.for.nullables", true)]);
+        .chain([("ignore.default.for.nullables", keeps_nulls)]);
     Kind::Avro {
         settings: flags.map(|(key, flag)| (key.to_owned(), flag.to_string())).collect(),
         codec: avro::Codec::from_name(&settings.string("avro.codec")).unwrap_or(avro::Codec::Null),
@@ -166,12 +175,27 @@ impl Encoder {
                 )));
             }
             (Self::Avro(encoder, _), _) => Datum::Bytes(encoder.encode(value)?),
-            (Self::Parquet(schema, _), value) => {
-                let row = columns::row(value)?;
+            (Self::Parquet { schema, keeps_nulls, .. }, value) => {
+                let row = columns::row(value, *keeps_nulls)?;
                 schema.check_row(&row).map_err(|error| ConnectError::data(error.to_string()))?;
                 Datum::Row(row)
             }
         })
+    }
+
+    /// Returns whether `datum` is the first record of an object in this format.
+    pub fn starts_with(&self, object: &Bytes, datum: &Datum) -> bool {
+        match (self, datum) {
+            (_, Datum::Row(row)) => parquet::Reader::new(object.clone())
+                .is_ok_and(|mut rows| matches!(rows.next(), Some(Ok(first)) if first == *row)),
+            (Self::Avro(..), Datum::Bytes(bytes)) => avro::Reader::new(object, AVRO_BLOCK_BYTES_MAX)
+                .is_ok_and(|mut blocks| matches!(blocks.next(), Some(Ok(first)) if first.bytes.starts_with(bytes))),
+            (Self::Json(_, Some(_)) | Self::Bytes(_, Some(_)), Datum::Bytes(bytes)) => {
+                let mut start = vec![0; bytes.len()];
+                GzDecoder::new(&object[..]).read_exact(&mut start).is_ok() && start == *bytes
+            }
+            (_, Datum::Bytes(bytes)) => object.starts_with(bytes),
+        }
     }
 
     /// Starts the object with the given key. Its bytes depend only on the key and the data.
@@ -187,7 +211,7 @@ impl Encoder {
                 *codec,
                 Md5::digest(key).into(),
             )),
-            Self::Parquet(schema, codec) => {
+            Self::Parquet { schema, codec, .. } => {
                 let options = parquet::Options { codec: *codec, ..parquet::Options::default() };
                 Writer::Parquet(Box::new(
                     parquet::Writer::new(schema.clone(), &options).map_err(encoding_error)?,

@@ -185,10 +185,16 @@ fn record_keys() -> Vec<ConfigKey> {
              tolerated.",
         )
         .or("true"),
+        flag(
+            "replace.null.with.default",
+            "Replace null in an optional field with the field's default.",
+        )
+        .or("false"),
         text(
             "schema.compatibility",
             "Which schema versions are projected onto an open file's schema: none with NONE, older \
-             versions with BACKWARD or FULL, newer versions with FORWARD.",
+             versions with BACKWARD or FULL, newer versions with FORWARD. A record that would lose \
+             data is never projected.",
         )
         .or("NONE")
         .check(|name, value| {
@@ -241,6 +247,12 @@ fn rotation_keys() -> Vec<ConfigKey> {
 /// control, proxies and credentials.
 fn unsupported_keys() -> Vec<ConfigKey> {
     let keys = [
+        flag("format.json.schema.enable", "Must be false: JSON objects contain no schemas.")
+            .or("false")
+            .check(|name, value| only(name, value, &["false"], "use AvroFormat to store schemas")),
+        text("mode", "Must be GENERIC: backup envelopes are not supported.")
+            .or("GENERIC")
+            .check(|name, value| checks::one_of_any_case(name, value, &["GENERIC"])),
         text("s3.acl.canned", "Must be empty or private: no ACL is sent.").or("").check(
             |name, value| {
                 only(

@@ -17,6 +17,8 @@
 //! - `partition`: the rounds of one partition, and rotation
 //! - `round`: the files of one round
 //! - `existing`: objects that are already in the bucket
+//! - `identity`: the topic that those objects belong to
+//! - `access`: checks the bucket and the credentials
 //! - `object`: one upload
 //! - `partitioner`, `time`: choose a record's directory; no I/O
 //! - `shape`: encoders for records with the same schemas; no I/O
@@ -24,11 +26,13 @@
 //! - `format`: the output formats; no I/O
 //! - `columns`: converts Connect data to Parquet
 
+mod access;
 mod columns;
 mod config;
 mod connector;
 mod existing;
 mod format;
+mod identity;
 mod keys;
 mod object;
 mod partition;

@@ -6,6 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_object_store::{ObjectStore, StoreError, Upload};
 
 use crate::config::SinkConfig;
+use crate::existing::find;
 use crate::format::{Datum, Encoder, Writer};
 
 /// The part count at which an object is closed. This leaves room for a final row group below S3's
@@ -139,11 +140,10 @@ impl Object {
         Ok(())
     }
 
-    /// Returns the stored object's size. A listing needs no read permission and, unlike HEAD,
-    /// explains why it was denied.
+    /// Returns the stored object's size.
     async fn stored_bytes(&mut self) -> Result<Option<u64>, ConnectError> {
-        let listed = self.store.list(&self.key, None).await.map_err(store_failure)?;
-        Ok(listed.iter().find(|object| object.key == self.key).map(|object| object.bytes))
+        let object = find(&*self.store, &self.key).await.map_err(store_failure)?;
+        Ok(object.map(|object| object.bytes))
     }
 }
 

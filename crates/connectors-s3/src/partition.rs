@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPosition};
 use ottla_object_store::ObjectStore;
 
 use crate::config::SinkConfig;
 use crate::existing::ExistingObjects;
 use crate::format::Datum;
+use crate::identity::Identity;
 use crate::object::{Leftover, Object};
 use crate::round::{Arrival, File, Round};
 use crate::shape::Shape;
@@ -20,6 +21,8 @@ const SHAPES_MAX: usize = 100;
 #[derive(Default)]
 pub struct Partition {
     pub existing: ExistingObjects,
+    /// `None` if the cluster has no topic IDs.
+    pub identity: Option<Identity>,
     open: Option<Round>,
     /// Ended rounds awaiting upload, oldest first. No records are accepted in the meantime, so
     /// there are at most two.
@@ -42,11 +45,22 @@ pub struct RoutedRecord {
 }
 
 impl Partition {
-    /// Resets the state if offsets go backward, as they do when the topic is recreated.
-    pub fn reset_if_rewound(&mut self, offset: i64) {
-        if offset < self.next_offset {
+    /// Resets the state if offsets go backward, as they do when the log was truncated.
+    pub fn reset_if_rewound(&mut self, position: &RecordPosition) {
+        let RecordPosition { topic, partition, offset } = position;
+        if *offset < self.next_offset {
+            ottla_connect_warnings::warn(
+                &format!("rewind of {topic}-{partition}"),
+                format_args!(
+                    "{topic}-{partition} went back to offset {offset}, so later objects are replaced"
+                ),
+            );
             self.end_round();
-            *self = Self { ended: std::mem::take(&mut self.ended), ..Self::default() };
+            *self = Self {
+                ended: std::mem::take(&mut self.ended),
+                identity: self.identity.take(),
+                ..Self::default()
+            };
         }
     }
 

@@ -3,7 +3,7 @@
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, RecordPosition};
+use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::zone::Zone;
 use ottla_java::calendar::DAY_MS;
 
@@ -97,6 +97,22 @@ impl Partitioner {
         })
     }
 
+    /// Returns the prefix of all keys.
+    pub fn top(&self) -> &str {
+        &self.top
+    }
+
+    /// Returns the prefix of a topic's objects.
+    pub fn topic_directory(&self, topic: &str) -> String {
+        format!("{}{topic}{}", self.top, self.directory_delimiter)
+    }
+
+    /// Returns the prefix of a partition's [markers](crate::identity). Query engines skip
+    /// directories that start with an underscore.
+    pub fn marker_directory(&self, key: &SinkPartition) -> String {
+        format!("{}_topic-ids/{}/{}/", self.top, key.topic, key.partition)
+    }
+
     pub fn is_by_time(&self) -> bool {
         matches!(self.directories, DirectoryLayout::Times(_))
     }
@@ -124,11 +140,12 @@ impl Partitioner {
 
     /// Returns the object key up to the offset, such as `topics/t/partition=0/t+0+`. The directory
     /// uses the topic after transforms. The file name uses the original topic, because offsets are
-    /// unique only there.
+    /// unique only there. `topic_id` follows that topic.
     pub fn prefix(
         &mut self,
         record: &ConnectRecord,
         position: &RecordPosition,
+        topic_id: Option<&str>,
         time_ms: Option<i64>,
     ) -> Result<String, ConnectError> {
         let directory = if record.value.value.is_null() {
@@ -138,8 +155,11 @@ impl Partitioner {
         };
         let Self { top, directory_delimiter: slash, name_delimiter: plus, .. } = self;
         let RecordPosition { topic, partition, .. } = position;
-        let prefix =
-            format!("{top}{}{slash}{directory}{slash}{topic}{plus}{partition}{plus}", record.topic);
+        let id = topic_id.map(|id| format!("{plus}{id}")).unwrap_or_default();
+        let prefix = format!(
+            "{top}{}{slash}{directory}{slash}{topic}{id}{plus}{partition}{plus}",
+            record.topic
+        );
         if prefix.len() > PREFIX_BYTES_MAX || !is_key(&prefix) {
             return Err(ConnectError::data(
                 "the record's directory path is too long, has control characters, or has a \

@@ -1,4 +1,7 @@
 //! Projects a value onto another version of its schema. Performs no I/O.
+//!
+//! Version numbers only give the direction. Producers choose them, and change events have the same
+//! version whatever their columns are, so the schemas decide whether a projection keeps all data.
 
 use std::sync::Arc;
 
@@ -21,14 +24,14 @@ impl Compatibility {
         }
     }
 
-    /// Projects a value onto `to`. Returns `None` if its version is not allowed or the schemas are
-    /// incompatible.
+    /// Projects a value onto `to`. Returns `None` if its version is not allowed or `to` cannot
+    /// hold all of the value exactly.
     pub fn project(self, value: &SchemaAndValue, to: &Arc<Schema>) -> Option<SchemaAndValue> {
         let from = value.schema.as_ref()?;
         let belongs = match self {
             Self::None => false,
-            Self::Older => from.version? <= to.version?,
-            Self::Newer => from.version? >= to.version?,
+            Self::Older => from.version? < to.version?,
+            Self::Newer => from.version? > to.version?,
         };
         let projected = if belongs { project(&value.value, from, to)? } else { return None };
         Some(SchemaAndValue::new(Arc::clone(to), projected))
@@ -45,8 +48,7 @@ fn project(value: &Value, from: &Schema, to: &Arc<Schema>) -> Option<Value> {
     }
     let element = |value: &Value| project(value, from.element.as_ref()?, to.element.as_ref()?);
     match (value, to.kind) {
-        (Value::Null, _) if to.optional => Some(Value::Null),
-        (Value::Null, _) => to.default.clone(),
+        (Value::Null, _) => to.optional.then_some(Value::Null),
         // The fields of a recursive struct are not available here.
         _ if to.repeats().is_some() => None,
         (Value::Struct(fields), SchemaType::Struct) => project_struct(fields, to),
@@ -64,11 +66,17 @@ fn project(value: &Value, from: &Schema, to: &Arc<Schema>) -> Option<Value> {
 }
 
 fn project_struct(from: &Struct, to: &Arc<Schema>) -> Option<Value> {
+    let mut kept_count = 0;
     let values = to.fields.iter().map(|field| match from.schema.field(&field.name) {
-        Some((index, schema)) => project(from.values.get(index)?, schema, &field.schema),
+        Some((index, schema)) => {
+            kept_count += 1;
+            project(from.values.get(index)?, schema, &field.schema)
+        }
         None => field.schema.default.clone().or(field.schema.optional.then_some(Value::Null)),
     });
-    Some(Value::Struct(Struct { schema: Arc::clone(to), values: values.collect::<Option<_>>()? }))
+    let values = values.collect::<Option<_>>()?;
+    (kept_count == from.schema.fields.len())
+        .then(|| Value::Struct(Struct { schema: Arc::clone(to), values }))
 }
 
 fn widen(value: &Value, to: SchemaType) -> Option<Value> {
@@ -82,12 +90,13 @@ fn widen(value: &Value, to: SchemaType) -> Option<Value> {
         (Value::Int64(number), _) => *number,
         _ => return None,
     };
+    let fits = |bits: u32| number.unsigned_abs() <= 1 << bits;
     match to {
         SchemaType::Int16 => number.try_into().ok().map(Value::Int16),
         SchemaType::Int32 => number.try_into().ok().map(Value::Int32),
         SchemaType::Int64 => Some(Value::Int64(number)),
-        SchemaType::Float32 => Some(Value::Float32(number as f32)),
-        SchemaType::Float64 => Some(Value::Float64(number as f64)),
+        SchemaType::Float32 if fits(f32::MANTISSA_DIGITS) => Some(Value::Float32(number as f32)),
+        SchemaType::Float64 if fits(f64::MANTISSA_DIGITS) => Some(Value::Float64(number as f64)),
         _ => None,
     }
 }

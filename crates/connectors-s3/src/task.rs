@@ -15,7 +15,9 @@ use ottla_connect_api::{
 use ottla_connectors_common::outbound::Backoff;
 use ottla_object_store::ObjectStore;
 
+use crate::access;
 use crate::config::{OnNull, SinkConfig};
+use crate::identity::Identity;
 use crate::object::store_failure;
 use crate::partition::Partition;
 use crate::round::Arrival;
@@ -35,7 +37,7 @@ pub struct S3Task {
     rejected: Vec<(usize, ConnectError)>,
     /// The growth in memory use since it was last computed.
     grown_bytes: usize,
-    has_warned_of_memory: bool,
+    is_access_checked: bool,
     backoff: Backoff,
     /// Milliseconds since 1970.
     clock: Box<dyn Fn() -> i64 + Send>,
@@ -67,7 +69,7 @@ impl S3Task {
             batch: BTreeMap::new(),
             rejected: Vec::new(),
             grown_bytes: 0,
-            has_warned_of_memory: false,
+            is_access_checked: false,
             clock,
         }
     }
@@ -96,6 +98,10 @@ impl S3Task {
         positions: &[RecordPosition],
         end: Instant,
     ) -> Result<bool, ConnectError> {
+        if !self.is_access_checked {
+            access::check(&*self.store, &self.config).await?;
+            self.is_access_checked = true;
+        }
         for partition in self.partitions.values_mut() {
             if !upload(partition, end).await? {
                 return Ok(false);
@@ -128,17 +134,35 @@ impl S3Task {
         position: &RecordPosition,
         now_ms: i64,
     ) -> Result<Result<(), ConnectError>, ConnectError> {
-        let mut arrival = match arrival(&mut self.config, record, position, now_ms) {
-            Ok(Some(arrival)) => arrival,
-            other => return Ok(other.map(drop)),
-        };
         let store = &self.store;
-        let config = &self.config;
+        let config = &mut self.config;
         let partition = self.partitions.entry(partition_of(position)).or_default();
-        partition.reset_if_rewound(position.offset);
-        let object_exists =
-            partition.existing.contains(&**store, config, &arrival.prefix, position.offset);
-        arrival.object_exists = object_exists.await.map_err(store_failure)?;
+        partition.reset_if_rewound(position);
+        if let Some(identity) = &mut partition.identity {
+            identity.load(&**store, &position.topic).await.map_err(store_failure)?;
+        }
+        // A second pass is needed only if the first name belongs to another topic's object.
+        let arrival = loop {
+            let topic_id = partition
+                .identity
+                .as_ref()
+                .and_then(|identity| identity.id_in_name(position.offset));
+            let mut arrival = match arrival(config, record, position, topic_id, now_ms) {
+                Ok(Some(arrival)) => arrival,
+                other => return Ok(other.map(drop)),
+            };
+            let object_exists =
+                partition.existing.contains(&**store, config, &arrival.prefix, position.offset);
+            arrival.object_exists = object_exists.await.map_err(store_failure)?;
+            let Some(identity) = partition.identity.as_mut().filter(|_| arrival.object_exists)
+            else {
+                break arrival;
+            };
+            let is_renamed = identity.protect(&**store, config, &arrival.prefix, record, position);
+            if !is_renamed.await.map_err(store_failure)? {
+                break arrival;
+            }
+        };
         match partition.route(config, record, &arrival) {
             Ok(routed) => self.grown_bytes += partition.append(store, config, routed, arrival)?,
             Err(error) => return Ok(Err(error)),
@@ -169,11 +193,11 @@ impl S3Task {
                 ended.push(key.clone());
             }
         }
-        if !ended.is_empty() && !std::mem::replace(&mut self.has_warned_of_memory, true) {
-            tracing::warn!(
-                bucket = self.store.url(""),
+        if !ended.is_empty() {
+            ottla_connect_warnings::warn(
+                "memory",
                 "open files hold more than s3.buffer.memory, so they are rotated before \
-                 flush.size; raise s3.buffer.memory or lower s3.part.size"
+                 flush.size; raise s3.buffer.memory or lower s3.part.size",
             );
         }
         ended
@@ -227,11 +251,17 @@ impl SinkTask for S3Task {
         Box::pin(ready(Ok(())))
     }
 
+    fn topic_identified(&mut self, key: &SinkPartition, topic_id: &str) {
+        let identity = Identity::new(topic_id, self.config.partitioner.marker_directory(key));
+        self.partitions.entry(key.clone()).or_default().identity = Some(identity);
+    }
+
     fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
         Box::pin(async move {
             let now_ms = (self.clock)();
             self.partitions.values_mut().for_each(|partition| partition.tick(&self.config, now_ms));
-            if self.partitions.values().any(Partition::has_ended_rounds) {
+            if !self.is_access_checked || self.partitions.values().any(Partition::has_ended_rounds)
+            {
                 self.attempt(&[], &[]).await?;
             }
             Ok(())
@@ -264,6 +294,7 @@ fn arrival(
     config: &mut SinkConfig,
     record: &ConnectRecord,
     position: &RecordPosition,
+    topic_id: Option<&str>,
     now_ms: i64,
 ) -> Result<Option<Arrival>, ConnectError> {
     let needs_time = config.partitioner.is_by_time() || config.rotation.interval_ms.is_some();
@@ -275,7 +306,7 @@ fn arrival(
         (false, _) if needs_time => Some(config.partitioner.time_ms(record, now_ms)?),
         _ => None,
     };
-    let prefix = config.partitioner.prefix(record, position, time_ms)?;
+    let prefix = config.partitioner.prefix(record, position, topic_id, time_ms)?;
     Ok(Some(Arrival { prefix, offset: position.offset, time_ms, now_ms, object_exists: false }))
 }
 

@@ -24,6 +24,7 @@ use crate::task::S3Task;
 mod crashes;
 mod formats;
 mod names;
+mod recreation;
 mod settings;
 
 const PARTITIONER: &str = "partitioner.class=io.confluent.connect.storage.partitioner";
@@ -60,6 +61,11 @@ impl Sink {
         let task =
             S3Task::with_clock(SinkConfig { part_bytes: 64, ..config }, store.clone(), clock);
         Self { task, store: Arc::clone(store), now_ms, reached }
+    }
+
+    fn with_topic_id(mut self, topic_id: &str) -> Self {
+        self.task.topic_identified(&partition(), topic_id);
+        self
     }
 
     /// Makes one attempt. Returns the offsets of rejected records, or `None` after a transient

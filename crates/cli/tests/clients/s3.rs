@@ -92,9 +92,8 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
         format!("value.converter=io.confluent.connect.avro.AvroConverter\nvalue.converter.{url}");
     let quick_start = sink(&bucket, &converter);
     platform.configure("s3-sink", &quick_start);
-    let names =
-        [0, 3, 6].map(|offset| format!("s3_topic/partition=0/s3_topic+0+000000000{offset}.avro"));
-    let objects = expect(&bucket, "topics", keys, &names.join(" "));
+    let names = [0, 3, 6].map(|offset| format!("partition=0/s3_topic+0+000000000{offset}.avro"));
+    let objects = expect(&bucket, "topics/s3_topic", keys, &names.join(" "));
     let second = String::from_utf8_lossy(&objects[&names[1]]);
     assert!(second.starts_with("Obj\x01") && second.contains(r#""name":"myrecord""#), "{second}");
     assert!(second.contains("\x0cvalue4\x0cvalue5\x0cvalue6"), "{second}");
@@ -118,6 +117,7 @@ fn quick_start_works_as_pasted_and_no_status_shows_a_secret() {
             |status| status.contains("FAILED"),
         );
         assert!(code == 200 && status.contains(reason), "{code} {status}");
+        assert!(name == "encrypted" || validated.contains(reason), "{validated}");
         for response in [status, validated] {
             assert!(
                 !response.contains("xyzzy") && !response.contains(bucket::SECRET),
@@ -212,9 +212,11 @@ fn each_record_is_stored_once_over_crashes_a_bad_record_and_changing_schemas() {
 
 #[test]
 fn validation_accepts_the_directories_of_confluent_and_reports_invalid_ones() {
+    let Some(bucket) = Bucket::start() else { return };
     let platform = Platform::start(&[]);
-    let base = "connector.class=io.confluent.connect.s3.S3SinkConnector
-        topics=t\ns3.bucket.name=bucket\nflush.size=1\npartition.duration.ms=1000
+    // Validation lists the bucket, so the server must be ready.
+    expect(&bucket, "raw", keys, "");
+    let base = "topics=t\nflush.size=1\npartition.duration.ms=1000
         format.class=io.confluent.connect.s3.format.json.JsonFormat
         partitioner.class=io.confluent.connect.storage.partitioner.TimeBasedPartitioner";
     for (settings, error_count) in [
@@ -222,9 +224,34 @@ fn validation_accepts_the_directories_of_confluent_and_reports_invalid_ones() {
         ("topics.dir=raw/..\npath.format=YYYY", 1),
         ("path.format=year=YYYY", 1),
     ] {
-        let body = json("s3", &format!("{base}\n{settings}"));
+        let body = json("s3", &sink(&bucket, &format!("{base}\n{settings}")));
         let path = "/connector-plugins/S3Sink/config/validate";
         let (_, response) = platform.worker().send("PUT", path, Some(&body));
         assert!(response.contains(&format!(r#""error_count":{error_count},"#)), "{settings}");
     }
+}
+
+#[test]
+fn a_recreated_topic_does_not_overwrite_the_archive() {
+    let Some(bucket) = Bucket::start() else { return };
+    let platform = Platform::start(&["rows"]);
+    let runtime = Runtime::new().expect("the runtime starts");
+    let recreate = |ids| {
+        runtime.block_on(platform.node.delete("rows"));
+        runtime.block_on(platform.node.create("rows", 1));
+        platform.write("rows", rows(ids));
+    };
+    let settings = "topics=rows\nformat.class=io.confluent.connect.s3.format.json.JsonFormat
+        consumer.override.allow.auto.create.topics=false";
+    platform.write("rows", rows(0..3));
+    platform.configure("rows", &sink(&bucket, settings));
+    expect_rows(&bucket, 3);
+    recreate(3..9);
+    expect_rows(&bucket, 9);
+
+    platform.worker().send("PUT", "/connectors/rows/stop", None);
+    platform.worker().wait_for_states("rows", "STOPPED");
+    recreate(9..18);
+    platform.worker().send("PUT", "/connectors/rows/resume", None);
+    expect_rows(&bucket, 18);
 }

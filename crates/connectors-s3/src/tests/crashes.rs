@@ -1,6 +1,7 @@
 //! Tests that each record is stored exactly once despite failures.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use super::*;
 
@@ -17,15 +18,21 @@ impl Rng {
     }
 }
 
+fn layout(padding: u64) -> String {
+    format!(
+        "{PARTITIONER}.FieldPartitioner partition.field.name=kind filename.offset.zero.pad.width={padding}"
+    )
+}
+
 /// Starts a task whose rotation settings differ from its predecessor's.
 fn start(store: &Arc<MemoryStore>, rng: &mut Rng, padding: u64, committed: i64) -> Sink {
     let settings = format!(
-        "{PARTITIONER}.FieldPartitioner partition.field.name=kind rotate.schedule.interval.ms=1000
-        filename.offset.zero.pad.width={padding} flush.size={} schema.compatibility={}",
+        "{} rotate.schedule.interval.ms=1000 flush.size={} schema.compatibility={}",
+        layout(padding),
         1 + rng.below(25),
         ["NONE", "BACKWARD"][rng.below(2) as usize]
     );
-    Sink::on(store, &settings, committed)
+    Sink::on(store, &settings, committed).with_topic_id("new")
 }
 
 async fn run(seed: u64) {
@@ -38,6 +45,14 @@ async fn run(seed: u64) {
             _ => record(id, 1 + rng.below(2) as i32, ["a", "a", "b"][rng.below(3) as usize]),
         })
         .collect();
+    // Two runs in three follow a deleted topic, which was archived with or without markers.
+    let mut old = Sink::on(&store, &format!("{} flush.size=5", layout(padding)), 0);
+    if seed % 3 == 1 {
+        old = old.with_topic_id("old");
+    }
+    let old_count = [0, 50, 50][seed as usize % 3];
+    old.put(plain(RECORDS..RECORDS + old_count)).await;
+    tokio::time::advance(Duration::from_secs(1)).await;
     store.set_faults(Faults { lost_request: 25, lost_response: 25, ..Faults::default() });
     let mut committed = 0;
     let mut batch_length = 0;
@@ -64,6 +79,7 @@ async fn run(seed: u64) {
             }
             4 => {
                 sink.task.assigned(&[partition()], &[partition()]).await.unwrap();
+                sink = sink.with_topic_id("new");
                 sink.reached = committed;
                 batch_length = 0;
             }
@@ -78,10 +94,10 @@ async fn run(seed: u64) {
     assert!(rejected.iter().copied().eq((16..RECORDS).step_by(17)), "{rejected:?}");
     ids.extend(rejected);
     ids.sort_unstable();
-    assert!(ids.into_iter().eq(0..RECORDS), "{:#?}", sink.objects().await);
+    assert!(ids.into_iter().eq(0..RECORDS + old_count), "{:#?}", store.keys());
 }
 
-#[tokio::test]
+#[tokio::test(start_paused = true)]
 async fn each_record_is_stored_once_across_crashes_failures_and_reconfiguration() {
     for seed in 0..30 {
         println!("seed {seed}");
@@ -111,7 +127,7 @@ async fn zombie_task_does_not_overwrite_a_larger_object() {
 }
 
 #[tokio::test]
-async fn recreated_topic_rotates_the_open_files() {
+async fn truncated_log_rotates_the_open_files() {
     let mut sink = Sink::new("");
     sink.put(plain(0..7)).await;
     sink.reached = 0;

@@ -111,3 +111,39 @@ async fn parquet_has_logical_types_and_rejects_non_structs() {
     let counts = Cell::List(vec![Cell::Struct(vec![Cell::Int(1), Cell::Int(2)])]);
     assert_eq!(Vec::from_iter(reader), [Ok(vec![Cell::Int(-1), Cell::Decimal(-150), counts])]);
 }
+
+#[tokio::test]
+async fn a_projection_never_changes_or_drops_a_value() {
+    let number = |name, value| (name, Schema::optional(SchemaType::Int32), value);
+    let with_default = Schema { default: Some(Value::Int32(7)), ..Schema::new(SchemaType::Int32) };
+    let float = ("a", Schema::new(SchemaType::Float32), Value::Float32(0.0));
+    let cases = [
+        (number("a", Value::Null), number("b", Value::Int32(1)), r#"{"b":1}"#),
+        (("a", with_default, Value::Int32(1)), number("a", Value::Null), r#"{"a":null}"#),
+        (float, number("a", Value::Int32(16_777_217)), r#"{"a":16777217}"#),
+    ];
+    for (mode, version) in [("BACKWARD", 1), ("BACKWARD", 2), ("FORWARD", 2), ("FORWARD", 3)] {
+        for (first, second, expected) in cases.clone() {
+            let mut sink = Sink::new(&format!("flush.size=2 schema.compatibility={mode}"));
+            let second = record_of(version, vec![second]);
+            sink.put([record_of(2, vec![first]), second.clone(), second]).await;
+            let stored = sink.text("topics/t/partition=0/t+0+0000000001.json").await;
+            assert_eq!(Vec::from_iter(stored.lines()), [expected; 2]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn null_becomes_the_default_only_on_request() {
+    for format in [JSON, AVRO, PARQUET] {
+        let mut counts = Vec::new();
+        for setting in ["", "replace.null.with.default=true"] {
+            let mut sink = Sink::new(&format!(
+                "format.class={format} parquet.codec=none flush.size=1 {setting}"
+            ));
+            sink.put([record(0, 2, "a")]).await;
+            counts.push(sink.text(&sink.store.keys()[0]).await.matches("none").count());
+        }
+        assert!(counts[0] < counts[1], "{format}: {counts:?}");
+    }
+}

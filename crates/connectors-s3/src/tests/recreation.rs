@@ -1,0 +1,40 @@
+//! Tests for topics that are deleted and created again.
+
+use std::time::Duration;
+
+use super::*;
+
+#[tokio::test]
+async fn only_a_recreated_topic_has_its_id_in_object_names() {
+    let store = MemoryStore::new(0, 0);
+    for topic_id in ["A", "A", "B", "B", "C"] {
+        Sink::on(&store, "", 0).with_topic_id(topic_id).put(plain(0..3)).await;
+    }
+    let keys = [
+        "topics/_topic-ids/t/0/A",
+        "topics/_topic-ids/t/0/B.0",
+        "topics/_topic-ids/t/0/C.0",
+        "topics/t/partition=0/t+0+0000000000.json",
+        "topics/t/partition=0/t+B+0+0000000000.json",
+        "topics/t/partition=0/t+C+0+0000000000.json",
+    ];
+    assert_eq!(store.keys(), keys);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_object_without_a_marker_is_replaced_only_by_the_same_records() {
+    let gzip = format!("{JSON} s3.compression.type=gzip");
+    for format in [JSON, &gzip, AVRO, PARQUET] {
+        for (ids, time_ms, object_count) in [(0..3, 0, 1), (5..8, 0, 2), (0..3, 3_600_000, 2)] {
+            let store = MemoryStore::new(0, 0);
+            let settings = format!("format.class={format}");
+            Sink::on(&store, &settings, 0).put(plain(0..3)).await;
+            tokio::time::advance(Duration::from_secs(1)).await;
+            let records =
+                plain(ids).map(|record| ConnectRecord { timestamp: Some(time_ms), ..record });
+            Sink::on(&store, &settings, 0).with_topic_id("A").put(records).await;
+            let objects = store.list("topics/t/", None).await.unwrap();
+            assert_eq!(objects.len(), object_count, "{objects:?}");
+        }
+    }
+}
