@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -9,6 +10,7 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter, TopicHeader};
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
 use ottla_connect_api::{BoxFuture, ConnectError};
+use ottla_connect_warnings as warnings;
 use ottla_registry::rules::FAILED_RULE_HEADER;
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 use ottla_serializers::framing::Framed;
@@ -80,6 +82,18 @@ pub trait Format: Send + Sync + Sized + 'static {
         schema: Option<&Arc<Schema>>,
         data: &[u8],
     ) -> Result<Value, ConnectError>;
+
+    /// Like [`read`](Self::read), but also returns whether the data has members that the value
+    /// lacks because the schema does not declare them.
+    fn read_declared(
+        &self,
+        writer: &ParsedSchema,
+        path: &[usize],
+        schema: Option<&Arc<Schema>>,
+        data: &[u8],
+    ) -> Result<(Value, bool), ConnectError> {
+        Ok((self.read(writer, path, schema, data)?, false))
+    }
 }
 
 /// A cached schema for serialization.
@@ -107,6 +121,7 @@ struct Reader {
     schema: ReaderSchema,
     version: Option<i32>,
     connect_schemas: Mutex<HashMap<Vec<usize>, Option<Arc<Schema>>>>,
+    has_reported_undeclared: AtomicBool,
 }
 
 /// The converter for a given format.
@@ -172,13 +187,18 @@ impl<F: Format> RegistryConverter<F> {
                 found => resolved = found,
             }
         }
+        let subject = format!("the schema for {}", self.describe(topic));
         if let (Err(error), Some(known)) = (&resolved, self.writer(topic, schema))
             && error.is_outage()
         {
-            tracing::warn!(%error, topic, "cannot refresh the schema; using the cached schema");
+            warnings::warn(
+                &subject,
+                format_args!("cannot refresh {subject}, so the cached schema is used: {error}"),
+            );
             *known.looked_up_at.lock() = Instant::now();
             return Ok(());
         }
+        warnings::resolve(&subject);
         let found = Mutex::new(Instant::now());
         let topic = topic.to_owned();
         let connect = schema.cloned();
@@ -197,13 +217,24 @@ impl<F: Format> RegistryConverter<F> {
         let failed = |error: Error| self.failed("deserialize", topic, &error);
         let schema = self.reading.find(&self.registry, topic, id).await.map_err(failed)?;
         let version = schema.version(&self.registry).await.map_err(failed)?;
-        let reader = Reader { schema, version, connect_schemas: Mutex::default() };
+        let reader = Reader {
+            schema,
+            version,
+            connect_schemas: Mutex::default(),
+            has_reported_undeclared: AtomicBool::new(false),
+        };
         let mut readers = self.readers.lock();
         if readers.values().map(HashMap::len).sum::<usize>() >= SCHEMAS_MAX {
             readers.clear();
         }
         readers.entry(topic.to_owned()).or_default().insert(id, Arc::new(reader));
         Ok(())
+    }
+
+    /// Names the data that this converter handles in a topic.
+    fn describe(&self, topic: &str) -> String {
+        let part = if matches!(self.field, Field::Key) { "keys" } else { "values" };
+        format!("the {part} of topic {topic}")
     }
 
     fn failed(&self, operation: &str, topic: &str, error: &Error) -> ConnectError {
@@ -351,7 +382,16 @@ impl<F: Format> Converter for RegistryConverter<F> {
                 schema
             }
         };
-        let value = self.format.read(parsed, &path, schema.as_ref(), data)?;
+        let (value, has_undeclared) =
+            self.format.read_declared(parsed, &path, schema.as_ref(), data)?;
+        if has_undeclared && !reader.has_reported_undeclared.swap(true, Ordering::Relaxed) {
+            let message = format!(
+                "{} have members that their schema does not declare, which are left out; hint: add \
+                 the members to the schema",
+                self.describe(topic)
+            );
+            warnings::warn(&message, &message);
+        }
         Ok(SchemaAndValue { schema, value })
     }
 }

@@ -42,6 +42,11 @@ fn common() -> Vec<ConfigKey> {
             "Keep null in fields that have a default.",
         )
         .or("false"),
+        flag(
+            "replace.null.with.default",
+            "true",
+            "If false, has the same effect as ignore.default.for.nullables=true.",
+        ),
         ConfigKey::new(
             "use.latest.version",
             ConfigType::Boolean,
@@ -130,6 +135,7 @@ pub fn check(properties: &Properties) -> Result<(), ConnectError> {
 /// Returns true if null is preserved in fields that have a default.
 pub fn keeps_nulls(properties: &Properties) -> bool {
     is_set(properties, "ignore.default.for.nullables", false)
+        || !is_set(properties, "replace.null.with.default", true)
 }
 
 /// Reads a boolean setting, or returns `default` if it is not set.

@@ -108,19 +108,36 @@ impl Format for JsonSchema {
     fn read(
         &self,
         writer: &ParsedSchema,
-        _path: &[usize],
+        path: &[usize],
         schema: Option<&Arc<Schema>>,
         data: &[u8],
     ) -> Result<Value, ConnectError> {
+        self.read_declared(writer, path, schema, data).map(|(value, _)| value)
+    }
+
+    fn read_declared(
+        &self,
+        writer: &ParsedSchema,
+        _path: &[usize],
+        schema: Option<&Arc<Schema>>,
+        data: &[u8],
+    ) -> Result<(Value, bool), ConnectError> {
         let budget = Budget::for_json(data).map_err(read::too_large)?;
         let Some(schema) = schema else {
-            return value_of_json(None, &Json::parse(data).map_err(ConnectError::data)?);
+            let json = Json::parse(data).map_err(ConnectError::data)?;
+            return Ok((value_of_json(None, &json)?, false));
         };
         // A double would round the digits of a decimal.
         let json = Json::parse_exact(data).map_err(ConnectError::data)?;
         let model = model_of(writer)?;
-        let mut reader = read::Reader { model, keeps_nulls: self.writer.keeps_nulls, budget };
-        reader.value(model.root(), schema, Some(&json), None)
+        let mut reader = read::Reader {
+            model,
+            keeps_nulls: self.writer.keeps_nulls,
+            budget,
+            has_undeclared: false,
+        };
+        let value = reader.value(model.root(), schema, Some(&json), None)?;
+        Ok((value, reader.has_undeclared))
     }
 }
 
@@ -301,6 +318,39 @@ mod tests {
             (numbers, r#"{"a":2}"#, "Struct{a=2}"),
         ] {
             assert_eq!(read(schema, data).as_deref(), Ok(expected), "{schema}");
+        }
+    }
+
+    #[test]
+    fn undeclared_members_are_detected_at_any_depth() {
+        let format = JsonSchema::new(&Properties::new());
+        let text = r#"{"type":"object","properties":{"either":{"anyOf":[
+            {"type":"object","properties":{"a":{"type":"integer"}}},
+            {"type":"object","properties":{"b":{"type":"integer"}}}]}}}"#;
+        let parsed = ParsedSchema::parse(SchemaType::Json, text, &[], true).unwrap();
+        let schema = format.to_connect_schema(&parsed, &[], None).unwrap();
+        for (data, expected) in [
+            ("{}", false),
+            (r#"{"x":1}"#, true),
+            (r#"{"either":{"a":1,"x":1}}"#, true),
+            (r#"{"either":{"a":1,"b":1}}"#, false),
+            (r#"{"either":{"a":1,"b":1,"x":1}}"#, true),
+        ] {
+            let read = format.read_declared(&parsed, &[], schema.as_ref(), data.as_bytes());
+            assert_eq!(read.unwrap().1, expected, "{data}");
+        }
+    }
+
+    #[test]
+    fn either_setting_keeps_nulls() {
+        let schema = Schema { default: Some(Value::Int32(7)), ..Schema::optional(Kind::Int32) };
+        for (name, value, expected) in [
+            ("replace.null.with.default", "true", Json::Integer(7)),
+            ("replace.null.with.default", "false", Json::Null),
+            ("ignore.default.for.nullables", "true", Json::Null),
+        ] {
+            let format = JsonSchema::new(&Properties::from([(name.to_owned(), value.to_owned())]));
+            assert_eq!(format.writer.value(Some(&schema), &Value::Null), Ok(Some(expected)));
         }
     }
 }

@@ -19,6 +19,8 @@ pub struct Reader<'a> {
     pub model: &'a Model,
     pub keeps_nulls: bool,
     pub budget: Budget,
+    /// Whether an object had a member that its schema does not declare.
+    pub has_undeclared: bool,
 }
 
 pub fn too_large(error: TooLarge) -> ConnectError {
@@ -62,12 +64,15 @@ impl Reader<'_> {
         let inside = Around::fields_of(schema, scope);
         match (model.kind(id), json, &schema.element) {
             (Kind::Union { .. }, ..) => self.union(id, schema, json, &inside),
-            (Kind::Record(record), Json::Object(_), _) => {
+            (Kind::Record(record), Json::Object(members), _) => {
+                let mut declared_count = 0;
                 let mut values = Vec::with_capacity(record.fields.len());
                 for (declared, field) in record.fields.iter().zip(&schema.fields) {
                     let member = json.get(&field.name);
+                    declared_count += usize::from(member.is_some());
                     values.push(self.value(declared.id, &field.schema, member, Some(&inside))?);
                 }
+                self.has_undeclared |= declared_count < members.len();
                 Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
             }
             (Kind::Array(item), Json::Array(items), Some(element)) => {
@@ -114,9 +119,19 @@ impl Reader<'_> {
         }
         self.spend(branches.len() * VALUE_BYTES)?;
         let mut values = vec![Value::Null; branches.len()];
-        for index in selected {
+        let had_undeclared = self.has_undeclared;
+        for &index in &selected {
             let branch = &schema.fields[index].schema;
             values[index] = self.value(branches[index].1, branch, Some(json), Some(inside))?;
+        }
+        // Several branches share the members, so each branch lacks some of them.
+        if selected.len() > 1 {
+            let is_declared = |name: &str| {
+                let mut branches = selected.iter().map(|index| &schema.fields[*index].schema);
+                branches.any(|branch| branch.fields.is_empty() || branch.field(name).is_some())
+            };
+            self.has_undeclared =
+                had_undeclared || json.members().iter().any(|(name, _)| !is_declared(name));
         }
         Ok(Value::Struct(Struct { schema: Arc::clone(schema), values }))
     }

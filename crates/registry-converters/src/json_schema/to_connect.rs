@@ -175,7 +175,9 @@ fn annotate(schema: &mut Schema, declared: &Type) {
     match value_of_json(Some(&Arc::new(schema.clone())), text.as_ref().unwrap_or(default)) {
         Ok(default) => schema.default = Some(default),
         Err(error) => {
-            tracing::warn!(%error, %default, "ignoring an invalid default in a JSON Schema")
+            let message =
+                format!("ignoring the invalid default {default} in a JSON Schema: {error}");
+            ottla_connect_warnings::warn(&message, &message);
         }
     }
 }
