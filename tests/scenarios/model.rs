@@ -11,6 +11,8 @@ use crate::scenario::{Deployment, Event, Evolution, Kind, Output};
 pub const WINDOW_MS: i64 = 60_000;
 pub const SESSION_GAP_MS: i64 = 15_000;
 pub const GRACE_MS: i64 = 20_000;
+/// The time that one segment of a session store covers.
+const SEGMENT_MS: i64 = 60_000;
 pub const INITIAL_THRESHOLD: i64 = 10;
 
 /// An event as it is written to its topic.
@@ -176,9 +178,11 @@ impl Model {
     fn add_to_session(&mut self, record: &Record, stream_time: i64) {
         let time = record.timestamp;
         let close_time = stream_time - GRACE_MS - SESSION_GAP_MS;
-        // A closed session is final, so a late record cannot join it to an open one.
+        // As in the cases recorded from Kafka Streams, a late record can join an expired session to
+        // an open one, and the expired session keeps its row.
+        let retained_from = close_time - close_time % SEGMENT_MS;
         let is_near = |session: &Session| {
-            session.end >= close_time.max(time - SESSION_GAP_MS)
+            session.end >= retained_from.max(time - SESSION_GAP_MS)
                 && session.start <= time + SESSION_GAP_MS
         };
         let sessions = self.sessions.entry(record.key.clone()).or_default();
@@ -189,7 +193,13 @@ impl Model {
             merged.items.extend_from_slice(&session.items);
         }
         if merged.end >= close_time {
-            sessions.retain(|session| !is_near(session));
+            for Session { start, end, items } in sessions.extract_if(.., |session| is_near(session))
+            {
+                if end <= close_time {
+                    let key = format!("{}@{start}/{end}", record.key);
+                    self.results.replace(Output::Sessions, &key, items);
+                }
+            }
             sessions.push(merged);
         }
     }

@@ -82,8 +82,8 @@ impl Operator for SessionAggregate {
         let Some(key) = record.key.clone() else { return drop_record(context) };
         let time = record.timestamp;
         let gap = self.windows.gap;
-        let stream_time = self.observed_time.advance(time);
-        let close_time = stream_time - self.windows.grace - gap;
+        let stream_time = self.observed_time.get();
+        let close_time = self.observed_time.advance(time) - self.windows.grace - gap;
         let last = self.emitter.last_close();
         if last < close_time && self.emitter.must_emit_early(context, last.max(0), time)? {
             // Emit now, because storing this record would expire the segments that hold these
@@ -94,7 +94,7 @@ impl Operator for SessionAggregate {
         let own = Window { start: time, end: time };
         let mut window = own;
         let mut aggregate = self.fold.initial()?;
-        let joined = context.sessions(id).find_retained_sessions(
+        let joined = context.sessions(id).find_sessions_to_merge(
             &key,
             time - gap,
             time + gap,

@@ -318,14 +318,15 @@ impl ProcessorContext<'_> {
             return self.write_through(store, &row.key, bytes);
         };
         let needs_old = row.value.is_none() || listener.sends_old;
-        let slot = self.slot(store);
-        let old = match slot.shape {
-            _ if !needs_old => None,
-            // A merged session must be retracted downstream even if it has expired since.
-            StoreShape::Session { .. } => slot.rows.get(&row.key)?,
-            _ => slot.stored(&row.key)?,
-        };
+        let old = if needs_old { self.slot(store).stored(&row.key)? } else { None };
         if row.value.is_none() && old.is_none() {
+            // An expired session is not retracted, but it must not be merged a second time.
+            let slot = self.slot(store);
+            if matches!(slot.shape, StoreShape::Session { .. })
+                && slot.rows.get(&row.key)?.is_some()
+            {
+                return self.write_through(store, &row.key, None);
+            }
             return Ok(());
         }
         self.write_through(store, &row.key, bytes)?;

@@ -65,21 +65,29 @@ impl SessionStore<'_, '_> {
         self.find_with_margin(key, earliest_end, latest_start, 0)
     }
 
-    /// Like `find_sessions`, but returns exactly the sessions that are retained at `stream_time`.
+    /// Returns the sessions that an aggregation merges. `stream_time` excludes the current record.
     ///
-    /// The store's own time advances only when the cache is flushed, and the cache keeps expired
-    /// sessions, so a result that relied on them would depend on commits and restarts.
-    pub(crate) fn find_retained_sessions(
+    /// Kafka Streams also merges the expired sessions that its cache happens to hold, and does not
+    /// retract their results. So that commits and restarts make no difference, a cached store here
+    /// merges all sessions of the retained segments, and first emits those that have expired.
+    pub(crate) fn find_sessions_to_merge(
         &mut self,
         key: &Value,
         earliest_end: i64,
         latest_start: i64,
         stream_time: i64,
     ) -> Result<Vec<(WindowedKey, Value)>> {
-        let windows = self.context.slot(self.id).windows();
-        let retained_from = windows.map_or(0, |(_, retention)| stream_time - retention);
-        // A session is still open in the millisecond in which the store expires it.
-        self.find_with_margin(key, earliest_end.max(retained_from), latest_start, 1)
+        let slot = self.context.slot(self.id);
+        let Some((_, retention)) = slot.windows().filter(|_| slot.cache.is_some()) else {
+            // A session is still open in the millisecond in which the store expires it.
+            return self.find_with_margin(key, earliest_end, latest_start, 1);
+        };
+        let earliest_end = earliest_end.max(slot.retained_from(stream_time));
+        let sessions = self.find_with_margin(key, earliest_end, latest_start, i64::MAX)?;
+        if sessions.iter().any(|(session, _)| session.window.end <= stream_time - retention) {
+            self.context.flush_cache(self.id)?;
+        }
+        Ok(sessions)
     }
 
     fn find_with_margin(

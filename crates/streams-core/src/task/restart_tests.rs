@@ -288,23 +288,24 @@ fn results_of_aggregates_do_not_depend_on_restarts() {
     }
 }
 
-/// Requires that a table is the same with and without a cache, wherever commits and restarts fall.
-fn assert_the_cache_changes_nothing(topology: &Topology) {
+/// Requires that a cached table is the same wherever commits, evictions and restarts fall.
+fn assert_commits_change_nothing(topology: &Topology) {
     for seed in 0..200 {
         let _shown = SeedGuard(seed);
         let dice = SimRng::new(seed);
-        let mut uncached = Run::new(topology);
+        let mut steady = Run::with_cache(topology, "1000000");
         let mut cached = Run::with_cache(topology, dice.pick(&["1000", "1000000"]));
-        let mut latest = 100;
+        // A store segment ends at 60,000.
+        let mut latest = 59_950;
         for _ in 0..40 {
             latest += dice.between(0, 6);
             let time = if dice.one_in(3) { latest - dice.between(0, 20) } else { latest };
             let key = dice.pick(&["a", "b"]);
-            uncached.feed("left", key, time);
+            steady.feed("left", key, time);
             cached.process("left", key, time);
             if dice.one_in(4) {
                 cached.commit();
-                assert_eq!(cached.table(), uncached.table(), "time {time} of {latest}");
+                assert_eq!(cached.table(), steady.table(), "time {time} of {latest}");
                 if dice.one_in(3) {
                     cached.restart();
                 }
@@ -326,8 +327,8 @@ fn concatenated_sessions() -> Topology {
 }
 
 #[test]
-fn session_windows_do_not_depend_on_the_cache() {
-    assert_the_cache_changes_nothing(&concatenated_sessions());
+fn session_windows_do_not_depend_on_commits() {
+    assert_commits_change_nothing(&concatenated_sessions());
 }
 
 #[test]
@@ -341,8 +342,8 @@ fn session_keeps_its_records_in_its_last_open_millisecond() {
 }
 
 #[test]
-fn time_windows_do_not_depend_on_the_cache() {
-    assert_the_cache_changes_nothing(&build_topology(|left, right| {
+fn time_windows_do_not_depend_on_commits() {
+    assert_commits_change_nothing(&build_topology(|left, right| {
         let windows = TimeWindows::of_size_and_grace(10_i64, 5_i64).expect("valid");
         let windows = left.merge(right).group_by_key().windowed_by(windows);
         windows.reduce(concatenate).to_stream().to("out");
@@ -350,8 +351,8 @@ fn time_windows_do_not_depend_on_the_cache() {
 }
 
 #[test]
-fn sliding_windows_do_not_depend_on_the_cache() {
-    assert_the_cache_changes_nothing(&build_topology(|left, right| {
+fn sliding_windows_do_not_depend_on_commits() {
+    assert_commits_change_nothing(&build_topology(|left, right| {
         let windows = SlidingWindows::of_time_difference_and_grace(5_i64, 5_i64).expect("valid");
         let windows = left.merge(right).group_by_key().windowed_by(windows);
         windows.reduce(concatenate).to_stream().to("out");
