@@ -63,6 +63,11 @@ impl Status {
         (!self.warnings.is_empty()).then(|| Json::Array(warnings.collect()))
     }
 
+    /// Returns whether this status comes from a worker that took the task over from `other`'s.
+    fn supersedes(&self, other: &Status) -> bool {
+        self.worker_id != other.worker_id && self.generation > other.generation
+    }
+
     fn to_json(&self) -> Json {
         let mut members = vec![
             ("state", Json::from(self.state.name())),
@@ -114,6 +119,8 @@ fn warning_from_json(json: &Json) -> Option<Warning> {
 struct StatusCache {
     connectors: BTreeMap<String, Status>,
     tasks: BTreeMap<TaskId, Status>,
+    /// The last status written for each task that is running or paused on this worker.
+    own_tasks: BTreeMap<TaskId, Status>,
     topics: BTreeMap<String, BTreeSet<String>>,
 }
 
@@ -183,18 +190,24 @@ impl StatusStore {
 
     /// Sets a task's status.
     pub fn set_task(&self, id: &TaskId, status: Status) {
+        let mut known = self.cache.lock();
         self.write(format!("status-task-{id}"), Some(status.to_json()));
         if self.log.is_none() {
-            self.cache.lock().tasks.insert(id.clone(), status);
+            known.tasks.insert(id.clone(), status);
+        } else if matches!(status.state, RunState::Running | RunState::Paused) {
+            known.own_tasks.insert(id.clone(), status);
+        } else {
+            known.own_tasks.remove(id);
         }
     }
 
     /// Sets a task's status, unless another worker has already taken the task over.
     pub fn set_task_if_owned(&self, id: &TaskId, status: Status) {
-        let is_taken = self.cache.lock().tasks.get(id).is_some_and(|known| {
-            known.worker_id != status.worker_id && known.generation > status.generation
-        });
-        if !is_taken {
+        let is_taken =
+            self.cache.lock().tasks.get(id).is_some_and(|known| known.supersedes(&status));
+        if is_taken {
+            self.cache.lock().own_tasks.remove(id);
+        } else {
             self.set_task(id, status);
         }
     }
@@ -276,9 +289,16 @@ impl StatusStore {
             key.strip_prefix("status-task-").and_then(|id| id.rsplit_once('-'))
         {
             let Ok(task) = task.parse() else { return };
+            let id = TaskId::new(name, task);
+            // The writes of a former owner arrive late if it was cut off from the brokers.
+            if let (Some(own), Some(status)) = (known.own_tasks.get(&id), &status)
+                && own.supersedes(status)
+            {
+                self.write(key.to_owned(), Some(own.to_json()));
+            }
             match status {
-                Some(status) => known.tasks.insert(TaskId::new(name, task), status),
-                None => known.tasks.remove(&TaskId::new(name, task)),
+                Some(status) => known.tasks.insert(id, status),
+                None => known.tasks.remove(&id),
             };
         } else if let Some((topic, name)) =
             key.strip_prefix("status-topic-").and_then(|id| id.split_once(":connector-"))
@@ -288,6 +308,37 @@ impl StatusStore {
                 Some(_) => topics.insert(topic.to_owned()),
                 None => topics.remove(topic),
             };
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status(state: RunState, worker_id: &str, generation: i32) -> Status {
+        let worker_id = worker_id.to_owned();
+        Status { state, trace: None, worker_id, generation, version: None, warnings: Vec::new() }
+    }
+
+    #[test]
+    fn a_running_task_restores_its_status_only_after_a_former_owners_write() {
+        for (state, other_generation, expected) in [
+            (RunState::Running, 1, "this"),
+            (RunState::Running, 3, "other"),
+            (RunState::Unassigned, 1, "other"),
+        ] {
+            let (log, mut written) = mpsc::channel(10);
+            let this = StatusStore::with_log(log.clone());
+            let other = StatusStore::with_log(log);
+            let id = TaskId::new("c", 0);
+            this.set_task(&id, status(state, "this", 2));
+            other.set_task(&id, status(RunState::Running, "other", other_generation));
+            while let Ok((key, value)) = written.try_recv() {
+                this.apply(&key, value.as_ref());
+                other.apply(&key, value.as_ref());
+            }
+            assert_eq!(other.tasks("c")[0].1.worker_id, expected);
         }
     }
 }

@@ -27,7 +27,7 @@ fn wait_for_status(worker: &Worker, name: &str, holds: impl Fn(&str) -> bool) ->
 
 #[test]
 fn warnings_reach_all_workers_the_metrics_and_ottla_status() {
-    let node = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
+    let node = Node::start();
     let directory = TempDir::new().unwrap();
     let input = directory.path().join("xyzzy.txt");
     // `ottla status` finds the status topic by MirrorMaker's naming.
@@ -89,7 +89,7 @@ fn warnings_reach_all_workers_the_metrics_and_ottla_status() {
 
 #[test]
 fn file_connectors_report_what_they_cannot_copy() {
-    let node = Node::start_with(&["group.initial.rebalance.delay.ms=0"]);
+    let node = Node::start();
     let directory = TempDir::new().unwrap();
     let path = |name: &str| directory.path().join(name);
     let worker = Worker::start(&node, directory.path(), &[], &[]);
