@@ -37,6 +37,7 @@ pub struct TableEvents {
     value: Arc<Schema>,
     envelope: Arc<Schema>,
     has_tombstones: bool,
+    skips_deletes: bool,
     skips_unchanged: bool,
     tolerance: Tolerance,
 }
@@ -94,6 +95,7 @@ impl TableEvents {
             key,
             value,
             has_tombstones: config.has_tombstones,
+            skips_deletes: config.skips(Operation::Delete),
             skips_unchanged: config.skips_unchanged,
             tolerance: config.tolerance,
         })
@@ -143,7 +145,7 @@ impl TableEvents {
     }
 
     /// Returns the records for a change. A delete is followed by a tombstone, if enabled, and a key
-    /// change becomes a delete and a create.
+    /// change becomes a delete, unless deletes are skipped, and a create.
     pub fn records(
         &self,
         operation: Operation,
@@ -169,7 +171,8 @@ impl TableEvents {
                 };
                 let old_key = header("oldkey", &before);
                 let new_key = header("newkey", &after);
-                let mut records = deletion(before, source.clone());
+                let mut records =
+                    if self.skips_deletes { Vec::new() } else { deletion(before, source.clone()) };
                 records.iter_mut().for_each(|record| record.headers.push(new_key.clone()));
                 let mut creation = self.event(Operation::Create, None, Some(after), source, now_ns);
                 creation.headers.push(old_key);

@@ -131,6 +131,14 @@ impl Filter {
         self.has_schema(schema) && self.tables.matches(&format!("{schema}.{table}"))
     }
 
+    /// Returns true if `table.include.list` consists of plain names. A dot counts as a separator.
+    pub fn names_each_table(&self) -> bool {
+        let is_plain = |item: &String| {
+            !item.replace("\\.", ".").contains(['*', '+', '?', '|', '[', '{', '\\'])
+        };
+        !self.tables.include.is_empty() && self.tables.include.items.iter().all(is_plain)
+    }
+
     /// Returns true if the column is captured.
     pub fn has_column(&self, schema: &str, table: &str, column: &str) -> bool {
         self.columns.matches(&format!("{schema}.{table}.{column}"))

@@ -9,6 +9,7 @@ use ottla_connect_warnings::Warnings;
 
 use crate::attempts::{Attempts, reading_resumed};
 use crate::config::CdcConfig;
+use crate::envelope::Operation;
 use crate::events::{EventColumn, TableEvents};
 use crate::keys;
 
@@ -68,6 +69,13 @@ fn only_optional_values_outside_the_key_become_null() {
         [None, None, Some(Value::Null)]
     );
     assert!(skip("fail", 2).is_err());
+}
+
+#[test]
+fn a_key_change_has_no_delete_if_deletes_are_skipped() {
+    let table = table(&[("skipped.operations", "d")], &["id"]).unwrap();
+    let row = |id| Some(vec![Value::Int32(id)]);
+    assert_eq!(table.records(Operation::Update, row(1), row(2), Value::Null, 0).len(), 1);
 }
 
 #[test]

@@ -70,6 +70,23 @@ impl Charset {
         })
     }
 
+    /// Decodes bytes. Returns `None` if they contain a sequence that is not a character.
+    pub fn decode_exactly(self, bytes: &[u8]) -> Option<Cow<'_, str>> {
+        // The encoding of U+FFFD, which distinguishes a stored character from a replacement.
+        let stored: &[u8] = match self {
+            Charset::Utf8 | Charset::Ascii | Charset::Binary => {
+                return str::from_utf8(bytes).ok().map(Cow::Borrowed);
+            }
+            Charset::Utf16 | Charset::Utf32 => b"\xff\xfd",
+            Charset::Utf16Le => b"\xfd\xff",
+            // Of these character sets, only GB 18030 has the character.
+            Charset::Legacy(_) => b"\x84\x31\xa4\x37",
+        };
+        let text = self.decode(bytes);
+        let has_replacement = matches!(&text, Cow::Owned(text) if text.contains('\u{fffd}'));
+        (!has_replacement || memchr::memmem::find(bytes, stored).is_some()).then_some(text)
+    }
+
     /// Decodes bytes, replacing invalid sequences with U+FFFD. `Binary` is decoded as UTF-8.
     pub fn decode(self, bytes: &[u8]) -> Cow<'_, str> {
         match self {

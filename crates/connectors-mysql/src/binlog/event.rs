@@ -91,6 +91,9 @@ pub struct Transaction {
     /// Whether the event implies `BEGIN`. On MariaDB it does, unless a standalone statement without
     /// a commit follows. On MySQL, `BEGIN` or `XA START` follows as a query event.
     pub is_begin: bool,
+    /// Whether the statement is the start or the rollback of an `ALTER TABLE` that MariaDB logs in
+    /// two phases (`binlog_alter_two_phase`). Only the commit phase changes the table.
+    pub is_uncommitted_alter: bool,
     /// Commit time on the originating server, in microseconds since the Unix epoch. Available since
     /// MySQL 8.
     pub commit_time_us: Option<u64>,

@@ -24,6 +24,17 @@ pub struct DateTime {
 }
 
 impl Date {
+    /// `0000-00-00`, the server's placeholder for a missing date.
+    pub const ZERO: Date = Date { year: 0, month: 0, day: 0 };
+
+    /// Returns true if the calendar has this date.
+    pub fn exists(self) -> bool {
+        self.year != 0
+            && (1..=12).contains(&self.month)
+            && (1..=calendar::days_in_month(self.year.into(), self.month.into()))
+                .contains(&self.day.into())
+    }
+
     /// Parses a date from a result set, such as `2026-12-31`.
     pub fn parse(text: &[u8]) -> Option<Date> {
         let [_, _, _, _, b'-', _, _, b'-', _, _] = text else { return None };

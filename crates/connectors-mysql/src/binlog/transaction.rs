@@ -6,6 +6,13 @@ use crate::client::push_bytes;
 
 /// MariaDB flag for a standalone statement, which has no commit event.
 const STANDALONE: u8 = 1;
+/// MariaDB flag for an event that has a group commit ID.
+const GROUP_COMMIT: u8 = 2;
+/// MariaDB flags for the two phases of an XA transaction, whose events have an XID.
+const XA: u8 = 64 | 128;
+/// MariaDB's extra flags for the phases of an `ALTER TABLE`.
+const START_ALTER: u8 = 2;
+const ROLLBACK_ALTER: u8 = 8;
 /// Bit in MySQL's commit time indicating that the originating server's commit time follows.
 const HAS_ORIGINAL_TIME: u64 = 1 << 55;
 
@@ -20,7 +27,7 @@ pub fn mysql_gtid(mut cursor: Cursor<'_>, is_anonymous: bool) -> Result<Transact
         Ok(time_us) if time_us & HAS_ORIGINAL_TIME != 0 => Some(cursor.number(7)?),
         time_us => time_us.ok(),
     };
-    Ok(Transaction { gtid, is_begin: false, commit_time_us })
+    Ok(Transaction { gtid, is_begin: false, is_uncommitted_alter: false, commit_time_us })
 }
 
 /// Parses MySQL's tagged GTID event: a version, a size, a field count, and then the fields, each
@@ -58,6 +65,7 @@ pub fn tagged_gtid(mut cursor: Cursor<'_>) -> Result<Transaction, Malformed> {
     Ok(Transaction {
         gtid: Some(Gtid::MySql { source, tag, number }),
         is_begin: false,
+        is_uncommitted_alter: false,
         commit_time_us,
     })
 }
@@ -75,7 +83,18 @@ pub fn mariadb_gtid(mut cursor: Cursor<'_>, server: u32) -> Result<Transaction, 
     let domain = cursor.u32()?;
     let flags = cursor.u8()?;
     let gtid = Some(Gtid::MariaDb { domain, server, sequence });
-    Ok(Transaction { gtid, is_begin: flags & STANDALONE == 0, commit_time_us: None })
+    if flags & GROUP_COMMIT != 0 {
+        let _commit_id = cursor.u64()?;
+    }
+    // An event without extra flags ends here, or is padded with zeros.
+    let is_uncommitted_alter = flags & XA == 0
+        && cursor.u8().is_ok_and(|extra| extra & (START_ALTER | ROLLBACK_ALTER) != 0);
+    Ok(Transaction {
+        gtid,
+        is_begin: flags & STANDALONE == 0,
+        is_uncommitted_alter,
+        commit_time_us: None,
+    })
 }
 
 /// Parses MariaDB's list of the last GTID per domain and server. Within a domain, the newest comes

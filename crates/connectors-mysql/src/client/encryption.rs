@@ -139,9 +139,10 @@ impl Encryption {
         let mode = self.mode();
         let verifies = matches!(mode, SslMode::VerifyCa | SslMode::VerifyIdentity);
         if !verifies && self.stores.keys().any(|key| key.starts_with("ssl.truststore.")) {
-            tracing::warn!(
+            ottla_connect_warnings::warn(
+                "trust store",
                 "the trust store has no effect: only the SSL modes verify_ca and \
-                 verify_identity check certificates"
+                 verify_identity check certificates",
             );
         }
         let lookup = |key: &str| match key {

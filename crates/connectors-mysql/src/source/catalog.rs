@@ -64,6 +64,11 @@ impl Catalog {
         self.tables.get(&self.folded(name))
     }
 
+    /// Returns the names of the tables that have a definition.
+    pub fn names(&self) -> impl Iterator<Item = &TableName> {
+        self.tables.keys()
+    }
+
     /// Applies a parsed statement whose text is `ddl`, and returns the resulting changes.
     pub fn apply(&mut self, statement: Statement, ddl: &str) -> Vec<SchemaChange> {
         let database = match statement {

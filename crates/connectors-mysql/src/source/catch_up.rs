@@ -5,6 +5,7 @@
 //! snapshot's rows. Meanwhile, offsets still indicate that a snapshot is in progress.
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_warnings as warnings;
 
 use super::history_record;
 use super::position::Position;
@@ -23,10 +24,12 @@ impl Reader {
         for start in self.unfinished_snapshots().await? {
             self.position = start;
             match self.read_up_to(end).await {
-                Err(error) if !error.is_retriable() => tracing::warn!(
-                    connector = self.config.cdc.name,
-                    "rows that were deleted before the new snapshot may stay in the topics: \
+                Err(error) if !error.is_retriable() => warnings::skipped(
+                    "interrupted snapshot",
+                    format!(
+                        "rows that were deleted before the new snapshot may stay in the topics: \
                      {error}"
+                    ),
                 ),
                 outcome => return outcome,
             }

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::Value;
+use ottla_connect_warnings as warnings;
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 
 use super::catalog::SchemaChange;
-use super::config::{FailureHandling, SnapshotMode};
+use super::config::SnapshotMode;
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
 use super::events::{Source, Table, UNSUPPORTED_COLUMN};
@@ -17,8 +18,8 @@ use super::position::{self, Position};
 use super::reader::Reader;
 use super::stream::StreamState;
 use super::transaction::{Content, Item, Transaction};
-use super::{keys, server, table_map};
-use crate::binlog::{Change, Header, Rows, TableMap};
+use super::{server, table_map};
+use crate::binlog::{Change, Header, Rows, TableMap, Value as Cell};
 use crate::client::failed;
 
 /// Each table's latest table map and event builder, by database and name. The builder is `None` if
@@ -133,33 +134,28 @@ impl Reader {
                     return self.skip_unreadable(ConnectError::connect(error.to_string()));
                 }
             }
-            let first = table.convert_binlog_row(&cells);
-            let values = match operation {
-                Operation::Create => first.map(|after| (None, Some(after))),
-                Operation::Delete => first.map(|before| (Some(before), None)),
-                _ => {
+            let is_sent = row < self.position.row;
+            let convert = |cells: &[Cell<'_>]| {
+                if is_sent { Ok(None) } else { table.convert_binlog_row(cells) }
+            };
+            let first = convert(&cells)?;
+            let change = match rows.change {
+                Change::Insert => first.map(|after| (None, Some(after))),
+                Change::Delete => first.map(|before| (Some(before), None)),
+                Change::Update => {
                     if let Err(error) = images.read(&mut cells) {
                         return self.skip_unreadable(ConnectError::connect(error.to_string()));
                     }
-                    first.and_then(|before| {
-                        Ok((Some(before), Some(table.convert_binlog_row(&cells)?)))
-                    })
+                    // The update that corrects an invalid value is emitted without its old row.
+                    convert(&cells)?.map(|after| (first, Some(after)))
                 }
             };
-            if row < self.position.row {
+            if is_sent {
                 continue;
             }
-            match values {
-                Ok((before, after)) => self.add_change(
-                    table,
-                    operation,
-                    before,
-                    after,
-                    &head,
-                    Source { row, ..source },
-                    now_ns,
-                ),
-                Err(error) => self.skip_unreadable(error)?,
+            if let Some((before, after)) = change {
+                let source = Source { row, ..source };
+                self.add_change(table, operation, before, after, &head, source, now_ns);
             }
             self.position.row = row + 1;
         }
@@ -229,7 +225,11 @@ impl Reader {
         let error = ConnectError::connect(format!(
             "Encountered change event for table {name} whose schema isn't known to this connector: {reason}; hint: {hint}"
         ));
-        self.skip_or_fail(self.config.inconsistent, error).map(|()| None)
+        if !self.config.skips_inconsistent {
+            return Err(error);
+        }
+        self.report_skipped(&format!("rows of {name}"), &format!("rows left out: {error}"));
+        Ok(None)
     }
 
     /// Adopts a table's current definition if it matches the table map.
@@ -257,29 +257,10 @@ impl Reader {
         Ok(checked)
     }
 
-    /// Handles unreadable rows according to `event.processing.failure.handling.mode`: fails, warns
-    /// or silently skips them.
+    /// Fails, or reports the skipped change if `event.processing.failure.handling.mode` allows it.
     pub(super) fn skip_unreadable(&self, mut error: ConnectError) -> Result<(), ConnectError> {
-        if self.config.unreadable == FailureHandling::Fail {
-            error.message = format!("{}; {}=warn skips such rows", error.message, keys::UNREADABLE);
-        }
-        self.skip_or_fail(self.config.unreadable, error)
-    }
-
-    fn skip_or_fail(
-        &self,
-        handling: FailureHandling,
-        error: ConnectError,
-    ) -> Result<(), ConnectError> {
-        match handling {
-            FailureHandling::Fail => return Err(error),
-            FailureHandling::Warn => {
-                let offset = self.position.to_json();
-                tracing::warn!(connector = self.config.cdc.name, %offset, "rows left out: {error}");
-            }
-            FailureHandling::Skip => {}
-        }
-        Ok(())
+        error.message = self.with_position(&error.message);
+        self.config.unreadable.skip("a change", error)
     }
 
     /// Applies a parsed statement whose text is `sql`.
@@ -292,18 +273,18 @@ impl Reader {
     ) -> Result<(), ConnectError> {
         for name in statement.tables_with_unlogged_rows() {
             if self.config.has_table(&self.catalog.folded(name)) {
-                self.warn(&format!(
-                    "a statement has added rows to table {name} or removed rows from it without logging them, so these changes \
-                     have no events: {sql}"
-                ));
+                self.report_skipped(
+                    &format!("unlogged rows of {name}"),
+                    &format!(
+                        "a partition or tablespace operation has added rows to table {name} or \
+                     removed rows from it without logging them, so these changes have no events"
+                    ),
+                );
             }
         }
         let changes = match statement {
             Statement::Truncate(name) => return self.truncate(origin, &name),
-            Statement::Rows => {
-                self.warn("a session logged row changes as a statement, so they produce no events");
-                return Ok(());
-            }
+            Statement::Rows(targets) => return self.statement_rows(origin, &targets),
             statement => self.catalog.apply(statement, sql),
         };
         if changes.is_empty() {
@@ -312,6 +293,7 @@ impl Reader {
         log.tables.clear();
         self.invalidate_changed_chunks(&changes);
         self.handle_renames(&changes);
+        self.check_changed_tables(log, &changes)?;
         // Whatever position the server reports, a reader that starts at this transaction must not
         // treat the change as already applied.
         let pos = u64::from(origin.header.next_position).max(self.position.pos + 1);
@@ -330,6 +312,56 @@ impl Reader {
         Ok(())
     }
 
+    /// Handles row changes that were logged in statement format, which cannot become events.
+    fn statement_rows(
+        &self,
+        origin: Origin<'_>,
+        targets: &[TableName],
+    ) -> Result<(), ConnectError> {
+        let Origin { transaction, index, .. } = origin;
+        if transaction.is_excluded
+            || transaction.is_rolled_back(index)
+            || index < self.position.event
+        {
+            return Ok(());
+        }
+        // Temporary tables and aliases are not in the catalog.
+        let is_captured = |name: &&TableName| {
+            self.config.has_table(&self.catalog.folded(name)) && self.catalog.table(name).is_some()
+        };
+        if let Some(name) = targets.iter().find(is_captured) {
+            return self.skip_unreadable(ConnectError::connect(format!(
+                "a session without binlog_format=ROW changed table {name}, so the binary log lacks \
+                 the rows and the table needs a new snapshot"
+            )));
+        }
+        // Hosted servers write their own heartbeats to a system table in statement format.
+        if targets.is_empty() || targets.iter().any(|name| !self.config.ignores(&name.database)) {
+            self.report_skipped(
+                "statement format",
+                "a session logged row changes as a statement. Any changes that it made to captured \
+                 tables through a view, trigger or function have no events",
+            );
+        }
+        Ok(())
+    }
+
+    /// Checks the topics of new tables, and queues all changed tables for the monitor.
+    fn check_changed_tables(
+        &self,
+        log: &mut StreamState,
+        changes: &[SchemaChange],
+    ) -> Result<(), ConnectError> {
+        let mut has_new_name = false;
+        for table in changes.iter().filter_map(|change| change.table.as_ref()) {
+            if self.config.has_table(&table.name) {
+                has_new_name |= table.kind == "CREATE" || table.previous.is_some();
+                log.changed.push(table.name.clone());
+            }
+        }
+        if has_new_name { self.config.check_topics(self.catalog.names()) } else { Ok(()) }
+    }
+
     /// Clears cached lookups for changed tables, and warns if an uncaptured table is renamed to a
     /// captured table's name.
     fn handle_renames(&mut self, changes: &[SchemaChange]) {
@@ -339,7 +371,7 @@ impl Reader {
                 && self.config.has_table(&table.name)
                 && !self.config.has_table(previous)
             {
-                self.warn(&format!(
+                self.report_skipped(&format!("existing rows of {}", table.name), &format!(
                     "table {previous} was renamed to {}; its existing rows have no events. Unless it is the copy of an online \
                      schema change, send them with an execute-snapshot signal",
                     table.name
@@ -367,7 +399,11 @@ impl Reader {
         Ok(())
     }
 
-    fn warn(&self, message: &str) {
-        tracing::warn!(connector = self.config.cdc.name, offset = %self.position.to_json(), "{message}");
+    fn report_skipped(&self, subject: &str, message: &str) {
+        warnings::skipped(subject, self.with_position(message));
+    }
+
+    fn with_position(&self, message: &str) -> String {
+        format!("{message} (at {}:{})", self.position.file, self.position.pos)
     }
 }

@@ -69,13 +69,14 @@ impl Reader {
         };
         while let Some(Row { layout, cells }) = self.signals.next_row() {
             let table = &layout.events;
-            if let Some(index) = cells.iter().position(Option::is_none) {
-                let reason = "the value cannot be represented in an event";
-                self.signals
-                    .log_skipped_row(&table.conversion_error(&table.columns[index], reason));
-                continue;
-            }
-            let row = cells.into_iter().collect();
+            let row = match table.complete_row(cells) {
+                Ok(None) => continue,
+                Ok(row) => row,
+                Err(error) => {
+                    self.signals.log_skipped_row(&error);
+                    continue;
+                }
+            };
             let source = self.sources.for_table(&source, table);
             let event = table.events.event(Operation::Read, None, row, source, now_ns());
             self.add(event, self.position.compact());

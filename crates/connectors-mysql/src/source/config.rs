@@ -6,12 +6,14 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connectors_cdc::config::CdcConfig;
 use ottla_connectors_cdc::filters::NamePatterns;
+use ottla_connectors_cdc::keys::{PROCESSING_FAILURES, mode};
 use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
+use ottla_connectors_common::tolerance::Tolerance;
 
 use super::catalog::{Catalog, SchemaChange};
 use super::definition::{TableName, is_same};
 use super::keys;
-use super::types::Modes;
+use super::types::{Modes, UnsignedMode};
 use crate::client::Server;
 
 /// The server's system databases.
@@ -44,24 +46,6 @@ pub enum Locking {
     None,
 }
 
-/// How to handle rows that cannot be converted to events.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum FailureHandling {
-    Fail,
-    Warn,
-    Skip,
-}
-
-impl FailureHandling {
-    fn from_settings(settings: &Settings, key: &str) -> FailureHandling {
-        match settings.text(key) {
-            Some("warn") => FailureHandling::Warn,
-            Some("skip" | "ignore") => FailureHandling::Skip,
-            _ => FailureHandling::Fail,
-        }
-    }
-}
-
 /// The schema history topic and its client settings.
 #[derive(Clone)]
 pub struct HistoryConfig {
@@ -91,8 +75,10 @@ pub struct SourceConfig {
     /// Patterns for included and excluded GTID sources.
     sources: (NamePatterns, NamePatterns),
     pub filters_rows_by_source: bool,
-    pub inconsistent: FailureHandling,
-    pub unreadable: FailureHandling,
+    /// Whether rows are skipped if their table's definition is unknown.
+    pub skips_inconsistent: bool,
+    /// The policy for changes whose rows cannot be read from the binlog.
+    pub unreadable: Tolerance,
 }
 
 impl SourceConfig {
@@ -118,7 +104,7 @@ impl SourceConfig {
             ignores_built_in: settings.flag("table.ignore.builtin"),
             has_schema_events: settings.flag("include.schema.changes"),
             has_queries: settings.flag("include.query"),
-            snapshot_mode: match settings.string("snapshot.mode").as_str() {
+            snapshot_mode: match mode(&settings, "snapshot.mode").as_str() {
                 "initial_only" => SnapshotMode::InitialOnly,
                 "always" => SnapshotMode::Always,
                 "when_needed" => SnapshotMode::WhenNeeded,
@@ -127,26 +113,30 @@ impl SourceConfig {
                 "never" => SnapshotMode::Never,
                 _ => SnapshotMode::Initial,
             },
-            locking: match settings.text(keys::LOCKING) {
-                Some("extended") => Locking::Extended,
-                Some("none") => Locking::None,
+            locking: match mode(&settings, keys::LOCKING).as_str() {
+                "extended" => Locking::Extended,
+                "none" => Locking::None,
                 _ => Locking::Minimal,
             },
             modes: Modes {
                 decimal: DecimalMode::from_settings(&settings),
                 time: TimeMode::from_settings(&settings),
                 binary: BinaryMode::from_settings(&settings),
-                is_unsigned_exact: settings.text("bigint.unsigned.handling.mode")
-                    == Some("precise"),
+                unsigned: match mode(&settings, keys::UNSIGNED).as_str() {
+                    "precise" => UnsignedMode::Precise,
+                    "long" => UnsignedMode::Wrapping,
+                    _ => UnsignedMode::Checked,
+                },
             },
             sources: (names("gtid.source.includes")?, names("gtid.source.excludes")?),
             filters_rows_by_source: settings.flag("gtid.source.filter.dml.events"),
-            inconsistent: FailureHandling::from_settings(&settings, keys::INCONSISTENT),
-            unreadable: FailureHandling::from_settings(&settings, keys::UNREADABLE),
+            skips_inconsistent: mode(&settings, keys::INCONSISTENT) != "fail",
+            unreadable: Tolerance::new(properties, &[PROCESSING_FAILURES]),
         })
     }
 
-    fn ignores(&self, database: &str) -> bool {
+    /// Returns true for a system database that is never captured.
+    pub fn ignores(&self, database: &str) -> bool {
         // `information_schema` and `performance_schema` never appear in the binlog.
         let is_virtual = database.ends_with("_schema");
         BUILT_IN.contains(&database) && (self.ignores_built_in || is_virtual)
@@ -155,6 +145,18 @@ impl SourceConfig {
     /// Returns true if the table is captured.
     pub fn has_table(&self, name: &TableName) -> bool {
         !self.ignores(&name.database) && self.cdc.filter.has_table(&name.database, &name.table)
+    }
+
+    /// Checks that each captured table among `tables` has its own topic.
+    ///
+    /// # Errors
+    /// Two tables would share a topic.
+    pub fn check_topics<'a>(
+        &self,
+        tables: impl Iterator<Item = &'a TableName>,
+    ) -> Result<(), ConnectError> {
+        let captured = tables.filter(|name| self.has_table(name));
+        self.cdc.naming.check_topics(captured.map(|name| (&*name.database, &*name.table)))
     }
 
     /// Returns true for the table named by `signal.data.collection`.

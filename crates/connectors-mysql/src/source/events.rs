@@ -7,8 +7,10 @@ use ottla_connect_api::data::{Schema, SchemaType, Value};
 use ottla_connectors_cdc::envelope::{Origin, source_schema};
 use ottla_connectors_cdc::events::{EventColumn, TableEvents};
 use ottla_connectors_cdc::representations::{optional, required};
+use ottla_connectors_common::tolerance::Tolerance;
 
 use super::config::SourceConfig;
+use super::coverage::set_warning;
 use super::definition::{Column, DataType, Definition, TableName};
 use super::labels;
 use super::types::ColumnConverter;
@@ -103,6 +105,8 @@ pub struct Table {
     /// Labels that may have lost characters, as (column index, label index) pairs. Empty if the
     /// binlog includes the labels.
     pub uncertain_labels: Vec<(usize, usize)>,
+    /// The policy for rows that were logged without all their values.
+    unreadable: Tolerance,
 }
 
 impl Table {
@@ -110,7 +114,8 @@ impl Table {
     /// they come from the binlog.
     ///
     /// # Errors
-    /// A configured mask cannot be applied, or a column has an unsupported character set.
+    /// The key is incomplete, a configured mask cannot be applied, or a column has an unsupported
+    /// character set or the same field name as another column.
     pub fn new(
         config: &SourceConfig,
         sources: &SourceBuilder,
@@ -119,12 +124,7 @@ impl Table {
         map: Option<&TableMap>,
     ) -> Result<Table, ConnectError> {
         let TableName { database, table } = name;
-        let names = definition.columns.iter().map(|column| column.name.as_str());
-        let key = config
-            .cdc
-            .keys
-            .for_table(database, table, names)
-            .unwrap_or_else(|| definition.key().to_vec());
+        let key = record_key(config, name, definition)?;
         let is_shown =
             |column: &Column| config.cdc.filter.has_column(database, table, &column.name);
         let all = definition.columns.iter().enumerate();
@@ -134,13 +134,14 @@ impl Table {
         let mut described = Vec::new();
         for (index, column) in shown.into_iter().chain(in_key) {
             let collation = map.and_then(|map| map.columns.get(index)?.collation);
-            let kind = ColumnConverter::new(column, collation, config.modes).map_err(|reason| {
-                let hint = "convert it to utf8mb4, or add it to column.exclude.list";
-                ConnectError::with_class(
-                    UNSUPPORTED_COLUMN,
-                    format!("column {name}.{}: {reason}; hint: {hint}", column.name),
-                )
-            })?;
+            let kind =
+                ColumnConverter::new(name, column, collation, config.modes).map_err(|reason| {
+                    let hint = "convert it to utf8mb4, or add it to column.exclude.list";
+                    ConnectError::with_class(
+                        UNSUPPORTED_COLUMN,
+                        format!("column {name}.{}: {reason}; hint: {hint}", column.name),
+                    )
+                })?;
             let has_length = matches!(column.data_type, DataType::Char | DataType::VarChar);
             described.push(EventColumn {
                 name: column.name.clone(),
@@ -158,7 +159,7 @@ impl Table {
             logged.is_some_and(|logged| logged.labels.is_empty())
                 && columns.iter().any(|column| column.index == *index)
         });
-        Ok(Table { events, columns, uncertain_labels })
+        Ok(Table { events, columns, uncertain_labels, unreadable: config.unreadable })
     }
 
     /// Returns the select expressions whose results [`convert_text_row`](Self::convert_text_row) parses.
@@ -169,63 +170,108 @@ impl Table {
             .collect()
     }
 
-    /// Converts a query result row. Extra trailing values are not consumed.
+    /// Converts a query result row, or returns `None` if it is skipped. Extra trailing values are
+    /// not consumed.
     ///
     /// # Errors
-    /// A value cannot be represented in an event.
+    /// A value cannot be represented in an event, and such values are not tolerated.
     pub fn convert_text_row<'a>(
         &self,
-        texts: impl Iterator<Item = Option<&'a [u8]>>,
-    ) -> Result<Vec<Value>, ConnectError> {
-        let mut values = Vec::with_capacity(self.columns.len());
-        for (column, text) in self.columns.iter().zip(texts) {
-            let value = text.map_or(Some(Value::Null), |text| column.kind.convert_text(text));
-            values.push(value.ok_or_else(|| {
-                self.conversion_error(column, "the value is not valid for the column's type")
-            })?);
-        }
-        match self.columns.get(values.len()) {
-            Some(column) => {
-                Err(self.conversion_error(column, "the row has no value for this column"))
-            }
-            None => Ok(values),
-        }
+        mut texts: impl Iterator<Item = Option<&'a [u8]>>,
+    ) -> Result<Option<Vec<Value>>, ConnectError> {
+        self.complete_row(self.columns.iter().map(|column| {
+            texts.next()?.map_or(Some(Value::Null), |text| column.kind.convert_text(text))
+        }))
     }
 
-    /// Converts a binlog row, which has a cell for each table column.
+    /// Converts a binlog row, which has a cell for each table column. Returns `None` if the row is
+    /// skipped.
     ///
     /// # Errors
-    /// A value is missing or cannot be represented in an event.
-    pub fn convert_binlog_row(&self, cells: &[Cell<'_>]) -> Result<Vec<Value>, ConnectError> {
+    /// A value is missing or cannot be represented in an event, and this is not tolerated.
+    pub fn convert_binlog_row(
+        &self,
+        cells: &[Cell<'_>],
+    ) -> Result<Option<Vec<Value>>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for column in &self.columns {
             let cell = cells.get(column.index).copied().unwrap_or(Cell::Absent);
-            let reason = || match cell {
-                Cell::Absent => {
-                    "the binary log lacks its value: a session used a binlog_row_image other \
-                     than FULL"
+            let value = match column.kind.convert_cell(cell) {
+                // Null would overwrite a value that has not changed.
+                None if matches!(cell, Cell::Absent) => {
+                    return self.skip_partial_row(column).map(|()| None);
                 }
-                _ => {
-                    "the value does not match the column's definition; hint: to reload the \
-                     definitions, use snapshot.mode=recovery with a new \
-                     schema.history.internal.kafka.topic"
-                }
+                None => self.skip_value(values.len())?,
+                value => value,
             };
-            values.push(
-                column
-                    .kind
-                    .convert_cell(cell)
-                    .ok_or_else(|| self.conversion_error(column, reason()))?,
-            );
+            let Some(value) = value else { return Ok(None) };
+            values.push(value);
         }
-        Ok(values)
+        Ok(Some(values))
     }
 
-    /// Returns the error for a value that cannot be converted.
-    pub fn conversion_error(&self, column: &ReadColumn, reason: &str) -> ConnectError {
-        let TableEvents { schema, name, .. } = &self.events;
-        ConnectError::data(format!("column {schema}.{name}.{}: {reason}", column.name))
+    /// Builds a row from values in which `None` stands for a failed conversion. Returns `None` if
+    /// the row is skipped.
+    ///
+    /// # Errors
+    /// A conversion has failed, and this is not tolerated.
+    pub fn complete_row(
+        &self,
+        converted: impl IntoIterator<Item = Option<Value>>,
+    ) -> Result<Option<Vec<Value>>, ConnectError> {
+        let mut values = Vec::with_capacity(self.columns.len());
+        for value in converted {
+            let value = if value.is_some() { value } else { self.skip_value(values.len())? };
+            let Some(value) = value else { return Ok(None) };
+            values.push(value);
+        }
+        Ok(Some(values))
     }
+
+    #[cold]
+    fn skip_value(&self, index: usize) -> Result<Option<Value>, ConnectError> {
+        self.events.skip_value(index, ConnectError::data(self.columns[index].kind.failure_reason()))
+    }
+
+    #[cold]
+    fn skip_partial_row(&self, column: &ReadColumn) -> Result<(), ConnectError> {
+        let TableEvents { schema, name, .. } = &self.events;
+        let error = ConnectError::data(format!(
+            "column {schema}.{name}.{}: the binary log lacks its value, because a session used a \
+             binlog_row_image other than FULL",
+            column.name
+        ));
+        self.unreadable.skip(&format!("a row of {schema}.{name}"), error)
+    }
+}
+
+/// Returns the record key columns, and warns if the table's own key allows duplicates.
+fn record_key(
+    config: &SourceConfig,
+    name: &TableName,
+    definition: &Definition,
+) -> Result<Vec<String>, ConnectError> {
+    // Debezium's schema history may spell a key column in another case.
+    let spelled =
+        |part: &String| definition.column(part).map_or(part, |column| &column.name).clone();
+    let own: Vec<String> = definition.key().iter().map(spelled).collect();
+    let names = definition.columns.iter().map(|column| column.name.as_str());
+    let key = config.cdc.keys.key(&name.database, &name.table, names, &own)?;
+    let nullable = definition
+        .columns
+        .iter()
+        .find(|column| key == own && column.is_optional && key.contains(&column.name));
+    set_warning(
+        &format!("key of {name}"),
+        nullable.map(|column| {
+            format!(
+                "table {name} has no primary key, and rows in which {} is null can get the same \
+         record key; hint: add a primary key, or list other columns in message.key.columns",
+                column.name
+            )
+        }),
+    );
+    Ok(key)
 }
 
 #[cfg(test)]
@@ -247,8 +293,11 @@ mod tests {
         let definition = catalog.table(&name).expect("a table");
         let table = Table::new(&config, &SourceBuilder::new(&config), &name, definition, None)
             .expect("the table should be supported");
-        let row =
-            table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))).expect("a row");
+        let row = match table.convert_text_row(texts.iter().map(|text| Some(text.as_bytes()))) {
+            Ok(Some(row)) => row,
+            Ok(None) => return "skipped".to_owned(),
+            Err(error) => return error.message,
+        };
         let event = table.events.event(Operation::Read, None, Some(row), Value::Null, 0);
         let Value::Struct(value) = &event.value.value else { panic!("expected an envelope") };
         format!("{} {}", event.key.value, value.values[1])
@@ -275,6 +324,28 @@ mod tests {
         assert_eq!(
             event(&settings, columns, &texts),
             "null Struct{a=18446744073709551615,b=1.50,c=6100,d=-1500000,e=2024-02-29T01:02:03.40Z}"
+        );
+    }
+
+    #[test]
+    fn inexact_values_follow_the_tolerance() {
+        let strict = [("time.precision.mode", "CONNECT")];
+        let tolerant = [strict[0], ("errors.tolerance", "all")];
+        for (kind, text) in [
+            ("BIGINT UNSIGNED", "9223372036854775808"),
+            ("DATE", "2024-02-30"),
+            ("DATETIME", "2024-00-00 00:00:00"),
+            ("TIME", "-01:00:00"),
+        ] {
+            let column = format!("a {kind}");
+            assert!(event(&strict, &column, &[text]).starts_with("cannot convert"), "{text}");
+            assert_eq!(event(&tolerant, &column, &[text]), "null Struct{}");
+            assert_eq!(event(&tolerant, &format!("{column} NOT NULL"), &[text]), "skipped");
+        }
+        let wrapping = [("bigint.unsigned.handling.mode", "long")];
+        assert_eq!(
+            event(&wrapping, "a BIGINT UNSIGNED", &["18446744073709551615"]),
+            "null Struct{a=-1}"
         );
     }
 }

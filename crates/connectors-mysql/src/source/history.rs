@@ -9,6 +9,7 @@ use ottla_client::{
 };
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
+use ottla_connect_warnings as warnings;
 use ottla_connectors_common::topics::create;
 
 use super::config::HistoryConfig;
@@ -54,7 +55,10 @@ impl History {
                     match Json::parse(record.value.as_deref().unwrap_or_default()) {
                         Ok(json) => apply(&json),
                         Err(error) => {
-                            tracing::warn!(offset = record.offset, %error, "skipped an invalid schema history record");
+                            let offset = record.offset;
+                            let message =
+                                format!("skipped invalid schema history record {offset}: {error}");
+                            warnings::skipped("schema history", message);
                         }
                     }
                 }

@@ -14,7 +14,7 @@ pub const HISTORY_CONSUMER: &str = "schema.history.internal.consumer.";
 pub const ONLY_TABLES: &str = "schema.history.internal.store.only.captured.tables.ddl";
 pub const ONLY_DATABASES: &str = "schema.history.internal.store.only.captured.databases.ddl";
 pub const INCONSISTENT: &str = "inconsistent.schema.handling.mode";
-pub const UNREADABLE: &str = "event.processing.failure.handling.mode";
+pub const UNSIGNED: &str = "bigint.unsigned.handling.mode";
 
 const HISTORY: &str = "io.debezium.storage.kafka.history.KafkaSchemaHistory";
 const NAMING: &str = "io.debezium.schema.DefaultTopicNamingStrategy";
@@ -43,10 +43,6 @@ fn server_id(name: &str, value: &ConfigValue) -> Result<(), String> {
 fn ssl_mode(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::Text(mode) = value else { return Ok(()) };
     SslMode::from_name(mode).map(drop).map_err(|error| invalid(name, mode, &error.message))
-}
-
-fn handling(name: &str, value: &ConfigValue) -> Result<(), String> {
-    checks::one_of(name, value, &["fail", "warn", "skip", "ignore"])
 }
 
 /// Returns the definitions of all settings.
@@ -96,24 +92,28 @@ pub fn definition() -> ConfigDef {
         text("snapshot.mode", "When to take a snapshot of the tables. With recovery, only definitions missing from \
              the schema history are read.")
             .or("initial")
-            .check(|name, value| checks::one_of(name, value, &SNAPSHOT_MODES)),
+            .check(|name, value| checks::one_of_any_case(name, value, &SNAPSHOT_MODES)),
         text(LOCKING, "How long a snapshot blocks writers: while it reads the table definitions (minimal), \
              until it ends (extended), or not at all (none).")
             .or("minimal")
-            .check(|name, value| checks::one_of(name, value, &["minimal", "extended", "none"])),
+            .check(|name, value| checks::one_of_any_case(name, value, &["minimal", "extended", "none"])),
         text("time.precision.mode", "How dates and times are represented.")
             .or("adaptive_time_microseconds")
-            .check(|name, value| checks::one_of(name, value, &["adaptive_time_microseconds", "microseconds", "connect"])),
-        low("bigint.unsigned.handling.mode", String, "How BIGINT UNSIGNED is represented. With long, values of 2^63 and above become negative.")
-            .or("long")
-            .check(|name, value| checks::one_of(name, value, &["long", "precise"])),
+            .check(|name, value| checks::one_of_any_case(name, value, &["adaptive_time_microseconds", "microseconds", "connect"])),
+        low(UNSIGNED, String, "How BIGINT UNSIGNED is represented: precise for a decimal, or long for an int64 in \
+             which values of 2^63 and above become negative. By default it is an int64, and such values cannot be converted.")
+            .or_null()
+            .check(|name, value| match value {
+                ConfigValue::Null => Ok(()),
+                _ => checks::one_of_any_case(name, value, &["long", "precise"]),
+            }),
         list("gtid.source.includes", "GTID sources to include, as regular expressions that match a server UUID or domain."),
         list("gtid.source.excludes", "GTID sources to exclude, as regular expressions."),
         low("gtid.source.filter.dml.events", Boolean, "Skip row changes from excluded GTID sources.").or("true"),
         low(INCONSISTENT, String, "How to handle rows whose table definition is unknown or does not match: fail, warn or \
              skip.")
             .or("fail")
-            .check(handling),
+            .check(keys::failure_handling),
         low("read.only", Boolean, "Run incremental snapshots without writing to the signaling table. Not supported.")
             .or("false")
             .check(|name, value| match value.to_string().as_str() {

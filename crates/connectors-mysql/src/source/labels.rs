@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_warnings as warnings;
 use tokio::time::Instant;
 
 use super::catalog::{SchemaChange, TableChange, to_sql};
@@ -127,12 +128,13 @@ impl Reader {
             if self.label_lookups.is_due(&name, (column, index)) {
                 self.label_lookups.set(&name, (column, index), Lookup::FailedAt(Instant::now()));
                 let column = &definition.columns[column];
-                tracing::warn!(
-                    connector = self.config.cdc.name,
-                    "cannot confirm the label '{}' of column {name}.{}, in which the server may have replaced characters with '?'; \
+                warnings::warn(
+                    &format!("labels of {name}.{}", column.name),
+                    format!(
+                        "cannot confirm the label '{}' of column {name}.{}, in which the server may have replaced characters with '?'; \
                      hint: set binlog_row_metadata=FULL, or grant the connector's user CREATE TEMPORARY TABLES",
-                    column.labels[index],
-                    column.name
+                        column.labels[index], column.name
+                    ),
                 );
             }
         }

@@ -9,6 +9,9 @@
 //! - `keys`, `config` (pure): settings, in addition to the shared CDC settings
 //! - `reader`: connections, batches, and the choice between snapshotting and streaming
 //! - `server`: queries for the server's settings, binlog position and tables
+//! - `coverage`: whether the binlog will contain the captured tables' changes
+//! - `monitor`: checks of the server and its tables that repeat while changes are streamed
+//! - `preflight`: the reader's checks, for configuration validation
 //! - `snapshot`: the initial snapshot
 //! - `catch_up`: changes between an interrupted snapshot and the next snapshot
 //! - `stream`: streams the binary log
@@ -29,6 +32,7 @@ mod catch_up;
 mod changes;
 mod chunks;
 mod config;
+mod coverage;
 pub(crate) mod ddl;
 mod definition;
 mod events;
@@ -36,7 +40,9 @@ mod history;
 mod history_record;
 mod keys;
 mod labels;
+mod monitor;
 mod position;
+mod preflight;
 mod reader;
 mod reread;
 mod resume;
@@ -140,8 +146,9 @@ impl SourceConnector for BinlogSource {
             let signals = Signals::start(&config.cdc, offset.as_ref())?;
             let lists = signals.lists();
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
+            let reader = Reader::new(config, position, signals, sender);
             let mut background = JoinSet::new();
-            background.spawn(Reader::new(config, position, signals, sender).run());
+            background.spawn(ottla_connect_warnings::inherit(reader.run()));
             let task = BinlogTask {
                 partition,
                 batches,
@@ -153,10 +160,18 @@ impl SourceConnector for BinlogSource {
         })
     }
 
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(preflight::run(config, self.name, offsets))
+    }
+
     fn exactly_once(&self, config: &Properties) -> Option<bool> {
         // An interrupted initial snapshot starts over, as in Debezium. Without locks, a snapshot
         // may already include later changes.
-        Some(config.get(keys::LOCKING).is_none_or(|mode| mode.trim() != "none"))
+        Some(config.get(keys::LOCKING).is_none_or(|mode| !mode.trim().eq_ignore_ascii_case("none")))
     }
 
     fn check_offset(&self, _partition: &Json, offset: &Json) -> Result<(), ConnectError> {

@@ -18,6 +18,9 @@ pub struct Position {
     pub pos: u64,
     /// GTIDs of the preceding transactions, or `None` if GTIDs are not tracked.
     pub gtids: Option<GtidSet>,
+    /// The MySQL server whose log `file` and `pos` refer to, if it has no GTIDs. Debezium's offsets
+    /// lack it.
+    pub server_uuid: Option<String>,
     /// The transaction that `event` and `row` refer to. Debezium's offsets lack it.
     pub gtid: Option<Gtid>,
     /// Whether `event` counts MariaDB's annotations, which the server sends only with
@@ -43,6 +46,8 @@ impl Position {
             Some(number) => u64::try_from(number.as_i64()?).ok(),
         };
         let gtids = offset.get("gtids").and_then(Json::as_str).filter(|text| !text.is_empty());
+        let is_uuid =
+            |text: &&str| text.bytes().all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
         let is_set = |name: &str| match offset.get(name) {
             Some(Json::Boolean(flag)) => *flag,
             Some(Json::String(kind)) => !["false", "BLOCKING", "INCREMENTAL"].contains(&&**kind),
@@ -53,6 +58,11 @@ impl Position {
             pos: offset.get("pos").and(number("pos"))?,
             gtids: gtids.map(GtidSet::parse).transpose().ok()?,
             gtid: offset.get("gtid").and_then(Json::as_str).map(Gtid::parse).transpose().ok()?,
+            server_uuid: offset
+                .get("server_uuid")
+                .and_then(Json::as_str)
+                .filter(is_uuid)
+                .map(str::to_owned),
             has_annotations: is_set("annotations"),
             event: number("event")?,
             row: number("row")?,
@@ -81,6 +91,8 @@ impl Position {
         // Writing to a string cannot fail.
         if let Some(gtids) = self.known_gtids() {
             let _ = write!(head, r#","gtids":"{gtids}""#);
+        } else if let Some(uuid) = &self.server_uuid {
+            let _ = write!(head, r#","server_uuid":"{uuid}""#);
         }
         if let Some(gtid) = &self.gtid {
             let _ = write!(head, r#","gtid":"{gtid}""#);

@@ -3,18 +3,20 @@
 //! The reader's position outlives its connections, so a new connection resumes where the previous
 //! one ended.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
-use ottla_connectors_cdc::attempts::{Attempts, SnapshotFailures, now_ns};
+use ottla_connectors_cdc::attempts::{Attempts, SnapshotFailures, now_ns, reading_resumed};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::catalog::{Catalog, SchemaChange};
 use super::chunks::Signals;
 use super::config::{SnapshotMode, SourceConfig};
+use super::coverage;
 use super::ddl::Dialect;
 use super::events::{Source, SourceBuilder};
 use super::history::History;
@@ -40,7 +42,7 @@ pub struct Batch {
 
 /// Reads from a server and tracks progress.
 pub struct Reader {
-    pub(super) config: SourceConfig,
+    pub(super) config: Arc<SourceConfig>,
     out: mpsc::Sender<Result<Batch, ConnectError>>,
     pub(super) history: History,
     pub(super) server_info: ServerInfo,
@@ -78,7 +80,7 @@ impl Reader {
         Reader {
             history: History::new(config.history.clone()),
             schema_events: SchemaEvents::new(&config, &sources),
-            config,
+            config: Arc::new(config),
             out,
             server_info: ServerInfo::default(),
             catalog: Catalog::default(),
@@ -112,28 +114,14 @@ impl Reader {
 
     /// Opens a connection.
     pub(super) async fn connect(&self) -> Result<Connection, ConnectError> {
-        let server = &self.config.server;
-        let action = format!("cannot connect to {}:{}", server.host, server.port);
-        let mut queries = Connection::open(server).await.map_err(failed(&action))?;
-        server::configure_session(&mut queries).await.map_err(failed(&action))?;
-        for sql in &self.config.initial_statements {
-            queries.query(sql).await.map_err(failed("cannot run database.initial.statements"))?;
-        }
-        Ok(queries)
+        server::connect(&self.config).await
     }
 
     async fn read(&mut self) -> Result<(), ConnectError> {
         let mode = self.config.snapshot_mode;
         let mut queries = self.connect().await?;
-        self.server_info = server::server_info(&mut queries).await?;
-        self.forget_definitions();
+        self.check_server(&mut queries).await?;
         match mode {
-            SnapshotMode::Recovery if self.position.is_snapshotting => {
-                return Err(ConnectError::config(
-                    "snapshot.mode=recovery needs an offset from after a completed snapshot, \
-                     but the connector has none",
-                ));
-            }
             SnapshotMode::Never if self.position.is_snapshotting => {
                 let oldest = server::oldest(&mut queries).await;
                 self.position = oldest.map_err(failed("cannot list the binary logs"))?;
@@ -148,6 +136,7 @@ impl Reader {
             _ => self.restore(&mut queries).await?,
         }
         if mode == SnapshotMode::InitialOnly {
+            reading_resumed();
             queries.close().await;
             tracing::info!(
                 connector = self.config.cdc.name,
@@ -156,6 +145,22 @@ impl Reader {
             return std::future::pending().await;
         }
         self.stream(queries).await
+    }
+
+    /// Reads the server's settings, and checks that reading can start.
+    pub(super) async fn check_server(
+        &mut self,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
+        self.server_info = server::server_info(queries).await?;
+        self.forget_definitions();
+        if self.config.snapshot_mode == SnapshotMode::Recovery && self.position.is_snapshotting {
+            return Err(ConnectError::config(
+                "snapshot.mode=recovery needs an offset from after a completed snapshot, but the \
+                 connector has none",
+            ));
+        }
+        coverage::check(queries, &self.config).await
     }
 
     pub(super) fn forget_definitions(&mut self) {
@@ -207,6 +212,10 @@ impl Reader {
         }
         if self.config.snapshot_mode == SnapshotMode::WhenNeeded {
             self.position.is_snapshotting = true;
+            ottla_connect_warnings::skipped(
+                "lost position",
+                format!("{reason}; a new snapshot replaces the missed changes, except deletes"),
+            );
             return ConnectError::retriable(format!(
                 "{reason}: taking a new snapshot of all tables"
             ));

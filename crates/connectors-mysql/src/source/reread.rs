@@ -107,9 +107,14 @@ impl Reader {
     }
 
     async fn open_earlier(&mut self, file: &str, position: u64) -> Result<Stream, ConnectError> {
+        self.open_anonymously(Start::Position { file: file.to_owned(), position }).await
+    }
+
+    /// Requests the binlog without disconnecting the reader that uses `database.server.id`.
+    pub(super) async fn open_anonymously(&mut self, start: Start) -> Result<Stream, ConnectError> {
         let dump = Dump {
             server_id: ANONYMOUS_SERVER_ID,
-            start: Start::Position { file: file.to_owned(), position },
+            start,
             heartbeat: SERVER_HEARTBEAT,
             wants_statements: self.config.has_queries,
         };

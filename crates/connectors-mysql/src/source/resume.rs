@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_warnings as warnings;
 use tokio::time::Instant;
 
 use super::reader::Reader;
@@ -28,6 +29,13 @@ impl Reader {
             self.position.gtids = None;
         }
         let Some(mut gtids) = self.position.known_gtids().cloned() else {
+            let uuid = self.server_info.uuid.clone();
+            if self.position.server_uuid.is_some() && self.position.server_uuid != uuid {
+                return Err(
+                    self.position_lost("the offset has no GTIDs and belongs to another server")
+                );
+            }
+            self.position.server_uuid = uuid.filter(|_| !self.server_info.has_gtids);
             let file = self.position.file.clone();
             return Ok(Start::Position { file, position: self.position.pos });
         };
@@ -126,11 +134,14 @@ impl Reader {
                 );
                 return Err(self.position_lost(&reason));
             }
-            tracing::warn!(
-                connector = self.config.cdc.name,
-                offset = %self.position.to_json(),
-                "the offset is inside a transaction that is not at the same position on this server; the events that were already \
-                 sent for it are repeated if the server has it, and otherwise stay in their topics"
+            warnings::warn(
+                "interrupted transaction",
+                format!(
+                    "the offset {} is inside a transaction that is not at the same position on \
+                 this server; the events that were already sent for it are repeated if the \
+                 server has it, and otherwise stay in their topics",
+                    self.position.to_json()
+                ),
             );
             self.position.event = 0;
             self.position.row = 0;

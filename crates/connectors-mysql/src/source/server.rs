@@ -6,6 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connectors_cdc::attempts::now_ns;
 
 use super::catalog::to_sql;
+use super::config::SourceConfig;
 use super::definition::TableName;
 use super::position::Position;
 use crate::binlog::GtidSet;
@@ -21,6 +22,9 @@ pub const FIRST_POS: u64 = 4;
 const SESSION: &str = "SET SESSION sql_mode = '', sql_quote_show_create = 1, sql_select_limit = 18446744073709551615, \
                        sql_big_selects = 1, net_write_timeout = 86400, wait_timeout = 86400";
 
+/// Variables or the columns of a row, by lowercase name.
+pub type Values = BTreeMap<String, String>;
+
 /// Server settings that affect change capture.
 #[derive(Clone, Debug, Default)]
 pub struct ServerInfo {
@@ -31,6 +35,8 @@ pub struct ServerInfo {
     pub folds_case: bool,
     pub charset: String,
     pub collation: String,
+    /// `server_uuid`, which only MySQL has.
+    pub uuid: Option<String>,
     /// Settings that distinguish the server from its replicas.
     pub identity: [String; 4],
 }
@@ -44,16 +50,44 @@ async fn first_row(queries: &mut Connection, sql: &str) -> Result<Row, MySqlErro
     row.ok_or_else(|| MySqlError::protocol(format!("{sql} returned no rows")))
 }
 
-async fn by_name(
-    queries: &mut Connection,
-    sql: &str,
-) -> Result<BTreeMap<String, String>, MySqlError> {
+/// Runs a `SHOW` statement that lists names and values. The names are returned in lowercase.
+pub async fn by_name(queries: &mut Connection, sql: &str) -> Result<Values, MySqlError> {
     let rows = queries.query(sql).await?;
     Ok(rows.iter().map(|row| (text(row, 0).to_ascii_lowercase(), text(row, 1))).collect())
 }
 
+/// Runs a query, and returns each row's values by lowercase column name.
+async fn named_rows(queries: &mut Connection, sql: &str) -> Result<Vec<Values>, MySqlError> {
+    let columns = queries.select(sql).await?;
+    let mut rows = Vec::new();
+    while let Some(row) = queries.next_row().await? {
+        let names = columns.iter().map(|column| column.name.to_ascii_lowercase());
+        let values =
+            row.map(|value| String::from_utf8_lossy(value.unwrap_or_default()).into_owned());
+        rows.push(names.zip(values).collect());
+    }
+    Ok(rows)
+}
+
+/// Returns true if the user lacks a privilege.
+pub fn is_denied(error: &MySqlError) -> bool {
+    [1044, 1045, 1142, 1143, 1227].contains(&error.code())
+}
+
+/// Opens a connection and prepares its session.
+pub async fn connect(config: &SourceConfig) -> Result<Connection, ConnectError> {
+    let server = &config.server;
+    let action = format!("cannot connect to {}:{}", server.host, server.port);
+    let mut queries = Connection::open(server).await.map_err(failed(&action))?;
+    configure_session(&mut queries).await.map_err(failed(&action))?;
+    for sql in &config.initial_statements {
+        queries.query(sql).await.map_err(failed("cannot run database.initial.statements"))?;
+    }
+    Ok(queries)
+}
+
 /// Overrides the server's defaults that would end a snapshot early or hide columns from it.
-pub async fn configure_session(queries: &mut Connection) -> Result<(), MySqlError> {
+async fn configure_session(queries: &mut Connection) -> Result<(), MySqlError> {
     let overrides = match queries.flavor() {
         Flavor::MariaDb => vec![
             ((10, 1, 1), "max_statement_time = 0"),
@@ -101,6 +135,7 @@ pub async fn server_info(queries: &mut Connection) -> Result<ServerInfo, Connect
         folds_case: setting("lower_case_table_names") != "0",
         charset: setting("character_set_server"),
         collation: setting("collation_server"),
+        uuid: settings.get("server_uuid").cloned(),
         identity: ["server_id", "server_uuid", "hostname", "port"].map(setting),
     })
 }
@@ -135,12 +170,30 @@ pub async fn begin_snapshot(
             None,
         );
     }
-    let name = if queries.version() >= (8, 2, 0) { "BINARY LOG" } else { "MASTER" };
-    let status = first_row(queries, &format!("SHOW {name} STATUS")).await?;
+    let mut status = log_status(queries).await?;
+    let mut part = |name: &str| status.remove(name).unwrap_or_default();
     queries.execute(BEGIN).await?;
     // The executed GTID set includes purged transactions.
-    let gtids = server_info.has_gtids.then(|| GtidSet::parse(&text(&status, 4))).transpose()?;
-    snapshot_position(text(&status, 0), &text(&status, 1), gtids)
+    let gtids =
+        server_info.has_gtids.then(|| GtidSet::parse(&part("executed_gtid_set"))).transpose()?;
+    snapshot_position(part("file"), &part("position"), gtids)
+}
+
+/// Returns the binlog's end position and its database filters.
+pub async fn log_status(queries: &mut Connection) -> Result<Values, MySqlError> {
+    let is_renamed = queries.flavor() == Flavor::MySql && queries.version() >= (8, 2, 0);
+    let sql = if is_renamed { "SHOW BINARY LOG STATUS" } else { "SHOW MASTER STATUS" };
+    Ok(named_rows(queries, sql).await?.pop().unwrap_or_default())
+}
+
+/// Returns the status of each replication channel.
+pub async fn channels(queries: &mut Connection) -> Result<Vec<Values>, MySqlError> {
+    let sql = match queries.flavor() {
+        Flavor::MariaDb => "SHOW ALL SLAVES STATUS",
+        Flavor::MySql if queries.version() >= (8, 0, 22) => "SHOW REPLICA STATUS",
+        Flavor::MySql => "SHOW SLAVE STATUS",
+    };
+    named_rows(queries, sql).await
 }
 
 /// Returns the GTIDs before a position in MariaDB's binlog. The server scans the file up to that
@@ -183,8 +236,7 @@ pub async fn is_replica(queries: &mut Connection) -> Result<bool, MySqlError> {
         let running = first_row(queries, "SHOW GLOBAL STATUS LIKE 'Slaves_running'").await?;
         return Ok(text(&running, 1) != "0");
     }
-    let name = if queries.version() >= (8, 0, 22) { "REPLICA" } else { "SLAVE" };
-    match queries.query(&format!("SHOW {name} STATUS")).await {
+    match channels(queries).await {
         // The user may lack the privilege.
         Err(error @ MySqlError::Server { .. }) if !error.is_transient() => Ok(true),
         channels => Ok(!channels?.is_empty()),

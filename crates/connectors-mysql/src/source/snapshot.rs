@@ -5,21 +5,18 @@ use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::Value;
-use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connectors_cdc::attempts::{now_ns, reading_resumed};
 use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
 
 use super::catalog::{SchemaChange, to_sql};
 use super::config::{Locking, SnapshotMode};
 use super::ddl::Statement;
 use super::definition::TableName;
-use super::events::{Source, Table};
+use super::events::{Source, Table, UNSUPPORTED_COLUMN};
 use super::position::{self, Position};
 use super::reader::Reader;
-use super::server;
+use super::{monitor, server};
 use crate::client::{Connection, MySqlError, failed, quoted_name};
-
-/// Error codes for missing privileges.
-const DENIED: [u16; 4] = [1044, 1045, 1142, 1227];
 
 /// A row that is held back because its snapshot marker depends on the next row.
 struct PendingRow {
@@ -58,8 +55,10 @@ impl Reader {
             "initial snapshot: copy of all tables begins"
         );
         let mut changes = self.apply_statements(statements);
+        self.check_tables(queries, &tables, true).await?;
         self.correct_snapshot_labels(queries, &mut changes).await?;
         self.record(&changes, &position).await?;
+        reading_resumed();
         self.position = position.clone();
         let source = source(&position);
         for change in &changes {
@@ -113,7 +112,7 @@ impl Reader {
         let sql = format!("SET SESSION lock_wait_timeout = {timeout_secs}");
         locks.execute(&sql).await.map_err(failed(action))?;
         match locks.execute("FLUSH TABLES WITH READ LOCK").await {
-            Err(error) if DENIED.contains(&error.code()) => {}
+            Err(error) if server::is_denied(&error) => {}
             locked => return locked.map(|_| Some(locks)).map_err(failed(action)),
         }
         let tables = server::tables(queries).await.map_err(failed(action))?;
@@ -163,26 +162,13 @@ impl Reader {
 
     /// Returns the captured tables, and the statements that recreate all definitions as Debezium
     /// writes them, each with its database.
-    async fn definitions(
+    pub(super) async fn definitions(
         &self,
         queries: &mut Connection,
     ) -> Result<(Vec<TableName>, Vec<(String, String)>), ConnectError> {
         let list_failed = || failed("cannot list the tables");
         let databases = server::databases(queries).await.map_err(list_failed())?;
-        let mut tables = server::tables(queries).await.map_err(list_failed())?;
-        let unmatched = self
-            .config
-            .cdc
-            .filter
-            .unmatched(tables.iter().map(|name| (&*name.database, &*name.table)));
-        if !unmatched.is_empty() {
-            tracing::warn!(
-                connector = self.config.cdc.name,
-                "the server has no table for {}: nothing is captured until a matching table is \
-                 created",
-                unmatched.join(" and ")
-            );
-        }
+        let mut tables = monitor::list_tables(queries, &self.config).await.map_err(list_failed())?;
         tables.retain(|name| self.config.keeps_table(name));
         let server::ServerInfo { charset, collation, .. } = &self.server_info;
         let first = format!("SET character_set_server={charset}, collation_server={collation}");
@@ -200,6 +186,12 @@ impl Reader {
                 match server::show_create_table(queries, table).await {
                     Ok(creation) => own.push(creation),
                     Err(MySqlError::Server { .. }) if !self.config.has_table(table) => {}
+                    Err(error) if server::is_denied(&error) => {
+                        return Err(ConnectError::connect(format!(
+                            "cannot read the definition of table {table}: {error}; hint: grant \
+                             SHOW VIEW on the table, which reveals no rows"
+                        )));
+                    }
                     Err(error) => {
                         return Err(error.into_connect(&format!("cannot read table {table}")));
                     }
@@ -226,6 +218,29 @@ impl Reader {
         statements.into_iter().flat_map(changes).collect()
     }
 
+    /// Checks the captured tables before anything is written, so that a problem with the last table
+    /// does not fail the task after hours of copying.
+    pub(super) async fn check_tables(
+        &self,
+        queries: &mut Connection,
+        tables: &[TableName],
+        takes_snapshot: bool,
+    ) -> Result<(), ConnectError> {
+        self.config.check_topics(tables.iter())?;
+        let copies_rows = takes_snapshot && self.config.snapshot_mode != SnapshotMode::NoData;
+        for name in tables {
+            if copies_rows && self.select(queries, name, " LIMIT 0").await?.is_some() {
+                queries.next_row().await.map_err(failed(&format!("cannot read table {name}")))?;
+            } else if let Some(definition) = self.catalog.table(name)
+                && let Err(error) = Table::new(&self.config, &self.sources, name, definition, None)
+                && error.class != UNSUPPORTED_COLUMN
+            {
+                return Err(error);
+            }
+        }
+        Ok(())
+    }
+
     async fn snapshot_tables(
         &mut self,
         queries: &mut Connection,
@@ -236,13 +251,13 @@ impl Reader {
         let source = source(position);
         let mut waiting: Option<PendingRow> = None;
         for name in tables {
-            let Some(table) = self.select(queries, name).await? else { continue };
+            let Some(table) = self.select(queries, name, "").await? else { continue };
             let mut is_first = true;
             let read_error =
                 |error: MySqlError| error.into_connect(&format!("cannot read table {name}"));
             while let Some(texts) = queries.next_row().await.map_err(read_error)? {
                 let texts = texts.inspect(|text| self.batch_bytes += text.map_or(0, <[u8]>::len));
-                let row = table.convert_text_row(texts)?;
+                let Some(row) = table.convert_text_row(texts)? else { continue };
                 let next = PendingRow {
                     table: Arc::clone(&table),
                     row,
@@ -274,6 +289,7 @@ impl Reader {
         &self,
         queries: &mut Connection,
         name: &TableName,
+        limit: &str,
     ) -> Result<Option<Arc<Table>>, ConnectError> {
         if !self.is_in_snapshot(name) {
             return Ok(None);
@@ -291,12 +307,16 @@ impl Reader {
         let rows = own.map_or_else(|| to_sql(name), |select| format!("({select}\n) AS selected"));
         let mut expressions = table.expressions();
         expressions.extend(expressions.is_empty().then(|| "1".to_owned()));
-        match queries.select(&format!("SELECT {} FROM {rows}", expressions.join(", "))).await {
+        match queries.select(&format!("SELECT {} FROM {rows}{limit}", expressions.join(", "))).await
+        {
             Ok(_) => Ok(Some(Arc::new(table))),
             // Retrying does not help if the user's statement refers to a missing column or table.
             Err(error) if own.is_some() && error.state().starts_with("42") => {
                 Err(ConnectError::config(format!("{action} with its custom SELECT: {error}")))
             }
+            Err(error) if server::is_denied(&error) => Err(ConnectError::connect(format!(
+                "{action}: {error}; hint: grant SELECT on its key and on each captured column"
+            ))),
             Err(error) => Err(error.into_connect(&action)),
         }
     }

@@ -1,14 +1,18 @@
 //! Streams the binary log and advances the reader's position with each transaction.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
-use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connect_warnings as warnings;
+use ottla_connectors_cdc::attempts::{now_ns, reading_resumed};
 use ottla_connectors_cdc::envelope::heartbeat;
 use tokio::time::{Instant, sleep_until};
 
 use super::changes::Tables;
 use super::ddl::Dialect;
+use super::definition::TableName;
+use super::monitor::Monitor;
 use super::reader::Reader;
 use super::transaction::{
     Assembler, BUFFERED_BYTES_MAX, EndedTransaction, PreparedTransactions, Transaction,
@@ -25,6 +29,8 @@ pub struct StreamState {
     pub assembler: Assembler,
     pub prepared: PreparedTransactions,
     pub tables: Tables,
+    /// Captured tables whose schema changes have not been passed to the monitor yet.
+    pub changed: Vec<TableName>,
     /// The text of the statement that produced the rows being converted.
     pub annotation: Option<String>,
     /// Connection for handling signals, opened on first use.
@@ -37,6 +43,7 @@ impl StreamState {
             assembler: Assembler::new(dialect, BUFFERED_BYTES_MAX),
             prepared: PreparedTransactions::default(),
             tables: Tables::new(),
+            changed: Vec::new(),
             annotation: None,
             queries: None,
         }
@@ -46,9 +53,15 @@ impl StreamState {
 impl Reader {
     /// Reads changes until the connection ends.
     pub(super) async fn stream(&mut self, queries: Connection) -> Result<(), ConnectError> {
+        self.config.check_topics(self.catalog.names())?;
         let mut stream = self.open(queries).await?;
         let mut log = StreamState::new(self.dialect());
         self.signals.interrupt();
+        // The server reports a rejected request in place of the first event.
+        let first = stream.next().await.map_err(|error| self.interrupted(error))?;
+        self.apply(&mut log, first).await?;
+        reading_resumed();
+        let mut monitor = Monitor::start(Arc::clone(&self.config));
         let interval = self.config.cdc.heartbeat_interval;
         let mut next_heartbeat = interval.map(|time| Instant::now() + time);
         loop {
@@ -60,6 +73,7 @@ impl Reader {
                 next_heartbeat = interval.map(|time| Instant::now() + time);
             }
             self.send_batch().await;
+            log.changed.drain(..).for_each(|table| monitor.recheck(table));
             let idle_deadline = Instant::now() + SERVER_HEARTBEAT;
             let wake = next_heartbeat
                 .into_iter()
@@ -67,6 +81,7 @@ impl Reader {
                 .fold(idle_deadline, Instant::min);
             let event = tokio::select! {
                 biased;
+                error = monitor.failure() => return Err(error),
                 event = stream.next() => event.map_err(|error| self.interrupted(error))?,
                 () = sleep_until(wake) => continue,
                 () = self.signals.due(), if log.assembler.is_idle() => {
@@ -101,8 +116,12 @@ impl Reader {
                 queries.close().await;
                 outcome.map(drop).map_err(failed("the server rejected the statement"))
             };
-            if let Err(error) = run.await {
-                tracing::warn!(connector = self.config.cdc.name, %error, "heartbeat.action.query failed");
+            match run.await {
+                Ok(()) => warnings::resolve("heartbeat"),
+                Err(error) => warnings::retrying(
+                    "heartbeat",
+                    format!("heartbeat.action.query failed: {error}"),
+                ),
             }
         }
         let cdc = &self.config.cdc;

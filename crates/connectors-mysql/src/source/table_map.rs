@@ -4,6 +4,8 @@
 //! A table map always has the column types. With `binlog_row_metadata=FULL`, it also has the column
 //! names and the primary key.
 
+use ottla_connect_warnings as warnings;
+
 use super::definition::{Column, DataType, Definition, Key, PRIMARY};
 use super::labels::prints_as;
 use crate::binlog::{TableColumn, TableMap};
@@ -26,13 +28,17 @@ pub fn resolve_definition(
 ) -> Result<Definition, String> {
     let known = known.ok_or("the schema history has no definition of it".to_owned());
     let fitting = known.clone().and_then(|known| difference(known, map).map_or(Ok(known), Err));
+    let table = format!("{}.{}", map.database, map.table);
+    let subject = format!("definition of {table}");
     let mut definition = match fitting {
-        Ok(known) => known.clone(),
+        Ok(known) => {
+            warnings::resolve(&subject);
+            known.clone()
+        }
         Err(reason) if map.has_names() => {
-            let table = format!("{}.{}", map.database, map.table);
-            tracing::warn!(
-                table,
-                "using the table's column metadata from the binary log: {reason}"
+            warnings::warn(
+                &subject,
+                format!("using the binary log's column metadata for table {table}: {reason}"),
             );
             described(known.ok(), map).ok_or(reason)?
         }

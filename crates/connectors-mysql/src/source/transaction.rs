@@ -43,6 +43,7 @@ pub struct Transaction {
     pub is_open: bool,
     /// Whether `gtid.source.*` excludes the transaction's rows.
     pub is_excluded: bool,
+    is_uncommitted_alter: bool,
     commit_us: Option<i64>,
     thread: Option<u32>,
     /// Index of the current event, counted from `BEGIN`.
@@ -230,6 +231,7 @@ impl Assembler {
             gtid,
             is_open: begin.is_begin,
             is_excluded,
+            is_uncommitted_alter: begin.is_uncommitted_alter,
             commit_us: begin.commit_time_us.map(u64::cast_signed),
             ..Transaction::default()
         });
@@ -249,6 +251,7 @@ impl Assembler {
         });
         let is_open = transaction.is_open;
         match Statement::parse(&sql, &query.database, dialect) {
+            _ if transaction.is_uncommitted_alter => {}
             Statement::Begin if !is_open => {
                 transaction.is_open = true;
                 transaction.index = 0;

@@ -10,14 +10,14 @@
 mod logged;
 mod selected;
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 
 use ottla_connect_api::data::{Schema, SchemaType};
 use ottla_connectors_cdc::representations::{
     self, BinaryMode, DecimalMode, TimeMode, Unit, decimal_schema, named,
 };
 
-use super::definition::{Column, DataType};
+use super::definition::{Column, DataType, TableName};
 use crate::binlog::Charset;
 
 /// Settings that select how types are represented.
@@ -26,15 +26,28 @@ pub struct Modes {
     pub decimal: DecimalMode,
     pub time: TimeMode,
     pub binary: BinaryMode,
-    /// `bigint.unsigned.handling.mode=precise`
-    pub is_unsigned_exact: bool,
+    pub unsigned: UnsignedMode,
+}
+
+/// `bigint.unsigned.handling.mode`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum UnsignedMode {
+    /// An int64. Larger values cannot be converted.
+    Checked,
+    /// An int64 in which larger values become negative.
+    Wrapping,
+    Precise,
 }
 
 /// A column's schema and the conversion for its values.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub struct ColumnConverter {
     pub schema: Arc<Schema>,
     form: Conversion,
+    wraps_unsigned: bool,
+    /// The column's qualified name, and whether a substituted value has been reported. `None` while
+    /// the column's default is converted.
+    substitution: Option<(String, Once)>,
 }
 
 #[derive(Clone, Debug)]
@@ -75,6 +88,7 @@ impl ColumnConverter {
     /// # Errors
     /// The column's character set is not supported.
     pub fn new(
+        table: &TableName,
         column: &Column,
         collation: Option<u16>,
         modes: Modes,
@@ -91,10 +105,39 @@ impl ColumnConverter {
             data_type => described(column, data_type, modes),
         };
         let schema = Arc::new(Schema { optional: column.is_optional, ..schema });
-        let mut kind = ColumnConverter { schema, form };
+        let wraps_unsigned = modes.unsigned == UnsignedMode::Wrapping;
+        let mut kind = ColumnConverter { schema, form, wraps_unsigned, substitution: None };
         let default = column.default.as_deref().and_then(|text| kind.default(text));
         Arc::make_mut(&mut kind.schema).default = default;
+        kind.substitution = Some((format!("{table}.{}", column.name), Once::new()));
         Ok(kind)
+    }
+
+    /// Explains why a value of this column could not be converted.
+    pub fn failure_reason(&self) -> &'static str {
+        match self.form {
+            Conversion::Integer { is_unsigned: true } if self.schema.kind == SchemaType::Int64 => {
+                "values of 2^63 and above need bigint.unsigned.handling.mode=precise"
+            }
+            Conversion::Date(_) | Conversion::DateTime(_) => "the date does not exist",
+            Conversion::Time(Unit::Connect) => {
+                "times outside a day need a time.precision.mode other than connect"
+            }
+            Conversion::Text(_) => "the value is not valid in the column's character set",
+            _ => {
+                "the value does not match the column's definition, which snapshot.mode=recovery \
+                 with a new schema.history.internal.kafka.topic reloads"
+            }
+        }
+    }
+
+    /// Warns once that the column has a value for which Debezium's format prescribes a substitute.
+    fn report_substitution(&self, description: &str) {
+        let Some((column, reported)) = &self.substitution else { return };
+        reported.call_once(|| {
+            let message = format!("column {column} has {description}");
+            ottla_connect_warnings::warn(&format!("values of {column}"), message);
+        });
     }
 }
 
@@ -114,7 +157,7 @@ fn described(column: &Column, data_type: DataType, modes: Modes) -> (Schema, Con
     let is_unsigned = column.is_unsigned();
     match data_type {
         DataType::Boolean => plain(SchemaType::Boolean, Conversion::Boolean),
-        DataType::Integer(8) if is_unsigned && modes.is_unsigned_exact => {
+        DataType::Integer(8) if is_unsigned && modes.unsigned == UnsignedMode::Precise => {
             (decimal_schema(0, Some(20)), Conversion::Decimal(DecimalMode::Precise, 0))
         }
         DataType::Integer(bytes) => {

@@ -2,6 +2,7 @@
 //!
 //! # Layout
 //! - `alterations`: random column changes
+//! - `completeness`: changes that cannot be delivered, in validation and in the status
 //! - `snapshots`: interrupted snapshots
 //! - `failover`: offsets from another server, and servers that lag behind the offset
 //! - `golden`: events, offsets and schema history compared with Debezium's
@@ -12,6 +13,7 @@
 //! - `values`: character sets, labels and JSON
 
 mod alterations;
+mod completeness;
 mod crashes;
 mod failover;
 mod failures;

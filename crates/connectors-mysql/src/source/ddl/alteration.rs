@@ -52,9 +52,13 @@ pub fn apply_clauses(
             _ => new_keys.extend(columns.add_or_move(former, clause)?.and_then(key_of)),
         }
     }
+    let new_part = |name: &String| {
+        let is_period = table.column(name).is_none();
+        if is_period { Some(name.clone()) } else { columns.new_name(name) }
+    };
     keys.retain_mut(|key| {
         let is_functional = key.columns.is_empty();
-        key.columns = key.columns.iter().filter_map(|name| columns.new_name(name)).collect();
+        key.columns = key.columns.iter().filter_map(new_part).collect();
         is_functional || !key.columns.is_empty()
     });
     let charset = charset.or(database_charset.map(str::to_owned));
@@ -192,10 +196,12 @@ fn add_key(table: &mut Definition, key: DeclaredKey) {
     let is_taken = |name: &String| table.keys.iter().any(|key| is_same(&key.name, name));
     let mut columns = Vec::new();
     let mut is_hashed = key.is_hashed;
-    // A key part that is not a column refers to a period.
-    for (column, is_whole) in
-        key.parts.iter().filter_map(|(name, is_whole)| Some((table.column(name)?, is_whole)))
-    {
+    for (name, is_whole) in &key.parts {
+        // A key part that is not a column refers to a period. The key is not unique without it.
+        let Some(column) = table.column(name) else {
+            columns.push(name.clone());
+            continue;
+        };
         let is_large = matches!(column.data_type, DataType::Text | DataType::Blob);
         is_hashed |= *is_whole && (is_large || column.length > Some(KEY_CHARACTERS_MAX));
         columns.push(column.name.clone());

@@ -18,5 +18,5 @@ mod tokens;
 
 pub use alteration::apply_clauses;
 pub use statement::{Body, Statement};
-pub use table::Clause;
+pub use table::{Clause, has_cascading_key};
 pub use tokens::{Dialect, Token, tokens};

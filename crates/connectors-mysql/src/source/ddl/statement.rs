@@ -36,8 +36,8 @@ pub enum Statement {
     /// The outcomes of an XA transaction. The XID is formatted as in the prepare event.
     XaCommit(String),
     XaRollback(String),
-    /// Row changes that were logged in statement format.
-    Rows,
+    /// Row changes that were logged in statement format, with the tables that they may target.
+    Rows(Vec<TableName>),
     Truncate(TableName),
     /// `SET character_set_server`, the first statement in a schema history.
     ServerCharset(String),
@@ -150,14 +150,39 @@ impl Parser<'_> {
             Statement::XaCommit(xid(cursor.0)?)
         } else if cursor.eat("XA ROLLBACK") {
             Statement::XaRollback(xid(cursor.0)?)
-        } else if cursor
-            .eat_any(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH", "SELECT", "DO"])
-        {
+        } else if cursor.is_at(&["INSERT", "UPDATE", "DELETE", "REPLACE", "LOAD", "WITH"]) {
+            Statement::Rows(self.targets().unwrap_or_default())
+        } else if cursor.is_at(&["SELECT", "DO"]) {
             // A query is logged only if it calls a function that changes rows.
-            Statement::Rows
+            Statement::Rows(Vec::new())
         } else {
             Statement::Other
         })
+    }
+
+    /// Returns the table that receives new rows, or every table that an update or delete joins.
+    fn targets(&mut self) -> Option<Vec<TableName>> {
+        const OPTIONS: [&str; 7] =
+            ["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "QUICK", "IGNORE", "INTO", "FROM"];
+        if self.cursor.eat("LOAD") {
+            return Some(vec![self.other_table()?]);
+        }
+        let is_insert = self.cursor.eat_any(&["INSERT", "REPLACE"]);
+        while !is_insert && !self.cursor.eat_any(&["UPDATE", "DELETE"]) {
+            self.cursor.take()?;
+        }
+        while self.cursor.eat_any(&OPTIONS) {}
+        let mut tables = Vec::from_iter(self.table());
+        while !is_insert && !self.cursor.is_at(&["SET", "WHERE", "ORDER", "RETURNING"]) {
+            if self.cursor.symbol(',')
+                || self.cursor.eat_any(&["FROM", "USING", "JOIN", "STRAIGHT_JOIN"])
+            {
+                tables.extend(self.table());
+            } else if self.cursor.take().is_none() {
+                break;
+            }
+        }
+        Some(tables)
     }
 
     fn create(&mut self) -> Option<Statement> {
@@ -263,7 +288,7 @@ impl Parser<'_> {
         Some(Statement::DropTables(self.parts().filter_map(|mut part| part.table()).collect()))
     }
 
-    /// Parses the name of the other table in a partition exchange or conversion.
+    /// Parses the name after the next `TABLE` keyword.
     fn other_table(&mut self) -> Option<TableName> {
         while !self.cursor.eat("TABLE") {
             self.cursor.take()?;
@@ -317,8 +342,17 @@ mod tests {
     #[test]
     fn statements_that_change_rows_without_row_events_are_recognized() {
         let parse = |sql| Statement::parse(sql, "d", Dialect::default());
-        for sql in ["SELECT `d`.`f`()", "WITH c AS (SELECT 1) DELETE FROM t", "DO f()"] {
-            assert!(matches!(parse(sql), Statement::Rows), "{sql}");
+        for (sql, expected) in [
+            ("SELECT `d`.`f`()", ""),
+            ("DO f()", ""),
+            ("WITH c AS (SELECT 1) DELETE FROM t", "d.t"),
+            ("REPLACE INTO percona.checksums (a) SELECT COUNT(*) FROM t", "percona.checksums"),
+            ("UPDATE IGNORE t a JOIN e.u ON a.id = u.id SET x = 1, y = 2", "d.t e.u"),
+            ("LOAD DATA INFILE 'f' REPLACE INTO TABLE t", "d.t"),
+        ] {
+            let Statement::Rows(tables) = parse(sql) else { panic!("{sql}") };
+            let tables: Vec<String> = tables.iter().map(ToString::to_string).collect();
+            assert_eq!(tables.join(" "), expected, "{sql}");
         }
         for (sql, expected) in [
             ("ALTER TABLE t TRUNCATE PARTITION p0, p1", "d.t"),

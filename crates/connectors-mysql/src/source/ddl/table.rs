@@ -1,7 +1,7 @@
 //! Parses the clauses of `CREATE TABLE` and `ALTER TABLE`. Performs no I/O.
 
 use super::column::{DeclaredColumn, parse_column};
-use super::tokens::{Cursor, Token};
+use super::tokens::{Cursor, Dialect, Token, tokens};
 use crate::source::definition::{PRIMARY, TableName};
 
 /// Keywords that start a table element other than a column or a unique key.
@@ -96,6 +96,15 @@ fn part(mut cursor: Cursor<'_>, is_lenient: bool) -> Result<Option<Clause>, Stri
         return Ok(None);
     }
     Ok(Some(Clause::Add { declared: parse_column(cursor)?, is_lenient }))
+}
+
+/// Returns true if a `CREATE TABLE` statement has a foreign key that changes the table's rows.
+pub fn has_cascading_key(sql: &str) -> bool {
+    let actions = ["ON DELETE CASCADE", "ON DELETE SET", "ON UPDATE CASCADE", "ON UPDATE SET"];
+    tokens(sql, Dialect::default()).iter().any(|token| {
+        let Token::Group(elements) = token else { return false };
+        (0..elements.len()).any(|start| Cursor(&elements[start..]).is_at(&actions))
+    })
 }
 
 /// Parses an index definition, starting at its name. `fallback` is used if it has no name.

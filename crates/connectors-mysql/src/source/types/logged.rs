@@ -4,24 +4,26 @@ use std::net::{Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_connect_api::data::calendar::DateTime;
+use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 use ottla_connect_api::data::{Decimal, SchemaType, Struct, Value, long_decimal};
-use ottla_connectors_cdc::representations::DecimalMode;
+use ottla_connectors_cdc::representations::{DecimalMode, Unit};
 
 use super::{ColumnConverter, Conversion};
-use crate::binlog::{Value as Cell, json_text, patched_json_text};
+use crate::binlog::{Date, Value as Cell, json_text, patched_json_text};
 
 impl ColumnConverter {
-    /// Converts a cell. Returns `None` if the cell is absent or has the wrong type.
+    /// Converts a cell. Returns `None` if the cell is absent or cannot be represented.
     pub fn convert_cell(&self, cell: Cell<'_>) -> Option<Value> {
         let string = |text: String| Some(Value::String(text));
         match (&self.form, cell) {
             (_, Cell::Null) => Some(Value::Null),
-            (Conversion::Boolean, Cell::Integer { signed, .. }) => {
-                Some(Value::Boolean(signed != 0))
-            }
+            (Conversion::Boolean, Cell::Integer { signed, .. }) => Some(self.boolean(signed)),
             (Conversion::Integer { is_unsigned }, Cell::Integer { signed, unsigned }) => {
-                self.integer(if *is_unsigned { unsigned.cast_signed() } else { signed })
+                if *is_unsigned {
+                    self.unsigned(unsigned)
+                } else {
+                    self.integer(signed)
+                }
             }
             (Conversion::Integer { .. }, Cell::Year(year)) => self.integer(year.into()),
             (Conversion::Float, Cell::Float(number)) => Some(self.float(number.into())),
@@ -41,17 +43,24 @@ impl ColumnConverter {
             (Conversion::Bits(len), Cell::Bits(bits)) => {
                 Some(Value::Bytes(Bytes::copy_from_slice(bits.to_le_bytes().get(..*len)?)))
             }
-            (Conversion::Date(unit), Cell::Date(date)) => match date.days() {
-                None if self.schema.optional => Some(Value::Null),
-                days => unit.date(days.unwrap_or(0).into()),
-            },
+            (Conversion::Date(unit), Cell::Date(Date::ZERO)) => Some(self.zero_date(unit.date(0)?)),
+            (Conversion::Date(unit), Cell::Date(date)) if date.exists() => {
+                unit.date(date.days()?.into())
+            }
+            (Conversion::Time(Unit::Connect), Cell::Time(us))
+                if !(0..=DAY_MS * 1000).contains(&us) =>
+            {
+                None
+            }
             (Conversion::Time(unit), Cell::Time(us)) => unit.time(us),
-            (Conversion::DateTime(unit), Cell::DateTime(date_time)) => match date_time.epoch_us() {
-                None if self.schema.optional => Some(Value::Null),
-                us => Some(unit.timestamp(us.unwrap_or(0))),
-            },
-            (Conversion::Timestamp(_), Cell::Timestamp(0)) if self.schema.optional => {
-                Some(Value::Null)
+            (Conversion::DateTime(unit), Cell::DateTime(time)) if time.date.exists() => {
+                Some(unit.timestamp(time.epoch_us()?))
+            }
+            (Conversion::DateTime(unit), Cell::DateTime(time)) if time.date == Date::ZERO => {
+                Some(self.zero_date(unit.timestamp(0)))
+            }
+            (Conversion::Timestamp(_), Cell::Timestamp(0)) => {
+                Some(self.zero_date(Value::String(zoned(0, 0))))
             }
             (Conversion::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
             (Conversion::Enum(_), Cell::Enum(0)) => string(String::new()),
@@ -78,7 +87,7 @@ impl ColumnConverter {
 
     fn convert_bytes(&self, bytes: &[u8]) -> Option<Value> {
         let text = match &self.form {
-            Conversion::Text(charset) => charset.decode(bytes).into_owned(),
+            Conversion::Text(charset) => charset.decode_exactly(bytes)?.into_owned(),
             // MariaDB stores JSON as text.
             Conversion::Json => String::from_utf8_lossy(bytes).into_owned(),
             Conversion::Binary(mode, len) if bytes.len() < *len => {
@@ -103,6 +112,33 @@ impl ColumnConverter {
             _ => return None,
         };
         Some(Value::String(text))
+    }
+
+    fn zero_date(&self, epoch: Value) -> Value {
+        if self.schema.optional {
+            self.report_substitution("zero dates, which are null in events");
+            return Value::Null;
+        }
+        self.report_substitution("zero dates, which are 1970-01-01 in events");
+        epoch
+    }
+
+    pub(super) fn boolean(&self, number: i64) -> Value {
+        if !matches!(number, 0 | 1) {
+            self.report_substitution("BOOLEAN values other than 0 and 1, which are true in events");
+        }
+        Value::Boolean(number != 0)
+    }
+
+    pub(super) fn unsigned(&self, number: u64) -> Option<Value> {
+        let signed = number.cast_signed();
+        if signed < 0 {
+            if !self.wraps_unsigned {
+                return None;
+            }
+            self.report_substitution("values of 2^63 and above, which are negative in events");
+        }
+        self.integer(signed)
     }
 
     pub(super) fn integer(&self, number: i64) -> Option<Value> {

@@ -28,13 +28,11 @@ impl ColumnConverter {
                 return Some(Value::String(compact(&String::from_utf8_lossy(text))));
             }
             Conversion::Text(_) | Conversion::Enum(_) | Conversion::Set(_) => {
-                let whole = from_utf8(text).map(str::to_owned);
-                let text = whole.unwrap_or_else(|_| String::from_utf8_lossy(text).into_owned());
-                return Some(Value::String(text));
+                return Some(Value::String(from_utf8(text).ok()?.to_owned()));
             }
-            Conversion::Boolean => return Some(Value::Boolean(number::<i64>(text)? != 0)),
+            Conversion::Boolean => return Some(self.boolean(number(text)?)),
             Conversion::Integer { is_unsigned: false } => return self.integer(number(text)?),
-            Conversion::Integer { .. } => return self.integer(number::<u64>(text)?.cast_signed()),
+            Conversion::Integer { .. } => return self.unsigned(number(text)?),
             Conversion::Float => return Some(self.float(number(text)?)),
             Conversion::Decimal(mode, scale) => {
                 return decimal(from_utf8(text).ok()?, *mode, *scale);

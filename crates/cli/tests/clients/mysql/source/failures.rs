@@ -7,7 +7,7 @@ use crate::connect::{Worker, wait};
 use crate::node::Node;
 
 /// Waits until the task fails with an error that contains `words` but not the password.
-fn assert_fails(worker: &Worker, name: &str, words: &[&str]) {
+pub fn assert_fails(worker: &Worker, name: &str, words: &[&str]) {
     let status = || worker.send("GET", &format!("/connectors/{name}/status"), None).1;
     let status = wait(|| {
         Some(status()).filter(|status| status.contains("FAILED") && status.contains(words[0]))

@@ -10,7 +10,7 @@ use crate::node::Node;
 /// Settings that make a snapshot fail after the rows of `a`.
 const BROKEN: [(&str, &str); 2] = [
     ("snapshot.select.statement.overrides", "inventory.b"),
-    ("snapshot.select.statement.overrides.inventory.b", "SELECT missing FROM inventory.b"),
+    ("snapshot.select.statement.overrides.inventory.b", "SELECT 'not a number' AS id"),
 ];
 /// An offset in a log file that no longer exists.
 const LOST: &str =
