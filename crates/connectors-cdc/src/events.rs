@@ -138,7 +138,7 @@ impl TableEvents {
         let (column, _) = &self.columns[index];
         let is_key = self.key.as_ref().is_some_and(|(_, indexes)| indexes.contains(&index));
         let is_nullable = column.schema.optional && !is_key;
-        let what = if is_nullable { "a value" } else { "a row with its value" };
+        let what = if is_nullable { "a value" } else { "a row with a value" };
         let what = format!("{what} of column {}.{}.{}", self.schema, self.name, column.name);
         self.tolerance.skip(&what, error)?;
         Ok(is_nullable.then_some(Value::Null))
