@@ -1,5 +1,6 @@
 //! Tests the PostgreSQL source and sink. Each test runs its own server on a Unix socket.
 
+mod checks;
 mod copies;
 mod documented;
 mod exactly_once;

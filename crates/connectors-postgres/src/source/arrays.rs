@@ -32,6 +32,11 @@ pub fn parse(text: &str, separator: char) -> Option<Vec<Option<String>>> {
     Some(items)
 }
 
+/// Returns true if an array has more than one dimension.
+pub fn is_nested(text: &str) -> bool {
+    text.split_once('{').is_some_and(|(_, elements)| elements.starts_with('{'))
+}
+
 /// Parses a leading quoted string, and returns it along with the remaining input.
 pub fn quoted_text(text: &str) -> Option<(String, &str)> {
     let mut characters = text.strip_prefix('"')?.char_indices();

@@ -1,5 +1,7 @@
 //! Catalog queries for a database's types, tables and replication state.
 
+use ottla_connectors_cdc::envelope::Operation;
+
 use super::events::{Column, TableDefinition};
 use super::pgoutput::Lsn;
 use super::publication::{ListedTable, Publication};
@@ -59,6 +61,19 @@ pub async fn relations(
     connection: &mut Connection,
     kinds: &[char],
 ) -> Result<Vec<ListedTable>, PgError> {
+    relations_with_persistence(connection, kinds, 'p').await
+}
+
+/// Lists the tables whose changes are not written to the WAL.
+pub async fn unlogged_tables(connection: &mut Connection) -> Result<Vec<ListedTable>, PgError> {
+    relations_with_persistence(connection, &['r'], 'u').await
+}
+
+async fn relations_with_persistence(
+    connection: &mut Connection,
+    kinds: &[char],
+    persistence: char,
+) -> Result<Vec<ListedTable>, PgError> {
     let kinds: Vec<String> = kinds.iter().map(|kind| format!("'{kind}'")).collect();
     let rows = connection
         .query(&format!(
@@ -69,7 +84,7 @@ pub async fn relations(
              FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
              LEFT JOIN tree ON part = c.oid LEFT JOIN pg_class r ON r.oid = root \
              LEFT JOIN pg_namespace rn ON rn.oid = r.relnamespace \
-             WHERE c.relkind IN ({}) AND c.relpersistence = 'p' AND n.nspname <> 'information_schema' \
+             WHERE c.relkind IN ({}) AND c.relpersistence = '{persistence}' AND n.nspname <> 'information_schema' \
              AND n.nspname !~ '^pg_' ORDER BY 1, 2",
             kinds.join(", ")
         ))
@@ -135,7 +150,7 @@ pub(crate) async fn other_identities(
     table: &ListedTable,
     identity: &str,
 ) -> Result<Vec<String>, PgError> {
-    let name = literal(&format!("{}.{}", identifier(&table.schema), identifier(&table.name)));
+    let name = literal(&table.to_sql());
     let rows = connection
         .query(&format!(
             "WITH RECURSIVE tree AS (SELECT to_regclass({name})::oid AS part \
@@ -241,7 +256,8 @@ pub(crate) async fn publication(
     let name = literal(name);
     let found = connection
         .query(&format!(
-            "SELECT puballtables, to_jsonb(p) ->> 'pubviaroot' FROM pg_publication p WHERE pubname = {name}"
+            "SELECT puballtables, to_jsonb(p) ->> 'pubviaroot', pubinsert::text, pubupdate::text, \
+             pubdelete::text, to_jsonb(p) ->> 'pubtruncate' FROM pg_publication p WHERE pubname = {name}"
         ))
         .await?;
     let Some(found) = found.first() else { return Ok(None) };
@@ -250,9 +266,39 @@ pub(crate) async fn publication(
             "SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname = {name}"
         ))
         .await?;
+    let members = connection
+        .query(&format!(
+            "SELECT nspname, relname FROM pg_publication p JOIN pg_publication_rel ON prpubid = p.oid \
+             JOIN pg_class c ON c.oid = prrelid JOIN pg_namespace n ON n.oid = relnamespace \
+             WHERE pubname = {name}"
+        ))
+        .await?;
+    let operations = [Operation::Create, Operation::Update, Operation::Delete, Operation::Truncate];
+    let omitted = (2..).zip(operations).filter(|(index, _)| text(found, *index) != "true");
     Ok(Some(Publication {
         has_all_tables: text(found, 0) == "t",
         via_partition_root: text(found, 1) == "true",
         tables: tables.iter().map(|row| (text(row, 0), text(row, 1))).collect(),
+        members: members.iter().map(|row| (text(row, 0), text(row, 1))).collect(),
+        omitted_operations: omitted.map(|(_, operation)| operation).collect(),
     }))
+}
+
+/// Returns true if `slot` exists and every other slot is known not to use the publication. Only the
+/// command of an active slot shows its publications.
+pub(crate) async fn is_only_reader(
+    connection: &mut Connection,
+    slot: &str,
+    publication: &str,
+) -> Result<bool, PgError> {
+    let sql = "SELECT slot_name, substring(query FROM $$^START_REPLICATION.*publication_names\"? '([^']*)'$$) \
+               FROM pg_replication_slots LEFT JOIN pg_stat_activity ON pid = active_pid \
+               WHERE plugin = 'pgoutput' AND database = current_database()";
+    let slots = connection.query(sql).await?;
+    let may_read = |row: &&Row| {
+        let names = text(row, 1);
+        let is_same = |name: &str| name.trim_matches([' ', '"']).eq_ignore_ascii_case(publication);
+        names.is_empty() || names.split(',').any(is_same)
+    };
+    Ok(slots.iter().filter(may_read).map(|row| text(row, 0)).eq([slot]))
 }

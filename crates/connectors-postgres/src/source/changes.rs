@@ -2,36 +2,29 @@
 
 use std::collections::BTreeMap;
 use std::pin::pin;
+use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use ottla_connect_api::ConnectError;
-use ottla_connectors_cdc::attempts::now_ns;
+use ottla_connect_warnings as warnings;
+use ottla_connectors_cdc::attempts::{now_ns, reading_resumed};
 use ottla_connectors_cdc::envelope::{Operation, heartbeat};
 use ottla_connectors_cdc::incremental;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::catalog::{self, identifier, literal};
-use super::commits::Commits;
-use super::definition;
-use super::events::{Source, Table};
-use super::pgoutput::{self, Cell, Lsn, Message, Relation, ReplicationMessage, Tuple};
+use super::events::Source;
+use super::pgoutput::{self, Lsn, Message, Relation, ReplicationMessage, Tuple};
 use super::position::{DuplicateFilter, Position};
-use super::reader::{Batch, Reader};
+use super::reader::{Batch, Reader, connect};
+use super::restore;
+use super::streamed::{StreamedTable, fetch_toast_values, is_deleted, is_same_row};
+use super::types::BinaryMode;
 use crate::connection::{Connection, Purpose};
 use crate::error::{PgError, failed};
 
 /// Number of unanswered status updates after which the connection is considered dead.
 const UNACKNOWLEDGED_REPORTS_MAX: u32 = 6;
-
-/// A table announced in the stream: its columns and, if it is captured, its event builder.
-struct StreamedTable {
-    table: Option<Table>,
-    /// Schema and name.
-    full_name: (String, String),
-    names: Vec<String>,
-    /// Whether each column is part of the replica identity.
-    identity: Vec<bool>,
-}
 
 /// A change to a row or to a whole table.
 struct Change {
@@ -56,40 +49,13 @@ impl Reader {
     /// Reads changes until the connection ends.
     pub(super) async fn stream(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let lost = || failed("the replication stream was interrupted");
-        let position = self.position.clone().unwrap_or_default();
-        let mut stream = Stream {
-            connection: Connection::open(&self.config.server, Purpose::Replication)
-                .await
-                .map_err(failed("cannot connect for replication"))?,
-            received: position.start(),
-            transaction: None,
-            duplicates: DuplicateFilter::new(&position),
-            tables: BTreeMap::new(),
-            reported: Instant::now(),
-            unacknowledged_reports: 0,
-        };
-        let version = catalog::value(queries, "SHOW server_version_num").await.map_err(lost())?;
-        let has_messages = version.parse::<u32>().is_ok_and(|version| version >= 140_000);
-        let options = self
-            .config
-            .stream_options
-            .iter()
-            .map(|(name, value)| format!(", {} {}", identifier(name), literal(value)));
-        let command = format!(
-            "START_REPLICATION SLOT {} LOGICAL {} (proto_version '1', publication_names {}{}{})",
-            identifier(&self.config.slot),
-            position.start(),
-            literal(&identifier(&self.config.publication)),
-            if has_messages { ", messages 'true'" } else { "" },
-            options.collect::<String>()
-        );
-        let action = format!("cannot read from replication slot {}", self.config.slot);
-        stream.connection.stream(&command).await.map_err(failed(&action))?;
-        tracing::info!(connector = self.config.cdc.name, from = %position.start(), "reading changes");
+        let mut stream = self.start_stream(queries).await?;
+        reading_resumed();
         self.signals.interrupt();
         let interval = self.config.status_interval;
         let mut next_heartbeat =
             self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
+        let mut next_check = Instant::now() + interval;
         loop {
             if stream.transaction.is_none() {
                 self.signals.reach(stream.received.0);
@@ -100,11 +66,16 @@ impl Reader {
             if self.is_full() {
                 self.send_batch_with_keepalives(&mut stream).await.map_err(lost())?;
             }
-            if stream.reported.elapsed() >= interval {
+            let now = Instant::now();
+            if now >= stream.reported + interval {
                 stream.report(self.confirmed(), true).await.map_err(lost())?;
                 self.advance_idle_offset(&stream);
             }
-            if next_heartbeat.is_some_and(|time| time <= Instant::now()) {
+            if now >= next_check {
+                self.check_database(&mut stream, queries).await?;
+                next_check = now + interval;
+            }
+            if next_heartbeat.is_some_and(|time| time <= now) {
                 self.emit_heartbeat(queries).await;
                 next_heartbeat =
                     self.config.cdc.heartbeat_interval.map(|time| Instant::now() + time);
@@ -121,7 +92,7 @@ impl Reader {
                         () = sleep_until(wake) => continue,
                         () = self.signals.due(), if stream.transaction.is_none() => continue,
                         Ok(()) = self.committed.changed() => {
-                            stream.report(self.confirmed(), false).await.map_err(lost())?;
+                            stream.send_status(self.confirmed(), false).await.map_err(lost())?;
                             continue;
                         }
                     }
@@ -135,18 +106,55 @@ impl Reader {
                 Some(ReplicationMessage::Keepalive { end, wants_reply }) => {
                     stream.received = stream.received.max(end);
                     if wants_reply {
-                        stream.report(self.confirmed(), false).await.map_err(lost())?;
+                        stream.send_status(self.confirmed(), false).await.map_err(lost())?;
                     }
                 }
                 Some(ReplicationMessage::Change { lsn, message }) => {
                     let message = pgoutput::message(message).ok_or_else(|| {
                         ConnectError::connect(format!("the change at {lsn} cannot be read"))
                     })?;
+                    self.prepare_tables(&mut stream, queries, &message).await?;
                     self.apply(&mut stream, queries, lsn, message).await?;
                 }
                 None => return Err(ConnectError::connect("cannot decode the replication stream")),
             }
         }
+    }
+
+    async fn start_stream(&mut self, queries: &mut Connection) -> Result<Stream, ConnectError> {
+        let action = format!("cannot read from replication slot {}", self.config.slot);
+        let slot = catalog::slot(queries, &self.config.slot).await.map_err(failed(&action))?;
+        if let (Some(position), Some(slot)) = (&mut self.position, &slot) {
+            restore::ensure_witness(position, slot, &self.config);
+        }
+        let position = self.position.clone().unwrap_or_default();
+        let mut stream = Stream {
+            connection: Connection::open(&self.config.server, Purpose::Replication)
+                .await
+                .map_err(failed("cannot connect for replication"))?,
+            received: position.start(),
+            transaction: None,
+            duplicates: DuplicateFilter::new(&position),
+            announced: BTreeMap::new(),
+            tables: BTreeMap::new(),
+            reported: Instant::now(),
+            unacknowledged_reports: 0,
+        };
+        let options =
+            restore::plugin_options(queries, &self.config).await.map_err(failed(&action))?;
+        let options: Vec<String> = options
+            .iter()
+            .map(|(name, value)| format!("{} {}", identifier(name), literal(value)))
+            .collect();
+        let command = format!(
+            "START_REPLICATION SLOT {} LOGICAL {} ({})",
+            identifier(&self.config.slot),
+            position.start(),
+            options.join(", ")
+        );
+        stream.connection.stream(&command).await.map_err(failed(&action))?;
+        tracing::info!(connector = self.config.cdc.name, from = %position.start(), "reading changes");
+        Ok(stream)
     }
 
     /// Executes a signal or reads a chunk, then emits the rows that are ready. Keeps sending status
@@ -158,27 +166,31 @@ impl Reader {
     ) -> Result<(), ConnectError> {
         let confirmed = self.confirmed();
         let interval = self.config.status_interval;
-        {
-            let (signals, mut database) = self.signals_with(queries);
-            let mut work = pin!(signals.work(&mut database));
-            loop {
-                if let Ok(outcome) = timeout_at(stream.reported + interval, &mut work).await {
-                    break outcome?;
-                }
-                let reported = stream.report(confirmed, false).await;
-                reported.map_err(failed("the replication stream was interrupted"))?;
-                stream.unacknowledged_reports = 0;
-            }
-        }
+        let (signals, mut database) = self.signals_with(queries);
+        stream.keep_alive(confirmed, interval, signals.work(&mut database)).await??;
         self.signals.reach(stream.received.0);
-        self.add_chunk(stream.received);
+        self.add_chunk(stream.received)
+    }
+
+    /// Refreshes the warnings about the database. Keeps sending status updates in the meantime.
+    async fn check_database(
+        &mut self,
+        stream: &mut Stream,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
+        let confirmed = self.confirmed();
+        let check = self.monitor.check(queries, &self.config);
+        if stream.keep_alive(confirmed, self.config.status_interval, check).await?.is_err() {
+            // The server may have closed the idle connection, which does not affect the stream.
+            *queries = connect(&self.config).await?;
+        }
         Ok(())
     }
 
     /// Returns the LSN up to which the server may discard its WAL. It never exceeds the committed
     /// offset, so a slot that starts after the offset indicates a gap.
     fn confirmed(&self) -> Lsn {
-        if !self.config.confirms {
+        if !self.config.confirms || *self.committed.borrow() == self.abandoned {
             return Lsn::default();
         }
         let start =
@@ -238,22 +250,45 @@ impl Reader {
 
     /// Adds a heartbeat record and runs `heartbeat.action.query`.
     async fn emit_heartbeat(&mut self, queries: &mut Connection) {
-        if let Some(sql) = self.config.cdc.heartbeat_query.clone()
-            && let Err(error) = queries.query(&sql).await
+        const SUBJECT: &str = "heartbeat.action.query";
+        if let Some(sql) = &self.config.cdc.heartbeat_query
+            && let Err(error) = queries.query(sql).await
         {
-            tracing::warn!(connector = self.config.cdc.name, %error, "heartbeat.action.query failed");
+            warnings::retrying(SUBJECT, format!("{SUBJECT} failed: {error}"));
             // Reconnect, or a broken connection would keep failing forever.
             if matches!(error, PgError::Io(_))
-                && let Ok(again) = self.connect().await
+                && let Ok(again) = connect(&self.config).await
             {
                 *queries = again;
             }
+        } else {
+            warnings::resolve(SUBJECT);
         }
         let Some(position) = self.position.clone() else { return };
         let topic = &self.config.cdc.heartbeat_topic;
         let name = &self.config.cdc.name;
         let beat = heartbeat(topic, name, now_ns() / 1_000_000);
         self.add(vec![beat], position);
+    }
+
+    /// Updates the event builders of the tables that a message changes.
+    async fn prepare_tables(
+        &mut self,
+        stream: &mut Stream,
+        queries: &mut Connection,
+        message: &Message,
+    ) -> Result<(), ConnectError> {
+        for id in message.relations() {
+            if let Some(relation) = stream.announced.remove(id) {
+                stream.tables.insert(*id, self.streamed(queries, relation).await?);
+            }
+        }
+        if let Message::Insert { relation, new } | Message::Update { relation, new, .. } = message
+            && let Some(table) = stream.tables.get_mut(relation)
+        {
+            self.allow_nulls(table, new)?;
+        }
+        Ok(())
     }
 
     async fn apply(
@@ -277,6 +312,10 @@ impl Reader {
             Message::Begin { commit, commit_us, transaction } => {
                 let copied = self.position.as_ref().and_then(|position| position.snapshot_lsn);
                 let is_in_snapshot = copied.is_some_and(|snapshot_lsn| commit < snapshot_lsn);
+                if let Some(Position { witness: Some(witness), .. }) = &mut self.position {
+                    witness.lsn = commit;
+                    witness.commit_us = Some(commit_us);
+                }
                 self.chunks.commits.streamed(transaction);
                 let id = i64::from(transaction);
                 stream.transaction = Some(Transaction { id, commit_us, is_in_snapshot });
@@ -293,8 +332,7 @@ impl Reader {
                 return Ok(());
             }
             Message::Relation(relation) => {
-                let (id, streamed) = self.streamed(queries, relation).await?;
-                stream.tables.insert(id, streamed);
+                stream.announced.insert(relation.id, relation);
                 return Ok(());
             }
             Message::Text { prefix, content } => {
@@ -366,9 +404,8 @@ impl Reader {
     fn add_message(&mut self, stream: &mut Stream, lsn: Lsn, prefix: &str, content: Vec<u8>) {
         let position = self.position.clone().unwrap_or_default();
         let position = match stream.transaction {
-            // A non-transactional message stands alone, and everything before its LSN has been
-            // sent.
-            None => position.committed(Lsn(lsn.0 + 1)),
+            // A message's LSN is the end of its WAL record, where a commit record may begin.
+            None => position.committed(lsn),
             Some(transaction) => {
                 let duplicates = stream.duplicates.as_mut();
                 if duplicates.is_some_and(|known| known.is_duplicate(transaction.id, lsn)) {
@@ -380,6 +417,12 @@ impl Reader {
         if !self.config.messages.matches(prefix) {
             self.position = Some(position);
             return;
+        }
+        if self.config.modes.binary != BinaryMode::Bytes {
+            warnings::warn(
+                "message content",
+                "binary.handling.mode does not apply to logical decoding messages, whose content is bytes",
+            );
         }
         let now_ns = now_ns();
         let source = Source {
@@ -393,33 +436,6 @@ impl Reader {
         };
         let event = self.messages.event(prefix, content.into(), &source, now_ns / 1_000_000);
         self.add(vec![event], position);
-    }
-
-    /// Creates the event builder for a table that the stream announces. Column names and types come
-    /// from the stream; nullability, defaults and the key are available only from the catalogs.
-    async fn streamed(
-        &mut self,
-        queries: &mut Connection,
-        relation: Relation,
-    ) -> Result<(u32, StreamedTable), ConnectError> {
-        let mut streamed = StreamedTable {
-            table: None,
-            full_name: (relation.schema.clone(), relation.name.clone()),
-            names: relation.columns.iter().map(|column| column.name.clone()).collect(),
-            identity: relation.columns.iter().map(|column| column.is_key).collect(),
-        };
-        if !self.config.cdc.filter.has_table(&relation.schema, &relation.name) {
-            return Ok((relation.id, streamed));
-        }
-        let read_error = || failed("cannot read a table's definition");
-        if relation.columns.iter().any(|column| !self.types.contains_key(&column.type_id)) {
-            self.types = catalog::types(queries).await.map_err(read_error())?;
-        }
-        let now = catalog::table(queries, &relation.schema, &relation.name).await;
-        let id = relation.id;
-        let definition = definition::at_change(relation, &now.map_err(read_error())?);
-        streamed.table = Some(self.events_of(&definition)?);
-        Ok((id, streamed))
     }
 
     async fn change(
@@ -471,111 +487,12 @@ impl Reader {
             last_commit: position.last_commit,
             snapshot: "false",
         };
-        let before = old.as_ref().map(|old| table.row(names, old, None)).transpose()?;
-        let after = new.as_ref().map(|new| table.row(names, new, old.as_deref())).transpose()?;
         let records =
-            table.events.records(operation, before, after, table.source(&source), now_ns());
+            table.records(operation, old.as_deref(), new.as_deref(), &source, now_ns())?;
         self.signals.apply_change(&seen(!records.is_empty()));
         self.add(records, position);
         Ok(())
     }
-}
-
-/// Returns the names and values of a row's key columns, or `None` if a value is unknown or the
-/// table has no key.
-fn key_cells<'a>(table: &'a StreamedTable, cells: &'a [Cell]) -> Option<Vec<(&'a str, &'a str)>> {
-    let cell = |name: &'a str| {
-        let index = table.names.iter().position(|known| known == name)?;
-        match cells.get(index)? {
-            Cell::Text(text) => Some((name, text.as_str())),
-            _ => None,
-        }
-    };
-    let columns = table.table.as_ref()?.events.key_columns();
-    columns.into_iter().map(cell).collect::<Option<Vec<_>>>().filter(|cells| !cells.is_empty())
-}
-
-/// Returns true if an update did not change the key.
-fn is_same_row(table: Option<&StreamedTable>, old: &[Cell], new: &[Cell]) -> bool {
-    table.is_none_or(|table| key_cells(table, old) == key_cells(table, new))
-}
-
-/// Returns true if no current row has the same key as `old`.
-async fn is_deleted(
-    queries: &mut Connection,
-    table: Option<&StreamedTable>,
-    old: &[Cell],
-) -> Result<bool, ConnectError> {
-    let Some((table, key)) = table.and_then(|table| Some((table, key_cells(table, old)?))) else {
-        return Ok(false);
-    };
-    let condition =
-        key.iter().map(|(name, text)| format!("{} = {}", identifier(name), literal(text)));
-    let sql = format!(
-        "SELECT count(*) FROM {}.{} WHERE {}",
-        identifier(&table.full_name.0),
-        identifier(&table.full_name.1),
-        condition.collect::<Vec<_>>().join(" AND ")
-    );
-    match catalog::value(queries, &sql).await {
-        Ok(count) => Ok(count == "0"),
-        // The table itself was dropped.
-        Err(error) if error.code() == "42P01" => Ok(true),
-        Err(PgError::Server { .. }) => Ok(false),
-        Err(error) => Err(failed("cannot check whether a row was deleted")(error)),
-    }
-}
-
-/// Fetches the unchanged TOAST values of a row whose key changed. The server does not send them,
-/// and no earlier event has them under the new key. The values may reflect a later change, whose
-/// event will follow.
-async fn fetch_toast_values(
-    queries: &mut Connection,
-    commits: &mut Commits,
-    table: Option<&StreamedTable>,
-    old: &[Cell],
-    new: &mut [Cell],
-) -> Result<(), ConnectError> {
-    let Some(StreamedTable { table: Some(_), full_name, names, identity }) = table else {
-        return Ok(());
-    };
-    let is_known = |index: usize| matches!(old.get(index), Some(Cell::Text(_)));
-    let missing: Vec<usize> = (0..new.len())
-        .filter(|index| new[*index] == Cell::Unchanged && !is_known(*index))
-        .collect();
-    let condition = identity.iter().zip(names).zip(&*new).filter(|((is_key, _), _)| **is_key).map(
-        |((_, name), cell)| match cell {
-            Cell::Text(text) => Some(format!("{} = {}", identifier(name), literal(text))),
-            _ => None,
-        },
-    );
-    let Some(condition) = condition.collect::<Option<Vec<_>>>().filter(|_| !missing.is_empty())
-    else {
-        return Ok(());
-    };
-    let read_error = || failed("cannot read the unchanged values of a row");
-    commits.wait_until_visible(queries).await.map_err(read_error())?;
-    // Query each column separately, because some may have since been dropped.
-    for index in missing {
-        let sql = format!(
-            "SELECT {} FROM {}.{} WHERE {}",
-            identifier(&names[index]),
-            identifier(&full_name.0),
-            identifier(&full_name.1),
-            condition.join(" AND ")
-        );
-        match queries.query(&sql).await {
-            Ok(rows) => {
-                if let Some(value) = rows.into_iter().next().and_then(|row| row.into_iter().next())
-                {
-                    new[index] = value.map_or(Cell::Null, Cell::Text);
-                }
-            }
-            Err(PgError::Server { .. }) => {}
-            Err(error) => return Err(read_error()(error)),
-        }
-    }
-    Ok(())
 }
 
 /// A connection that streams changes.
@@ -585,6 +502,9 @@ struct Stream {
     received: Lsn,
     transaction: Option<Transaction>,
     duplicates: Option<DuplicateFilter>,
+    /// Tables that have had no change since they were announced. The server also announces
+    /// partitions whose changes it sends under their root table, and these must not be checked.
+    announced: BTreeMap<u32, Relation>,
     tables: BTreeMap<u32, StreamedTable>,
     reported: Instant,
     /// Number of status updates sent since the last message from the server.
@@ -592,7 +512,25 @@ struct Stream {
 }
 
 impl Stream {
-    /// Sends a standby status update.
+    /// Runs `work` without reading the stream, and sends status updates so that the server waits.
+    async fn keep_alive<T>(
+        &mut self,
+        confirmed: Lsn,
+        interval: Duration,
+        work: impl Future<Output = T>,
+    ) -> Result<T, ConnectError> {
+        let mut work = pin!(work);
+        loop {
+            if let Ok(outcome) = timeout_at(self.reported + interval, &mut work).await {
+                return Ok(outcome);
+            }
+            let reported = self.report(confirmed, false).await;
+            reported.map_err(failed("the replication stream was interrupted"))?;
+            self.unacknowledged_reports = 0;
+        }
+    }
+
+    /// Sends the periodic status update. Fails if too many updates have gone unanswered.
     async fn report(&mut self, confirmed: Lsn, wants_reply: bool) -> Result<(), PgError> {
         if self.unacknowledged_reports >= UNACKNOWLEDGED_REPORTS_MAX {
             return Err(PgError::Io(std::io::Error::new(
@@ -602,6 +540,10 @@ impl Stream {
         }
         self.unacknowledged_reports += 1;
         self.reported = Instant::now();
+        self.send_status(confirmed, wants_reply).await
+    }
+
+    async fn send_status(&mut self, confirmed: Lsn, wants_reply: bool) -> Result<(), PgError> {
         let status = pgoutput::status(self.received, confirmed, now_ns() / 1000, wants_reply);
         self.connection.send(&status).await
     }

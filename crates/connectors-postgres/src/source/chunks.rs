@@ -1,5 +1,5 @@
-//! The PostgreSQL-specific parts of signals and incremental snapshots: publishing the signaling
-//! table, chunk queries, and chunk events.
+//! The PostgreSQL-specific parts of signals and incremental snapshots: chunk queries and chunk
+//! events.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -11,13 +11,17 @@ use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
 use ottla_connectors_cdc::signals::{self, ChunkError, Database, TextRow};
 
 use super::catalog::{self, identifier, literal};
+use super::checks::{self, Stage};
 use super::commits::Commits;
-use super::config::{PublicationMode, SourceConfig};
-use super::events::{Source, Table, TableDefinition};
+use super::config::SourceConfig;
+use super::events::Source;
+use super::facts::{self, ReplicaIdentity, TableFacts};
 use super::pgoutput::{Cell, Lsn};
-use super::preparation::TABLES;
 use super::publication::ListedTable;
 use super::reader::Reader;
+use super::rows::Table;
+use super::snapshot::selection;
+use super::survey::TABLES;
 use super::types::PgTypes;
 use crate::connection::Connection;
 use crate::error::{PgError, failed};
@@ -42,7 +46,7 @@ impl incremental::Cell for Cell {
 pub struct Chunks {
     pub commits: Commits,
     /// The table that the last chunk came from.
-    table: Option<(TableDefinition, Arc<Table>)>,
+    table: Option<(TableFacts, Arc<Table>)>,
 }
 
 /// The query connection and the reader state needed to read a chunk.
@@ -67,46 +71,8 @@ impl Reader {
         )
     }
 
-    /// Adds the signaling table to the publication, or warns that it is not published.
-    pub(super) async fn publish_signals(
-        &self,
-        queries: &mut Connection,
-    ) -> Result<(), ConnectError> {
-        let Some(table) = &self.config.cdc.signals.table else { return Ok(()) };
-        let connector = self.config.cdc.name.as_str();
-        let name = &self.config.publication;
-        let quoted = format!("{}.{}", identifier(&table.0), identifier(&table.1));
-        let read_error = || failed("cannot look up signal.data.collection");
-        let found = format!("SELECT to_regclass({})", literal(&quoted));
-        if catalog::value(queries, &found).await.map_err(read_error())?.is_empty() {
-            tracing::warn!(
-                connector,
-                "the table {quoted} of signal.data.collection does not exist"
-            );
-            return Ok(());
-        }
-        let publication = catalog::publication(queries, name).await.map_err(read_error())?;
-        if publication.is_none_or(|sent| sent.has_all_tables || sent.tables.contains(table)) {
-            return Ok(());
-        }
-        let sql = format!("ALTER PUBLICATION {} ADD TABLE {quoted}", identifier(name));
-        if self.config.publication_mode == PublicationMode::Filtered {
-            match queries.query(&sql).await {
-                Ok(_) => return Ok(()),
-                Err(error) if error.is_transient() => return Err(read_error()(error)),
-                Err(error) => tracing::warn!(connector, %error, "cannot change the publication"),
-            }
-        }
-        tracing::warn!(
-            connector,
-            hint = sql,
-            "the publication does not include the signaling table"
-        );
-        Ok(())
-    }
-
     /// Adds events for the rows whose window has closed.
-    pub(super) fn add_chunk(&mut self, received: Lsn) {
+    pub(super) fn add_chunk(&mut self, received: Lsn) -> Result<(), ConnectError> {
         let position = self.position.clone().unwrap_or_default();
         let source = Source {
             server: self.config.cdc.name.clone(),
@@ -118,17 +84,11 @@ impl Reader {
             snapshot: "incremental",
         };
         while let Some(Row { layout, cells }) = self.signals.next_row() {
-            let table = &layout.events;
-            match table.row(&layout.names, &cells, None) {
-                Ok(row) => {
-                    let row = Some(row);
-                    let source = table.source(&source);
-                    let event = table.events.event(Operation::Read, None, row, source, now_ns());
-                    self.add(vec![event], position.clone());
-                }
-                Err(error) => self.signals.log_skipped_row(&error),
-            }
+            let records =
+                layout.events.records(Operation::Read, None, Some(&cells), &source, now_ns())?;
+            self.add(records, position.clone());
         }
+        Ok(())
     }
 }
 
@@ -141,53 +101,62 @@ impl Queries<'_> {
         // The lock timeout is short because streaming pauses while a chunk is read.
         let begin = format!(
             "BEGIN ISOLATION LEVEL READ COMMITTED READ ONLY; SET LOCAL lock_timeout = '400 ms'; \
-             LOCK TABLE {table} IN ACCESS SHARE MODE; \
-             SELECT txid_current_snapshot(), c.relkind = 'p', a.attname FROM pg_class c \
-             LEFT JOIN pg_index i ON i.indrelid = c.oid AND i.indisreplident AND c.relreplident = 'i' \
-             LEFT JOIN LATERAL unnest(i.indkey) WITH ORDINALITY AS k(attnum, place) \
-               ON k.place <= coalesce((to_jsonb(i) ->> 'indnkeyatts')::int, i.indnatts) \
-             LEFT JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum = k.attnum \
-             WHERE c.oid = to_regclass({}) ORDER BY k.place",
-            literal(&table)
+             SELECT FROM {table} LIMIT 0; SELECT txid_current_snapshot()"
         );
-        let facts = self.connection.query(&begin).await.map_err(failure)?;
-        let definition = catalog::table(self.connection, schema, name).await.map_err(failure)?;
-        let events = self.events(&definition).await?;
-        let fact = |index: usize| facts.first().and_then(|row| row.get(index)?.as_deref());
-        if !self.chunks.commits.are_visible(fact(0).unwrap_or_default()) {
+        let snapshot = catalog::value(self.connection, &begin).await.map_err(failure)?;
+        if !self.chunks.commits.are_visible(&snapshot) {
             return Err(ChunkError::Transient("queries do not see the last commit yet".to_owned()));
         }
+        let facts = facts::table(self.connection, &self.config.publication, schema, name)
+            .await
+            .map_err(failure)?;
+        let events = self.events(&facts).await?;
+        let definition = &facts.definition;
         let names: Vec<String> = definition.columns.iter().map(|item| item.name.clone()).collect();
         // Deletes identify rows by the replica identity, which may differ from the primary key.
-        let identity: Vec<String> = facts.iter().filter_map(|row| row.get(2)?.clone()).collect();
+        let identity = match facts.leaves.first().map(|leaf| &leaf.identity) {
+            Some(ReplicaIdentity::Columns(columns)) if facts.unique_keys.contains(columns) => {
+                columns.clone()
+            }
+            _ => Vec::new(),
+        };
         let named = self.config.cdc.keys.for_table(schema, name, names.iter().map(String::as_str));
-        let keys = [identity, definition.key, named.unwrap_or_default()];
+        let is_readable = |name: &String| names.contains(name) && !facts.unreadable.contains(name);
+        let key = [identity, definition.key.clone(), named.unwrap_or_default()]
+            .into_iter()
+            .find(|key| !key.is_empty() && key.iter().all(is_readable))
+            .unwrap_or_default();
         let columns = definition.columns.iter().map(|column| {
-            let cell = identifier(&column.name);
-            let order = Order { name: cell.clone(), text: cell.clone(), literal };
+            let name = &column.name;
+            // Without a key, any column may be the signal's surrogate key.
+            let identifies = key.contains(name) || (key.is_empty() && is_readable(name));
+            let cell = selection(name, identifies || events.has_column(name));
+            let order = Order { name: identifier(name), text: identifier(name), literal };
             Column { cell, is_required: column.is_required, order: Some(order) }
         });
         Ok(Layout {
             // The rows of a partitioned table are stored in its partitions.
-            from: if fact(1) == Some("t") { table } else { format!("ONLY {table}") },
-            names,
+            from: if facts.is_partitioned { table } else { format!("ONLY {table}") },
             columns: columns.collect(),
-            key: keys.into_iter().find(|key| !key.is_empty()).unwrap_or_default(),
+            names,
+            key,
             compares_rows: true,
             events,
         })
     }
 
-    async fn events(&mut self, definition: &TableDefinition) -> Result<Arc<Table>, ChunkError> {
+    async fn events(&mut self, facts: &TableFacts) -> Result<Arc<Table>, ChunkError> {
         if let Some((known, table)) = &self.chunks.table
-            && known == definition
+            && known == facts
         {
             return Ok(Arc::clone(table));
         }
         *self.types = catalog::types(self.connection).await.map_err(failure)?;
-        let table = Table::new(definition, self.types, self.config);
-        let table = Arc::new(table.map_err(|error| ChunkError::Rejected(error.message))?);
-        self.chunks.table = Some((definition.clone(), Arc::clone(&table)));
+        // The periodic check reports the warnings.
+        let (table, _) = checks::table(facts, self.types, self.config, Stage::Chunk)
+            .map_err(|problem| ChunkError::Rejected(problem.message))?;
+        let table = Arc::new(table);
+        self.chunks.table = Some((facts.clone(), Arc::clone(&table)));
         Ok(table)
     }
 }

@@ -58,11 +58,11 @@ impl Commits {
             && !self.are_visible(&catalog::value(queries, "SELECT txid_current_snapshot()").await?)
         {
             if Instant::now() >= deadline {
-                tracing::warn!(
-                    transaction = self.transactions.back(),
+                ottla_connect_warnings::skipped(
+                    "invisible commit",
                     "a streamed commit is still not visible to queries, so rows whose key it \
                      changed lack their large values; hint: check synchronous_standby_names, \
-                     or give the table REPLICA IDENTITY FULL"
+                     or give the table REPLICA IDENTITY FULL",
                 );
                 break;
             }

@@ -6,11 +6,14 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
 use ottla_connectors_cdc::config::CdcConfig;
 use ottla_connectors_cdc::filters::{NameFilter, NamePatterns};
+use ottla_connectors_cdc::keys::mode;
 use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 use ottla_connectors_common::placeholders;
+use ottla_connectors_common::tolerance::Tolerance;
 
 use super::catalog::identifier;
 use super::keys::{self, BY_ROOT};
+use super::publication::ListedTable;
 use super::types::Modes;
 use crate::encryption::Encryption;
 use crate::settings::Server;
@@ -44,6 +47,10 @@ pub enum PublicationMode {
 pub struct SourceConfig {
     pub server: Server,
     pub cdc: CdcConfig,
+    /// The entries of `table.include.list`, without escapes and anchors.
+    table_names: Vec<String>,
+    /// The policy for a decimal NaN or infinity that null can replace.
+    pub non_finite_tolerance: Tolerance,
     pub slot: String,
     pub publication: String,
     pub publication_mode: PublicationMode,
@@ -62,7 +69,7 @@ pub struct SourceConfig {
     /// Options for the output plugin.
     pub stream_options: Vec<(String, String)>,
     /// Table name patterns and the replica identity to set, in SQL.
-    pub identities: Vec<(NamePatterns, String)>,
+    identities: Vec<(NamePatterns, String)>,
     /// How long another client using the slot is assumed to be a stale connection.
     pub slot_busy_timeout: Duration,
     pub status_interval: Duration,
@@ -94,15 +101,21 @@ impl SourceConfig {
         Ok(SourceConfig {
             server,
             cdc: CdcConfig::new(&settings, properties, "schema")?,
+            table_names: settings
+                .list("table.include.list")
+                .iter()
+                .map(|pattern| pattern.trim_matches(['^', '$']).replace('\\', ""))
+                .collect(),
+            non_finite_tolerance: non_finite_tolerance(properties),
             slot: settings.string("slot.name"),
             publication: settings.string("publication.name"),
-            publication_mode: match settings.string("publication.autocreate.mode").as_str() {
+            publication_mode: match mode(&settings, "publication.autocreate.mode").as_str() {
                 "filtered" => PublicationMode::Filtered,
                 "no_tables" => PublicationMode::NoTables,
                 "disabled" => PublicationMode::Disabled,
                 _ => PublicationMode::AllTables,
             },
-            snapshot_mode: match settings.string("snapshot.mode").as_str() {
+            snapshot_mode: match mode(&settings, "snapshot.mode").as_str() {
                 "initial_only" => SnapshotMode::InitialOnly,
                 "always" => SnapshotMode::Always,
                 "no_data" | "never" => SnapshotMode::NoData,
@@ -118,9 +131,9 @@ impl SourceConfig {
             via_partition_root: properties.contains_key(BY_ROOT).then(|| settings.flag(BY_ROOT)),
             checks_position: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]
-                    .contains(&settings.string("offset.mismatch.strategy").as_str()),
+                    .contains(&mode(&settings, "offset.mismatch.strategy").as_str()),
             confirms: settings.flag("flush.lsn.source")
-                && settings.text("lsn.flush.mode") != Some("manual"),
+                && mode(&settings, "lsn.flush.mode") != "manual",
             slot_fails_over: settings.flag("slot.failover"),
             stream_options: pairs(&settings, "slot.stream.params", ';', '=')?,
             identities: identities(&settings)?,
@@ -130,6 +143,41 @@ impl SourceConfig {
             status_interval: millis("status.update.interval.ms"),
         })
     }
+
+    /// Returns true if the connector streams changes.
+    pub fn streams(&self) -> bool {
+        self.snapshot_mode != SnapshotMode::InitialOnly
+    }
+
+    /// Returns true if the filters select the table.
+    pub fn includes(&self, table: &ListedTable) -> bool {
+        self.cdc.filter.has_table(&table.schema, &table.name)
+    }
+
+    /// Returns true if `table.include.list` selects the table by name rather than by a wildcard.
+    pub fn names(&self, table: &ListedTable) -> bool {
+        let full_name = table.full_name();
+        self.table_names.iter().any(|name| name.eq_ignore_ascii_case(&full_name))
+    }
+
+    /// Returns true if the initial snapshot reads the captured table with this qualified name.
+    pub fn snapshots(&self, table: &str) -> bool {
+        let only = &self.cdc.snapshot_tables;
+        self.snapshot_mode != SnapshotMode::NoData && (only.is_empty() || only.matches(table))
+    }
+
+    /// Returns the replica identity to set on the table with this qualified name, in SQL.
+    pub fn identity_for(&self, table: &str) -> Option<&str> {
+        let found = self.identities.iter().find(|(names, _)| names.matches(table));
+        found.map(|(_, sql)| sql.as_str())
+    }
+}
+
+/// Tolerates a decimal NaN or infinity by default, because Debezium also writes null for them.
+fn non_finite_tolerance(properties: &Properties) -> Tolerance {
+    const KEY: &str = "event.converting.failure.handling.mode";
+    let mode = properties.get(KEY).map_or("warn", String::as_str);
+    Tolerance::new(&Properties::from([(KEY.to_owned(), mode.to_owned())]), &[KEY])
 }
 
 /// Parses a setting that holds pairs, such as `NAME=VALUE;NAME=VALUE`.
@@ -178,8 +226,8 @@ fn modes(settings: &Settings) -> Modes {
         decimal: DecimalMode::from_settings(settings),
         time: TimeMode::from_settings(settings),
         binary: BinaryMode::from_settings(settings),
-        text_intervals: settings.text("interval.handling.mode") == Some("string"),
-        maps_hstore: settings.text("hstore.handling.mode") == Some("map"),
+        text_intervals: mode(settings, "interval.handling.mode") == "string",
+        maps_hstore: mode(settings, "hstore.handling.mode") == "map",
         money_digits: settings.number("money.fraction.digits").unwrap_or(2) as i32,
         with_unknown: settings.flag("include.unknown.datatypes"),
     }
@@ -187,19 +235,7 @@ fn modes(settings: &Settings) -> Modes {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-
-    fn config(more: &[(&str, &str)]) -> Result<SourceConfig, ConnectError> {
-        let base = [
-            ("database.hostname", "h"),
-            ("database.user", "u"),
-            ("database.dbname", "d"),
-            ("topic.prefix", "p"),
-        ];
-        let pairs =
-            base.iter().chain(more).map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        SourceConfig::new(&pairs.collect())
-    }
+    use crate::source::fixtures::config;
 
     #[test]
     fn filters_match_whole_names_in_any_case() {
@@ -243,13 +279,9 @@ mod tests {
             ("lsn.flush.mode", "manual"),
         ]);
         let config = config.expect("valid");
-        let identity = |table: &str| {
-            let found = config.identities.iter().find(|(names, _)| names.matches(table));
-            found.map(|(_, sql)| sql.as_str())
-        };
-        assert_eq!(identity("public.a1"), Some("FULL"));
-        assert_eq!(identity("public.b"), Some("USING INDEX \"b_key\""));
-        assert_eq!(identity("public.c"), None);
+        assert_eq!(config.identity_for("public.a1"), Some("FULL"));
+        assert_eq!(config.identity_for("public.b"), Some("USING INDEX \"b_key\""));
+        assert_eq!(config.identity_for("public.c"), None);
         let options: Vec<_> = ["origin", "binary"]
             .into_iter()
             .zip(["none", "false"])

@@ -3,12 +3,34 @@
 //! no I/O.
 
 use super::events::{Column, TableDefinition};
-use super::pgoutput::{Identity, Relation, RelationColumn};
+use super::facts::{Leaf, ReplicaIdentity, TableFacts};
+use super::pgoutput::{Cell, Identity, Relation, RelationColumn};
 
-/// Returns the definition for the changes that follow `relation`. `now` is the current definition
-/// under that name, which has no columns if the table was dropped.
-pub fn at_change(relation: Relation, now: &TableDefinition) -> TableDefinition {
-    let key = key_at_change(&relation, now);
+/// Returns the facts for the changes that follow `relation`, given the current facts under its name.
+pub fn at_change(relation: Relation, mut facts: TableFacts) -> TableFacts {
+    let is_sent = |name: &String| relation.columns.iter().any(|column| column.name == *name);
+    facts.generated.retain(|name| !is_sent(name));
+    facts.unpublished.retain(|name| !is_sent(name));
+    let is_omitted =
+        |name: &String| facts.generated.contains(name) || facts.unpublished.contains(name);
+    let now = &facts.definition;
+    // The stream flags only the key columns that it contains, which would hide a partial key.
+    let key = if now.key.iter().any(is_omitted) {
+        now.key.clone()
+    } else {
+        key_at_change(&relation, now)
+    };
+    // Old rows follow the replica identity of their partition, whatever the root table announces.
+    if !facts.is_partitioned {
+        let identity = match flagged_columns(&relation) {
+            _ if relation.identity == Identity::Row => ReplicaIdentity::Full,
+            columns if columns.is_empty() => ReplicaIdentity::Nothing,
+            columns => ReplicaIdentity::Columns(columns),
+        };
+        let name = facts.leaves.pop().map(|leaf| leaf.name);
+        let name = name.unwrap_or_else(|| format!("{}.{}", now.schema, now.name));
+        facts.leaves = vec![Leaf { name, is_logged: true, identity }];
+    }
     let column = |column: RelationColumn| {
         let known = now.columns.iter().find(|known| known.name == column.name);
         Column {
@@ -19,23 +41,33 @@ pub fn at_change(relation: Relation, now: &TableDefinition) -> TableDefinition {
             modifier: column.modifier,
         }
     };
-    TableDefinition {
-        schema: now.schema.clone(),
-        name: now.name.clone(),
-        columns: relation.columns.into_iter().map(column).collect(),
-        key,
+    facts.definition.columns = relation.columns.into_iter().map(column).collect();
+    facts.definition.key = key;
+    facts
+}
+
+/// Makes the columns optional that are null in a new row, because their `NOT NULL` constraint was
+/// added after the change. Returns true if the definition changed.
+pub fn allow_nulls(definition: &mut TableDefinition, row: &[Cell]) -> bool {
+    let mut is_changed = false;
+    for (column, cell) in definition.columns.iter_mut().zip(row) {
+        if column.is_required && matches!(cell, Cell::Null) {
+            column.is_required = false;
+            is_changed = true;
+        }
     }
+    is_changed
+}
+
+fn flagged_columns(relation: &Relation) -> Vec<String> {
+    let flagged = relation.columns.iter().filter(|column| column.is_key);
+    flagged.map(|column| column.name.clone()).collect()
 }
 
 /// Returns the key columns at the time of the change. A partial key would merge distinct rows.
 fn key_at_change(relation: &Relation, now: &TableDefinition) -> Vec<String> {
     let exists = |name: &String| relation.columns.iter().any(|column| column.name == *name);
-    let flagged: Vec<String> = relation
-        .columns
-        .iter()
-        .filter(|column| column.is_key)
-        .map(|column| column.name.clone())
-        .collect();
+    let flagged = flagged_columns(relation);
     let is_same =
         flagged.len() == now.key.len() && flagged.iter().all(|name| now.key.contains(name));
     match relation.identity {
@@ -95,7 +127,7 @@ mod tests {
             identity,
             columns: "abc".chars().map(column).collect(),
         };
-        at_change(relation, &now).key.concat()
+        key_at_change(&relation, &now).concat()
     }
 
     #[test]

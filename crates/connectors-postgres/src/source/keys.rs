@@ -72,7 +72,7 @@ pub fn definition() -> ConfigDef {
         .or_null(),
         text("plugin.name", "Logical decoding plugin.")
             .or("pgoutput")
-            .check(|name, value| checks::one_of(name, value, &["pgoutput"])),
+            .check(|name, value| checks::one_of_any_case(name, value, &["pgoutput"])),
         text("slot.name", "Name of the replication slot, which is created on the first start.")
             .or("debezium")
             .check(slot_name),
@@ -108,11 +108,15 @@ pub fn definition() -> ConfigDef {
         text("publication.autocreate.mode", "Kind of publication to create if it does not exist.")
             .or("all_tables")
             .check(|name, value| {
-                checks::one_of(name, value, &["all_tables", "filtered", "no_tables", "disabled"])
+                checks::one_of_any_case(
+                    name,
+                    value,
+                    &["all_tables", "filtered", "no_tables", "disabled"],
+                )
             }),
         text("snapshot.mode", "When to take a snapshot of the tables.")
             .or("initial")
-            .check(|name, value| checks::one_of(name, value, &SNAPSHOT_MODES)),
+            .check(|name, value| checks::one_of_any_case(name, value, &SNAPSHOT_MODES)),
         low("snapshot.fetch.size", ConfigType::Int, "Number of rows per fetch during a snapshot.")
             .or("10240")
             .check(checks::at_least_one),
@@ -129,12 +133,12 @@ pub fn definition() -> ConfigDef {
         text("time.precision.mode", "How dates and times are represented.").or("adaptive").check(
             |name, value| {
                 let modes = ["adaptive", "adaptive_time_microseconds", "microseconds", "connect"];
-                checks::one_of(name, value, &modes)
+                checks::one_of_any_case(name, value, &modes)
             },
         ),
         low("interval.handling.mode", ConfigType::String, "How intervals are represented.")
             .or("numeric")
-            .check(|name, value| checks::one_of(name, value, &["numeric", "string"])),
+            .check(|name, value| checks::one_of_any_case(name, value, &["numeric", "string"])),
         low(
             BY_ROOT,
             ConfigType::Boolean,
@@ -145,8 +149,8 @@ pub fn definition() -> ConfigDef {
         low(
             "log.position.check.enable",
             ConfigType::Boolean,
-            "Fail at startup if the slot starts after the last offset, because the changes in \
-             between are missing.",
+            "Fail at startup if the slot starts after the last offset, or if the server's WAL \
+             differs from what was read, because changes are then missing.",
         )
         .or("true"),
         low(
@@ -158,7 +162,7 @@ pub fn definition() -> ConfigDef {
         .or("trust_offset")
         .check(|name, value| {
             let all = ["no_validation", "trust_offset", "trust_slot", "trust_greater_lsn"];
-            checks::one_of(name, value, &all)
+            checks::one_of_any_case(name, value, &all)
         }),
         low(
             "lsn.flush.mode",
@@ -167,7 +171,7 @@ pub fn definition() -> ConfigDef {
         )
         .or("connector")
         .check(|name, value| {
-            checks::one_of(name, value, &["manual", "connector", "connector_and_driver"])
+            checks::one_of_any_case(name, value, &["manual", "connector", "connector_and_driver"])
         }),
         low(
             "flush.lsn.source",
@@ -193,7 +197,7 @@ pub fn definition() -> ConfigDef {
             "Has no effect: tables are always locked as in shared mode.",
         )
         .or("none")
-        .check(|name, value| checks::one_of(name, value, &["none", "shared"])),
+        .check(|name, value| checks::one_of_any_case(name, value, &["none", "shared"])),
         low(
             "replica.identity.autoset.values",
             ConfigType::String,
@@ -202,7 +206,7 @@ pub fn definition() -> ConfigDef {
         .or(""),
         low("hstore.handling.mode", ConfigType::String, "How hstore values are represented.")
             .or("json")
-            .check(|name, value| checks::one_of(name, value, &["json", "map"])),
+            .check(|name, value| checks::one_of_any_case(name, value, &["json", "map"])),
         low(
             "money.fraction.digits",
             ConfigType::Int,

@@ -4,35 +4,48 @@
 //! # Layout
 //! - `keys`, `config`: settings with Debezium's names, in addition to the shared CDC settings
 //! - `reader`: connections, batches, and retries while the database is unavailable
-//! - `preparation`: the publication and the replication slot
-//! - `changes`: the replication stream
+//! - `preparation`, `publishing`: startup, validation, the replication slot and the publication
+//! - `survey`, `monitor`: checks of the whole database, at startup and periodically
+//! - `facts`: what the catalogs say about a table
+//! - `checks` (pure): whether a table can be captured faithfully
+//! - `changes`, `streamed`: the replication stream and the tables that it announces
 //! - `snapshot`: the initial snapshot
 //! - `chunks`: signals and incremental snapshots
-//! - `timeline`: detects changes that were lost in a failover
+//! - `timeline`, `restore`: detect changes that were lost in a failover or a restore
 //! - `commits`: streamed transactions that queries must be able to see
 //! - `catalog`: queries for types, tables and slots
 //! - `publication` (pure): the captured tables and the names under which their changes are
 //!   published
 //! - `definition` (pure): table definitions at the time of a change
 //! - `pgoutput`, `position` (pure): stream messages and offsets
-//! - `events`, `types`, `arrays`, `geometry`, `vectors` (pure): events and their values
+//! - `rows`, `events`, `types`, `arrays`, `geometry`, `vectors` (pure): events and their values
 
 pub(crate) mod arrays;
 pub mod catalog;
 mod changes;
+mod checks;
 mod chunks;
 mod commits;
 mod config;
 mod definition;
 mod events;
+mod facts;
+#[cfg(test)]
+mod fixtures;
 pub mod geometry;
 mod keys;
+mod monitor;
 pub(crate) mod pgoutput;
 mod position;
 mod preparation;
 mod publication;
+mod publishing;
 mod reader;
+mod restore;
+mod rows;
 mod snapshot;
+mod streamed;
+mod survey;
 mod timeline;
 pub mod types;
 pub mod vectors;
@@ -109,7 +122,8 @@ impl SourceConnector for PostgresSource {
             let (committed, commits) = watch::channel(position.clone());
             let (sender, batches) = mpsc::channel(BATCHES_MAX);
             let mut background = JoinSet::new();
-            background.spawn(Reader::new(config, position, signals, commits, sender).run());
+            let reader = Reader::new(config, position, signals, commits, sender);
+            background.spawn(ottla_connect_warnings::inherit(reader.run()));
             let pending_offset = None;
             Ok(Box::new(PostgresTask {
                 partition,
@@ -119,6 +133,20 @@ impl SourceConnector for PostgresSource {
                 committed,
                 _background: background,
             }) as Box<dyn SourceTask>)
+        })
+    }
+
+    fn preflight<'a>(
+        &'a self,
+        config: &'a Properties,
+        offsets: &'a dyn SourceOffsets,
+    ) -> BoxFuture<'a, Result<Vec<(String, String)>, ConnectError>> {
+        Box::pin(async move {
+            let config = SourceConfig::new(config)?;
+            let offset = offsets.offset(&config.cdc.partition());
+            let position = offset.as_ref().and_then(Position::from_json);
+            let problems = preparation::preflight(&config, position.as_ref()).await?.into_iter();
+            Ok(problems.map(|problem| (problem.setting.to_owned(), problem.message)).collect())
         })
     }
 

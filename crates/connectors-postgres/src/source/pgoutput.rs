@@ -116,6 +116,19 @@ pub enum Message {
     Other,
 }
 
+impl Message {
+    /// Returns the IDs of the tables that the message changes.
+    pub fn relations(&self) -> &[u32] {
+        match self {
+            Message::Insert { relation, .. }
+            | Message::Update { relation, .. }
+            | Message::Delete { relation, .. } => std::slice::from_ref(relation),
+            Message::Truncate { relations } => relations,
+            _ => &[],
+        }
+    }
+}
+
 /// Parses a replication message. Returns `None` if it is malformed.
 pub fn replication_message(mut bytes: &[u8]) -> Option<ReplicationMessage<'_>> {
     match bytes.try_get_u8().ok()? {

@@ -4,6 +4,7 @@ use ottla_connect_api::json::Json;
 use ottla_connectors_cdc::envelope::Operation;
 
 use super::pgoutput::Lsn;
+use super::restore::Witness;
 
 /// Initial snapshot state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,6 +38,8 @@ pub struct Position {
     /// The timeline that the LSNs belong to. Absent from Debezium's offsets and from offsets read
     /// from a standby.
     pub timeline: Option<u32>,
+    /// Absent until streaming starts, and from offsets written by Debezium or earlier versions.
+    pub witness: Option<Witness>,
 }
 
 impl Position {
@@ -48,24 +51,32 @@ impl Position {
         let is_done = flag("snapshot_completed") || flag("last_snapshot_record");
         // Debezium's offsets may also have `true` here.
         let snapshot = json.get("snapshot").filter(|value| !matches!(value, Json::Null));
+        let witness = || {
+            Some(Witness {
+                stream: json.get("witness_stream")?.as_str()?.into(),
+                lsn: lsn("witness_lsn")?,
+                commit_us: number("witness_usec"),
+            })
+        };
         Some(Position {
-            lsn: lsn("lsn")?,
+            lsn: record_boundary(lsn("lsn")?),
             transaction: number("txId").unwrap_or(0),
             commit_us: number("ts_usec").unwrap_or(0),
-            last_commit: lsn("lsn_commit"),
+            last_commit: lsn("lsn_commit").map(record_boundary),
             same_lsn: number("lsn_events_processed").unwrap_or(0),
             message: json.get("messageType").and_then(Json::as_str).map(str::to_owned),
             snapshot: snapshot.map(|_| if is_done { Snapshot::Done } else { Snapshot::Running }),
             slot: json.get("slot").and_then(Json::as_str).map(str::to_owned),
             snapshot_lsn: lsn("copied"),
             timeline: number("timeline").and_then(|timeline| u32::try_from(timeline).ok()),
+            witness: witness(),
         })
     }
 
     /// Serializes the offset for storage.
     pub fn to_json(&self) -> Json {
         let lsn = |lsn: Lsn| Json::Integer(lsn.0 as i64);
-        let mut members: Vec<(&str, Json)> = Vec::new();
+        let mut members: Vec<(&str, Json)> = Vec::with_capacity(16);
         let slot = self.slot.as_deref().map(|slot| ("slot", slot.into()));
         let copied = self.snapshot_lsn.map(|snapshot_lsn| ("copied", lsn(snapshot_lsn)));
         let timeline = self.timeline.map(|timeline| ("timeline", i64::from(timeline).into()));
@@ -77,19 +88,23 @@ impl Position {
             members.push(("ts_usec", self.commit_us.into()));
             members.push(("snapshot", "INITIAL".into()));
             members.push(("snapshot_completed", is_done.into()));
-            members.extend(slot.into_iter().chain(copied).chain(timeline));
-            return Json::object(members);
+        } else {
+            members.push(("lsn_proc", lsn(self.lsn)));
+            if self.same_lsn > 0 {
+                members.push(("lsn_events_processed", self.same_lsn.into()));
+            }
+            members.extend(self.message.as_deref().map(|message| ("messageType", message.into())));
+            members.extend(self.last_commit.map(|commit| ("lsn_commit", lsn(commit))));
+            members.push(("lsn", lsn(self.lsn)));
+            members.push(("txId", self.transaction.into()));
+            members.push(("ts_usec", self.commit_us.into()));
         }
-        members.push(("lsn_proc", lsn(self.lsn)));
-        if self.same_lsn > 0 {
-            members.push(("lsn_events_processed", self.same_lsn.into()));
-        }
-        members.extend(self.message.as_deref().map(|message| ("messageType", message.into())));
-        members.extend(self.last_commit.map(|commit| ("lsn_commit", lsn(commit))));
-        members.push(("lsn", lsn(self.lsn)));
-        members.push(("txId", self.transaction.into()));
-        members.push(("ts_usec", self.commit_us.into()));
         members.extend(slot.into_iter().chain(copied).chain(timeline));
+        if let Some(witness) = &self.witness {
+            members.push(("witness_stream", (&*witness.stream).into()));
+            members.push(("witness_lsn", lsn(witness.lsn)));
+            members.extend(witness.commit_us.map(|time| ("witness_usec", time.into())));
+        }
         Json::object(members)
     }
 
@@ -145,6 +160,12 @@ impl Position {
     }
 }
 
+/// Corrects an LSN that lies one byte past a logical decoding message, as earlier versions stored
+/// and confirmed it. WAL records are aligned, so the server never reports such an LSN.
+pub fn record_boundary(lsn: Lsn) -> Lsn {
+    if lsn.0 % 8 == 1 { Lsn(lsn.0 - 1) } else { lsn }
+}
+
 /// Detects duplicate events in a partly read transaction, which the server resends from the start.
 #[derive(Clone, Debug)]
 pub struct DuplicateFilter {
@@ -190,12 +211,19 @@ mod tests {
             r#"{"lsn_proc":27582976,"messageType":"COMMIT","lsn_commit":27582976,"lsn":27582976,"txId":769,"ts_usec":1797823713124959}"#,
             r#"{"lsn_proc":5,"messageType":"COMMIT","lsn_commit":5,"lsn":5,"txId":7,"ts_usec":1,"slot":"debezium"}"#,
             r#"{"last_snapshot_record":true,"lsn":5,"txId":7,"ts_usec":1,"snapshot":"INITIAL","snapshot_completed":true,"slot":"debezium","copied":9,"timeline":2}"#,
+            r#"{"lsn_proc":8,"lsn":8,"txId":7,"ts_usec":1,"witness_stream":"p","witness_lsn":16,"witness_usec":1}"#,
         ] {
             let json = Json::parse(text.as_bytes()).expect("JSON");
             let position = Position::from_json(&json).expect("a valid position");
             assert_eq!(position.to_json().to_string(), text);
         }
         assert_eq!(Position::from_json(&Json::Null), None);
+    }
+
+    #[test]
+    fn an_offset_past_a_message_resumes_at_the_next_record() {
+        let json = Json::parse(br#"{"lsn_commit":801,"lsn":801}"#).expect("JSON");
+        assert_eq!(Position::from_json(&json).expect("a valid position").start(), Lsn(800));
     }
 
     #[test]

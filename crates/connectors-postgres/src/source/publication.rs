@@ -5,6 +5,12 @@
 //! changes under the partition's name or, with `publish_via_partition_root`, under the root table's
 //! name. The initial snapshot uses the same names.
 
+use std::collections::BTreeSet;
+
+use ottla_connectors_cdc::envelope::Operation;
+
+use super::catalog::identifier;
+
 /// A table in the database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedTable {
@@ -22,7 +28,11 @@ pub struct Publication {
     pub has_all_tables: bool,
     pub via_partition_root: bool,
     /// The schema and table names under which changes are published.
-    pub tables: Vec<(String, String)>,
+    pub tables: BTreeSet<(String, String)>,
+    /// The tables that were added by name.
+    pub members: BTreeSet<(String, String)>,
+    /// The operations that the `publish` option leaves out.
+    pub omitted_operations: Vec<Operation>,
 }
 
 impl ListedTable {
@@ -31,7 +41,23 @@ impl ListedTable {
         format!("{}.{}", self.schema, self.name)
     }
 
-    fn is(&self, (schema, name): &(String, String)) -> bool {
+    /// Returns the schema and the name.
+    pub fn names(&self) -> (&str, &str) {
+        (&self.schema, &self.name)
+    }
+
+    /// Returns the quoted, qualified name.
+    pub fn to_sql(&self) -> String {
+        format!("{}.{}", identifier(&self.schema), identifier(&self.name))
+    }
+
+    /// Returns a reference that covers the table's partitions, but no tables that inherit from it.
+    pub fn rows_sql(&self) -> String {
+        if self.is_partitioned { self.to_sql() } else { format!("ONLY {}", self.to_sql()) }
+    }
+
+    /// Returns true if the table has this schema and name.
+    pub fn is(&self, (schema, name): &(String, String)) -> bool {
         self.schema == *schema && self.name == *name
     }
 
@@ -91,11 +117,30 @@ pub fn tables_to_publish(
 impl Publication {
     /// Returns the tables that the publication does not include.
     pub fn missing_tables(&self, captured: &[ListedTable]) -> Vec<ListedTable> {
-        if self.has_all_tables {
-            return Vec::new();
-        }
-        let is_missing = |table: &&ListedTable| !self.tables.iter().any(|item| table.is(item));
-        captured.iter().filter(is_missing).cloned().collect()
+        captured.iter().filter(|table| !self.contains(table)).cloned().collect()
+    }
+
+    /// Returns true if changes are published under the table's name.
+    pub fn contains(&self, table: &ListedTable) -> bool {
+        self.has_all_tables || self.tables.contains(&(table.schema.clone(), table.name.clone()))
+    }
+
+    /// Returns the members that no needed table depends on.
+    pub fn surplus_tables(
+        &self,
+        all: &[ListedTable],
+        is_needed: impl Fn(&ListedTable) -> bool,
+    ) -> Vec<ListedTable> {
+        let has_needed_partition = |table: &ListedTable| {
+            table.is_partitioned
+                && all.iter().any(|other| other.root == table.root && is_needed(other))
+        };
+        let is_surplus = |table: &&ListedTable| {
+            self.members.contains(&(table.schema.clone(), table.name.clone()))
+                && !is_needed(table)
+                && !has_needed_partition(table)
+        };
+        all.iter().filter(is_surplus).cloned().collect()
     }
 }
 
@@ -150,9 +195,22 @@ mod tests {
     }
 
     #[test]
+    fn a_root_table_stays_published_while_a_partition_is_needed() {
+        let all = [
+            listed("a", false, None),
+            listed("o", true, Some("o")),
+            listed("o1", false, Some("o")),
+        ];
+        let members = ["a", "o"].map(|name| ("public".to_owned(), name.to_owned())).into();
+        let publication = Publication { members, ..Publication::default() };
+        assert_eq!(publication.surplus_tables(&all, |table| table.name == "o1"), all[..1]);
+        assert_eq!(publication.surplus_tables(&all, |table| table.name == "a"), all[1..2]);
+    }
+
+    #[test]
     fn publications_lack_tables_that_were_added_to_the_filters() {
         let names = ["a", "b"].map(|name| listed(name, false, None));
-        let sent = vec![("public".to_owned(), "a".to_owned())];
+        let sent = BTreeSet::from([("public".to_owned(), "a".to_owned())]);
         let mut publication = Publication { tables: sent, ..Publication::default() };
         assert_eq!(publication.missing_tables(&names), [names[1].clone()]);
         publication.has_all_tables = true;

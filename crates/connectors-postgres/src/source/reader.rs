@@ -6,16 +6,19 @@
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
-use ottla_connectors_cdc::attempts::{Attempts, SnapshotFailures};
+use ottla_connectors_cdc::attempts::{Attempts, SnapshotFailures, reading_resumed};
 use tokio::sync::{mpsc, watch};
 
-use super::catalog;
+use super::checks::{self, Stage};
 use super::chunks::{Chunks, Signals};
-use super::config::{SnapshotMode, SourceConfig};
-use super::events::{MessageEvents, Table, TableDefinition};
+use super::config::SourceConfig;
+use super::events::MessageEvents;
+use super::facts::TableFacts;
+use super::monitor::Monitor;
 use super::position::Position;
 use super::preparation::SlotInUse;
 use super::publication::ListedTable;
+use super::rows::Table;
 use super::types::PgTypes;
 use crate::connection::{Connection, Purpose};
 use crate::error::failed;
@@ -42,6 +45,8 @@ pub struct Reader {
     pub(super) position: Option<Position>,
     /// Position of the last record.
     pub(super) recorded: Option<Position>,
+    /// A committed offset that refers to WAL which the server has lost.
+    pub(super) abandoned: Option<Position>,
     pub(super) batch: Vec<SourceRecord>,
     pub(super) types: PgTypes,
     pub(super) messages: MessageEvents,
@@ -55,6 +60,7 @@ pub struct Reader {
     pub(super) busy: Option<SlotInUse>,
     pub(super) signals: Signals,
     pub(super) chunks: Chunks,
+    pub(super) monitor: Monitor,
 }
 
 impl Reader {
@@ -73,6 +79,7 @@ impl Reader {
             committed,
             recorded: position.clone(),
             position,
+            abandoned: None,
             batch: Vec::new(),
             types: PgTypes::new(),
             has_snapshot: false,
@@ -82,6 +89,7 @@ impl Reader {
             busy: None,
             signals,
             chunks: Chunks::default(),
+            monitor: Monitor::default(),
         }
     }
 
@@ -97,33 +105,15 @@ impl Reader {
         }
     }
 
-    /// Opens a connection for queries.
-    pub(super) async fn connect(&self) -> Result<Connection, ConnectError> {
-        let server = &self.config.server;
-        let context = format!("cannot connect to database {} on {}", server.database, server.host);
-        let mut queries =
-            Connection::open(server, Purpose::Queries).await.map_err(failed(&context))?;
-        if !self.config.cdc.initial_statements.is_empty() {
-            let action = "cannot run database.initial.statements";
-            queries.query(&self.config.cdc.initial_statements).await.map_err(failed(action))?;
-        }
-        Ok(queries)
-    }
-
     async fn read(&mut self) -> Result<(), ConnectError> {
-        let mut queries = self.connect().await?;
-        self.types = catalog::types(&mut queries).await.map_err(failed("cannot read types"))?;
+        let mut queries = connect(&self.config).await?;
         self.prepare(&mut queries).await?;
-        self.publish_signals(&mut queries).await?;
-        self.apply_replica_identities(&mut queries).await?;
-        if self.config.snapshot_mode != SnapshotMode::InitialOnly {
-            self.check_slot_available(&mut queries).await?;
-        }
         if self.needs_snapshot(&mut queries).await? {
             self.snapshot(&mut queries).await?;
             self.has_snapshot = true;
         }
-        if self.config.snapshot_mode == SnapshotMode::InitialOnly {
+        if !self.config.streams() {
+            reading_resumed();
             tracing::info!(
                 connector = self.config.cdc.name,
                 "the snapshot is complete, and snapshot.mode disables streaming"
@@ -137,11 +127,10 @@ impl Reader {
     /// crash between them repeats them all.
     pub(super) fn add(&mut self, records: Vec<ConnectRecord>, after: Position) {
         let partition = self.config.cdc.partition();
-        let before = self.position.as_ref().map_or_else(|| after.to_json(), Position::to_json);
         let last = records.len().saturating_sub(1);
         for (index, record) in records.into_iter().enumerate() {
-            let offset = if index == last { after.to_json() } else { before.clone() };
-            let offset = self.signals.stamp(offset);
+            let before = self.position.as_ref().filter(|_| index != last);
+            let offset = self.signals.stamp(before.unwrap_or(&after).to_json());
             self.batch.push(SourceRecord { record, partition: partition.clone(), offset });
             self.recorded = Some(after.clone());
         }
@@ -156,6 +145,7 @@ impl Reader {
     /// Sends the batch, waiting while the worker is busy.
     pub(super) async fn send_batch(&mut self) {
         if !self.batch.is_empty() {
+            reading_resumed();
             let batch = Batch { records: std::mem::take(&mut self.batch), pending_offset: None };
             if self.out.send(Ok(batch)).await.is_err() {
                 // The task has stopped, and this reader is about to be aborted.
@@ -164,8 +154,34 @@ impl Reader {
         }
     }
 
-    /// Creates the event builder for a table definition.
-    pub(super) fn events_of(&self, definition: &TableDefinition) -> Result<Table, ConnectError> {
-        Table::new(definition, &self.types, &self.config)
+    /// Sends the current position without a record.
+    pub(super) async fn send_offset(&mut self) {
+        let offset = self.position.as_ref().map(|position| self.signals.stamp(position.to_json()));
+        self.recorded.clone_from(&self.position);
+        // The task may already have stopped.
+        let _ = self.out.send(Ok(Batch { records: Vec::new(), pending_offset: offset })).await;
     }
+
+    /// Checks a table, reports its warnings, and returns its event builder.
+    pub(super) fn events_of(
+        &mut self,
+        facts: &TableFacts,
+        stage: Stage,
+    ) -> Result<Table, ConnectError> {
+        let (table, warnings) = checks::table(facts, &self.types, &self.config, stage)?;
+        self.monitor.add(warnings);
+        Ok(table)
+    }
+}
+
+/// Opens a connection for queries.
+pub async fn connect(config: &SourceConfig) -> Result<Connection, ConnectError> {
+    let server = &config.server;
+    let context = format!("cannot connect to database {} on {}", server.database, server.host);
+    let mut queries = Connection::open(server, Purpose::Queries).await.map_err(failed(&context))?;
+    if !config.cdc.initial_statements.is_empty() {
+        let action = "cannot run database.initial.statements";
+        queries.query(&config.cdc.initial_statements).await.map_err(failed(action))?;
+    }
+    Ok(queries)
 }

@@ -9,13 +9,15 @@ use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
 use tokio::time::{Instant, sleep};
 
 use super::catalog::{self, Slot, identifier, literal};
+use super::checks::Stage;
 use super::config::SnapshotMode;
-use super::events::{Source, Table};
+use super::events::Source;
 use super::pgoutput::{Cell, Lsn};
 use super::position::{Position, Snapshot};
-use super::preparation::to_sql;
+use super::preparation::check_slot_owner;
 use super::reader::Reader;
-use super::timeline;
+use super::rows::Table;
+use super::{facts, survey, timeline};
 use crate::connection::{Connection, Purpose, Row};
 use crate::error::{PgError, failed};
 
@@ -28,7 +30,7 @@ const LOCK_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const LOCKED: &str = "55P03";
 /// Disables the server's timeouts for the snapshot's transaction. Otherwise every attempt would
 /// time out on the same table.
-const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
+pub const NO_TIME_LIMITS: &str = "SELECT set_config(name, '0', true) FROM pg_settings \
     WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')";
 
 /// A row that is held back because its snapshot marker depends on the next row.
@@ -111,7 +113,9 @@ impl Reader {
             queries.query(NO_TIME_LIMITS).await.map_err(failed(action))?;
             // Tables created while the slot waited for its consistent point have rows that the
             // stream will not deliver.
-            self.list_tables(queries).await?;
+            let all = catalog::relations(queries, &survey::TABLES).await.map_err(failed(action))?;
+            self.tables = survey::captured(&all, self.via_partition_root, &self.config)?;
+            self.tables.retain(|table| self.config.snapshots(&table.full_name()));
             self.lock(queries).await?;
             let at = position.snapshot_lsn.unwrap_or(position.lsn);
             tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
@@ -122,6 +126,10 @@ impl Reader {
         queries.query("COMMIT").await.map_err(failed(action))?;
         self.position = Some(Position { snapshot: Some(Snapshot::Done), ..position });
         self.send_batch().await;
+        // If the last row was skipped, no record says that the snapshot is complete.
+        if self.recorded.is_some() && self.recorded != self.position {
+            self.send_offset().await;
+        }
         tracing::info!(connector = self.config.cdc.name, "initial snapshot completed");
         Ok(())
     }
@@ -134,10 +142,13 @@ impl Reader {
             return Ok(());
         }
         let action = "cannot lock the tables";
+        // Unlike `LOCK TABLE`, a query needs no privilege on the whole table.
+        let locks =
+            self.tables.iter().map(|table| format!("SELECT FROM {} LIMIT 0", table.rows_sql()));
         let sql = format!(
             "SAVEPOINT locks; SET LOCAL lock_timeout = '{LOCK_ATTEMPT_MS} ms'; \
-             LOCK TABLE {} IN ACCESS SHARE MODE; SET LOCAL lock_timeout = 0",
-            to_sql(&self.tables)
+             {}; SET LOCAL lock_timeout = 0",
+            locks.collect::<Vec<_>>().join("; ")
         );
         let started_at = Instant::now();
         while let Err(error) = queries.query(&sql).await {
@@ -191,12 +202,7 @@ impl Reader {
         let name = &self.config.slot;
         let slot = catalog::slot(queries, name).await.map_err(failed("cannot read the slot"))?;
         let Some(slot) = slot else { return Ok(None) };
-        if slot.plugin != "pgoutput" || slot.database != self.config.server.database {
-            return Err(ConnectError::connect(format!(
-                "the replication slot {name} belongs to plugin {} and database {}. Set another slot.name",
-                slot.plugin, slot.database
-            )));
-        }
+        check_slot_owner(&slot, &self.config)?;
         if slot.is_lost {
             let sql = format!("SELECT pg_drop_replication_slot({})", literal(name));
             queries.query(&sql).await.map_err(failed("cannot remove the lost slot"))?;
@@ -210,39 +216,37 @@ impl Reader {
         queries: &mut Connection,
         position: &Position,
     ) -> Result<(), ConnectError> {
-        let mut tables: Vec<(Table, Vec<String>)> = Vec::new();
+        let action = "cannot read the definitions of the tables";
+        let listed = self.tables.clone();
+        let facts = facts::tables(queries, &self.config.publication, &listed)
+            .await
+            .map_err(failed(action))?;
+        self.types = catalog::types(queries).await.map_err(failed(action))?;
+        let tables = facts.iter().map(|facts| self.events_of(facts, Stage::Snapshot));
+        let tables = tables.collect::<Result<Vec<_>, _>>()?;
         let mut waiting: Option<PendingRow> = None;
-        for listed in std::mem::take(&mut self.tables) {
+        for (table, (listed, facts)) in listed.iter().zip(&facts).enumerate() {
             let full = listed.full_name();
-            if !self.config.cdc.snapshot_tables.is_empty()
-                && !self.config.cdc.snapshot_tables.matches(&full)
-            {
-                continue;
-            }
             let action = format!("cannot read table {full}");
             let read_error = || failed(&action);
-            let definition =
-                catalog::table(queries, &listed.schema, &listed.name).await.map_err(read_error())?;
-            let names: Vec<String> =
-                definition.columns.iter().map(|column| column.name.clone()).collect();
-            if names.is_empty() {
+            let columns: Vec<String> = facts
+                .definition
+                .columns
+                .iter()
+                .map(|column| selection(&column.name, tables[table].has_column(&column.name)))
+                .collect();
+            if columns.is_empty() {
                 continue;
             }
-            let columns: Vec<String> = names.iter().map(|name| identifier(name)).collect();
-            let table = format!("{}.{}", identifier(&listed.schema), identifier(&listed.name));
             let rows = match self.config.cdc.selects.get(&full) {
                 Some(select) => format!("({select}) AS rows"),
-                // The rows of a partitioned table are stored in its partitions.
-                None if listed.is_partitioned => table,
-                None => format!("ONLY {table}"),
+                None => listed.rows_sql(),
             };
             let declare = format!(
                 "DECLARE ottla_copy NO SCROLL CURSOR FOR SELECT {} FROM {rows}",
                 columns.join(", ")
             );
             queries.query(&declare).await.map_err(read_error())?;
-            tables.push((self.events_of(&definition)?, names));
-            let table = tables.len() - 1;
             let fetch = format!("FETCH {} FROM ottla_copy", self.config.fetch_rows);
             let mut is_first = true;
             loop {
@@ -272,7 +276,7 @@ impl Reader {
 
     fn add_row(
         &mut self,
-        tables: &[(Table, Vec<String>)],
+        tables: &[Table],
         waiting: PendingRow,
         is_last_of_table: bool,
         is_last: bool,
@@ -284,10 +288,9 @@ impl Reader {
         };
         let last = Boundary { in_table: is_last_of_table, in_snapshot: is_last };
         let marker = snapshot_marker(first, last);
-        let (table, names) = &tables[waiting.table];
+        let table = &tables[waiting.table];
         let cells: Vec<Cell> =
             waiting.row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text)).collect();
-        let row = table.row(names, &cells, None)?;
         let source = Source {
             server: self.config.cdc.name.clone(),
             database: self.config.server.database.clone(),
@@ -297,12 +300,17 @@ impl Reader {
             last_commit: None,
             snapshot: marker,
         };
-        let source = table.source(&source);
-        let event = table.events.event(Operation::Read, None, Some(row), source, now_ns());
+        let records = table.records(Operation::Read, None, Some(&cells), &source, now_ns())?;
         let snapshot = if is_last { Snapshot::Done } else { Snapshot::Running };
-        self.add(vec![event], Position { snapshot: Some(snapshot), ..position.clone() });
+        self.add(records, Position { snapshot: Some(snapshot), ..position.clone() });
         Ok(())
     }
+}
+
+/// Returns the expression for a column's cell. A column that is not needed is not read, so the user
+/// needs no privilege on it.
+pub fn selection(column: &str, is_needed: bool) -> String {
+    if is_needed { identifier(column) } else { "NULL".to_owned() }
 }
 
 /// Returns true if the server supports failover slots.

@@ -4,10 +4,8 @@
 //! has read beyond that point, the offset's LSN refers to different data on the new primary. The
 //! server would accept the LSN and skip every transaction before it.
 //!
-//! A server restored from a disk copy keeps its timeline and slot, so the restore can be detected
-//! only while the WAL ends before the offset. A slot lagging behind the offset proves nothing,
-//! because an ordinary crash has the same effect. See `docs/connectors.md` for the restore
-//! procedure.
+//! A server restored from a disk copy keeps its timeline. This module detects it while its WAL ends
+//! before the offset, and the `restore` module detects it afterward.
 
 use ottla_connect_api::ConnectError;
 

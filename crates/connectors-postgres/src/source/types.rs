@@ -192,6 +192,24 @@ impl ColumnConverter {
         ColumnConverter { schema, ..self }
     }
 
+    /// Returns the setting that rounds the values of a column with this modifier, if any.
+    pub(crate) fn rounded_by(&self, modifier: i32) -> Option<&'static str> {
+        let fits_double = numeric(modifier).is_some_and(|(digits, _)| digits <= f64::DIGITS as i32);
+        match self.form {
+            Conversion::Float64 | Conversion::Money(DecimalMode::Double, _)
+                if self.name != "float8" && !fits_double =>
+            {
+                Some("decimal.handling.mode")
+            }
+            Conversion::Time(Unit::Connect) | Conversion::Timestamp(Unit::Connect)
+                if !(0..=3).contains(&modifier) =>
+            {
+                Some("time.precision.mode")
+            }
+            _ => None,
+        }
+    }
+
     /// Returns the maximum string length of a column with this modifier.
     pub fn length(&self, modifier: i32) -> Option<usize> {
         let has_length = matches!(self.name.as_str(), "varchar" | "bpchar");

@@ -98,6 +98,9 @@ impl Writer {
                     _ => writeln!(script, "{statement};"),
                 };
             }
+            for message in S::MESSAGES.iter().filter(|_| self.rng.one_in(3)) {
+                let _ = writeln!(script, "{message};");
+            }
             script.push_str(if is_kept { "COMMIT;\n" } else { "ROLLBACK;\n" });
             script.push_str("INSERT INTO progress VALUES (1);\n");
         }

@@ -172,6 +172,11 @@ impl<S: TestDatabase> CrashTest<S> {
         }
         let is_whole = !matches!(event, Event::DatabaseKilled | Event::AllKilled);
         self.changes.complete(&self.database, client, is_whole);
+        if event == Event::WorkerRestarted {
+            let write = self.changes.tables[0].write::<S>(&self.changes.writer.rng, 1);
+            self.database.stop_before_commit(self.worker.take().expect("it is running"), &write);
+            self.start_worker();
+        }
     }
 
     /// Changes rows while the source is down, and makes the server discard those changes from its

@@ -7,6 +7,7 @@ use ottla_sim::SimRng;
 
 use super::changes::Table;
 use super::kinds::ColumnType;
+use crate::connect::Worker;
 use crate::node::Node;
 
 /// One of a server's two databases.
@@ -26,6 +27,8 @@ pub trait TestDatabase {
     const OBJECT: &'static str;
     /// The statement to run after altering a table, to ensure that a transaction is open.
     const AFTER_ALTER: &'static str;
+    /// Statements that write to the log without changing a row.
+    const MESSAGES: &'static [&'static str] = &[];
 
     /// Returns the clause that turns an insert into an upsert.
     fn conflict(table: &Table) -> String;
@@ -58,6 +61,12 @@ pub trait TestDatabase {
     /// Runs `change` while no source is running, and makes the server discard the resulting log
     /// entries.
     fn lose_changes(&self, rng: &SimRng, change: impl FnOnce());
+
+    /// Stops the worker, and commits `sql` afterward. The transaction may begin earlier.
+    fn stop_before_commit(&self, worker: Worker, sql: &str) {
+        worker.stop();
+        self.rows(sql);
+    }
 
     /// Runs a query in the original database.
     fn rows(&self, sql: &str) -> String {

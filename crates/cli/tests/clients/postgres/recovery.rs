@@ -1,4 +1,4 @@
-//! Tests failovers, online schema changes and server-side time limits.
+//! Tests failovers, restores, online schema changes and server-side time limits.
 
 use std::collections::BTreeSet;
 use std::io::Write as _;
@@ -103,6 +103,25 @@ async fn snapshot_survives_a_table_swap_and_ignores_statement_timeout() {
     worker.stop();
 }
 
+/// Copies the data directory while the server is down.
+fn copy_disk(database: &mut Database) {
+    database.crash();
+    let copied = Command::new("cp")
+        .args(["-a", "data", "copy"])
+        .current_dir(database.directory.path())
+        .status();
+    assert!(copied.expect("cp runs").success());
+    database.resume();
+}
+
+/// Stops the server, and replaces its data directory with the copy.
+fn restore_disk(database: &mut Database) {
+    database.crash();
+    let data = database.directory.path().join("data");
+    std::fs::remove_dir_all(&data).expect("the removal succeeds");
+    std::fs::rename(database.directory.path().join("copy"), &data).expect("moved");
+}
+
 /// Starts the stopped server as a standby, and promotes it.
 fn promote(database: &mut Database) {
     std::fs::write(database.directory.path().join("data/standby.signal"), "")
@@ -130,20 +149,13 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     keys_until(&mut consumer, &mut records, 2).await;
 
     // The second standby is copied at this point, so it misses the next transaction.
-    database.crash();
-    let data = database.directory.path().join("data");
-    let standby = database.directory.path().join("standby");
-    let copied = Command::new("cp").arg("-a").args([&data, &standby]).status();
-    assert!(copied.expect("cp runs").success());
-    database.resume();
+    copy_disk(&mut database);
     let transaction =
         database.query("postgres", "INSERT INTO t VALUES (-1) RETURNING txid_current()");
     let offsets = || worker.send("GET", "/connectors/source/offsets", None).1;
     wait(|| offsets().contains(&format!(r#""txId":{transaction}"#)).then_some(()));
     worker.stop();
-    database.crash();
-    std::fs::remove_dir_all(&data).expect("the removal succeeds");
-    std::fs::rename(&standby, &data).expect("moved");
+    restore_disk(&mut database);
     promote(&mut database);
     database.query("postgres", "INSERT INTO t VALUES (3)");
     let worker = Worker::start(&node, directory.path(), &[], &[&source]);
@@ -159,5 +171,80 @@ async fn failover_continues_unless_the_standby_lacks_changes_that_were_read() {
     keys_until(&mut consumer, &mut records, 3).await;
     database.query("postgres", "INSERT INTO t VALUES (4)");
     keys_until(&mut consumer, &mut records, 4).await;
+    worker.stop();
+}
+
+/// Runs `sql` in a transaction, stops the worker at a logical decoding message, and then commits.
+/// The commit record directly follows the message, unless the server writes a record of its own.
+pub fn stop_before_commit(database: &Database, worker: Worker, sql: &str) {
+    let session = Session::begin(database, "open", sql);
+    let message = database
+        .query("postgres", "SELECT pg_logical_emit_message(false, 'heartbeat', '') - '0/0'");
+    let message: i64 = message.parse().expect("an LSN");
+    wait(|| {
+        let (_, offsets) = worker.send("GET", "/connectors/source/offsets", None);
+        let (lsn, _) = offsets.split_once(r#""lsn_commit":"#)?.1.split_once(',')?;
+        (lsn.parse::<i64>().ok()? >= message).then_some(())
+    });
+    worker.stop();
+    session.commit();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn offsets_survive_messages_and_crashes_but_not_a_restore() {
+    let Some(mut database) = Database::start() else { return };
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
+    database.query("postgres", "CREATE TABLE t (id int PRIMARY KEY); INSERT INTO t VALUES (1)");
+    let start = |database: &Database, extra: &str| {
+        let source = database.source("postgres", extra);
+        Worker::start(&node, directory.path(), &["offset.flush.interval.ms=100"], &[&source])
+    };
+    let worker = start(&database, "");
+    keys_until(&mut consumer, &mut records, 1).await;
+    database.query("postgres", "INSERT INTO t VALUES (2)");
+    stop_before_commit(&database, worker, "INSERT INTO t VALUES (3)");
+
+    // The crash moves the slot back, just as the restore will.
+    copy_disk(&mut database);
+    let worker = start(&database, "");
+    database.query("postgres", "INSERT INTO t VALUES (4)");
+    assert_eq!(keys_until(&mut consumer, &mut records, 4).await, [1, 2, 3, 4]);
+    worker.stop();
+
+    restore_disk(&mut database);
+    database.resume();
+    database.query("postgres", "INSERT INTO t VALUES (5)");
+    database.query("postgres", "SELECT pg_switch_wal()");
+    let worker = start(&database, "");
+    let status = worker.wait_for_states("source", "RUNNING,FAILED");
+    assert!(status.contains("restored from a copy"), "{status}");
+    worker.stop();
+
+    let worker = start(&database, "snapshot.mode=when_needed");
+    keys_until(&mut consumer, &mut records, 5).await;
+    worker.stop();
+    let worker = start(&database, "");
+    database.query("postgres", "INSERT INTO t VALUES (6)");
+    keys_until(&mut consumer, &mut records, 6).await;
+    worker.stop();
+}
+
+#[test]
+fn frequent_heartbeats_do_not_interrupt_an_idle_stream() {
+    let Some(database) = Database::start() else { return };
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    let source = database.source("postgres", "heartbeat.interval.ms=10\nerrors.max.retries=0");
+    let worker =
+        Worker::start(&node, directory.path(), &["offset.flush.interval.ms=20"], &[&source]);
+    let mut status_updates = BTreeSet::new();
+    wait(|| {
+        status_updates
+            .insert(database.query("postgres", "SELECT reply_time FROM pg_stat_replication"));
+        (status_updates.len() > 15).then_some(())
+    });
     worker.stop();
 }

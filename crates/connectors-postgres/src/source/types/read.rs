@@ -15,16 +15,27 @@ impl ColumnConverter {
     /// Parses a value.
     ///
     /// # Errors
-    /// Returns the reason why the value cannot be represented in an event.
+    /// Returns the reason why the value cannot be represented in an event, without the value.
     pub fn read(&self, text: &str) -> Result<Value, String> {
-        self.parse(text).ok_or_else(|| format!("{text} is not a value of type {}", self.name))
+        self.parse(text).ok_or_else(|| match self.form {
+            Conversion::Array(_) if arrays::is_nested(text) => {
+                "the array has more than one dimension".to_owned()
+            }
+            Conversion::Array(_) => "an element does not fit the array's schema".to_owned(),
+            _ => format!("the value does not fit the schema for type {}", self.name),
+        })
     }
 
-    /// Returns true for NaN or infinity in an exact decimal column. Such values need another mode,
-    /// such as `decimal.handling.mode=string`.
+    /// Returns true for NaN or infinity in an exact decimal column or array. Such values need
+    /// another mode, such as `decimal.handling.mode=string`.
     pub fn is_non_finite(&self, text: &str) -> bool {
-        matches!(self.form, Conversion::Decimal(_) | Conversion::VariableDecimal)
-            && !has_digits(text)
+        match &self.form {
+            Conversion::Decimal(_) | Conversion::VariableDecimal => !has_digits(text),
+            Conversion::Array(element) => ["NaN", "Infinity"]
+                .iter()
+                .any(|word| element.is_non_finite(word) && text.contains(word)),
+            _ => false,
+        }
     }
 
     pub(super) fn parse(&self, text: &str) -> Option<Value> {
@@ -79,12 +90,18 @@ impl ColumnConverter {
                 let entries = hstore(text)?.into_iter();
                 Value::Map(entries.map(|(key, text)| (Value::String(key), value(text))).collect())
             }
+            // Only a string can hold an inner array.
+            Conversion::Array(element)
+                if element.form != Conversion::Text && arrays::is_nested(text) =>
+            {
+                return None;
+            }
             Conversion::Array(element) => {
                 let items = arrays::parse(text, geometry::separator(&element.name))?
                     .into_iter()
                     .map(|item| match item {
                         Some(item) => element.parse(&item),
-                        None => Some(Value::Null),
+                        None => element.schema.optional.then_some(Value::Null),
                     });
                 Value::Array(items.collect::<Option<_>>()?)
             }

@@ -11,8 +11,8 @@ use std::process::Child;
 
 use ottla_sim::SimRng;
 
-use super::{Database, PASSWORD};
-use crate::connect::wait;
+use super::{Database, PASSWORD, recovery};
+use crate::connect::{Worker, wait};
 use crate::life::{self, ColumnType, Side, Table, TestDatabase};
 use crate::node::Node;
 
@@ -39,6 +39,10 @@ impl TestDatabase for Pair {
     const TOPICS: &'static str = "srv.public.";
     const OBJECT: &'static str = "json_build_object";
     const AFTER_ALTER: &'static str = "";
+    const MESSAGES: &'static [&'static str] = &[
+        "DO $$ BEGIN PERFORM pg_logical_emit_message(true, 'outbox', 'x'); END $$",
+        "DO $$ BEGIN PERFORM pg_logical_emit_message(false, 'heartbeat', 'x'); END $$",
+    ];
 
     fn conflict(table: &Table) -> String {
         let set = table.columns.iter().map(|name| format!("{name} = EXCLUDED.{name}"));
@@ -109,6 +113,10 @@ impl TestDatabase for Pair {
 
     fn restart(&mut self) {
         self.0.resume();
+    }
+
+    fn stop_before_commit(&self, worker: Worker, sql: &str) {
+        recovery::stop_before_commit(&self.0, worker, sql);
     }
 
     fn lose_changes(&self, rng: &SimRng, change: impl FnOnce()) {

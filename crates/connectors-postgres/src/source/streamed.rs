@@ -1,0 +1,186 @@
+//! The tables that the stream announces, and queries for what their changes do not contain.
+
+use ottla_connect_api::ConnectError;
+
+use super::catalog::{self, identifier, literal};
+use super::checks::Stage;
+use super::commits::Commits;
+use super::definition;
+use super::facts::{self, TableFacts};
+use super::pgoutput::{Cell, Relation};
+use super::publication::ListedTable;
+use super::reader::Reader;
+use super::rows::Table;
+use super::survey::TABLES;
+use crate::connection::Connection;
+use crate::error::{PgError, failed};
+
+/// A table announced in the stream: its columns and, if it is captured, its event builder.
+pub struct StreamedTable {
+    pub table: Option<Table>,
+    /// The facts that `table` was built from.
+    facts: TableFacts,
+    /// Schema and name.
+    pub full_name: (String, String),
+    pub names: Vec<String>,
+    /// Whether each column is part of the replica identity.
+    identity: Vec<bool>,
+}
+
+impl Reader {
+    /// Checks a table that the stream announces, and creates its event builder. Column names and
+    /// types come from the stream; nullability, defaults and the key come from the catalogs.
+    pub(super) async fn streamed(
+        &mut self,
+        queries: &mut Connection,
+        relation: Relation,
+    ) -> Result<StreamedTable, ConnectError> {
+        let Relation { schema, name, columns, .. } = &relation;
+        let mut streamed = StreamedTable {
+            table: None,
+            facts: TableFacts::default(),
+            full_name: (schema.clone(), name.clone()),
+            names: columns.iter().map(|column| column.name.clone()).collect(),
+            identity: columns.iter().map(|column| column.is_key).collect(),
+        };
+        if !self.config.cdc.filter.has_table(schema, name) {
+            return Ok(streamed);
+        }
+        let read_error = || failed("cannot read a table's definition");
+        if columns.iter().any(|column| !self.types.contains_key(&column.type_id)) {
+            self.types = catalog::types(queries).await.map_err(read_error())?;
+        }
+        // A new table may map to the topic of another table.
+        if !self.tables.iter().any(|table| table.is(&streamed.full_name)) {
+            self.tables = catalog::relations(queries, &TABLES).await.map_err(read_error())?;
+            self.tables.retain(|table| {
+                table.is_sent(self.via_partition_root) && self.config.includes(table)
+            });
+            self.config.cdc.naming.check_topics(self.tables.iter().map(ListedTable::names))?;
+        }
+        let now = facts::table(queries, &self.config.publication, schema, name).await;
+        streamed.facts = definition::at_change(relation, now.map_err(read_error())?);
+        streamed.table = Some(self.events_of(&streamed.facts, Stage::Streaming)?);
+        Ok(streamed)
+    }
+
+    /// Rebuilds a table's schemas if a new row predates a `NOT NULL` constraint.
+    pub(super) fn allow_nulls(
+        &mut self,
+        streamed: &mut StreamedTable,
+        row: &[Cell],
+    ) -> Result<(), ConnectError> {
+        if definition::allow_nulls(&mut streamed.facts.definition, row) {
+            streamed.table = Some(self.events_of(&streamed.facts, Stage::Streaming)?);
+        }
+        Ok(())
+    }
+}
+
+/// Returns the names and values of a row's key columns, or `None` if a value is unknown or the
+/// table has no key.
+fn key_cells<'a>(table: &'a StreamedTable, cells: &'a [Cell]) -> Option<Vec<(&'a str, &'a str)>> {
+    let cell = |name: &'a str| {
+        let index = table.names.iter().position(|known| known == name)?;
+        match cells.get(index)? {
+            Cell::Text(text) => Some((name, text.as_str())),
+            _ => None,
+        }
+    };
+    let columns = table.table.as_ref()?.events.key_columns();
+    columns.into_iter().map(cell).collect::<Option<Vec<_>>>().filter(|cells| !cells.is_empty())
+}
+
+/// Returns true if an update did not change the key.
+pub fn is_same_row(table: Option<&StreamedTable>, old: &[Cell], new: &[Cell]) -> bool {
+    table.is_none_or(|table| key_cells(table, old) == key_cells(table, new))
+}
+
+/// Returns true if no current row has the same key as `old`.
+pub async fn is_deleted(
+    queries: &mut Connection,
+    table: Option<&StreamedTable>,
+    old: &[Cell],
+) -> Result<bool, ConnectError> {
+    let Some((table, key)) = table.and_then(|table| Some((table, key_cells(table, old)?))) else {
+        return Ok(false);
+    };
+    let condition =
+        key.iter().map(|(name, text)| format!("{} = {}", identifier(name), literal(text)));
+    let sql = format!(
+        "SELECT count(*) FROM {}.{} WHERE {}",
+        identifier(&table.full_name.0),
+        identifier(&table.full_name.1),
+        condition.collect::<Vec<_>>().join(" AND ")
+    );
+    match catalog::value(queries, &sql).await {
+        Ok(count) => Ok(count == "0"),
+        // The table itself was dropped.
+        Err(error) if error.code() == "42P01" => Ok(true),
+        Err(PgError::Server { .. }) => Ok(false),
+        Err(error) => Err(failed("cannot check whether a row was deleted")(error)),
+    }
+}
+
+/// Fetches the unchanged TOAST values of a row whose key changed. The server does not send them,
+/// and no earlier event has them under the new key. The values may reflect a later change, whose
+/// event will follow.
+pub async fn fetch_toast_values(
+    queries: &mut Connection,
+    commits: &mut Commits,
+    table: Option<&StreamedTable>,
+    old: &[Cell],
+    new: &mut [Cell],
+) -> Result<(), ConnectError> {
+    let Some(StreamedTable { table: Some(table), full_name, names, identity, .. }) = table else {
+        return Ok(());
+    };
+    let is_known = |index: usize| matches!(old.get(index), Some(Cell::Text(_)));
+    let missing: Vec<usize> = (0..new.len())
+        .filter(|index| new[*index] == Cell::Unchanged && !is_known(*index))
+        .filter(|index| table.has_column(&names[*index]))
+        .collect();
+    let condition = identity.iter().zip(names).zip(&*new).filter(|((is_key, _), _)| **is_key).map(
+        |((_, name), cell)| match cell {
+            Cell::Text(text) => Some(format!("{} = {}", identifier(name), literal(text))),
+            _ => None,
+        },
+    );
+    let Some(condition) = condition.collect::<Option<Vec<_>>>().filter(|_| !missing.is_empty())
+    else {
+        return Ok(());
+    };
+    let read_error = || failed("cannot read the unchanged values of a row");
+    commits.wait_until_visible(queries).await.map_err(read_error())?;
+    // Query each column separately, because some may have since been dropped.
+    for index in missing {
+        let sql = format!(
+            "SELECT {} FROM {}.{} WHERE {}",
+            identifier(&names[index]),
+            identifier(&full_name.0),
+            identifier(&full_name.1),
+            condition.join(" AND ")
+        );
+        match queries.query(&sql).await {
+            Ok(rows) => {
+                if let Some(value) = rows.into_iter().next().and_then(|row| row.into_iter().next())
+                {
+                    new[index] = value.map_or(Cell::Null, Cell::Text);
+                }
+            }
+            // The table or the column was dropped.
+            Err(error) if matches!(error.code(), "42P01" | "42703") => {}
+            Err(error @ PgError::Server { .. }) => {
+                let column = format!("{}.{}.{}", full_name.0, full_name.1, names[index]);
+                let message = format!(
+                    "a row whose key changed lacks its large value of {column}, which cannot be \
+                     read (SQLSTATE {}); hint: give the table REPLICA IDENTITY FULL",
+                    error.code()
+                );
+                ottla_connect_warnings::skipped(&column, message);
+            }
+            Err(error) => return Err(read_error()(error)),
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,237 @@
+//! Reads the state of the whole database and checks it, without changing anything. Validation, the
+//! start of a task and the periodic check of a running task all use this module.
+
+use ottla_connectors_cdc::envelope::Operation;
+
+use super::catalog::{self, identifier};
+use super::checks::{self, Problem, Stage, TABLES_SETTING};
+use super::config::{PublicationMode, SourceConfig};
+use super::facts::{self, TableFacts};
+use super::publication::{self, ListedTable, Publication};
+use super::types::PgTypes;
+use crate::connection::Connection;
+use crate::error::PgError;
+
+/// Kinds of relations whose changes are published.
+pub const TABLES: [char; 2] = ['r', 'p'];
+/// Maximum number of tables listed in a warning.
+const SHOWN_MAX: usize = 10;
+
+/// The tables and the publication of a database.
+pub struct Survey {
+    wal_level: String,
+    /// All logged tables.
+    pub all: Vec<ListedTable>,
+    unlogged: Vec<ListedTable>,
+    pub publication: Option<Publication>,
+    /// Whether changes to partitions are, or will be, published under the root table's name.
+    pub via_partition_root: bool,
+    pub captured: Result<Vec<ListedTable>, Problem>,
+    /// The facts of the captured tables.
+    facts: Vec<TableFacts>,
+    pub types: PgTypes,
+}
+
+/// The outcome of checking a database.
+#[derive(Default)]
+pub struct Findings {
+    pub problems: Vec<Problem>,
+    pub warnings: Vec<String>,
+}
+
+impl Survey {
+    /// Queries the server.
+    pub async fn read(queries: &mut Connection, config: &SourceConfig) -> Result<Survey, PgError> {
+        let all = catalog::relations(queries, &TABLES).await?;
+        let publication = catalog::publication(queries, &config.publication).await?;
+        let is_sent = |via_partition_root| {
+            publication::captured(&all, via_partition_root, |table| config.includes(table)).is_ok()
+        };
+        let via_partition_root = match &publication {
+            Some(publication) => publication.via_partition_root,
+            None => config.via_partition_root.unwrap_or_else(|| !is_sent(false) && is_sent(true)),
+        };
+        let captured = captured(&all, via_partition_root, config);
+        let tables = captured.as_deref().unwrap_or_default();
+        Ok(Survey {
+            wal_level: catalog::value(queries, "SHOW wal_level").await?,
+            unlogged: catalog::unlogged_tables(queries).await?,
+            facts: facts::tables(queries, &config.publication, tables).await?,
+            types: catalog::types(queries).await?,
+            all,
+            publication,
+            via_partition_root,
+            captured,
+        })
+    }
+
+    /// Checks the server, the publication and each captured table.
+    pub fn check(&self, config: &SourceConfig, stage: Stage) -> Findings {
+        let mut findings = Findings::default();
+        if self.wal_level != "logical" && config.streams() {
+            let message = format!(
+                "the server has wal_level={}, which does not support logical decoding. \
+                 Set wal_level=logical in postgresql.conf and restart the server",
+                self.wal_level
+            );
+            findings.problems.push(Problem::new("database.hostname", message));
+        }
+        self.check_filters(config, &mut findings);
+        match (&self.captured, &self.publication) {
+            (Err(problem), _) => findings.problems.push(problem.clone()),
+            (Ok(tables), None) => findings.problems.extend(creation_problem(tables, config)),
+            (Ok(tables), Some(publication)) if config.streams() => {
+                check_publication(publication, tables, config, stage, &mut findings);
+            }
+            (Ok(_), Some(_)) => {}
+        }
+        findings.warnings.extend(self.signal_table_warning(config, stage));
+        for facts in &self.facts {
+            match checks::table(facts, &self.types, config, stage) {
+                Ok((_, warnings)) => findings.warnings.extend(warnings),
+                Err(problem) => findings.problems.push(problem),
+            }
+        }
+        findings
+    }
+
+    fn check_filters(&self, config: &SourceConfig, findings: &mut Findings) {
+        let names = self.all.iter().chain(&self.unlogged).map(ListedTable::names);
+        let unmatched = config.cdc.filter.unmatched(names);
+        if !unmatched.is_empty() {
+            let known: Vec<_> =
+                self.all.iter().take(SHOWN_MAX).map(ListedTable::full_name).collect();
+            findings.warnings.push(format!(
+                "the database has no table for {}: nothing is captured until a matching table is \
+                 created (existing tables include [{}])",
+                unmatched.join(" and "),
+                known.join(", ")
+            ));
+        }
+        for table in self.unlogged.iter().filter(|table| config.includes(table)) {
+            let message = format!(
+                "{} is unlogged, so it is not captured; hint: run ALTER TABLE {} SET LOGGED, or \
+                 exclude the table",
+                table.full_name(),
+                table.to_sql()
+            );
+            findings.add_missing_table(config.names(table), message);
+        }
+        if let Err(error) = config.cdc.check_count(self.facts.len()) {
+            findings.problems.push(Problem::new("guardrail.collections.max", error.message));
+        }
+    }
+
+    fn signal_table_warning(&self, config: &SourceConfig, stage: Stage) -> Option<String> {
+        let names @ (schema, name) = config.cdc.signals.table.as_ref()?;
+        let Some(table) = self.all.iter().find(|table| table.is(names)) else {
+            return Some(format!(
+                "the table {schema}.{name} of signal.data.collection does not exist"
+            ));
+        };
+        (!self.publication.as_ref()?.contains(table) && !will_publish(config, stage)).then(|| {
+            format!(
+                "the publication does not include the signaling table; hint: run {}",
+                add_table(table, config)
+            )
+        })
+    }
+}
+
+impl Findings {
+    /// Reports a selected table whose changes never arrive. Unless the table is required, it may
+    /// have been left out on purpose.
+    fn add_missing_table(&mut self, is_required: bool, message: String) {
+        if is_required {
+            self.problems.push(Problem::new(TABLES_SETTING, message));
+        } else {
+            self.warnings.push(message);
+        }
+    }
+}
+
+/// Returns the tables that match the filters, using the names under which their changes are
+/// published. Each table must have its own topic.
+pub fn captured(
+    all: &[ListedTable],
+    via_partition_root: bool,
+    config: &SourceConfig,
+) -> Result<Vec<ListedTable>, Problem> {
+    let tables = publication::captured(all, via_partition_root, |table| config.includes(table));
+    let tables = tables.map_err(|table| {
+        let sent =
+            if via_partition_root { "name of its root table" } else { "names of its partitions" };
+        let message = format!(
+            "changes to {} are published under the {sent}, which the filters exclude. Adjust the \
+             filters, or run ALTER PUBLICATION {} SET (publish_via_partition_root = {})",
+            table.full_name(),
+            identifier(&config.publication),
+            !via_partition_root
+        );
+        Problem::new(TABLES_SETTING, message)
+    })?;
+    let topics = config.cdc.naming.check_topics(tables.iter().map(ListedTable::names));
+    topics.map_err(|error| Problem::new(TABLES_SETTING, error.message))?;
+    Ok(tables)
+}
+
+/// Returns the reason why the connector cannot create its publication.
+fn creation_problem(tables: &[ListedTable], config: &SourceConfig) -> Option<Problem> {
+    let name = &config.publication;
+    let message = match config.publication_mode {
+        PublicationMode::Disabled => format!(
+            "there is no publication {name}, and publication.autocreate.mode is disabled. \
+             Create it: CREATE PUBLICATION {} FOR TABLE ...",
+            identifier(name)
+        ),
+        PublicationMode::Filtered if tables.is_empty() => {
+            "no table matches the filters, so there is nothing to publish".to_owned()
+        }
+        _ => return None,
+    };
+    Some(Problem::new("publication.name", message))
+}
+
+fn check_publication(
+    publication: &Publication,
+    tables: &[ListedTable],
+    config: &SourceConfig,
+    stage: Stage,
+    findings: &mut Findings,
+) {
+    let name = &config.publication;
+    let is_wanted = |operation: &&Operation| !config.cdc.skips(**operation);
+    for operation in publication.omitted_operations.iter().filter(is_wanted) {
+        findings.warnings.push(format!(
+            "publication {name} does not publish {} operations; hint: change its publish option, \
+             or add {} to skipped.operations",
+            operation.name(),
+            operation.code()
+        ));
+    }
+    if will_publish(config, stage) {
+        return;
+    }
+    for table in publication.missing_tables(tables) {
+        let message = format!(
+            "publication {name} does not include {}, so its changes are not captured; hint: run \
+             {} and send an execute-snapshot signal, or exclude the table",
+            table.full_name(),
+            add_table(&table, config)
+        );
+        // With `no_tables`, the user adds tables after the connector has started.
+        let is_required =
+            config.names(&table) && config.publication_mode != PublicationMode::NoTables;
+        findings.add_missing_table(is_required, message);
+    }
+}
+
+/// Returns true if the connector is about to add the missing tables to the publication.
+fn will_publish(config: &SourceConfig, stage: Stage) -> bool {
+    config.publication_mode == PublicationMode::Filtered && stage != Stage::Streaming
+}
+
+/// Returns the statement that adds a table to the publication.
+pub fn add_table(table: &ListedTable, config: &SourceConfig) -> String {
+    format!("ALTER PUBLICATION {} ADD TABLE {}", identifier(&config.publication), table.to_sql())
+}
