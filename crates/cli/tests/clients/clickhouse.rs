@@ -183,3 +183,38 @@ fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
     clickhouse.expect("SELECT uniqExact(id) FROM rows", "700");
     platform.worker().wait_for_states("rows", "RUNNING,RUNNING");
 }
+
+#[test]
+fn rows_are_not_duplicated_or_altered_unnoticed() {
+    let Some(clickhouse) = ClickHouse::start() else { return };
+    let platform = Platform::start(&["events", "orders", "dead"]);
+    let worker = platform.worker();
+    let events = format!("{}\n{DEAD_LETTERS}", clickhouse.sink("events"));
+    let path = "/connector-plugins/ClickHouseSink/config/validate";
+    let validate = || worker.send("PUT", path, Some(&json("events", &events))).1;
+    assert!(validate().contains("events has no table"), "{}", validate());
+    clickhouse.create("events", "id UInt32, amount String");
+    assert!(validate().contains(r#""error_count":0"#), "{}", validate());
+
+    let view =
+        "CREATE MATERIALIZED VIEW amounts ENGINE Log AS SELECT toInt32(amount) AS n FROM events";
+    assert_eq!(clickhouse.query(view), "");
+    let rows = [r#"{"id":1,"amount":"1","extra":1}"#, r#"{"id":2,"amount":"n/a"}"#];
+    platform.write("events", rows.map(|row| ("key", row)));
+    platform.configure("events", &events);
+    let dead = platform.read("dead", |records| !records.is_empty());
+    assert_eq!(clickhouse.query("SELECT id FROM events ORDER BY id"), "1 2");
+    assert!(headers(&dead[0]).contains("materialized view"), "{}", headers(&dead[0]));
+    let status = || worker.send("GET", "/connectors/events/status", None).1;
+    until(status, |status| status.contains("the field extra of events"));
+
+    clickhouse.create("orders", "id Int32, discount Nullable(Int32)");
+    let order = r#"{"schema":{"type":"struct","fields":[{"field":"id","type":"int32"},
+        {"field":"discount","type":"int32","optional":true,"default":10}]},"payload":{"id":1,"discount":null}}"#;
+    platform.write("orders", [("key", order)]);
+    let nulls = "value.converter.schemas.enable=true
+        value.converter.replace.null.with.default=false
+        replace.null.with.default=false";
+    platform.configure("orders", &format!("{}\n{nulls}", clickhouse.sink("orders")));
+    clickhouse.expect("SELECT discount FROM orders", r"\N");
+}

@@ -1,5 +1,6 @@
 //! Tests the MongoDB connectors against mongod.
 
+mod fidelity;
 mod large_events;
 mod srv;
 

@@ -155,7 +155,22 @@ fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
     let orders = types_and_bad_records(&fixture);
     upserts(&fixture);
     data_stream(&fixture);
-    crashes(&mut fixture, orders);
+    preflight(&fixture);
+    let orders = crashes(&mut fixture, orders);
+    recreated_topics(&mut fixture, orders);
+}
+
+fn preflight(fixture: &Fixture) {
+    for (alias, expected) in [("current", r#""error_count":0"#), ("absent", "has no index")] {
+        let config = json!({
+            "name": "checked", "connector.class": AIVEN, "topics": "Orders",
+            "connection.url": fixture.engine.address(), "existing.resource.type": "index_alias",
+            "topic.to.existing.resource.mapping": format!("Orders:{alias}")});
+        let path = format!("/connector-plugins/{AIVEN}/config/validate");
+        let worker = fixture.worker.as_ref().expect("it is running");
+        let (_, response) = worker.send("PUT", &path, Some(&config.to_string()));
+        assert!(response.contains(expected), "{response}");
+    }
 }
 
 fn quick_starts(fixture: &Fixture) {
@@ -251,7 +266,8 @@ fn data_stream(fixture: &Fixture) {
     assert_eq!(fixture.type_of("web-visits", "count"), "integer");
 }
 
-fn crashes(fixture: &mut Fixture, mut orders: Value) {
+/// Returns the documents that remain in the index.
+fn crashes(fixture: &mut Fixture, mut orders: Value) -> Value {
     let keys: Vec<String> = (0..KEYS).map(|key| format!("k{key}")).collect();
     let round = |fixture: &Fixture, number: usize| {
         let each = |value: Option<Value>| -> Vec<(Option<&str>, Option<Value>)> {
@@ -289,4 +305,23 @@ fn crashes(fixture: &mut Fixture, mut orders: Value) {
         "redelivered records do not conflict"
     );
     assert!(!fixture.statuses().contains("FAILED"), "{}", fixture.statuses());
+    orders
+}
+
+fn recreated_topics(fixture: &mut Fixture, mut orders: Value) {
+    fixture.worker.take().expect("it is running").stop();
+    for topic in ["Orders", "hits"] {
+        fixture.runtime.block_on(fixture.node.delete(topic));
+        fixture.runtime.block_on(fixture.node.create(topic, 1));
+        fixture.write(topic, vec![(Some("k0"), order(9))]);
+    }
+    fixture.start_worker();
+    orders["k0"] = json!({"count": 9});
+    fixture.expect("orders", &orders);
+    fixture.expect("current", &orders);
+    let mut visits = visits(4);
+    visits["Visits+0+0+1"] = json!({"count": 9, "@timestamp": 1_700_000_000_000_i64});
+    fixture.expect("web-visits", &visits);
+    let statuses = fixture.statuses();
+    assert!(!statuses.contains("skipped") && !statuses.contains("cannot store"), "{statuses}");
 }

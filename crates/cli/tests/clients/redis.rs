@@ -96,6 +96,12 @@ fn quick_start_and_each_kind_of_key_work_as_pasted() {
     if redis.query("COMMAND INFO JSON.SET").is_empty() {
         let status = platform.worker().wait_for_states("redis-sink-json", "RUNNING,FAILED");
         assert!(status.contains("RedisJSON") && !status.contains("User_6"), "{status}");
+        for (settings, expected) in [(documents, "RedisJSON"), ("", r#""error_count":0"#)] {
+            let config = json("checked", &format!("{pageviews}\n{settings}"));
+            let path = "/connector-plugins/RedisSink/config/validate";
+            let (_, response) = platform.worker().send("PUT", path, Some(&config));
+            assert!(response.contains(expected), "{response}");
+        }
     } else {
         redis.expect("JSON.GET pageviews:1451", view);
     }
