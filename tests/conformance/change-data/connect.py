@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass
 from pathlib import Path
+from typing import ClassVar
 
 import requests
 from servers import BINARY, PATIENCE, Node, Process, free_ports, until
@@ -37,9 +38,12 @@ JSON = Converter("org.apache.kafka.connect.json.JsonConverter", {"replace.null.w
 
 
 class Worker(Process):
+    extra_settings: ClassVar[dict[str, str]] = {}
+
     def __init__(self, folder: Path, node: Node, converter: Converter) -> None:
         (port,) = free_ports(1)
         self.url = f"http://127.0.0.1:{port}"
+        self.node = node
         self.converter = converter
         self.configs: dict[str, dict[str, str]] = {}
         settings = {
@@ -50,13 +54,17 @@ class Worker(Process):
             # After a crash, the sinks' new consumers wait for the sessions of the old consumers to expire.
             "consumer.session.timeout.ms": "6000",
             "consumer.heartbeat.interval.ms": "1000",
+            **self.extra_settings,
         }
         registry = {"schema.registry.url": node.registry} if converter.sql_format else {}
         for part in ("key", "value"):
             settings[f"{part}.converter"] = converter.class_name
             settings |= {f"{part}.converter.{name}": value for name, value in (converter.settings | registry).items()}
         (folder / "worker.properties").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
-        super().__init__(folder, port, [BINARY, "connect-standalone", "worker.properties"])
+        super().__init__(folder, port, [*self.program(), "worker.properties"])
+
+    def program(self) -> list[str]:
+        return [BINARY, "connect-standalone"]
 
     def wait(self) -> None:
         """A standalone worker forgets its connectors when it stops, so they are created again."""
@@ -69,8 +77,20 @@ class Worker(Process):
         self.configs[name] = config
         # The registry is unavailable while the node restarts.
         config = config | {"errors.retry.timeout": str(PATIENCE * 1000), "errors.retry.delay.max.ms": "1000"}
-        response = requests.put(f"{self.url}/connectors/{name}/config", json=config, timeout=PATIENCE)
+        self.request("PUT", f"{name}/config", config)
+
+    def delete(self, name: str) -> None:
+        del self.configs[name]
+        self.request("DELETE", name)
+
+    def stop_connector(self, name: str) -> None:
+        self.request("PUT", f"{name}/stop")
+        until(lambda: not self.request("GET", f"{name}/status")["tasks"])
+
+    def request(self, method: str, path: str, body: dict | None = None) -> dict:
+        response = requests.request(method, f"{self.url}/connectors/{path}", json=body, timeout=PATIENCE)
         assert response.ok, response.text
+        return response.json() if response.content else {}
 
     def failure(self, name: str) -> str | None:
         """Returns the trace of the connector or its task, if one of them has failed."""

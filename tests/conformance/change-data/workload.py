@@ -18,7 +18,8 @@ class Workload:
 
     def insert(self, session: Session, table: Table, key: int | None = None) -> None:
         values = [str(key or next(self.ids)), *(column.draw(self.random) for column in table.columns)]
-        session.execute(f"INSERT INTO {table.name} VALUES ({', '.join(values)})")
+        names = ["id", *(column.name for column in table.columns)]
+        session.execute(f"INSERT INTO {table.name} ({', '.join(names)}) VALUES ({', '.join(values)})")
 
     def insert_everywhere(self, session: Session) -> int:
         """Inserts a row with the same new id into each table, and returns the id."""

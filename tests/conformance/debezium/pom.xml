@@ -1,15 +1,52 @@
-<!-- Debezium's connector as a plugin of Apache Kafka's worker; read by `cargo xtask bench K2`. -->
+<!-- Debezium's connectors as a plugin of Apache Kafka's worker, for this suite and `cargo xtask bench K2`. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>ottla</groupId>
   <artifactId>debezium</artifactId>
   <version>1</version>
   <packaging>pom</packaging>
+  <modules>
+    <!-- Release 3.6.0.Final. The plugins are downloaded again only when this file changes. -->
+    <module>jdbc</module>
+  </modules>
+  <properties>
+    <debezium.version>3.7.1.Final</debezium.version>
+  </properties>
   <dependencies>
     <dependency>
       <groupId>io.debezium</groupId>
       <artifactId>debezium-connector-mariadb</artifactId>
-      <version>3.7.1.Final</version>
+      <version>${debezium.version}</version>
+      <exclusions>
+        <exclusion>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+        <exclusion>
+          <groupId>org.slf4j</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-mysql</artifactId>
+      <version>${debezium.version}</version>
+      <exclusions>
+        <exclusion>
+          <groupId>org.apache.kafka</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+        <exclusion>
+          <groupId>org.slf4j</groupId>
+          <artifactId>*</artifactId>
+        </exclusion>
+      </exclusions>
+    </dependency>
+    <dependency>
+      <groupId>io.debezium</groupId>
+      <artifactId>debezium-connector-postgres</artifactId>
+      <version>${debezium.version}</version>
       <exclusions>
         <exclusion>
           <groupId>org.apache.kafka</groupId>

@@ -164,7 +164,8 @@ class Node(Process):
 
     def records(self, topic):
         """All committed records of a topic."""
-        consumer = Consumer(self.client | {"group.id": "none", "enable.partition.eof": True, "enable.auto.commit": False})
+        settings = {"group.id": "none", "enable.partition.eof": True, "enable.auto.commit": False, "fetch.wait.max.ms": 10}
+        consumer = Consumer(self.client | settings)
         left = set(consumer.list_topics(topic, PATIENCE).topics[topic].partitions)
         consumer.assign([TopicPartition(topic, partition, 0) for partition in left])
         records = []

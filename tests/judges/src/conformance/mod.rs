@@ -39,10 +39,11 @@ pub struct Options {
     /// Run only a suite's quick tests, or only those that take minutes
     #[arg(long, conflicts_with = "only")]
     part: Option<Part>,
-    /// Repeat the `change-data` events until the suite's tests have run this long in total
+    /// Continue `change-data` or `debezium` until the suite's tests have run this long in total
     #[arg(long)]
     minutes: Option<f64>,
-    /// The suites to run; by default, all except `kafka-tests`, `kafka-requests` and `change-data`
+    /// The suites to run; by default, all except `kafka-tests`, `kafka-requests`, `change-data` and
+    /// `debezium`
     suites: Vec<Suite>,
 }
 
@@ -98,8 +99,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         suites => suites,
     };
     ensure!(
-        options.minutes.is_none() || suites == [Suite::ChangeData],
-        "--minutes applies only to the suite change-data"
+        options.minutes.is_none() || matches!(suites, [Suite::ChangeData | Suite::Debezium]),
+        "--minutes applies only to the suite change-data or debezium"
     );
     let choice = match (options.only.as_deref(), options.part) {
         (Some(text), _) => Choice::Named(text),

@@ -66,6 +66,9 @@ pub enum Suite {
     /// Change data capture from PostgreSQL, MySQL and MariaDB, through each converter, into a JDBC
     /// sink, SQL and Iceberg tables
     ChangeData,
+    /// Debezium's PostgreSQL and MySQL sources and its JDBC sink, side by side with Ottla's on
+    /// generated cases
+    Debezium,
 }
 
 /// A suite's test counts and output.
@@ -88,8 +91,8 @@ impl std::fmt::Display for Suite {
 }
 
 impl Suite {
-    /// The suites that run by default. Apache Kafka's own tests and `change-data` take too long to
-    /// include.
+    /// The suites that run by default. Apache Kafka's own tests, `change-data` and `debezium` take
+    /// too long to include.
     pub const DEFAULT: [Suite; 22] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
@@ -223,7 +226,17 @@ impl Suite {
             Suite::Security => security(clients, against, choice),
             Suite::Iceberg => iceberg(clients, against, choice),
             Suite::Audit => audit(clients, against, choice),
-            Suite::ChangeData => change_data(clients, against, choice, minutes),
+            Suite::ChangeData => {
+                let mut command = with_databases(clients, against, choice, minutes, "change-data")?;
+                command.env("OTTLA_SPARK_CLASSPATH", clients.spark_jars()?);
+                Ok(command)
+            }
+            Suite::Debezium => {
+                let mut command = with_databases(clients, against, choice, minutes, "debezium")?;
+                command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
+                command.env("OTTLA_DEBEZIUM_PLUGINS", clients.debezium()?);
+                Ok(command)
+            }
             Suite::Manual => manual(clients, against, choice),
             Suite::KafkaTests => {
                 kafka_tests(clients, against, choice, &clients.kafka_tests()?, "KafkaTests")
@@ -313,20 +326,21 @@ fn iceberg(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Co
     Ok(command)
 }
 
-/// The suite starts its own databases, nodes and workers. A test fails if its database is not installed.
-fn change_data(
+/// Returns the command of a suite that starts its own databases, nodes and workers. A test fails if
+/// its database is not installed.
+fn with_databases(
     clients: &Clients,
     against: &Target,
     choice: Choice<'_>,
     minutes: Option<f64>,
+    directory: &str,
 ) -> Result<Command> {
     if *against != Target::Ottla {
         bail!("it tests only Ottla");
     }
     let mut command = pytest_file(&clients.iceberg_python()?, "", choice);
     command.args(minutes.map(|minutes| format!("--minutes={minutes}")));
-    command.current_dir(clients.sources("change-data"));
-    command.env("OTTLA_SPARK_CLASSPATH", clients.spark_jars()?);
+    command.current_dir(clients.sources(directory));
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
 }

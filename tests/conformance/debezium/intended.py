@@ -1,0 +1,319 @@
+"""Every intended difference from Debezium, with its reason. Any other difference fails the comparison."""
+
+import base64
+import json
+import re
+from datetime import datetime, timedelta
+
+import kinds
+import literals
+import mysql_tables
+from differences import ABSENT, Difference
+from replay import is_placeholder
+from rules import Rule, rule
+
+# The paths of a column's value and of its schema in an event.
+VALUE = "(key|value/before|value/after)/COLUMN"
+SCHEMA = "(key_schema|value_schema/before|value_schema/after)/COLUMN"
+SHAPES = "|".join([*mysql_tables.SHAPES, "box", "circle", "line", "lseg", "path"])
+
+SOURCES: list[Rule] = []
+POSTGRES_SOURCE: list[Rule] = []
+MYSQL_SOURCE: list[Rule] = []
+SINKS: list[Rule] = []
+POSTGRES_SINK: list[Rule] = []
+MYSQL_SINK: list[Rule] = []
+
+
+def decode_binary(d: Difference, text: str) -> bytes:
+    return bytes.fromhex(text) if d.case.settings["binary.handling.mode"] == "hex" else base64.urlsafe_b64decode(text)
+
+
+# Both sources
+
+
+@rule(SOURCES, "value/ts_.s")
+def processing_time(d: Difference) -> bool:
+    """Each connector reads its own clock. The times must have the same unit and be less than half an hour apart."""
+    return abs(d.ottla - d.debezium) < d.debezium / 1e6
+
+
+@rule(SOURCES, "value/source/ts_.s")
+def snapshot_time(d: Difference) -> bool:
+    """Each connector takes its own snapshot."""
+    return d.operation == "r" and processing_time(d)
+
+
+@rule(SOURCES, r"headers/__debezium\.context\..*")
+def context_headers(d: Difference) -> bool:
+    """Ottla does not write the headers for OpenLineage."""
+    return d.ottla == ABSENT
+
+
+@rule(SOURCES, r"headers/__debezium\.(old|new)key")
+def key_headers(d: Difference) -> bool:
+    """Kafka's header converter drops the date of a timestamp before 1970. Ottla keeps it."""
+    early = rb"(?:0\d{3}|1[0-8]\d\d|19[0-6]\d)-\d\d-\d\d(?:T([\d:.]+Z))?"
+    return re.sub(early, lambda match: match[1] or b"00:00:00.000Z", d.ottla) == d.debezium
+
+
+@rule(SOURCES, "value/source/snapshot")
+def snapshot_flag(d: Difference) -> bool:
+    """Debezium leaves the field null in changes. Ottla writes the field's default, as converters do by default."""
+    return d.debezium is None and d.ottla == "false"
+
+
+@rule(SOURCES, f"{SCHEMA}/@optional", SHAPES)
+def required_shapes(d: Difference) -> bool:
+    """Debezium ignores NOT NULL for geometric types."""
+    return d.debezium and not d.case.columns[d.column].is_nullable
+
+
+@rule(SOURCES, f"{VALUE}|{SCHEMA}/@default", r"real(\[\])?|float")
+def float_digits(d: Difference) -> bool:
+    """Two decimal forms can denote the same 32-bit number."""
+    return d.agree(lambda value: kinds.float32(float(value)))
+
+
+# The PostgreSQL source
+
+
+def must_fail(d: Difference, reason: str, message: str) -> bool:
+    return reason in d.case.required_failures() and message in d.ottla
+
+
+@rule(POSTGRES_SOURCE, "task")
+def row_security(d: Difference) -> bool:
+    """Debezium's snapshot silently omits the rows that a policy hides."""
+    return must_fail(d, "row_security", "row-level security")
+
+
+@rule(POSTGRES_SOURCE, "task")
+def generated_key(d: Difference) -> bool:
+    """The server does not send generated columns, so Debezium gives different rows the same key."""
+    return must_fail(d, "generated_key", "derived, which is generated")
+
+
+@rule(POSTGRES_SOURCE, "task")
+def key_outside_identity(d: Difference) -> bool:
+    """The server does not send the whole key of a deleted row, and Debezium invents the rest."""
+    return must_fail(d, "key_outside_identity", "lacks the key column")
+
+
+@rule(POSTGRES_SOURCE, "task")
+def unconvertible_value(d: Difference) -> bool:
+    """Debezium replaces a multidimensional array of numbers with null. Ottla does so only if a setting allows it."""
+    return must_fail(d, "unconvertible_value", "cannot convert a value of column")
+
+
+@rule(POSTGRES_SOURCE, "value/source/(lsn|txId)")
+def snapshot_position(d: Difference) -> bool:
+    """Each connector takes its own snapshot."""
+    return d.operation == "r" and d.agree(type)
+
+
+@rule(POSTGRES_SOURCE, "value/source/ts_.s")
+def message_time(d: Difference) -> bool:
+    """A message outside a transaction has no commit time, so each connector reads its own clock."""
+    return d.operation == "m" and not d.event.value["payload"]["source"]["txId"] and processing_time(d)
+
+
+@rule(POSTGRES_SOURCE, "value/source/txId")
+def message_transaction(d: Difference) -> bool:
+    """For a message outside a transaction, Ottla keeps the 0 of its earlier releases, which is PostgreSQL's invalid ID."""
+    return d.operation == "m" and d.debezium is None and d.ottla == 0
+
+
+@rule(POSTGRES_SOURCE, "value/message/content|value_schema/message/content/@type")
+def message_content(d: Difference) -> bool:
+    """Ottla keeps the bytes of its released schema in every `binary.handling.mode`, and the task has a warning."""
+    if d.path[0] == "value_schema":
+        return (d.debezium, d.ottla) == ("string", "bytes")
+    return decode_binary(d, d.debezium) == base64.b64decode(d.ottla)
+
+
+@rule(POSTGRES_SOURCE, "event")
+def partitions_copied_twice(d: Difference) -> bool:
+    """Debezium copies a partitioned table and also its partitions. Ottla copies a row only to the topic of its changes."""
+    gets_changes = (d.topic == d.table.name) == ("publish.via.partition.root" in d.case.settings)
+    return d.operation == "r" and d.ottla == ABSENT and d.table.is_partitioned and not gets_changes
+
+
+@rule(POSTGRES_SOURCE, "value(_schema)?/(before|after)/(derived|@order)")
+def generated_columns(d: Difference) -> bool:
+    """Debezium has generated columns only in snapshots. Ottla's rows have one schema, and the task has a warning."""
+    return d.operation == "r" and (d.ottla == ABSENT or d.ottla == [name for name in d.debezium if name != "derived"])
+
+
+@rule(POSTGRES_SOURCE, "value/after/COLUMN", r"text|jsonb|bytea|integer\[\]")
+def large_values_of_new_keys(d: Difference) -> bool:
+    """When a key changes, Ottla reads unchanged large values from the table, because the new key has no earlier event."""
+    return "__debezium.oldkey" in d.event.headers and (is_placeholder(d.debezium) or d.column in d.case.masked)
+
+
+@rule(POSTGRES_SOURCE, "value/after/COLUMN", "text")
+def masked_placeholders(d: Difference) -> bool:
+    """Debezium truncates or hashes the placeholder of an unchanged value, so that sinks take it for a value."""
+    return d.column in d.case.masked and is_placeholder(d.ottla)
+
+
+@rule(POSTGRES_SOURCE, "value/before/COLUMN.*")
+def fillers(d: Difference) -> bool:
+    """Both invent a value for a required column that an old row lacks. Debezium prefers the column's default to zero."""
+    is_sent = d.column in {"DEFAULT": d.table.key, "INDEX": d.table.unique, "FULL": [d.column]}[d.table.replica_identity]
+    has_other_filler = d.column in d.case.defaults or re.fullmatch(f"mood|{SHAPES}", d.type)
+    return not is_sent and not d.case.columns[d.column].is_nullable and bool(has_other_filler)
+
+
+@rule(POSTGRES_SOURCE, VALUE, "name")
+def name_values(d: Difference) -> bool:
+    """Debezium loses the values of the type `name` in changes."""
+    return d.operation != "r" and d.debezium in (None, "")
+
+
+@rule(POSTGRES_SOURCE, VALUE, r"hstore(\[\])?")
+def hstore_order(d: Difference) -> bool:
+    """Ottla keeps the server's order of the members, and Debezium has the order of a hash table."""
+    return d.agree(json.loads)
+
+
+@rule(POSTGRES_SOURCE, VALUE, r"text\[\]\[\]")
+def inner_arrays(d: Difference) -> bool:
+    """Debezium has the addresses of Java objects. Ottla has the inner arrays as text."""
+    return d.debezium[0].startswith("[Ljava.lang.String;@") and d.ottla == ["{a,b}", "{c,NULL}"]
+
+
+@rule(POSTGRES_SOURCE, VALUE, "date")
+def infinite_dates(d: Difference) -> bool:
+    """Debezium's numbers for infinite dates result from an overflow. Ottla keeps the numbers that its sinks recognize."""
+    return abs(d.debezium) > 2e9 and d.ottla in (2_146_033_979, 2_146_033_980)
+
+
+# The MySQL source
+
+
+@rule(MYSQL_SOURCE, VALUE, "json")
+def json_spaces(d: Difference) -> bool:
+    """Debezium's snapshots have spaces that its changes lack. Ottla uses the format of changes in both."""
+    return d.operation == "r" and d.agree(kinds.document)
+
+
+@rule(MYSQL_SOURCE, VALUE, r"timestamp\(\d\)")
+def timestamp_zeros(d: Difference) -> bool:
+    """Debezium's snapshots drop trailing zeros that its changes have. Ottla uses the format of changes in both."""
+    return d.operation == "r" and d.agree(datetime.fromisoformat)
+
+
+@rule(MYSQL_SOURCE, f"{VALUE}|{SCHEMA}/@parameters/allowed", "enum.*")
+def emoji_labels(d: Difference) -> bool:
+    """Debezium has the question marks that the server prints for emoji in a definition."""
+    return re.sub("[👍👎]", "?", d.ottla) == d.debezium
+
+
+@rule(MYSQL_SOURCE, f"{VALUE}|{SCHEMA}/@default", "date")
+def early_years(d: Difference) -> bool:
+    """Debezium moves the year 1 to 2001."""
+    return kinds.day(d.debezium) == kinds.day(d.ottla).replace(year=kinds.day(d.ottla).year + 2000)
+
+
+@rule(MYSQL_SOURCE, VALUE, "float")
+def rounded_floats(d: Difference) -> bool:
+    """Debezium's snapshots have only the six digits that the server prints."""
+    return d.operation == "r" and d.agree(lambda value: f"{kinds.float32(value):.6g}")
+
+
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "bigint.*")
+def rounded_defaults(d: Difference) -> bool:
+    """Debezium parses a default as a double."""
+    return d.ottla == int(d.case.defaults[d.column]) and d.agree(float)
+
+
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "timestamp.*")
+def default_time_zone(d: Difference) -> bool:
+    """Debezium takes a default in the server's time zone for UTC."""
+    return kinds.instant(d.ottla) - kinds.instant(d.debezium) == timedelta(hours=5)
+
+
+@rule(MYSQL_SOURCE, "value/source/row")
+def truncated_row(d: Difference) -> bool:
+    """Debezium's truncate event has the row number of an earlier event."""
+    return d.operation == "t" and d.ottla == 0
+
+
+@rule(MYSQL_SOURCE, "value/source/ts_[un]s")
+def truncation_time(d: Difference) -> bool:
+    """Debezium rounds the time of a truncate event down to milliseconds."""
+    return d.operation == "t" and d.debezium == d.ottla - d.ottla % (1000 if d.path[-1] == "ts_us" else 1_000_000)
+
+
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "(var)?char.*")
+def string_defaults(d: Difference) -> bool:
+    """Debezium keeps the escapes or the hexadecimal digits that the server prints. Ottla has the declared default."""
+    return literals.quote(d.ottla) == d.case.defaults[d.column]
+
+
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", r"binary\(4\)")
+def binary_defaults(d: Difference) -> bool:
+    """Debezium keeps the escapes or the hexadecimal digits that the server prints. Ottla has the declared default."""
+    return decode_binary(d, d.ottla).rstrip(b"\0") == bytes.fromhex(d.case.defaults[d.column][2:-1]).rstrip(b"\0")
+
+
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "(var)?char.*")
+def hexadecimal_defaults(d: Difference) -> bool:
+    """The server prints a default with emoji in hexadecimal. Debezium takes the digits for text, and Ottla has no default."""
+    return d.ottla == ABSENT and "👍" in d.case.defaults[d.column] and bool(re.fullmatch("[0-9A-F]+", d.debezium))
+
+
+# The JDBC sink
+
+# Source types with which Debezium's sink fails, so that there is nothing to compare. The suite `change-data` covers them.
+POSTGRES_SINK_EXCLUDED_TYPES = {
+    SHAPES: "They need PostGIS in the target.",
+    r"numeric\(60,20\)": "Debezium limits the precision to 38 digits.",
+    r"(time.*|date|hstore|numeric.*)\[\]": "Debezium does not convert the elements of these arrays.",
+}
+MYSQL_SINK_EXCLUDED_TYPES = {
+    r"decimal\(65,30\)": "Debezium limits the precision to 38 digits.",
+    "enum.*": "Debezium does not escape the labels.",
+    r"time\(\d\)": "Debezium rejects times outside 0 to 24 hours.",
+}
+# Debezium writes invalid SQL for some defaults of other types, such as times.
+SINK_DEFAULT_TYPES = r"smallint|int|integer|bigint|boolean|year|inet|uuid|(numeric|decimal)\(10,2\)"
+
+
+@rule(POSTGRES_SINK, "row/COLUMN", r"(real|float8)(\[\])?")
+def non_finite_numbers(d: Difference) -> bool:
+    """Kafka's JsonConverter reads NaN and infinity as 0."""
+    return re.sub("NaN|-?Infinity", "0", d.ottla) == d.debezium
+
+
+@rule(POSTGRES_SINK, "row/COLUMN", r"text|jsonb|bytea|integer\[\]")
+def stored_placeholders(d: Difference) -> bool:
+    """Debezium overwrites an unchanged large value with its placeholder."""
+    if d.type == "integer[]":
+        return is_placeholder(json.loads(f"[{d.debezium[1:-1]}]"))
+    return is_placeholder(d.debezium.removeprefix("\\x"))
+
+
+@rule(POSTGRES_SINK, "task")
+def json_placeholders(d: Difference) -> bool:
+    """Debezium's task fails when it writes the placeholder to a JSON column."""
+    return 'Token "__debezium_unavailable_value" is invalid' in d.debezium
+
+
+@rule(POSTGRES_SINK, "columns/COLUMN/type|row/COLUMN", "numeric")
+def variable_scale(d: Difference) -> bool:
+    """Debezium rounds a decimal without a fixed scale to a double."""
+    return (d.debezium, d.ottla) == ("double precision", "numeric") or d.agree(float)
+
+
+@rule(MYSQL_SINK, "columns/(COLUMN|__connect_topic)/collation")
+def case_sensitive_keys(d: Difference) -> bool:
+    """With Debezium's collation, keys that differ in case or accents overwrite each other."""
+    return d.ottla == "utf8mb4_0900_bin" and d.column in (None, *d.table.key)
+
+
+@rule(MYSQL_SINK, "columns/COLUMN/type", "timestamp.*")
+def timestamp_range(d: Difference) -> bool:
+    """MySQL's TIMESTAMP cannot hold instants before 1970 or after 2038."""
+    return (d.debezium, d.ottla) == ("timestamp(6)", "datetime(6)")
