@@ -97,6 +97,8 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         let converters = ["avro", "protobuf", "json_schema", "json_with_schemas"];
         suites.extend(converters.map(|converter| change_data(&format!("{database}-{converter}"))));
     }
+    suites.extend(["source-postgres", "source-mysql", "sink-postgres", "sink-mysql"].map(debezium));
+    suites.extend(["mongodb", "clickhouse", "opensearch"].map(connector_tests));
     suites.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
     suites.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);
     Ok(suites)
@@ -184,6 +186,18 @@ fn change_data(test: &str) -> TestSuite {
         4.0,
         &["conformance", "change-data", "--only", test],
     )
+}
+
+/// Returns a suite that compares one connector with Debezium's, on consecutive seeds.
+fn debezium(test: &str) -> TestSuite {
+    let arguments = ["conformance", "debezium", "--only", test, "--minutes", "4"];
+    TestSuite::new(&format!("debezium-{test}"), 5.0, &arguments)
+}
+
+/// Returns a suite that runs the connector tests for a server that only the soak test installs. As
+/// in every suite, a skipped test is a failure.
+fn connector_tests(server: &str) -> TestSuite {
+    TestSuite::tests(server, 3.0, &format!("--test clients {server}:: -- --test-threads 1"))
 }
 
 /// Returns one suite for each Apache Kafka test class listed in `file`. Slow classes are split into
