@@ -62,7 +62,7 @@ async fn a_copied_cluster_has_the_committed_records_and_groups_and_survives_a_st
 
     let image = admin.cluster().metadata_of_all().await.unwrap();
     let leader = image.partition("orders", 0).unwrap().leader.unwrap();
-    new.control("POST", &format!("/nodes/{leader}/stop"), "");
+    tokio::task::block_in_place(|| new.control("POST", &format!("/nodes/{leader}/stop"), ""));
     let producer = Producer::new(ProducerConfig::new(address)).unwrap();
     producer.send(ProducerRecord::new("orders", "4")).await.unwrap().await.unwrap();
     consumer.assign(std::slice::from_ref(&orders)).await.unwrap();
