@@ -19,7 +19,8 @@ impl Precision {
         items.all(|item| match self {
             Precision::Scale(scale) => digits(item).is_empty() || scale_of(item) <= scale,
             Precision::Day => {
-                let time = item.split([' ', 'T']).nth(1).unwrap_or_default();
+                let time =
+                    item.split([' ', 'T']).find(|part| part.contains(':')).unwrap_or_default();
                 digits(time.split(['+', '-']).next().unwrap_or_default()).is_empty()
             }
             Precision::Float => item.parse::<f32>().ok().is_none_or(|number| {
@@ -81,6 +82,7 @@ mod tests {
             (Scale(3), "12:34:56.789+02", "CONVERT_TZ('2024-02-29 12:34:56.7891','+00:00',@@a)"),
             (Day, "0044-03-15 BC", "2024-02-29T10:00:00Z"),
             (Day, "2024-02-29 00:00:00.000", "2024-02-29 00:00:00.001"),
+            (Day, "Feb 29 2024", "Feb 29 2024 10:00"),
             (Float, "0.1", "16777217"),
             (Float, "0.10000000149011612", "0.123456789"),
             (Double, "0.10000000000000000000", "1234567890123456789.01"),

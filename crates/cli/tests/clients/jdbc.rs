@@ -48,8 +48,7 @@ pub struct TestDatabase<'a> {
 impl TestDatabase<'_> {
     /// Runs all checks.
     pub fn check(&self) {
-        let mut platform =
-            Platform::start(&[&TOPICS[..], &losses::TOPICS, &debezium::TOPICS].concat());
+        let mut platform = Platform::start(&TOPICS);
         self.new_rows_are_found_on_the_clock_of_the_server(&platform);
         self.queries_run_in_the_zone_of_the_server(&platform);
         self.columns_of_the_mode_are_checked(&platform);
@@ -57,6 +56,9 @@ impl TestDatabase<'_> {
         self.numbered_rows_with_todays_date_are_read_today(&platform);
         self.written_times_keep_their_meaning(&platform);
         self.read_times_keep_their_meaning_over_a_restart(&mut platform);
+        // The sources above would keep polling and slow down the remaining checks.
+        drop(platform);
+        let platform = Platform::start(&[&losses::TOPICS[..], &debezium::TOPICS].concat());
         self.check_losses(&platform);
         self.check_debezium_sink(&platform);
     }

@@ -279,3 +279,19 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8]) -> Option<Value> {
         _ => Value::String(String::from_utf8_lossy(raw).into_owned()),
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn zero_dates_become_null_but_never_another_date() {
+        let date = |text: &str, optional| {
+            let schema = Schema { optional, ..Schema::logical(logical::DATE, 0) };
+            read(ColumnType::Date, &schema, text.as_bytes())
+        };
+        assert_eq!(date("0000-00-00", true), Some(Value::Null));
+        assert_eq!(date("0000-00-00", false), None);
+        assert_eq!(date("2024-00-00", true), None);
+    }
+}

@@ -51,7 +51,7 @@ impl SinkDialect for Postgres {
         schema: &Schema,
         kind: &str,
     ) -> Result<Option<String>, ConnectError> {
-        // Only these types have a syntax that differs from that of their field.
+        // For all other types, the field's schema determines the syntax.
         let kind = match kind.split('(').next() {
             Some("bit" | "varbit") => "bit",
             Some("hstore") => "hstore",

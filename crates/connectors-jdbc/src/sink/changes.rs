@@ -37,7 +37,7 @@ pub struct Change<'a> {
 #[derive(Default)]
 pub struct Routes {
     by_topic: BTreeMap<String, TableName>,
-    /// The topic that each table is named after.
+    /// The topic or event source that each table is named after.
     owners: BTreeMap<TableName, String>,
 }
 
@@ -80,10 +80,13 @@ impl Routes {
             fields::check(config, &record)?;
         }
         let table = if config.names_tables_by_source() {
-            D::table(&fill_in_source(&config.table(&record.topic), original)?, config.folds_case)
+            let name = fill_in_source(&config.table(&record.topic), original)?;
+            let table = D::table(&name, config.folds_case);
+            self.claim(&table, &name).map(|()| table)
         } else {
-            self.table::<D>(config, &record.topic).map_err(WriteError::from_task_error)?
+            self.table::<D>(config, &record.topic)
         };
+        let table = table.map_err(WriteError::from_task_error)?;
         Ok(Some(Change { index, operation, table, record, is_verified: false }))
     }
 
@@ -96,17 +99,24 @@ impl Routes {
             return Ok(table.clone());
         }
         let table = D::table(&config.table(topic), config.folds_case);
-        if config.names_table_after(topic)
-            && let Some(other) = self.owners.insert(table.clone(), topic.to_owned())
-        {
-            return Err(ConnectError::connect(format!(
-                "topics {other} and {topic} would both be written to table {}; hint: use \
-                 RegexRouter to give the topics distinct table names, or one name to merge them",
-                table.full_name()
-            )));
+        if config.names_table_after(topic) {
+            self.claim(&table, topic)?;
         }
         self.by_topic.insert(topic.to_owned(), table.clone());
         Ok(table)
+    }
+
+    /// Records what a table is named after, and fails if it is also named after something else.
+    fn claim(&mut self, table: &TableName, name: &str) -> Result<(), ConnectError> {
+        let owner = self.owners.entry(table.clone()).or_insert_with(|| name.to_owned());
+        if owner == name {
+            return Ok(());
+        }
+        Err(ConnectError::connect(format!(
+            "{owner} and {name} would both be written to table {}; hint: use RegexRouter to give \
+             the topics distinct table names, or one name to merge them",
+            table.full_name()
+        )))
     }
 }
 

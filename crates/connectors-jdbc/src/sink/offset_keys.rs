@@ -84,3 +84,22 @@ pub async fn write_verified<D: SinkDialect>(
          hint: write to another table, or change the topic name in the earlier rows, or delete them"
     ))))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn first_offsets_are_verified_and_merged_topics_are_rejected() {
+        let mut keys = OffsetKeys::default();
+        let mut observe = |topic: &str, offset| {
+            keys.observe("routed", &RecordPosition { topic: topic.into(), partition: 0, offset })
+                .ok()
+        };
+        assert_eq!(
+            [50, 60, 0, 50].map(|offset| observe("a", offset)),
+            [true, false, true, false].map(Some)
+        );
+        assert_eq!(observe("b", 70), None);
+    }
+}

@@ -328,3 +328,31 @@ impl<D: SinkDialect> TableEditor<'_, D> {
 fn read_error(error: impl DatabaseError, table: &str) -> WriteError {
     WriteError::from_database_error(error, &format!("cannot read the columns of {table}"))
 }
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::data::SchemaType;
+
+    use super::*;
+    use crate::mysql::MySql;
+    use crate::postgres::Postgres;
+
+    fn collide<D: SinkDialect>(names: [&str; 2], folds_case: bool) -> bool {
+        let columns = names.map(|name| {
+            SinkColumn::example(
+                &D::stored_name(name, folds_case),
+                Schema::new(SchemaType::Int32),
+                false,
+            )
+        });
+        check_names::<D>(&D::table("t", false), &columns).is_err()
+    }
+
+    #[test]
+    fn fields_do_not_share_a_column() {
+        assert!(!collide::<Postgres>(["a", "A"], false));
+        assert!(collide::<Postgres>(["a", "A"], true));
+        assert!(collide::<Postgres>([&"é".repeat(31), &"é".repeat(32)], false));
+        assert!(collide::<MySql>(["a", "A"], false));
+    }
+}
