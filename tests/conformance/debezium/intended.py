@@ -106,7 +106,7 @@ def unconvertible_value(d: Difference) -> bool:
     return must_fail(d, "unconvertible_value", "cannot convert a value of column")
 
 
-@rule(POSTGRES_SOURCE, "value/source/(lsn|txId)")
+@rule(POSTGRES_SOURCE, "value/source/(lsn|sequence|txId)")
 def snapshot_position(d: Difference) -> bool:
     """Each connector takes its own snapshot."""
     return d.operation == "r" and d.agree(type)
