@@ -85,6 +85,11 @@ impl Connector for SearchSink {
         self.vendor.definition()
     }
 
+    /// Both vendors' quick starts set `type.name`, although servers no longer have mapping types.
+    fn has_key(&self, name: &str) -> bool {
+        name == "type.name"
+    }
+
     fn task_configs(
         &self,
         config: &Properties,
