@@ -99,6 +99,11 @@ impl Log {
         }
         for base_offset in &deletable {
             self.retire_segment(*base_offset, now_ms)?;
+            if self.has_prefix_guarantee || self.wal_state.is_some() {
+                // If a crash brought back this segment but not the next, recovery would take the gap
+                // for a torn tail and remove all later segments.
+                self.sync_directory_entries()?;
+            }
         }
         if relied_on_checkpoint {
             // The next checkpoint may omit this log, so a crash must not bring the segments back.

@@ -147,6 +147,7 @@ impl MetadataLog {
             })?;
         }
         let mut log = found.open(&RecoveryProgress::default()).map_err(|error| failed(&error))?;
+        log.enable_prefix_guarantee();
         let policy = SnapshotPolicy::from_config(config);
         let range = log.log_start_offset()..log.log_end_offset();
         let (snapshots, newest) =

@@ -20,6 +20,19 @@ fn twelve_batches(disk: &MemoryDisk, change: impl FnOnce(&mut LogConfig)) -> Log
 }
 
 #[test]
+fn crash_after_retention_keeps_the_flushed_segments() {
+    for seed in 0..50 {
+        let disk = crate::fixture::disk(seed);
+        let mut log = twelve_batches(&disk, |config| config.retention_bytes = 300);
+        log.enable_prefix_guarantee();
+        log.flush(NOW).unwrap();
+        assert_eq!(log.delete_old_segments(NOW).unwrap(), 2);
+        disk.crash();
+        assert_eq!(open(&disk).log_end_offset(), 12, "seed {seed}");
+    }
+}
+
+#[test]
 fn segments_roll() {
     type Change = fn(&mut LogConfig);
     let by: [(&str, Change); 4] = [
