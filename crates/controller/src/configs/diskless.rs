@@ -98,10 +98,6 @@ impl Controller {
     /// Bumps each partition's leader epoch when the topic stops being diskless. This invalidates
     /// the leaders' claims in object storage, so a failover cannot rely on them. Re-enabling
     /// diskless mode bumps the epoch again, which [`crate::is_complete_in_storage`] relies on.
-    ///
-    /// Disabling diskless mode also clears the ELR. A leader commits the records that it recovers
-    /// from object storage even below `min.insync.replicas`, so the ELR may lack them, and the next
-    /// leader will no longer recover them.
     pub(super) fn end_claims(
         &self,
         topic: &str,
@@ -126,8 +122,6 @@ impl Controller {
             topic_id: topic.id,
             partition_id: *index,
             leader: partition.leader.0,
-            eligible_leader_replicas: (is_diskless(before) && !partition.elr.is_empty())
-                .then(Vec::new),
             ..Default::default()
         });
         changes.map(MetadataRecord::PartitionChange).collect()
@@ -141,7 +135,12 @@ fn unavailable_reason(partition: &PartitionImage) -> Option<&'static str> {
     }
     // The first leader has no predecessor whose records it could lack.
     let is_recovering = partition.leader_recovery == LeaderRecovery::Recovering;
-    (is_recovering && partition.leader_epoch > LeaderEpoch(0)).then_some("is being recovered")
+    if is_recovering && partition.leader_epoch > LeaderEpoch(0) {
+        return Some("is being recovered");
+    }
+    // The ELR cannot stay, because it may lack records that the leader recovered from object storage.
+    // It cannot be cleared either, because a leader that crashes may lose records that it has.
+    (!partition.elr.is_empty()).then_some("has fewer in-sync replicas than min.insync.replicas")
 }
 
 #[cfg(test)]

@@ -144,13 +144,16 @@ fn switching_off_waits_for_a_follower_that_was_elected_cleanly() {
 }
 
 #[test]
-fn switching_off_ends_the_eligibility_of_replicas_outside_the_isr() {
+fn switching_off_waits_for_eligible_replicas_outside_the_isr() {
     let mut fixture = TestController::with_store(&[1, 2], true);
     fixture.topic("t", &[&[1, 2]]);
     fixture.set_topic_config("t", "min.insync.replicas", "2");
     fixture.heartbeat(2, true);
     fixture.set_topic_config("t", DISKLESS_ENABLE, "true");
     assert_eq!(fixture.partition("t", 0).elr, [NodeId(2)]);
+    let error = replace(&mut fixture, &[OFF, ("min.insync.replicas", "2")]);
+    assert!(error.contains("t-0 has fewer in-sync replicas"), "{error}");
+    fixture.set_topic_config("t", "min.insync.replicas", "1");
     fixture.set_topic_config("t", DISKLESS_ENABLE, "false");
     let partition = fixture.partition("t", 0);
     assert_eq!((partition.isr, partition.elr), (vec![NodeId(1)], vec![]));
