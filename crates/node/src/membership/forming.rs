@@ -13,6 +13,7 @@ mod apis;
 mod decision;
 mod report;
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::{DescribeClusterRequest, UserScramCredentialRecord};
 use ottla_world::Random;
 use parking_lot::Mutex;
+use tokio::time::{Instant, timeout};
 
 pub(crate) use self::apis::FormingApis;
 use self::decision::{Decision, Forming, SeedResponse};
@@ -55,6 +57,10 @@ const ROUND_BACKOFF_MAX: Duration = Duration::from_millis(400);
 
 /// Timeout for each step of a request to a seed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// How long a name may still resolve to an address that now belongs to another node. Kubernetes
+/// caches names for 30 seconds.
+const STALE_NAME_TIME: Duration = Duration::from_secs(35);
 
 /// Far more than any response from a controller needs.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
@@ -92,13 +98,21 @@ pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), Start
     let seeds = seeds(parts.node)?;
     let key = ReplicaKey { id: node_id, directory_id: storage.directory_id() };
     let endpoints = parts.endpoints;
-    let (cluster_id, voters) = if membership.is_standalone {
-        let voters = vec![own_voter(config, node_id, key.directory_id)];
-        let is_static = !config.list(STATIC_VOTERS).is_empty();
-        (decision::cluster_id(&voters), if is_static { Vec::new() } else { voters })
+    let own = own_voter(config, node_id, key.directory_id);
+    let is_static = !config.list(STATIC_VOTERS).is_empty();
+    // If the only seed's name leads here but is not this node's name, it is an alias or is stale.
+    let may_be_stale =
+        !is_static && matches!(&seeds[..], [seed] if are_different_names(&seed.host, &own.host));
+    let delay = if may_be_stale { STALE_NAME_TIME } else { Duration::ZERO };
+    let names = users.iter().map(|user| (user.mechanism, user.name.as_str()));
+    let waiting = wait_for_cluster(parts, Forming::new(key, seeds.clone(), names), delay);
+    let (cluster_id, voters) = if !membership.is_standalone {
+        waiting.await?
+    } else if may_be_stale && let Ok(found) = timeout(delay, waiting).await {
+        found?
     } else {
-        let names = users.iter().map(|user| (user.mechanism, user.name.as_str()));
-        wait_for_cluster(parts, Forming::new(key, seeds.clone(), names)).await?
+        let voters = vec![own];
+        (decision::cluster_id(&voters), if is_static { Vec::new() } else { voters })
     };
     // Every node behind a shared name would take itself for the only seed.
     let network = environment.network.as_ref();
@@ -117,6 +131,16 @@ pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), Start
     let is_first_voter = !voters.is_empty();
     tracing::info!(cluster_id, is_first_voter, "formatted the metadata directory");
     Ok(())
+}
+
+/// Returns true if both are names of hosts on the network, and their first labels differ.
+fn are_different_names(first: &str, second: &str) -> bool {
+    let label = |host: &str| {
+        let label = host.split('.').next()?.to_ascii_lowercase();
+        let is_address = host.contains(':') || host.parse::<Ipv4Addr>().is_ok();
+        (!is_address && label != "localhost").then_some(label)
+    };
+    label(first).zip(label(second)).is_some_and(|(first, second)| first != second)
 }
 
 fn first_users(
@@ -163,13 +187,15 @@ fn seeds(node: NodeContext<'_>) -> Result<Vec<Address>, StartError> {
 }
 
 /// Polls the seeds, and responds to their polls, until this node knows its cluster. Returns the
-/// cluster ID, and the first voters if this node is one of them.
+/// cluster ID, and the first voters if this node is one of them, which it does not become before
+/// `delay` has passed.
 ///
 /// # Errors
 /// A seed that belongs to a cluster has this node's ID.
 async fn wait_for_cluster(
     parts: FormingParts<'_>,
     mut forming: Forming,
+    delay: Duration,
 ) -> Result<(String, Vec<Voter>), StartError> {
     let FormingParts { node, listeners, limits, options, security, .. } = parts;
     let network: &dyn Network = node.environment.network.as_ref();
@@ -184,11 +210,21 @@ async fn wait_for_cluster(
     let apis = Arc::new(FormingApis::new(forming.report()));
     let missing = Mutex::new("the seeds to respond".to_owned());
     let polling = async {
+        let started_at = Instant::now();
         let mut backoff = ExponentialBackoff::new(ROUND_BACKOFF, ROUND_BACKOFF_MAX);
         loop {
             let polls = forming.seeds().iter().map(|seed| poll_seed(network, seed, &connection));
             let responses = join_all(polls).await;
             match forming.finish_round(&responses) {
+                Decision::Format { voters, .. }
+                    if !voters.is_empty() && started_at.elapsed() < delay =>
+                {
+                    *missing.lock() = format!(
+                        "the name {} to keep leading to this node for {delay:?}; hint: list the \
+                         seed by the name that it advertises",
+                        voters[0].host
+                    );
+                }
                 Decision::Format { cluster_id, voters } => return Ok((cluster_id, voters)),
                 Decision::DuplicateId(address) => {
                     let error = FatalError::DuplicateId { node_id: node.node_id, address };
