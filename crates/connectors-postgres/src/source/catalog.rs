@@ -2,7 +2,7 @@
 
 use ottla_connectors_cdc::envelope::Operation;
 
-use super::events::{Column, TableDefinition};
+use super::events::Column;
 use super::pgoutput::Lsn;
 use super::publication::{ListedTable, Publication};
 use super::types::{PgType, PgTypes};
@@ -96,51 +96,6 @@ async fn relations_with_persistence(
         root: row.get(3).is_some_and(Option::is_some).then(|| (text(row, 3), text(row, 4))),
     };
     Ok(rows.iter().map(listed).collect())
-}
-
-/// Returns a table's current definition. The key is the primary key or else a unique index on plain
-/// columns.
-pub async fn table(
-    connection: &mut Connection,
-    schema: &str,
-    name: &str,
-) -> Result<TableDefinition, PgError> {
-    let oid = literal(&format!("{}.{}", identifier(schema), identifier(name)));
-    let generated = "to_jsonb(a) ->> 'attgenerated'";
-    let rows = connection
-        .query(&format!(
-            "SELECT a.attname, a.atttypid, a.atttypmod, a.attnotnull, pg_get_expr(d.adbin, d.adrelid) \
-             FROM pg_attribute a LEFT JOIN pg_attrdef d ON d.adrelid = a.attrelid AND d.adnum = a.attnum \
-             WHERE a.attrelid = to_regclass({oid}) AND a.attnum > 0 AND NOT a.attisdropped \
-             AND coalesce({generated}, '') = '' ORDER BY a.attnum"
-        ))
-        .await?;
-    let column = |row: &Row| Column {
-        name: text(row, 0),
-        type_id: number(row, 1),
-        modifier: number(row, 2),
-        is_required: text(row, 3) == "t",
-        default: row.get(4).cloned().flatten(),
-    };
-    let columns = rows.iter().map(column).collect();
-    let key = connection
-        .query(&format!(
-            "SELECT a.attname FROM (\
-               SELECT i.* FROM pg_index i JOIN pg_class c ON c.oid = i.indexrelid \
-               WHERE i.indrelid = to_regclass({oid}) AND i.indisunique AND i.indisvalid \
-               AND i.indpred IS NULL AND i.indexprs IS NULL \
-               ORDER BY i.indisprimary DESC, i.indisreplident DESC, c.relname LIMIT 1) i \
-             CROSS JOIN unnest(i.indkey) WITH ORDINALITY AS k(attnum, place) \
-             JOIN pg_attribute a ON a.attrelid = i.indrelid AND a.attnum = k.attnum \
-             WHERE k.place <= coalesce((to_jsonb(i) ->> 'indnkeyatts')::int, i.indnatts) ORDER BY k.place"
-        ))
-        .await?;
-    Ok(TableDefinition {
-        schema: schema.to_owned(),
-        name: name.to_owned(),
-        columns,
-        key: key.iter().map(|row| text(row, 0)).collect(),
-    })
 }
 
 /// Checks the table (or its leaf partitions) and returns the tables whose replica identity is not
