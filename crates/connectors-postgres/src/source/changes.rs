@@ -207,7 +207,9 @@ impl Reader {
             && stream.transaction.is_none()
             && *self.committed.borrow() == self.recorded;
         let Some(position) = self.position.as_ref().filter(|_| is_done) else { return };
-        if stream.received <= position.start() {
+        // The offset must stay within a partly read transaction until the server has resent it.
+        let last_commit = position.witness.as_ref().map(|witness| witness.lsn).unwrap_or_default();
+        if stream.received <= position.start().max(last_commit) {
             return;
         }
         let slot = Some(self.config.slot.clone());
