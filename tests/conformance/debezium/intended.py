@@ -112,6 +112,19 @@ def snapshot_position(d: Difference) -> bool:
     return d.operation == "r" and d.agree(type)
 
 
+@rule(POSTGRES_SOURCE, "value/source/sequence")
+def first_sequence(d: Difference) -> bool:
+    """Until the first commit after a snapshot, Ottla's previous commit is the snapshot's position. Debezium's is null."""
+    previous, position = json.loads(d.ottla)
+    return json.loads(d.debezium) == [None, position] and int(previous) <= int(position)
+
+
+@rule(POSTGRES_SOURCE, "event")
+def skipped_key_changes(d: Difference) -> bool:
+    """With `skipped.operations=u`, Ottla skips every update. Debezium still reports an update that changes the key."""
+    return d.case.skips("u") and d.ottla == ABSENT and not d.event.headers.keys().isdisjoint(["__debezium.oldkey", "__debezium.newkey"])
+
+
 @rule(POSTGRES_SOURCE, "value/source/ts_.s")
 def message_time(d: Difference) -> bool:
     """A message outside a transaction has no commit time, so each connector reads its own clock."""
@@ -137,6 +150,12 @@ def partitions_copied_twice(d: Difference) -> bool:
     """Debezium copies a partitioned table and also its partitions. Ottla copies a row only to the topic of its changes."""
     gets_changes = (d.topic == d.table.name) == ("publish.via.partition.root" in d.case.settings)
     return d.operation == "r" and d.ottla == ABSENT and d.table.is_partitioned and not gets_changes
+
+
+@rule(POSTGRES_SOURCE, "value/source/snapshot")
+def last_snapshot_row(d: Difference) -> bool:
+    """If the last table is partitioned, Debezium's snapshot can end with the second copy of its rows."""
+    return d.table is d.case.tables[-1] and d.table.is_partitioned and (d.debezium, d.ottla) == ("last_in_data_collection", "last")
 
 
 @rule(POSTGRES_SOURCE, "value(_schema)?/(before|after)/(derived|@order)")
