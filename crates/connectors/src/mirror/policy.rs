@@ -86,6 +86,12 @@ impl ReplicationPolicy {
         self.original_topic(topic) == HEARTBEATS
     }
 
+    /// Returns whether replicated heartbeats get a prefix. Without one, two flows would pass each
+    /// heartbeat back and forth endlessly.
+    pub fn renames_heartbeats(&self) -> bool {
+        self.remote_topic(HEARTBEATS) != HEARTBEATS
+    }
+
     /// True for Kafka's and MirrorMaker's internal topics, which are never replicated (KIP-1074).
     pub fn is_internal(&self, topic: &str) -> bool {
         let separator = &self.internal_separator;
@@ -179,6 +185,7 @@ mod tests {
     #[test]
     fn an_empty_separator_hides_no_topic() {
         let unnamed = ReplicationPolicy { source: String::new(), ..policy(false, "") };
+        assert!(policy(true, "").renames_heartbeats() && !unnamed.renames_heartbeats());
         for policy in [policy(true, ""), unnamed] {
             assert_eq!(policy.remote_topic("western"), "western");
             assert!(!policy.is_cycle("western", "west") && !policy.is_cycle("western", ""));

@@ -36,7 +36,7 @@ pub struct TopicReplicator {
     topics: NameFilter,
     /// The entries of `topics` that are names instead of regular expressions.
     named_topics: Vec<String>,
-    /// `heartbeats.replication.enabled`.
+    /// Whether heartbeats are replicated even if `topics` does not match them.
     with_heartbeats: bool,
     replication_factor: i64,
     /// Configurations that are not replicated.
@@ -79,7 +79,8 @@ impl TopicReplicator {
             target_alias: config.target.clone(),
             topics: config.topic_filter()?,
             named_topics: settings.list("topics").iter().filter(is_name).cloned().collect(),
-            with_heartbeats: settings.flag("heartbeats.replication.enabled"),
+            with_heartbeats: settings.flag("heartbeats.replication.enabled")
+                && config.policy.renames_heartbeats(),
             replication_factor: settings.number("replication.factor").unwrap_or(-1),
             excluded_configs: NameFilter::new(&config.excluded("config.properties"), &[])?,
             with_source_defaults: settings.text("use.defaults.from") == Some("source"),
