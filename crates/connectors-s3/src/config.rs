@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
+use ottla_connectors_common::routing::TopicRouting;
 use ottla_connectors_common::zone::Zone;
 use ottla_object_store::{Credentials, Encryption, Environment, Secret, StoreSettings};
 
@@ -27,6 +28,8 @@ pub struct SinkConfig {
     pub partitioner: Partitioner,
     /// The topics that name directories. Empty if a regular expression or a transform chooses them.
     pub known_topics: Vec<String>,
+    /// The settings of the transforms and their predicates.
+    pub transforms: Properties,
     pub rotation: Rotation,
     pub compatibility: Compatibility,
     pub on_null: OnNull,
@@ -81,6 +84,11 @@ impl SinkConfig {
             parts,
             partitioner,
             known_topics: known_topics(properties),
+            transforms: properties
+                .iter()
+                .filter(|(key, _)| key.starts_with("transforms") || key.starts_with("predicates"))
+                .map(|(key, value)| (key.clone(), value.clone()))
+                .collect(),
             rotation,
             compatibility: Compatibility::from_name(&settings.string("schema.compatibility")),
             on_null: on_null(properties, settings)?,
@@ -95,6 +103,13 @@ impl SinkConfig {
     /// Returns the object key, without its extension, for a file that starts at `offset`.
     pub fn stem(&self, prefix: &str, offset: i64) -> String {
         format!("{prefix}{offset:0width$}", width = self.offset_digits)
+    }
+
+    /// Returns a topic's name after transforms, unless that name depends on the record.
+    pub fn routed_topic(&self, topic: &str) -> Option<String> {
+        let mut routing = TopicRouting::new(&self.transforms).ok()?;
+        routing.add_topics(&[topic.to_owned()]);
+        routing.fixed_names().pop().map(|(_, name)| name)
     }
 }
 

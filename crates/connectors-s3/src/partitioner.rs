@@ -1,5 +1,6 @@
 //! Computes a record's directory and object key prefix. Performs no I/O.
 
+use md5::{Digest as _, Md5};
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
@@ -33,6 +34,7 @@ enum DirectoryLayout {
 
 struct TimeDirectories {
     duration_ms: i64,
+    pattern: String,
     format: PathFormat,
     zone: Zone,
     /// The local start time and name of the last record's directory, cached because the next record
@@ -109,8 +111,20 @@ impl Partitioner {
 
     /// Returns the prefix of a partition's [markers](crate::identity). Query engines skip
     /// directories that start with an underscore.
-    pub fn marker_directory(&self, key: &SinkPartition) -> String {
-        format!("{}_topic-ids/{}/{}/", self.top, key.topic, key.partition)
+    ///
+    /// Several clusters can archive topics of the same name under different `routed_topic` names or
+    /// path formats. Their objects cannot collide, so each destination has its own markers.
+    pub fn marker_directory(&self, key: &SinkPartition, routed_topic: &str) -> String {
+        let pattern = match &self.directories {
+            DirectoryLayout::Times(directories) => directories.pattern.as_str(),
+            _ => "",
+        };
+        let directory = format!("{}_topic-ids/{}/{}", self.top, key.topic, key.partition);
+        if pattern.is_empty() && routed_topic == &*key.topic {
+            return format!("{directory}/");
+        }
+        let destination = Md5::digest(format!("{routed_topic}/{pattern}"));
+        format!("{directory}-{:032x}/", u128::from_be_bytes(destination.into()))
     }
 
     pub fn is_by_time(&self) -> bool {
@@ -239,7 +253,13 @@ impl DirectoryLayout {
                 "partition.duration.ms must be positive for TimeBasedPartitioner",
             ));
         }
-        Ok(Self::Times(TimeDirectories { duration_ms, format, zone: zone.clone(), last: None }))
+        Ok(Self::Times(TimeDirectories {
+            duration_ms,
+            pattern,
+            format,
+            zone: zone.clone(),
+            last: None,
+        }))
     }
 }
 

@@ -99,7 +99,7 @@ impl S3Task {
         end: Instant,
     ) -> Result<bool, ConnectError> {
         if !self.is_access_checked {
-            access::check(&*self.store, &self.config).await?;
+            access::check_bucket(&*self.store, &self.config).await?;
             self.is_access_checked = true;
         }
         for partition in self.partitions.values_mut() {
@@ -252,7 +252,10 @@ impl SinkTask for S3Task {
     }
 
     fn topic_identified(&mut self, key: &SinkPartition, topic_id: &str) {
-        let identity = Identity::new(topic_id, self.config.partitioner.marker_directory(key));
+        let routed_topic = self.config.routed_topic(&key.topic);
+        let routed_topic = routed_topic.as_deref().unwrap_or(&key.topic);
+        let directory = self.config.partitioner.marker_directory(key, routed_topic);
+        let identity = Identity::new(topic_id, directory);
         self.partitions.entry(key.clone()).or_default().identity = Some(identity);
     }
 

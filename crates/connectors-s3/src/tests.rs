@@ -21,6 +21,7 @@ use crate::config::{SinkConfig, store_settings};
 use crate::keys::{AVRO, BYTES, JSON, PARQUET, definition};
 use crate::task::S3Task;
 
+mod access;
 mod crashes;
 mod formats;
 mod names;

@@ -38,3 +38,24 @@ async fn an_object_without_a_marker_is_replaced_only_by_the_same_records() {
         }
     }
 }
+
+#[tokio::test]
+async fn clusters_that_write_to_different_directories_keep_their_names() {
+    let by_path =
+        format!("{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=1 path.format='REGION'");
+    let by_router = "transforms=r transforms.r.type=org.apache.kafka.connect.transforms.RegexRouter
+        transforms.r.regex=t transforms.r.replacement=REGION";
+    for (settings, topic) in [(by_path.as_str(), "t"), (by_router, "REGION")] {
+        let store = MemoryStore::new(0, 0);
+        for (region, topic_id) in [("eu", "A"), ("us", "B"), ("us", "C")] {
+            let records = plain(0..3)
+                .map(|record| ConnectRecord { topic: topic.replace("REGION", region), ..record });
+            let sink = Sink::on(&store, &settings.replace("REGION", region), 0);
+            sink.with_topic_id(topic_id).put(records).await;
+        }
+        let keys = store.keys();
+        let names =
+            keys.iter().filter_map(|key| key.rsplit('/').next()?.strip_suffix("+0000000000.json"));
+        assert_eq!(Vec::from_iter(names), ["t+0", "t+0", "t+C+0"], "{keys:?}");
+    }
+}
