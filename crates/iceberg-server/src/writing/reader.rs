@@ -111,10 +111,12 @@ impl TopicReader {
     ) -> Result<Vec<ConsumerRecord>, Error> {
         self.held.extend(records);
         let names: Vec<_> = self.partitions.iter().map(|state| state.name.clone()).collect();
-        let mut lagging = BTreeSet::new();
-        if self.held.count() > 0 {
-            // The consumer's own lag may have been measured before the held records were written.
-            for (name, end) in self.consumer.end_offsets(&names).await? {
+        let (behind, caught_up): (Vec<_>, Vec<_>) =
+            names.iter().cloned().partition(|name| self.consumer.lag(name) > Some(0));
+        let mut lagging: BTreeSet<_> = behind.iter().map(|name| name.partition).collect();
+        if self.held.count() > 0 && !caught_up.is_empty() {
+            // A lag of zero may have been measured before the held records were written.
+            for (name, end) in self.consumer.end_offsets(&caught_up).await? {
                 if self.consumer.position(&name).await? < end {
                     lagging.insert(name.partition);
                 }
