@@ -9,6 +9,9 @@ pub enum Precision {
     Day,
     Float,
     Double,
+    /// MySQL's `FLOAT(M,D)` and `DOUBLE(M,D)`, with the scale `D`.
+    ScaledFloat(i32),
+    ScaledDouble(i32),
 }
 
 impl Precision {
@@ -30,8 +33,24 @@ impl Precision {
                 item.len() <= f64::DIGITS as usize
                     || item.parse::<f64>().ok().is_none_or(|number| is_written_as(item, number))
             }
+            // The binary value that such a column stores has more digits than its scale.
+            Precision::ScaledFloat(scale) | Precision::ScaledDouble(scale) => {
+                let is_stored = |number: f64| match self {
+                    Precision::ScaledFloat(_) => {
+                        f64::from(mysql_round(number, scale) as f32) == number
+                    }
+                    _ => mysql_round(number, scale) == number,
+                };
+                Precision::Scale(scale).holds(item) || item.parse().is_ok_and(is_stored)
+            }
         })
     }
+}
+
+/// Rounds a number with MySQL's arithmetic, which turns 1.14 into 1.1400000000000001.
+fn mysql_round(number: f64, scale: i32) -> f64 {
+    let factor = 10_f64.powi(scale);
+    number.floor() + ((number - number.floor()) * factor).round_ties_even() / factor
 }
 
 /// Returns a number in a type's parentheses, such as the scale of `decimal(9,2)` for index 1.
@@ -69,7 +88,7 @@ fn scale_of(text: &str) -> i32 {
 
 #[cfg(test)]
 mod tests {
-    use super::Precision::{Day, Double, Float, Scale};
+    use super::Precision::{Day, Double, Float, Scale, ScaledDouble, ScaledFloat};
 
     #[test]
     fn values_that_would_be_rounded_are_found() {
@@ -87,6 +106,10 @@ mod tests {
             (Float, "0.10000000149011612", "0.123456789"),
             (Double, "0.10000000000000000000", "1234567890123456789.01"),
             (Double, "NaN", "9007199254740993"),
+            (ScaledFloat(2), "19.989999771118164", "19.125"),
+            (ScaledFloat(2), "-19.989999771118164", "19.9900001"),
+            (ScaledDouble(2), "1.1400000000000001", "1.141"),
+            (ScaledDouble(2), "1.14", "1e-7"),
         ] {
             assert!(precision.holds(exact), "{precision:?} {exact}");
             assert!(!precision.holds(rounded), "{precision:?} {rounded}");

@@ -101,8 +101,8 @@ pub fn precision_of(kind: &str) -> Option<Precision> {
         "decimal" => scale(1)?,
         "time" | "datetime" | "timestamp" => scale(0).unwrap_or(Precision::Scale(0)),
         "date" => Precision::Day,
-        "float" => scale(1).unwrap_or(Precision::Float),
-        "double" => scale(1).unwrap_or(Precision::Double),
+        "float" => type_argument(kind, 1).map_or(Precision::Float, Precision::ScaledFloat),
+        "double" => type_argument(kind, 1).map_or(Precision::Double, Precision::ScaledDouble),
         _ => return None,
     })
 }

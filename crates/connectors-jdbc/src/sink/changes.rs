@@ -80,8 +80,13 @@ impl Routes {
             fields::check(config, &record)?;
         }
         let table = if config.names_tables_by_source() {
-            let name = fill_in_source(&config.table(&record.topic), original)?;
+            let format = config.table(&record.topic);
+            let mut name = fill_in_source(&format, original)?;
             let table = D::table(&name, config.folds_case);
+            // Tables in different schemas or servers may have the same name.
+            if format.contains("${source.table}") {
+                name.extend([" in topic ", record.topic.as_str()]);
+            }
             self.claim(&table, &name).map(|()| table)
         } else {
             self.table::<D>(config, &record.topic)
@@ -113,8 +118,8 @@ impl Routes {
             return Ok(());
         }
         Err(ConnectError::connect(format!(
-            "{owner} and {name} would both be written to table {}; hint: use RegexRouter to give \
-             the topics distinct table names, or one name to merge them",
+            "{owner} and {name} would both be written to table {}; hint: give the topics \
+             distinct table names, or use RegexRouter to give them one name and merge them",
             table.full_name()
         )))
     }

@@ -3,7 +3,7 @@
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
-    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkTask,
+    BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
 use tokio::time::{Instant, sleep_until};
 
@@ -302,6 +302,17 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
             self.not_before = Some(Instant::now() + config.retry_backoff);
             Err(error)
         })
+    }
+
+    fn assigned<'a>(
+        &'a mut self,
+        added: &'a [SinkPartition],
+        _revoked: &'a [SinkPartition],
+    ) -> BoxFuture<'a, Result<(), ConnectError>> {
+        if let Some(reader) = self.writer.config().debezium {
+            reader.check_partitions(added);
+        }
+        Box::pin(async { Ok(()) })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {

@@ -77,7 +77,12 @@ impl SinkColumn {
     pub fn can_exceed(&self, precision: Precision) -> bool {
         let name = self.schema.name.as_deref().unwrap_or_default();
         match (precision, self.schema.kind) {
-            (Precision::Scale(scale), _) => scale_of(&self.schema).is_none_or(|own| own > scale),
+            (
+                Precision::Scale(scale)
+                | Precision::ScaledFloat(scale)
+                | Precision::ScaledDouble(scale),
+                _,
+            ) => scale_of(&self.schema).is_none_or(|own| own > scale),
             (Precision::Day, _) => !name.ends_with(".Date"),
             (_, SchemaType::Float32) | (Precision::Double, SchemaType::Float64) => false,
             _ => true,

@@ -80,8 +80,9 @@ pub async fn write_verified<D: SinkDialect>(
         return Ok(());
     }
     Err(WriteError::from_task_error(ConnectError::connect(format!(
-        "table {table} already has a different row{condition}: the topic may have been recreated; \
-         hint: write to another table, or change the topic name in the earlier rows, or delete them"
+        "table {table} already has a different row{condition}: the topic was recreated, or the \
+         row or the transforms have changed; hint: write to another table, or change the topic \
+         name in the earlier rows, or delete them"
     ))))
 }
 

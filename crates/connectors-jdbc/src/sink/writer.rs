@@ -62,6 +62,14 @@ impl<D: SinkDialect> Writer<D> {
         changes: &[Change<'_>],
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
         self.makes_nullable = false;
+        // A table may have been altered since this connection cached its definition. Before a
+        // rejected record fails the task, it is therefore tried on a new connection.
+        if self.connection.is_some() && !self.config.tolerates_errors {
+            match self.attempt(changes, WriteStrategy::Together).await {
+                Err(failure) if failure.is_caused_by_record => {}
+                written => return written.map_err(|failure| failure.error),
+            }
+        }
         for strategy in [WriteStrategy::Together, WriteStrategy::OneByOne] {
             let mut written = self.attempt(changes, strategy).await;
             if self.config.auto_evolve

@@ -1,8 +1,9 @@
 //! Checks the sink under Debezium's class name.
 
 use ottla_client::producer::ProducerRecord;
+use tokio::runtime::Runtime;
 
-use super::{TestDatabase, status, with_schema};
+use super::{TestDatabase, assert_fails, status, with_schema};
 use crate::stores::{Platform, until};
 
 const EVENTS: &str = "srv.shop.items";
@@ -85,5 +86,14 @@ impl TestDatabase<'_> {
         }
         until(|| status(platform, "kept"), |status| status.contains("delete events are ignored"));
         assert!(!status(platform, "srv_shop_items").contains("message"), "there are no warnings");
+
+        let runtime = Runtime::new().expect("the runtime starts");
+        runtime.block_on(platform.node.create("other.shop.items", 2));
+        platform.write("other.shop.items", [event('c', 2, "null")]);
+        let both = format!(
+            "{sink}\nprimary.key.mode={by_value}\n{removes}\ntopics={EVENTS},other.shop.items"
+        );
+        assert_fails(platform, "both", &both, "would both be written to table by_items");
+        assert!(status(platform, "both").contains("other.shop.items has several partitions"));
     }
 }

@@ -22,6 +22,18 @@ impl TestDatabase<'_> {
         platform.write("other-prices", ["3.5"].map(price));
         self.values_are_rounded_only_on_request(platform);
         self.reused_offsets_do_not_overwrite_rows(platform);
+        self.a_running_sink_notices_a_wider_column(platform, price("4.125"));
+    }
+
+    fn a_running_sink_notices_a_wider_column(&self, platform: &Platform, record: (String, String)) {
+        (self.sql)("CREATE TABLE wider (price decimal(5,2))");
+        let sink =
+            format!("{SINK}\n{}\ntopics=other-prices\ntable.name.format=wider", self.connection);
+        platform.configure("wider", &sink);
+        self.expect(platform, "wider", "SELECT price FROM wider", "3.50");
+        (self.sql)("DROP TABLE wider; CREATE TABLE wider (price decimal(5,3))");
+        platform.write("other-prices", [record]);
+        self.expect(platform, "wider", "SELECT price FROM wider", "4.125");
     }
 
     fn tables_do_not_share_a_topic(&self, platform: &Platform) {

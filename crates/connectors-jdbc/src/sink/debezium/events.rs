@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, SinkPartition};
 
 use crate::sink::changes::Operation;
 use crate::sink::config::{KeyMode, SinkConfig};
@@ -46,6 +46,21 @@ pub struct EventReader {
 }
 
 impl EventReader {
+    /// Warns if truncates are applied from a topic that has several partitions.
+    pub fn check_partitions(self, assigned: &[SinkPartition]) {
+        for SinkPartition { topic, partition } in assigned {
+            if self.truncates == Handling::Apply && *partition > 0 {
+                ottla_connect_warnings::warn(
+                    &format!("truncates in {topic}"),
+                    format_args!(
+                        "topic {topic} has several partitions, so a truncate may remove later rows \
+                         and keep earlier ones; hint: use one partition, or set truncate.enabled=false"
+                    ),
+                );
+            }
+        }
+    }
+
     /// Returns a record's operation and a record whose value is the row, or `None` if there is
     /// nothing to write.
     ///
