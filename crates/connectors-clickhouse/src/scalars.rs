@@ -134,12 +134,23 @@ pub fn float(
 ) -> Result<Json, Mismatch> {
     let double: f64 = number.into();
     match kind {
-        ColumnType::Decimal(_) if double.is_finite() => return decimal(kind, number.to_string()),
+        ColumnType::Decimal(scale) if double.is_finite() => {
+            return decimal(kind, number.to_string())
+                .or_else(|mismatch| without_rounding_error(double, *scale).ok_or(mismatch));
+        }
         ColumnType::Float32 => in_range((double as f32).is_finite() == double.is_finite())?,
         _ if kind.is_temporal() => in_range(seconds_range(kind).contains(&(double as i64)))?,
         _ => {}
     }
     Ok(Json::Double(double))
+}
+
+/// Rounds a double to `scale` places if that changes only its last bits, as for `0.1 + 0.2`.
+fn without_rounding_error(number: f64, scale: i64) -> Option<Json> {
+    let places = usize::from(u8::try_from(scale).ok()?);
+    let rounded = format!("{number:.places$}");
+    let error = (rounded.parse::<f64>().ok()? - number).abs();
+    (error <= 4.0 * f64::EPSILON * number.abs()).then_some(Json::Number(rounded))
 }
 
 /// Converts a decimal number.

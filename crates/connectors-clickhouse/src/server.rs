@@ -49,10 +49,14 @@ const DEFAULT_INSERT_SETTINGS: [(&str, &str); 6] = [
 
 /// The error from a failed statement.
 pub enum StatementError {
-    /// At least one row is bad, and no row was written.
+    /// At least one row is bad, and sending the others again does not duplicate them.
     Rows(ConnectError),
     /// A materialized view rejected a row. The table may have stored all rows by then.
-    View(ConnectError),
+    View {
+        error: ConnectError,
+        /// Whether the view reads the output of another view.
+        is_chained: bool,
+    },
     /// The table does not exist. This is retriable because a migration may be replacing the table.
     Missing(AttemptError),
     Other(AttemptError),
@@ -61,7 +65,7 @@ pub enum StatementError {
 impl From<StatementError> for AttemptError {
     fn from(rejection: StatementError) -> AttemptError {
         match rejection {
-            StatementError::Rows(error) | StatementError::View(error) => error.into(),
+            StatementError::Rows(error) | StatementError::View { error, .. } => error.into(),
             StatementError::Missing(failure) | StatementError::Other(failure) => failure,
         }
     }
@@ -122,10 +126,7 @@ impl Server {
             return Ok(known);
         }
         let probe = "SELECT 1 WHERE toString(toDate32('9999-12-31')) = '9999-12-31'";
-        let has_all_years = match self.query(probe).await.map_err(AttemptError::from) {
-            Err(failure) if failure.error.is_retriable() => return Err(failure),
-            rows => rows.is_ok_and(|rows| !rows.is_empty()),
-        };
+        let has_all_years = self.probe(probe).await?;
         Ok(*self.has_all_years.insert(has_all_years))
     }
 
@@ -152,7 +153,35 @@ impl Server {
         let statement = format!("INSERT INTO {} FORMAT {format}", quoted(table));
         let mut parameters: BTreeMap<&str, &str> = default.chain(own).collect();
         parameters.insert("query", &statement);
-        self.post(&parameters, rows.into(), self.insert_timeout).await.map(drop)
+        match self.post(&parameters, rows.into(), self.insert_timeout).await {
+            Err(StatementError::View { error, is_chained: false })
+                if self.is_repeatable(table).await? =>
+            {
+                Err(StatementError::Rows(error))
+            }
+            response => response.map(drop),
+        }
+    }
+
+    /// Returns whether rows that a view has rejected can be inserted again: the table keeps no
+    /// duplicates, and has no other view that could have accepted them.
+    async fn is_repeatable(&self, (database, name): &Table) -> Result<bool, StatementError> {
+        let statement = format!(
+            "SELECT 1 FROM system.tables WHERE database = {} AND name = {} \
+             AND (engine = 'Null' OR engine LIKE '%ReplacingMergeTree') \
+             AND length(dependencies_table) = 1",
+            enclosed(database, '\''),
+            enclosed(name, '\''),
+        );
+        self.probe(&statement).await.map_err(StatementError::Other)
+    }
+
+    /// Returns whether the server accepts a query and finds a row.
+    async fn probe(&self, statement: &str) -> Result<bool, AttemptError> {
+        match self.query(statement).await.map_err(AttemptError::from) {
+            Err(failure) if failure.error.is_retriable() => Err(failure),
+            rows => Ok(rows.is_ok_and(|rows| !rows.is_empty())),
+        }
     }
 
     /// Fetches the default insert settings that the server supports.
@@ -219,10 +248,11 @@ fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
     let is_in_view = text.contains(IN_VIEW) && !is_row_error;
     let is_data_error = ROW_ERROR_CODES.contains(&code) || is_row_error || text.contains(TOO_WIDE);
     if is_data_error && is_in_view {
-        StatementError::View(ConnectError::data(format!(
+        let error = ConnectError::data(format!(
             "a materialized view rejected an insert whose rows may already be in the table: \
              {message}; hint: make the view accept every row, such as with toInt32OrNull"
-        )))
+        ));
+        StatementError::View { error, is_chained: text.matches(IN_VIEW).count() > 1 }
     } else if is_data_error {
         StatementError::Rows(ConnectError::data(message))
     } else if MISSING.contains(&code) && !is_in_view {
@@ -235,8 +265,12 @@ fn classify_error(server: &str, response: &Response<Bytes>) -> StatementError {
 }
 
 fn quoted((database, name): &Table) -> String {
-    let escape = |name: &str| name.replace('\\', "\\\\").replace('`', "\\`");
-    format!("`{}`.`{}`", escape(database), escape(name))
+    format!("{}.{}", enclosed(database, '`'), enclosed(name, '`'))
+}
+
+fn enclosed(text: &str, quote: char) -> String {
+    let text = text.replace('\\', "\\\\").replace(quote, &format!("\\{quote}"));
+    format!("{quote}{text}{quote}")
 }
 
 fn tls(config: &SinkConfig) -> Result<ClientTls, ConnectError> {
@@ -269,7 +303,7 @@ mod tests {
             let response = Response::builder().status(500).body(Bytes::from(body)).expect("valid");
             let found = match classify_error("h:1", &response) {
                 StatementError::Rows(_) => "rows",
-                StatementError::View(_) => "view",
+                StatementError::View { .. } => "view",
                 StatementError::Missing(_) => "missing",
                 StatementError::Other(failure) if failure.error.is_retriable() => "passes",
                 StatementError::Other(_) => "fails",

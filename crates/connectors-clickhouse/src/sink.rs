@@ -195,7 +195,7 @@ impl ClickHouseTask {
                     self.rejected.push((insert.rows[0].0, error));
                 }
                 // Splitting the insert would store its rows again at each level.
-                Err(StatementError::View(error)) => {
+                Err(StatementError::View { error, .. }) => {
                     self.rejected.extend(insert.rows.iter().map(|row| (row.0, error.clone())));
                 }
                 Err(StatementError::Rows(_)) => {

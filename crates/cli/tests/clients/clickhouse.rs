@@ -187,7 +187,7 @@ fn rows_arrive_over_crashes_bad_records_and_changed_tables() {
 #[test]
 fn rows_are_not_duplicated_or_altered_unnoticed() {
     let Some(clickhouse) = ClickHouse::start() else { return };
-    let platform = Platform::start(&["events", "orders", "dead"]);
+    let platform = Platform::start(&["events", "raw", "orders", "dead"]);
     let worker = platform.worker();
     let events = format!("{}\n{DEAD_LETTERS}", clickhouse.sink("events"));
     let path = "/connector-plugins/ClickHouseSink/config/validate";
@@ -207,6 +207,15 @@ fn rows_are_not_duplicated_or_altered_unnoticed() {
     assert!(headers(&dead[0]).contains("materialized view"), "{}", headers(&dead[0]));
     let status = || worker.send("GET", "/connectors/events/status", None).1;
     until(status, |status| status.contains("the field extra of events"));
+
+    // A table that only feeds a view cannot get duplicates, so the bad row is isolated.
+    assert_eq!(clickhouse.query("CREATE TABLE raw (id UInt32, amount String) ENGINE Null"), "");
+    let view =
+        "CREATE MATERIALIZED VIEW parsed ENGINE Memory AS SELECT toInt32(amount) AS n FROM raw";
+    assert_eq!(clickhouse.query(view), "");
+    platform.write("raw", rows.map(|row| ("key", row)));
+    platform.configure("raw", &format!("{}\n{DEAD_LETTERS}", clickhouse.sink("raw")));
+    clickhouse.expect("SELECT n FROM parsed", "1");
 
     clickhouse.create("orders", "id Int32, discount Nullable(Int32)");
     let order = r#"{"schema":{"type":"struct","fields":[{"field":"id","type":"int32"},
