@@ -101,6 +101,8 @@ impl Topic {
                      on {database}.{TOPIC_IDS}"
                 );
                 if self.is_recreated {
+                    // If the former ID was never stored, the new ID would get its generation.
+                    let message = format!("{message}, and write to a new collection");
                     return Err(ConnectError::connect(message).into());
                 }
                 ottla_connect_warnings::warn(TOPIC_IDS, message);

@@ -11,8 +11,11 @@ use crate::client::{Connection, Cursor, MongoError};
 
 /// The stages that turn expanded events into ordinary events.
 pub const REDUCING_STAGES: [&str; 3] = [
-    "{$match: {operationType: {$in: [
-        'insert', 'update', 'replace', 'delete', 'drop', 'rename', 'dropDatabase', 'invalidate']}}}",
+    // A drop without a UUID is that of a view, which is not an ordinary event.
+    "{$match: {$or: [
+        {operationType: {$in: [
+            'insert', 'update', 'replace', 'delete', 'rename', 'dropDatabase', 'invalidate']}},
+        {operationType: 'drop', collectionUUID: {$exists: true}}]}}",
     "{$unset: ['collectionUUID', 'commitTimestamp', 'operationDescription']}",
     "{$set: {updateDescription: {$cond: {
         if: {$anyElementTrue: {$map: {

@@ -6,8 +6,9 @@ use crate::stores::{Platform, STRING_CONVERTERS, json};
 #[test]
 fn documents_keep_their_field_names_and_do_not_replace_each_other() {
     let Some(mongo) = Mongo::primary() else { return };
-    let platform = Platform::start(&["d.a", "app1", "app2"]);
+    let platform = Platform::start(&["d.a", "e.a", "app1", "app2"]);
     field_names(&mongo, &platform);
+    dropped_views(&mongo, &platform);
     offset_ids(&mongo, &platform);
     preflight(&mongo, &platform);
 }
@@ -45,6 +46,19 @@ fn field_names(mongo: &Mongo, platform: &Platform) {
     for added in ["collectionUUID", "disambiguatedPaths"] {
         assert!(!events[1].contains(added), "{}", events[1]);
     }
+}
+
+fn dropped_views(mongo: &Mongo, platform: &Platform) {
+    let source = format!("{SOURCE}\n{}\n{STRING_CONVERTERS}\ndatabase=e", mongo.uri());
+    platform.configure("views", &source);
+    await_offset(platform, "views", "_data");
+    mongo.run("e", "{create: 'a', viewOn: 'b'}");
+    mongo.run("e", "{drop: 'a'}");
+    mongo.insert("e", "a", 0..1, "n: 1");
+    mongo.run("e", "{drop: 'a'}");
+    let records = platform.read("e.a", |records| records.len() >= 2);
+    let events = values(&records);
+    assert!(events[0].contains("insert") && events[1].contains("drop"), "{events:?}");
 }
 
 fn offset_ids(mongo: &Mongo, platform: &Platform) {
