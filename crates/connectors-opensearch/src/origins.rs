@@ -63,6 +63,8 @@ impl Origin {
 pub struct Origins {
     pub routing: TopicRouting,
     topics: BTreeMap<Arc<str>, Topic>,
+    /// The lists with more than one ID, by target and name.
+    lists: BTreeMap<(String, String), Vec<Json>>,
 }
 
 #[derive(Default)]
@@ -77,7 +79,7 @@ struct Topic {
 
 impl Origins {
     pub fn new(routing: TopicRouting) -> Origins {
-        Origins { routing, topics: BTreeMap::new() }
+        Origins { routing, topics: BTreeMap::new(), lists: BTreeMap::new() }
     }
 
     pub fn topic_identified(&mut self, name: &Arc<str>, id: &str) {
@@ -97,6 +99,7 @@ impl Origins {
     pub fn trim(&mut self) {
         if self.topics.values().any(|topic| topic.origins.len() > NAMES_MAX) {
             self.forget();
+            self.lists.clear();
         }
     }
 
@@ -135,31 +138,59 @@ impl Origins {
         if let Some(id) = topic.id.as_deref().filter(|_| uses_offsets) {
             let name = origin.name(record, position);
             let indices = mappings(cluster, &target).await?.unwrap_or(Json::Null);
-            let mut listed = listed_ids(&indices, name).to_vec();
+            let key = (target.clone(), name.to_owned());
+            let known = self.lists.get(&key).map_or(&[][..], Vec::as_slice);
+            let mut listed = listed_ids(&indices, name, known).to_vec();
             let found = listed.iter().position(|other| other.as_str() == Some(id));
             origin.is_listed = found.is_some();
             origin.generation = found.unwrap_or(listed.len()) as i64;
             listed.extend(found.is_none().then(|| Json::from(id)));
-            let subject = format!("ID of {name} in {target}");
-            match store_ids(cluster, &indices, name, listed).await {
-                Ok(()) => ottla_connect_warnings::resolve(&subject),
+            match store_ids(cluster, &indices, name, &listed).await {
                 Err(failure)
                     if found.is_none() && (origin.generation > 0 || topic.is_recreated) =>
                 {
                     return Err(recreated(name, &target, failure));
                 }
-                Err(failure) => ottla_connect_warnings::warn(
-                    &subject,
-                    format_args!(
-                        "cannot store the ID of the topic {name} in the mapping of '{target}', so \
-                         records may be lost if the topic is recreated: {}",
-                        failure.error
-                    ),
-                ),
+                stored => report(name, &target, stored),
+            }
+            if listed.len() > 1 {
+                self.lists.insert(key, listed);
             }
         }
         topic.origins.insert(record.topic.clone(), origin);
         Ok(())
+    }
+
+    /// Stores the lists of recreated topics again in the targets that a batch has written to. An
+    /// index that was deleted or replaced has lost its list, so the next task would return to
+    /// generation 0, whose versions are lower than those of the batch.
+    pub async fn restore(&self, cluster: &mut Cluster, is_written: impl Fn(&str) -> bool) {
+        for ((target, name), known) in &self.lists {
+            if !is_written(target) {
+                continue;
+            }
+            let store = async {
+                let indices = mappings(cluster, target).await?.unwrap_or(Json::Null);
+                store_ids(cluster, &indices, name, listed_ids(&indices, name, known)).await
+            };
+            report(name, target, store.await);
+        }
+    }
+}
+
+/// Reports the result of storing a list.
+fn report(name: &str, target: &str, stored: Result<(), AttemptError>) {
+    let subject = format!("ID of {name} in {target}");
+    match stored {
+        Ok(()) => ottla_connect_warnings::resolve(&subject),
+        Err(failure) => ottla_connect_warnings::warn(
+            &subject,
+            format_args!(
+                "cannot store the ID of the topic {name} in the mapping of '{target}', so records \
+                 may be lost if the topic is recreated: {}",
+                failure.error
+            ),
+        ),
     }
 }
 
@@ -171,10 +202,10 @@ fn ids_in<'a>(index: &'a Json, name: &str) -> &'a [Json] {
     meta(index).get(TOPIC_IDS).and_then(|ids| ids.get(name)).map_or(&[], Json::elements)
 }
 
-/// Returns the latest list among the indices of an alias or data stream. Lists only grow.
-fn listed_ids<'a>(indices: &'a Json, name: &str) -> &'a [Json] {
+/// Returns the latest list among `known` and those in the indices of a target. Lists only grow.
+fn listed_ids<'a>(indices: &'a Json, name: &str, known: &'a [Json]) -> &'a [Json] {
     let lists = indices.members().iter().map(|(_, index)| ids_in(index, name));
-    lists.max_by_key(|ids| ids.len()).unwrap_or_default()
+    std::iter::once(known).chain(lists).max_by_key(|ids| ids.len()).unwrap_or_default()
 }
 
 /// Stores a list in the index with the last name, which after a rollover is the newest index.
@@ -182,7 +213,7 @@ async fn store_ids(
     cluster: &mut Cluster,
     indices: &Json,
     name: &str,
-    ids: Vec<Json>,
+    ids: &[Json],
 ) -> Result<(), AttemptError> {
     let newest = indices.members().iter().max_by_key(|(index_name, _)| index_name);
     let Some((index_name, index)) = newest.filter(|(_, index)| ids_in(index, name) != ids) else {
@@ -190,7 +221,8 @@ async fn store_ids(
     };
     // The server replaces `_meta` as a whole, so its other members must be sent too.
     let meta = meta(index);
-    let lists = with_member(meta.get(TOPIC_IDS).unwrap_or(&Json::Null), name, Json::Array(ids));
+    let lists =
+        with_member(meta.get(TOPIC_IDS).unwrap_or(&Json::Null), name, Json::Array(ids.to_vec()));
     let body = Json::object([("_meta", with_member(meta, TOPIC_IDS, lists))]).to_string();
     let response = cluster.send(Method::PUT, &mapping_path(index_name), body).await?;
     if response.status().is_success() { Ok(()) } else { Err(response_error(cluster, &response)) }
@@ -204,7 +236,7 @@ fn with_member(object: &Json, name: &str, value: Json) -> Json {
 fn recreated(name: &str, target: &str, failure: AttemptError) -> AttemptError {
     let message = format!(
         "the topic {name} was recreated, and its new ID cannot be stored in '{target}': {}; hint: \
-         allow the user to update the mapping, or write to a new index",
+         write to a new index, and allow the user to update its mapping",
         failure.error
     );
     ConnectError { message, ..failure.error }.into()

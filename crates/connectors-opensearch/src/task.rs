@@ -102,6 +102,8 @@ impl SearchTask {
             self.send(request).await?;
             rest = remaining;
         }
+        let is_written = |target: &str| pending.iter().any(|item| item.operation.target == target);
+        self.origins.restore(&mut self.cluster, is_written).await;
         Ok(())
     }
 

@@ -158,6 +158,7 @@ fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
     preflight(&fixture);
     let orders = crashes(&mut fixture, orders);
     recreated_topics(&mut fixture, orders);
+    deleted_index(&mut fixture);
 }
 
 fn preflight(fixture: &Fixture) {
@@ -324,4 +325,18 @@ fn recreated_topics(fixture: &mut Fixture, mut orders: Value) {
     fixture.expect("web-visits", &visits);
     let statuses = fixture.statuses();
     assert!(!statuses.contains("skipped") && !statuses.contains("cannot store"), "{statuses}");
+}
+
+/// Deletes the index of a recreated topic, and with it the list of topic IDs, under a running task.
+fn deleted_index(fixture: &mut Fixture) {
+    fixture.engine.request("DELETE", "/orders", None).expect("the server responds");
+    fixture.write("Orders", vec![(Some("k0"), order(10))]);
+    fixture.expect("orders", &json!({"k0": {"count": 10}}));
+    // The second batch shows that the task has finished the first.
+    fixture.write("Orders", vec![(Some("k0"), order(11))]);
+    fixture.expect("orders", &json!({"k0": {"count": 11}}));
+    fixture.worker.take().expect("it is running").stop();
+    fixture.write("Orders", vec![(Some("k0"), order(12))]);
+    fixture.start_worker();
+    fixture.expect("orders", &json!({"k0": {"count": 12}}));
 }
