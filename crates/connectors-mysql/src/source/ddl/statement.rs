@@ -2,7 +2,7 @@
 
 use super::table::{self, Clause};
 use super::tokens::{Cursor, Dialect, Token, tokens};
-use crate::source::definition::TableName;
+use crate::source::definition::{TableName, is_same};
 
 /// Columns of a MariaDB sequence, which is a table with one row.
 const SEQUENCE: &str = "next_not_cached_value BIGINT NOT NULL, minimum_value BIGINT NOT NULL, \
@@ -160,7 +160,7 @@ impl Parser<'_> {
         })
     }
 
-    /// Returns the table that receives new rows, or every table that an update or delete joins.
+    /// Returns the tables that a statement may change, without those that it certainly only reads.
     fn targets(&mut self) -> Option<Vec<TableName>> {
         const OPTIONS: [&str; 7] =
             ["LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "QUICK", "IGNORE", "INTO", "FROM"];
@@ -172,17 +172,50 @@ impl Parser<'_> {
             self.cursor.take()?;
         }
         while self.cursor.eat_any(&OPTIONS) {}
-        let mut tables = Vec::from_iter(self.table());
-        while !is_insert && !self.cursor.is_at(&["SET", "WHERE", "ORDER", "RETURNING"]) {
-            if self.cursor.symbol(',')
-                || self.cursor.eat_any(&["FROM", "USING", "JOIN", "STRAIGHT_JOIN"])
-            {
-                tables.extend(self.table());
-            } else if self.cursor.take().is_none() {
-                break;
+        if is_insert {
+            return Some(vec![self.table()?]);
+        }
+        let mut tables = self.joined_tables();
+        let changed: Option<Vec<String>> = if self.cursor.eat("SET") {
+            self.cursor.parts().map(assigned_table).collect()
+        } else if self.cursor.eat_any(&["FROM", "USING"]) {
+            let listed = tables.iter().map(|(name, _)| name.table.clone()).collect();
+            tables.extend(self.joined_tables());
+            Some(listed)
+        } else {
+            None
+        };
+        let is_changed = |name: &str| {
+            changed.as_ref().is_none_or(|names| names.iter().any(|other| is_same(other, name)))
+        };
+        tables.retain(|(name, alias)| is_changed(&name.table) || is_changed(alias));
+        Some(tables.into_iter().map(|(name, _)| name).collect())
+    }
+
+    /// Parses a list or join of tables. Returns each table with the next word, which may be an alias.
+    fn joined_tables(&mut self) -> Vec<(TableName, String)> {
+        let mut tables = Vec::new();
+        let mut is_at_table = true;
+        let mut is_join = false;
+        loop {
+            if is_at_table && let Some(name) = self.table() {
+                let mut ahead = self.cursor;
+                if ahead.eat("PARTITION") {
+                    ahead.take();
+                }
+                ahead.eat("AS");
+                tables.push((name, ahead.name().unwrap_or_default().to_owned()));
+            }
+            let cursor = &mut self.cursor;
+            let joins = cursor.eat_any(&["JOIN", "STRAIGHT_JOIN"]);
+            is_join |= joins;
+            is_at_table = joins || cursor.symbol(',');
+            let is_end = cursor.is_at(&["SET", "FROM", "WHERE", "ORDER", "RETURNING"])
+                || (!is_join && cursor.is_at(&["USING"]));
+            if !is_at_table && (is_end || cursor.take().is_none()) {
+                return tables;
             }
         }
-        Some(tables)
     }
 
     fn create(&mut self) -> Option<Statement> {
@@ -308,7 +341,8 @@ impl Parser<'_> {
     fn table(&mut self) -> Option<TableName> {
         let cursor = &mut self.cursor;
         let first = cursor.name()?;
-        let name = if cursor.symbol('.') {
+        // A delete from several tables may list each of them as `table.*`.
+        let name = if cursor.symbol('.') && !cursor.symbol('*') {
             TableName::new(first, cursor.name()?)
         } else {
             TableName::new(self.database, first)
@@ -321,6 +355,18 @@ impl Parser<'_> {
 
     fn parts(&self) -> impl Iterator<Item = Parser<'_>> {
         self.cursor.parts().map(|cursor| Parser { cursor, database: self.database })
+    }
+}
+
+/// Returns the table or alias that qualifies the column of an assignment.
+fn assigned_table(mut assignment: Cursor<'_>) -> Option<String> {
+    let mut table = None;
+    loop {
+        let name = assignment.name()?;
+        if !assignment.symbol('.') {
+            return table;
+        }
+        table = Some(name.to_owned());
     }
 }
 
@@ -348,6 +394,10 @@ mod tests {
             ("WITH c AS (SELECT 1) DELETE FROM t", "d.t"),
             ("REPLACE INTO percona.checksums (a) SELECT COUNT(*) FROM t", "percona.checksums"),
             ("UPDATE IGNORE t a JOIN e.u ON a.id = u.id SET x = 1, y = 2", "d.t e.u"),
+            ("UPDATE t AS a JOIN e.u USING (id) SET a.x = u.x, a.y = 2", "d.t"),
+            ("UPDATE t, e.u SET e.u.x = t.x WHERE t.id = u.id", "e.u"),
+            ("DELETE a.* FROM t a LEFT JOIN e.u ON a.id = u.id", "d.a d.t"),
+            ("DELETE FROM b USING t JOIN v USING (id) JOIN e.u b", "d.b e.u"),
             ("LOAD DATA INFILE 'f' REPLACE INTO TABLE t", "d.t"),
         ] {
             let Statement::Rows(tables) = parse(sql) else { panic!("{sql}") };
