@@ -98,6 +98,18 @@ async fn relations_with_persistence(
     Ok(rows.iter().map(listed).collect())
 }
 
+/// Returns the schema and name of the table with this ID, or `None` if it was dropped.
+pub(crate) async fn table_name(
+    connection: &mut Connection,
+    id: u32,
+) -> Result<Option<(String, String)>, PgError> {
+    let sql = format!(
+        "SELECT nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+         WHERE c.oid = '{id}'"
+    );
+    Ok(connection.query(&sql).await?.first().map(|row| (text(row, 0), text(row, 1))))
+}
+
 /// Checks the table (or its leaf partitions) and returns the tables whose replica identity is not
 /// `identity`, a SQL clause such as `FULL`.
 pub(crate) async fn other_identities(

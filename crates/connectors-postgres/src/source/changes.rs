@@ -289,6 +289,11 @@ impl Reader {
             && let Some(table) = stream.tables.get_mut(relation)
         {
             self.allow_nulls(table, new)?;
+        } else if let Message::Delete { relation, old } = message
+            && let Some(table) = stream.tables.get_mut(relation)
+            && table.has_whole_old_rows()
+        {
+            self.allow_nulls(table, old)?;
         }
         Ok(())
     }

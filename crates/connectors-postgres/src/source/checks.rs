@@ -103,10 +103,16 @@ impl TableCheck<'_> {
             self.name
         );
         let is_fallback = key == *default_key && !self.facts.has_primary_key;
+        // All columns stand in for the key of a dropped table with `REPLICA IDENTITY FULL`.
+        let is_whole_row = is_fallback
+            && self.facts.unique_keys.is_empty()
+            && self.facts.leaves.iter().all(|leaf| leaf.identity == ReplicaIdentity::Full);
         key.retain(|column| self.omission(column).is_none());
         let is_covered = |unique: &Vec<String>| unique.iter().all(|column| key.contains(column));
         // No rows are merged if the remaining columns are unique, or if the records have no key.
-        if self.facts.unique_keys.iter().any(is_covered) || (is_fallback && key.is_empty()) {
+        let is_distinct =
+            self.facts.unique_keys.iter().any(is_covered) || (is_fallback && key.is_empty());
+        if is_distinct || is_whole_row {
             self.warnings.push(message);
             return Ok(key);
         }
@@ -219,7 +225,8 @@ impl TableCheck<'_> {
         let Some((leaf, column)) = omitted else { return Ok(()) };
         let message = format!(
             "the replica identity of {} lacks the key column {column}, so deletes and key changes \
-             cannot be captured; {}, or list the identity's columns in {KEY_SETTING}",
+             cannot be captured; {}, list the identity's columns in {KEY_SETTING}, or add d to \
+             skipped.operations if no deletes are needed",
             leaf.name,
             hint(leaf)
         );

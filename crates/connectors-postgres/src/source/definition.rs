@@ -46,7 +46,7 @@ pub fn at_change(relation: Relation, mut facts: TableFacts) -> TableFacts {
     facts
 }
 
-/// Makes the columns optional that are null in a new row, because their `NOT NULL` constraint was
+/// Makes the columns optional that are null in a whole row, because their `NOT NULL` constraint was
 /// added after the change. Returns true if the definition changed.
 pub fn allow_nulls(definition: &mut TableDefinition, row: &[Cell]) -> bool {
     let mut is_changed = false;

@@ -149,7 +149,8 @@ impl Table {
         let what = format!("a delete from {}.{}", self.events.schema, self.events.name);
         let message = format!(
             "the replica identity lacks the key column {}. List the identity's columns in \
-             message.key.columns, or set REPLICA IDENTITY FULL for later deletes",
+             message.key.columns, set REPLICA IDENTITY FULL for later deletes, or add d to \
+             skipped.operations if no deletes are needed",
             column.name
         );
         self.tolerance.skip(&what, ConnectError::data(message))

@@ -7,7 +7,7 @@ use super::checks::Stage;
 use super::commits::Commits;
 use super::definition;
 use super::facts::{self, TableFacts};
-use super::pgoutput::{Cell, Relation};
+use super::pgoutput::{Cell, Identity, Relation};
 use super::publication::ListedTable;
 use super::reader::Reader;
 use super::rows::Table;
@@ -25,6 +25,14 @@ pub struct StreamedTable {
     pub names: Vec<String>,
     /// Whether each column is part of the replica identity.
     identity: Vec<bool>,
+}
+
+impl StreamedTable {
+    /// Returns true if a null in an old row is a value, and never stands for an omitted column. The
+    /// stream does not announce the replica identities of a root table's partitions.
+    pub fn has_whole_old_rows(&self) -> bool {
+        !self.facts.is_partitioned && !self.identity.contains(&false)
+    }
 }
 
 impl Reader {
@@ -58,13 +66,13 @@ impl Reader {
             });
             self.config.cdc.naming.check_topics(self.tables.iter().map(ListedTable::names))?;
         }
-        let now = facts::table(queries, &self.config.publication, schema, name).await;
+        let now = current_facts(queries, &self.config.publication, &relation).await;
         streamed.facts = definition::at_change(relation, now.map_err(read_error())?);
         streamed.table = Some(self.events_of(&streamed.facts, Stage::Streaming)?);
         Ok(streamed)
     }
 
-    /// Rebuilds a table's schemas if a new row predates a `NOT NULL` constraint.
+    /// Rebuilds a table's schemas if a row predates a `NOT NULL` constraint.
     pub(super) fn allow_nulls(
         &mut self,
         streamed: &mut StreamedTable,
@@ -75,6 +83,25 @@ impl Reader {
         }
         Ok(())
     }
+}
+
+/// Reads the current facts of an announced table. With `REPLICA IDENTITY FULL`, only the catalogs
+/// know the key, so a table that has since been renamed is found by its ID.
+async fn current_facts(
+    queries: &mut Connection,
+    publication: &str,
+    relation: &Relation,
+) -> Result<TableFacts, PgError> {
+    let mut facts = facts::table(queries, publication, &relation.schema, &relation.name).await?;
+    if facts.definition.columns.is_empty()
+        && relation.identity == Identity::Row
+        && let Some((schema, name)) = catalog::table_name(queries, relation.id).await?
+    {
+        facts = facts::table(queries, publication, &schema, &name).await?;
+        facts.definition.schema.clone_from(&relation.schema);
+        facts.definition.name.clone_from(&relation.name);
+    }
+    Ok(facts)
 }
 
 /// Returns the names and values of a row's key columns, or `None` if a value is unknown or the

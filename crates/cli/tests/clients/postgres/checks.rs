@@ -94,6 +94,37 @@ async fn tables_are_checked_for_a_user_with_few_privileges() {
     worker.stop();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn migrations_of_tables_with_full_replica_identity_do_not_stop_the_stream() {
+    let Some(database) = Database::start() else { return };
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    let sql = |statements: &str| database.query("postgres", statements);
+    sql("CREATE TABLE a (code int UNIQUE); ALTER TABLE a REPLICA IDENTITY FULL; \
+         CREATE TABLE b (id int PRIMARY KEY, n int); ALTER TABLE b REPLICA IDENTITY FULL; \
+         CREATE TABLE c (id int PRIMARY KEY, n int, unsupported pg_lsn); \
+         ALTER TABLE c REPLICA IDENTITY FULL; \
+         INSERT INTO a VALUES (NULL); INSERT INTO b VALUES (1, 2); INSERT INTO c VALUES (3)");
+    let source = database.source("postgres", "tombstones.on.delete=false");
+    let worker = Worker::start(&node, directory.path(), &[], &[&source]);
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
+    read(&mut consumer, &mut records, 3).await;
+    for (migration, expected) in [
+        ("DELETE FROM a; ALTER TABLE a ALTER code SET NOT NULL", r#"{"code":null}"#),
+        ("DELETE FROM b; ALTER TABLE b RENAME TO renamed", r#"{"id":1}"#),
+        // The other key columns depend on whether the drop is already visible.
+        ("DELETE FROM c; DROP TABLE c", r#"{"id":3"#),
+    ] {
+        sql(migration);
+        records.clear();
+        read(&mut consumer, &mut records, 1).await;
+        let key = records[0].key_str().expect("a key");
+        assert!(key.contains(expected), "{migration}: {key}");
+    }
+    worker.stop();
+}
+
 #[test]
 fn a_filtered_publication_is_watched_and_follows_the_filters() {
     let Some(database) = Database::start() else { return };
