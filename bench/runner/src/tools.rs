@@ -86,7 +86,7 @@ impl Tools {
         Ok(command)
     }
 
-    /// Returns a `plugin.path` that contains Debezium's MariaDB connector.
+    /// Returns a `plugin.path` that contains Debezium's connectors.
     pub fn debezium(&self) -> Result<PathBuf> {
         Clients { root: self.root.clone(), cache: cache_directory()? }.debezium()
     }

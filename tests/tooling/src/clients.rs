@@ -160,7 +160,7 @@ impl Clients {
         self.jars_for("java", "kafka")
     }
 
-    /// Returns a `plugin.path` with Debezium's MariaDB connector.
+    /// Returns a `plugin.path` with Debezium's connectors.
     pub fn debezium(&self) -> Result<PathBuf> {
         let plugins = Clients { root: self.root.clone(), cache: self.cache.join("plugins") };
         fs::create_dir_all(&plugins.cache)?;
