@@ -26,7 +26,7 @@ tokio::task_local! {
     static CURRENT: Warnings;
 }
 
-/// What a warning means for the data, from the most to the least urgent.
+/// The effect of a warning on the data, from the most to the least urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Kind {
     /// An operation fails and is retried, so data is delayed.

@@ -71,7 +71,7 @@ pub struct Warning {
     pub since_ms: i64,
 }
 
-/// What a warning means for the data.
+/// The effect of a warning on the data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WarningKind {
     Retrying,

@@ -13,7 +13,7 @@ pub const STALL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Watches one write at a time.
 pub struct StallWatch {
-    /// What is written, such as `records`.
+    /// A description of the written data, such as `records`.
     what: &'static str,
     /// When to warn next, if the current write has had to wait.
     deadline: Option<Instant>,

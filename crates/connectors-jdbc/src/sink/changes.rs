@@ -13,7 +13,7 @@ use super::dialect::{SinkDialect, WriteError};
 use super::fields;
 use crate::TableName;
 
-/// What a record asks for.
+/// The change that a record requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     Write,

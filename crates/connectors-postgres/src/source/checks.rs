@@ -21,7 +21,7 @@ use super::types::{ColumnConverter, PgTypes};
 pub const TABLES_SETTING: &str = "table.include.list";
 const KEY_SETTING: &str = "message.key.columns";
 
-/// What the connector is about to do.
+/// The operation that the connector is about to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
     /// Starting without an offset.

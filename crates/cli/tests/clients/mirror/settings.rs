@@ -28,7 +28,10 @@ async fn topics_named_internal_are_replicated_and_only_ignored_keys_get_warnings
         .lines()
         .filter(|line| line.contains("ignored") || line.contains("unknown setting"))
         .collect();
-    assert!(matches!(warnings[..], [only] if only.contains("did you mean topics.exclude")), "{log}");
+    assert!(
+        matches!(warnings[..], [only] if only.contains("did you mean topics.exclude")),
+        "{log}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

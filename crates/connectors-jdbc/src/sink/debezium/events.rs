@@ -12,7 +12,7 @@ use crate::sink::config::{KeyMode, SinkConfig};
 /// Start of a placeholder for a field of the event's source.
 pub const SOURCE_PLACEHOLDER: &str = "${source.";
 
-/// What happens to deletes or truncates.
+/// The handling of deletes or truncates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Handling {
     Apply,

@@ -1,4 +1,4 @@
-//! What Debezium's JDBC sink adds to Confluent's. Performs no I/O.
+//! The behavior that Debezium's JDBC sink adds to Confluent's. Performs no I/O.
 //!
 //! # Layout
 //! - `config`: Debezium's settings, translated to the sink's
