@@ -23,6 +23,7 @@ const COMPONENTS: &[&str] = &[
     "ottla_audit_recorder",
     "ottla_broker",
     "ottla_connect",
+    "ottla_connect_warnings",
     "ottla_connection",
     "ottla_connectors",
     "ottla_connectors_cdc",
@@ -261,8 +262,10 @@ mod tests {
             let path = entry.expect("a crate").path();
             let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
             let manifest = std::fs::read_to_string(path.join("Cargo.toml")).expect("a manifest");
-            let logs =
-                manifest.lines().any(|line| line.split(['.', ' ']).next() == Some("tracing"));
+            // A crate that only reports task warnings keeps its name, which scripts may still set.
+            let logs = manifest.lines().any(|line| {
+                matches!(line.split(['.', ' ']).next(), Some("tracing" | "ottla-connect-warnings"))
+            });
             if logs && !OTHERS.contains(&name) {
                 logging.push(if name == "cli" {
                     "ottla".into()
