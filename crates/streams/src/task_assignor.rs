@@ -18,6 +18,7 @@ use ottla_streams_core::assignor::{
     self, Assignment, AssignmentConfig, AssignmentInfo, ClientState, GroupedTasks, Member,
     Partition, ProcessId, RackAwareStrategy, SubscriptionInfo, error_code,
 };
+use ottla_streams_core::topology::PartitionCounts;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::application::Application;
@@ -62,10 +63,16 @@ impl PartitionAssignor for TaskAssignor {
 
     fn assign<'a>(
         &'a self,
-        _cluster: &'a Cluster,
+        cluster: &'a Cluster,
         members: Vec<AssignorMember>,
     ) -> BoxFuture<'a, std::result::Result<BTreeMap<String, AssignedPartitions>, ClientError>> {
-        Box::pin(async move { self.assign_tasks(members).await.map(encode_assignment) })
+        // The consumer rebalances when its own metadata changes, so the tasks must follow that
+        // metadata. The admin client may ask a broker that does not know a new partition yet.
+        let topics: BTreeSet<&str> =
+            members.iter().flat_map(|member| &member.topics).map(String::as_str).collect();
+        let mut subscribed = topics::partition_counts(&cluster.metadata());
+        subscribed.retain(|topic, count| *count > 0 && topics.contains(&**topic));
+        Box::pin(async move { self.assign_tasks(members, subscribed).await.map(encode_assignment) })
     }
 
     fn on_assignment(&self, assignment: &AssignedPartitions, group: &GroupMetadata) {
@@ -94,6 +101,7 @@ impl TaskAssignor {
     async fn assign_tasks(
         &self,
         members: Vec<AssignorMember>,
+        subscribed: PartitionCounts,
     ) -> std::result::Result<Assignment, ClientError> {
         let mut racks: BTreeMap<ProcessId, BTreeSet<Option<String>>> = BTreeMap::new();
         let members: Vec<Member> = members
@@ -114,7 +122,7 @@ impl TaskAssignor {
             return Ok(assignor::refuse(&clients, error_code::SHUTDOWN_REQUESTED));
         }
         let outcome = async {
-            let tasks = self.group_tasks().await?;
+            let tasks = self.group_tasks(subscribed).await?;
             let config = self.config(racks).await?;
             let custom = self.application.config.task_assignor()?;
             assignor::assign_with(&tasks, &clients, &config, custom.as_deref())
@@ -176,8 +184,8 @@ impl TaskAssignor {
     }
 
     /// Creates any missing internal topics and returns the tasks with their changelog end offsets.
-    async fn group_tasks(&self) -> Result<GroupedTasks> {
-        let mut tasks = topics::prepare(&self.application).await?;
+    async fn group_tasks(&self, subscribed: PartitionCounts) -> Result<GroupedTasks> {
+        let mut tasks = topics::prepare(&self.application, subscribed).await?;
         if let Some(end_offsets) = self.changelog_end_offsets(&tasks).await {
             for task in tasks.tasks.values_mut() {
                 let end_offsets =

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::admin::{Admin, CreateTopicsOptions, IsolationLevel, NewTopic, OffsetSpec};
-use ottla_client::cluster::Topics;
+use ottla_client::cluster::{MetadataImage, Topics};
 use ottla_client::{ErrorCode, TopicPartition};
 use ottla_streams_core::assignor::GroupedTasks;
 use ottla_streams_core::topology::{InternalTopic, PartitionCounts, TaskPlan};
@@ -20,10 +20,13 @@ pub(crate) const TOPIC_PROPAGATION_TIMEOUT: Duration = Duration::from_secs(2);
 const SINK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Creates any missing internal topics and returns all tasks.
-pub(crate) async fn prepare(application: &Application) -> Result<GroupedTasks> {
+pub(crate) async fn prepare(
+    application: &Application,
+    known: PartitionCounts,
+) -> Result<GroupedTasks> {
     let Application { admin, settings, .. } = application;
     let subtopologies = application.topology.topics(&application.config)?;
-    let (plan, existing) = plan(application).await?;
+    let (plan, existing) = plan(application, known).await?;
     let missing = plan.internal_topics.iter().filter(|topic| !existing.contains_key(&topic.name));
     let is_repartition = |topic: &&InternalTopic| {
         subtopologies.iter().any(|subtopology| subtopology.repartitions.contains_key(&topic.name))
@@ -34,10 +37,16 @@ pub(crate) async fn prepare(application: &Application) -> Result<GroupedTasks> {
 }
 
 /// Returns the tasks and internal topics, and the topics that exist. Fails if the partition counts
-/// do not fit each other.
-pub(crate) async fn plan(application: &Application) -> Result<(TaskPlan, PartitionCounts)> {
+/// do not fit each other. The `known` counts take precedence over those of the admin client.
+pub(crate) async fn plan(
+    application: &Application,
+    known: PartitionCounts,
+) -> Result<(TaskPlan, PartitionCounts)> {
     let subtopologies = application.topology.topics(&application.config)?;
-    let mut existing = partition_counts(&application.admin).await?;
+    let image = application.admin.cluster().metadata_of_all().await;
+    let image = image.map_err(|error| client_error(&error))?;
+    let mut existing = partition_counts(&image);
+    existing.extend(known);
     // A source pattern must not match the progress topic.
     existing.remove(&application.progress.partition.topic);
     let plan = TaskPlan::new(&subtopologies, &existing).map_err(|error| match error.kind() {
@@ -69,11 +78,10 @@ pub(crate) fn with_repair(error: &Error, application: &Application) -> Error {
     Error::new(error.kind(), message)
 }
 
-async fn partition_counts(admin: &Admin) -> Result<PartitionCounts> {
-    let image = admin.cluster().metadata_of_all().await.map_err(|error| client_error(&error))?;
+pub(crate) fn partition_counts(image: &MetadataImage) -> PartitionCounts {
     let count = |partitions: usize| i32::try_from(partitions).unwrap_or(i32::MAX);
     let topics = image.topics.values();
-    Ok(topics.map(|topic| (Arc::clone(&topic.name), count(topic.partitions.len()))).collect())
+    topics.map(|topic| (Arc::clone(&topic.name), count(topic.partitions.len()))).collect()
 }
 
 fn check_partitions(topic: &InternalTopic, actual: i32) -> Result<()> {
@@ -173,7 +181,8 @@ pub(crate) async fn offsets(
 }
 
 async fn exists(admin: &Admin, topic: &str) -> Result<bool> {
-    Ok(partition_counts(admin).await?.contains_key(topic))
+    let image = admin.cluster().metadata_of_all().await.map_err(|error| client_error(&error))?;
+    Ok(image.topic(topic).is_some())
 }
 
 /// Builds the creation request for a topic. `topic.` settings override a repartition topic's

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use crate::cluster::{FaultRates, SimRng, SimulatedCluster, TOPIC, in_virtual_time};
 use crate::network::connect;
+use crate::partition::Partition;
 
 /// Assigns each member the partition numbers that it requests in its user data.
 #[derive(Default)]
@@ -70,6 +71,39 @@ impl PartitionAssignor for RequestedPartitionsAssignor {
         let data = assignment.user_data.clone().expect("the leader sends user data");
         self.log.lock().push(format!("assignor {}", String::from_utf8_lossy(&data)));
     }
+}
+
+/// Assigns all partitions to the only member. The topic grows before the first assignment is sent.
+struct OvertakenAssignor(Mutex<Option<Arc<SimulatedCluster>>>);
+
+impl PartitionAssignor for OvertakenAssignor {
+    fn name(&self) -> &str {
+        "overtaken"
+    }
+
+    fn is_cooperative(&self) -> bool {
+        true
+    }
+
+    fn subscription_user_data(&self, _topics: &BTreeSet<String>) -> Option<Bytes> {
+        None
+    }
+
+    fn assign<'a>(
+        &'a self,
+        cluster: &'a Cluster,
+        members: Vec<AssignorMember>,
+    ) -> BoxFuture<'a, Result<BTreeMap<String, AssignedPartitions>, Error>> {
+        let partitions = cluster.metadata().partitions_of(TOPIC);
+        if let Some(simulated) = self.0.lock().take() {
+            simulated.state.lock().partitions.push(Partition::default());
+            simulated.elect();
+        }
+        let assigned = AssignedPartitions { partitions, user_data: None };
+        Box::pin(async move { Ok(BTreeMap::from([(members[0].member_id.clone(), assigned)])) })
+    }
+
+    fn on_assignment(&self, _assignment: &AssignedPartitions, _group: &GroupMetadata) {}
 }
 
 struct Listener(Arc<Mutex<Vec<String>>>);
@@ -167,6 +201,19 @@ fn assignors_know_the_new_membership_before_partitions_are_revoked() {
         settle(&mut consumers).await;
         let expected = ["assignor 012", "listener 3", "assignor 2", "revoked 2", "listener 0"];
         assert_eq!(log.lock()[..5], expected);
+    });
+}
+
+#[test]
+fn partition_added_during_the_assignment_causes_another_rebalance() {
+    in_virtual_time(async {
+        let simulated = simulated();
+        let assignor = OvertakenAssignor(Mutex::new(Some(Arc::clone(&simulated))));
+        let mut consumer = new_consumer(&simulated)
+            .assigned_by(Arc::new(assignor))
+            .expect("the classic protocol allows assignors");
+        consumer.subscribe([TOPIC]).await.expect("a topic");
+        settle(&mut [(consumer, &[0, 1, 2, 3, 4])]).await;
     });
 }
 

@@ -44,6 +44,16 @@ impl AssignedTopics {
         self.0.keys()
     }
 
+    /// Adds the partitions of `later` that are new and that the assignment covers.
+    pub(crate) fn add_assigned(&mut self, later: AssignedTopics, assigned: &BTreeSet<(&str, i32)>) {
+        for (name, partitions) in later.0 {
+            let known = self.0.entry(name.clone()).or_default();
+            let new = (0..).zip(partitions).skip(known.len());
+            let covered = new.take_while(|(index, _)| assigned.contains(&(&name, *index)));
+            known.extend(covered.map(|(_, replicas)| replicas));
+        }
+    }
+
     /// Converts the topics to the assignors' input format.
     pub(super) fn topics(&self) -> Topics {
         let racks = |partitions: &Vec<Replicas>| partitions.iter().map(Replicas::racks).collect();

@@ -208,7 +208,7 @@ impl SubscriptionHandler {
         members: Vec<Member>,
         mut topics: BTreeSet<String>,
     ) -> Result<BTreeMap<String, Bytes>, Error> {
-        self.metadata_of(&topics).await?;
+        let mut assigned_topics = self.metadata_of(&topics).await?;
         let members = members.into_iter().map(|member| AssignorMember {
             member_id: member.id,
             instance_id: member.instance_id,
@@ -219,10 +219,13 @@ impl SubscriptionHandler {
             user_data: member.subscription.user_data,
         });
         let assignment = assignor.assign(&self.join.cluster, members.collect()).await?;
-        // The assignor may have created topics. Their first appearance in the metadata must not cause a rebalance.
+        // A topic that the assignor has created and assigned must not cause a rebalance. Any other
+        // partition that has appeared in the meantime must, because no member reads it.
         let assigned = assignment.values().flat_map(|assigned| &assigned.partitions);
-        topics.extend(assigned.map(|partition| partition.topic.to_string()));
-        self.assigned_topics = Some(self.metadata_of(&topics).await?);
+        let assigned: BTreeSet<_> = assigned.map(|key| (&*key.topic, key.partition)).collect();
+        topics.extend(assigned.iter().map(|(topic, _)| (*topic).to_owned()));
+        assigned_topics.add_assigned(self.metadata_of(&topics).await?, &assigned);
+        self.assigned_topics = Some(assigned_topics);
         let encoded = assignment.into_iter().map(|(id, assigned)| {
             let bytes =
                 members::encode_assignment_with_data(&assigned.partitions, assigned.user_data);

@@ -126,7 +126,7 @@ impl Worker<'_> {
         // Only the group leader knows the cause, but any instance can check the topics.
         let mut reason = self.application.assignment_error.lock().clone();
         if reason.is_none() {
-            reason = topics::plan(self.application).await.err();
+            reason = topics::plan(self.application, BTreeMap::new()).await.err();
         }
         Err(match reason {
             Some(reason) => {
