@@ -38,6 +38,7 @@ pub struct TableEvents {
     envelope: Arc<Schema>,
     has_tombstones: bool,
     skips_deletes: bool,
+    skips_updates: bool,
     skips_unchanged: bool,
     tolerance: Tolerance,
 }
@@ -96,6 +97,7 @@ impl TableEvents {
             value,
             has_tombstones: config.has_tombstones,
             skips_deletes: config.skips(Operation::Delete),
+            skips_updates: config.skips(Operation::Update),
             skips_unchanged: config.skips_unchanged,
             tolerance: config.tolerance,
         })
@@ -179,6 +181,7 @@ impl TableEvents {
                 records.push(creation);
                 records
             }
+            _ if self.skips_updates && operation == Operation::Update => Vec::new(),
             (Some(before), None) => deletion(before, source),
             (before, after) => vec![self.event(operation, before, after, source, now_ns)],
         }

@@ -4,6 +4,7 @@
 //! - [`keys`]: helpers that define and read settings
 //! - [`outbound`]: sockets, TLS and retries for the connectors' clients
 //! - [`topics`]: creates the topics that a connector needs
+//! - [`transforms`]: the transforms in a connector's configuration
 //! - [`routing`]: the names that a sink's transforms give to its topics
 //! - [`tolerance`]: the policy for a value that cannot be converted
 //! - [`placeholders`]: placeholders for large values that a database did not send
@@ -19,6 +20,7 @@ pub mod routing;
 pub mod time;
 pub mod tolerance;
 pub mod topics;
+pub mod transforms;
 pub mod zone;
 
 /// The version that all built-in connectors report: the Kafka release that they are compatible with.

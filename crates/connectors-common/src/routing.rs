@@ -8,8 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::data::SchemaAndValue;
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::transform::{self, Found, Predicate, PredicatePlugin, Transform};
+use ottla_connect_api::transform::{Predicate, Transform};
 use ottla_connect_api::{ConnectError, RecordPosition};
+
+use crate::transforms::{Step, Transforms};
 
 /// A sink's topics, and the transforms that rename them.
 pub struct TopicRouting {
@@ -30,13 +32,15 @@ impl TopicRouting {
     /// # Errors
     /// Fails if the settings of a transform or predicate are invalid.
     pub fn new(config: &Properties) -> Result<TopicRouting, ConnectError> {
-        let list = |name: &str| {
-            let items = config.get(name).into_iter().flat_map(|list| list.split(','));
-            items.map(str::trim).filter(|item| !item.is_empty())
-        };
-        let routers = list("transforms").filter_map(|alias| Router::new(config, alias).transpose());
+        let topics = config.get("topics").into_iter().flat_map(|list| list.split(','));
+        let steps = Transforms::new(config)?.steps;
+        let routers = steps.into_iter().filter_map(|step| Router::new(step).transpose());
         Ok(TopicRouting {
-            topics: list("topics").map(str::to_owned).collect(),
+            topics: topics
+                .map(str::trim)
+                .filter(|name| !name.is_empty())
+                .map(str::to_owned)
+                .collect(),
             routers: routers.collect::<Result<_, _>>()?,
         })
     }
@@ -118,9 +122,8 @@ impl TopicRouting {
 
 impl Router {
     /// Returns `None` for a transform that does not affect where records go.
-    fn new(config: &Properties, alias: &str) -> Result<Option<Router>, ConnectError> {
-        let (class, settings) = plugin_settings(config, &format!("transforms.{alias}."));
-        let Found::Transform(plugin) = transform::find(&class) else { return Ok(None) };
+    fn new(step: Step) -> Result<Option<Router>, ConnectError> {
+        let Step { plugin, settings, predicate, is_negated } = step;
         let routes_by_field = settings.get("route.by.field").is_some_and(|name| !name.is_empty());
         let transform = match plugin.class().rsplit('.').next().unwrap_or_default() {
             "EventRouter" => None,
@@ -128,17 +131,7 @@ impl Router {
             name if name.ends_with("Router") || name == "Filter" => Some(plugin.create(&settings)?),
             _ => return Ok(None),
         };
-        let predicate = settings.get("predicate").and_then(|alias| {
-            let (class, settings) = plugin_settings(config, &format!("predicates.{alias}."));
-            Some(PredicatePlugin::find(&class)?.create(&settings))
-        });
-        Ok(Some(Router {
-            transform,
-            predicate: predicate.transpose()?,
-            is_negated: settings
-                .get("negate")
-                .is_some_and(|text| text.eq_ignore_ascii_case("true")),
-        }))
+        Ok(Some(Router { transform, predicate, is_negated }))
     }
 
     /// Returns `None` if the answer depends on more than the record's topic.
@@ -165,15 +158,6 @@ pub fn own_positions(records: &[ConnectRecord]) -> Result<Vec<RecordPosition>, C
     };
     let positions: Option<_> = records.iter().map(position).collect();
     positions.ok_or_else(|| ConnectError::connect("a record has no offset"))
-}
-
-/// Returns the class and settings of a transform or predicate.
-fn plugin_settings(config: &Properties, prefix: &str) -> (String, Properties) {
-    let mut settings: Properties = config
-        .iter()
-        .filter_map(|(name, value)| Some((name.strip_prefix(prefix)?.to_owned(), value.clone())))
-        .collect();
-    (settings.remove("type").unwrap_or_default(), settings)
 }
 
 #[cfg(test)]

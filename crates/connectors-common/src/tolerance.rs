@@ -34,6 +34,11 @@ impl Tolerance {
         Self { is_tolerant: value(ERRORS_TOLERANCE) == Some("all"), setting: ERRORS_TOLERANCE }
     }
 
+    /// Returns true if the task continues after such a value.
+    pub fn is_tolerant(&self) -> bool {
+        self.is_tolerant
+    }
+
     /// Reports that the caller leaves out `what`, such as `a value of public.orders.total`.
     /// Warnings are counted by `what`, so a position belongs in `error`.
     ///

@@ -251,6 +251,15 @@ pub(crate) async fn publication(
     }))
 }
 
+/// Returns true if the server has a standby that can have logical slots of its own, as it can since
+/// PostgreSQL 16. The primary does not list those slots.
+pub(crate) async fn has_decoding_standby(connection: &mut Connection) -> Result<bool, PgError> {
+    let sql = "SELECT current_setting('server_version_num')::int >= 160000 AND EXISTS (\
+               SELECT FROM pg_replication_slots WHERE slot_type = 'physical' UNION ALL \
+               SELECT FROM pg_stat_replication JOIN pg_stat_activity USING (pid) WHERE datid IS NULL)";
+    Ok(value(connection, sql).await? == "t")
+}
+
 /// Returns true if `slot` exists and every other slot is known not to use the publication. Only the
 /// command of an active slot shows its publications.
 pub(crate) async fn is_only_reader(

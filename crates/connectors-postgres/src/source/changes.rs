@@ -18,6 +18,7 @@ use super::pgoutput::{self, Lsn, Message, Relation, ReplicationMessage, Tuple};
 use super::position::{DuplicateFilter, Position};
 use super::reader::{Batch, Reader, connect};
 use super::restore;
+use super::rows::Table;
 use super::streamed::{StreamedTable, fetch_toast_values, is_deleted, is_same_row};
 use super::types::BinaryMode;
 use crate::connection::{Connection, Purpose};
@@ -475,8 +476,11 @@ impl Reader {
         };
         let position = self.position.clone().unwrap_or_default();
         let position = position.within(transaction.id, transaction.commit_us, lsn, operation);
-        let is_skipped = is_in_snapshot || self.config.cdc.skips(operation);
-        let Some(table) = table.as_ref().filter(|_| !is_skipped) else {
+        // A key change is a delete and a create, so it is not skipped with the updates.
+        let is_wanted = |table: &Table| {
+            !self.config.cdc.skips(operation) || table.changes_key(old.as_deref(), new.as_deref())
+        };
+        let Some(table) = table.as_ref().filter(|table| !is_in_snapshot && is_wanted(table)) else {
             // A chunk is read after the snapshot, so it already reflects any change that the
             // snapshot does.
             if !is_in_snapshot {

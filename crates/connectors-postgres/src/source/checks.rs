@@ -9,7 +9,6 @@
 mod tests;
 
 use ottla_connect_api::ConnectError;
-use ottla_connectors_cdc::envelope::Operation;
 
 use super::config::SourceConfig;
 use super::events::{Column, TableDefinition};
@@ -73,7 +72,7 @@ pub fn table(
     check.access(&table)?;
     if config.streams() {
         check.changes();
-        check.replica_identity(&key)?;
+        check.replica_identity(&table, &key)?;
     }
     Ok((table, check.warnings))
 }
@@ -141,10 +140,13 @@ impl TableCheck<'_> {
         let TableDefinition { schema, name, .. } = &self.facts.definition;
         let warning = |column: &String| {
             let reason = self.omission(column)?;
+            let is_in_snapshots =
+                self.facts.unpublished.contains(column) && !self.facts.generated.contains(column);
+            let effect = if is_in_snapshots { "only snapshots read" } else { "events lack" };
             self.config.cdc.filter.has_column(schema, name, column).then(|| {
                 format!(
-                    "events lack the column {schema}.{name}.{column}, which {reason}; hint: if \
-                     that is intended, add the column to column.exclude.list"
+                    "{effect} the column {schema}.{name}.{column}, which {reason}; hint: if the \
+                     column is not needed, add it to column.exclude.list"
                 )
             })
         };
@@ -202,7 +204,10 @@ impl TableCheck<'_> {
     }
 
     /// Checks that the server sends the key of a deleted row.
-    fn replica_identity(&mut self, key: &[String]) -> Result<(), Problem> {
+    fn replica_identity(&mut self, table: &Table, key: &[String]) -> Result<(), Problem> {
+        if self.facts.omits_updates && self.facts.omits_deletes {
+            return Ok(());
+        }
         let config = self.config;
         // `replica.identity.autoset.values` is applied only after the startup checks have passed.
         if self.stage != Stage::Streaming && config.identity_for(&self.name).is_some() {
@@ -222,7 +227,9 @@ impl TableCheck<'_> {
         let omitted = leaves().find_map(|leaf| {
             key.iter().find(|column| leaf.identity.omits(column)).map(|column| (leaf, column))
         });
-        let Some((leaf, column)) = omitted else { return Ok(()) };
+        let Some((leaf, column)) = omitted.filter(|_| !table.ignores_deletes) else {
+            return Ok(());
+        };
         let message = format!(
             "the replica identity of {} lacks the key column {column}, so deletes and key changes \
              cannot be captured; {}, list the identity's columns in {KEY_SETTING}, or add d to \
@@ -234,7 +241,7 @@ impl TableCheck<'_> {
         // correctly. A connector with an offset or a custom key therefore runs until a delete.
         if self.stage == Stage::FirstStart
             && key == self.facts.definition.key
-            && !config.cdc.skips(Operation::Delete)
+            && !self.facts.omits_deletes
         {
             return Err(Problem::new(KEY_SETTING, message));
         }

@@ -10,6 +10,7 @@ use ottla_connectors_cdc::keys::mode;
 use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 use ottla_connectors_common::placeholders;
 use ottla_connectors_common::tolerance::Tolerance;
+use ottla_connectors_common::transforms::Transforms;
 
 use super::catalog::identifier;
 use super::keys::{self, BY_ROOT};
@@ -47,6 +48,7 @@ pub enum PublicationMode {
 pub struct SourceConfig {
     pub server: Server,
     pub cdc: CdcConfig,
+    pub transforms: Transforms,
     /// The entries of `table.include.list`, without escapes and anchors.
     table_names: Vec<String>,
     /// The policy for a decimal NaN or infinity that null can replace.
@@ -101,6 +103,7 @@ impl SourceConfig {
         Ok(SourceConfig {
             server,
             cdc: CdcConfig::new(&settings, properties, "schema")?,
+            transforms: Transforms::new(properties)?,
             table_names: settings
                 .list("table.include.list")
                 .iter()

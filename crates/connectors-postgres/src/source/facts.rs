@@ -31,6 +31,10 @@ pub struct TableFacts {
     pub hides_rows: bool,
     /// Whether the publication has a `WHERE` clause for the table.
     pub has_row_filter: bool,
+    /// Whether the publication's `publish` option leaves out updates.
+    pub omits_updates: bool,
+    /// Whether the publication's `publish` option leaves out deletes.
+    pub omits_deletes: bool,
     pub leaves: Vec<Leaf>,
 }
 
@@ -128,6 +132,8 @@ fn parse_table(row: &Row) -> Option<TableFacts> {
         unreadable: flagged("unreadable")?,
         hides_rows: flag(table, "hides_rows"),
         has_row_filter: flag(table, "row_filter"),
+        omits_updates: flag(table, "omits_updates"),
+        omits_deletes: flag(table, "omits_deletes"),
         leaves: leaves.map(parse_leaf).collect::<Option<_>>()?,
     })
 }

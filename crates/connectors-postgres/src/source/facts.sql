@@ -5,6 +5,8 @@ SELECT json_build_object(
   'name', requested.table_name,
   'partitioned', c.relkind = 'p',
   'row_filter', to_jsonb(member) ->> 'prqual' IS NOT NULL,
+  'omits_updates', NOT p.pubupdate,
+  'omits_deletes', NOT p.pubdelete,
   'columns', (
     SELECT json_agg(json_build_object(
       'name', a.attname,

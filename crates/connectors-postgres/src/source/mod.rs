@@ -194,7 +194,7 @@ impl SourceTask for PostgresTask {
     }
 
     fn written_out(&self, partition: Json, offset: Json) -> (Json, Json) {
-        (partition, self.lists.expand_offset(offset))
+        (partition, position::bind_witness(self.lists.expand_offset(offset)))
     }
 
     fn acknowledged(

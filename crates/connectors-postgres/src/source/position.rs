@@ -6,6 +6,9 @@ use ottla_connectors_cdc::envelope::Operation;
 use super::pgoutput::Lsn;
 use super::restore::Witness;
 
+/// Field with the [start](Position::start) of the offset that the witness was stored with.
+const WITNESS_FOR: &str = "witness_for";
+
 /// Initial snapshot state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Snapshot {
@@ -58,7 +61,7 @@ impl Position {
                 commit_us: number("witness_usec"),
             })
         };
-        Some(Position {
+        let mut position = Position {
             lsn: record_boundary(lsn("lsn")?),
             transaction: number("txId").unwrap_or(0),
             commit_us: number("ts_usec").unwrap_or(0),
@@ -70,7 +73,12 @@ impl Position {
             snapshot_lsn: lsn("copied"),
             timeline: number("timeline").and_then(|timeline| u32::try_from(timeline).ok()),
             witness: witness(),
-        })
+        };
+        // A user has moved the offset, so the witness no longer describes the WAL before it.
+        if lsn(WITNESS_FOR).is_some_and(|start| start != position.start()) {
+            position.witness = None;
+        }
+        Some(position)
     }
 
     /// Serializes the offset for storage.
@@ -158,6 +166,17 @@ impl Position {
             ..self.clone()
         }
     }
+}
+
+/// Ties the witness of an offset that is about to be committed to the offset's position.
+pub fn bind_witness(mut offset: Json) -> Json {
+    if let Some(position @ Position { witness: Some(_), .. }) = Position::from_json(&offset)
+        && let Json::Object(members) = &mut offset
+    {
+        members.retain(|(name, _)| name != WITNESS_FOR);
+        members.push((WITNESS_FOR.to_owned(), Json::Integer(position.start().0 as i64)));
+    }
+    offset
 }
 
 /// Corrects an LSN that lies one byte past a logical decoding message, as earlier versions stored

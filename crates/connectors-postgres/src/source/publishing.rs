@@ -138,7 +138,9 @@ impl Reader {
         let name = &config.publication;
         let tables = to_sql(&surplus);
         let sql = format!("ALTER PUBLICATION {} DROP TABLE {tables}", identifier(name));
-        let reason = if catalog::is_only_reader(queries, &config.slot, name).await? {
+        let reason = if catalog::has_decoding_standby(queries).await? {
+            "a connector on a standby may use the publication".to_owned()
+        } else if catalog::is_only_reader(queries, &config.slot, name).await? {
             match queries.query(&sql).await {
                 Ok(_) => {
                     tracing::info!(publication = name, tables, "tables removed from publication");

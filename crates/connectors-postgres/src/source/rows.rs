@@ -21,6 +21,8 @@ use super::types::{ColumnConverter, PgTypes};
 /// A table's event builder and column converters.
 pub struct Table {
     pub events: TableEvents,
+    /// Whether deletes lack a key column, but would not reach a topic anyway.
+    pub ignores_deletes: bool,
     columns: Vec<ReadColumn>,
     placeholder: String,
     tolerance: Tolerance,
@@ -86,8 +88,11 @@ impl Table {
             });
         }
         let source = Arc::new(source_schema());
+        let events = TableEvents::new(&config.cdc, schema, name, described, key, source)?;
+        let lacks_key = columns.iter().any(|column| column.is_key && !column.is_in_identity);
         Ok(Table {
-            events: TableEvents::new(&config.cdc, schema, name, described, key, source)?,
+            ignores_deletes: lacks_key && drops_deletes(&events, &columns, config),
+            events,
             columns,
             placeholder: config.placeholder.clone(),
             tolerance: config.cdc.tolerance,
@@ -98,6 +103,17 @@ impl Table {
     /// Returns true if events need the column's values.
     pub fn has_column(&self, name: &str) -> bool {
         self.columns.iter().any(|column| column.name == name)
+    }
+
+    /// Returns true if the server has sent an old and a new key that differ.
+    pub fn changes_key(&self, old: Option<&[Cell]>, new: Option<&[Cell]>) -> bool {
+        let (Some(old), Some(new)) = (old, new) else { return false };
+        let mut key = self.columns.iter().filter(|column| column.is_key);
+        self.unknown_key_column(old).is_none()
+            && key.any(|column| match new.get(column.cell) {
+                Some(Cell::Unchanged) => false,
+                cell => cell != old.get(column.cell),
+            })
     }
 
     /// Returns the records for a change or for a snapshot's row, or no records if it is skipped.
@@ -114,7 +130,7 @@ impl Table {
     ) -> Result<Vec<ConnectRecord>, ConnectError> {
         let before = match old.map(|old| (old, self.unknown_key_column(old))) {
             Some((old, None)) => self.old_row(old)?,
-            Some((_, Some(column))) if new.is_none() => {
+            Some((_, Some(column))) if new.is_none() && !self.ignores_deletes => {
                 self.skip_delete(column)?;
                 None
             }
@@ -231,6 +247,15 @@ impl Table {
     }
 }
 
+/// Returns true if deletes are skipped, or if a transform such as the outbox router drops them.
+fn drops_deletes(events: &TableEvents, columns: &[ReadColumn], config: &SourceConfig) -> bool {
+    let row = columns.iter().map(|column| column.kind.filler()).collect();
+    let source = Source::default().value(events.source_schema(), &events.schema, &events.name);
+    let samples = events.records(Operation::Delete, Some(row), None, source, 0);
+    config.cdc.skips(Operation::Delete)
+        || samples.into_iter().all(|record| config.transforms.drops(record))
+}
+
 #[cfg(test)]
 mod tests {
     use ottla_connect_api::data::Struct;
@@ -280,6 +305,27 @@ mod tests {
             assert_eq!(count(&table, "- a", Some("? b")), None);
         }
         assert_eq!(count(&table(&facts("id:text?", "id"), &[]), "-", None), Some(2));
+    }
+
+    #[test]
+    fn a_delete_that_the_transforms_drop_needs_no_key() {
+        let mut facts = facts("id:text aggregate:text", "aggregate");
+        facts.leaves[0].identity = ReplicaIdentity::Columns(names("id"));
+        let router = "io.debezium.transforms.outbox.EventRouter";
+        for (class, topic, expected) in [
+            (router, "p.public.t", Some(0)),
+            (router, "p.public.other", None),
+            ("io.debezium.transforms.ExtractNewRecordState", "p.public.t", None),
+        ] {
+            let settings = [
+                ("transforms", "t"),
+                ("transforms.t.type", class),
+                ("transforms.t.predicate", "p"),
+                ("predicates.p.type", "TopicNameMatches"),
+                ("predicates.p.pattern", topic),
+            ];
+            assert_eq!(count(&table(&facts, &settings), "1 -", None), expected, "{class} {topic}");
+        }
     }
 
     #[test]

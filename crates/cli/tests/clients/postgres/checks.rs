@@ -125,6 +125,39 @@ async fn migrations_of_tables_with_full_replica_identity_do_not_stop_the_stream(
     worker.stop();
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_operations_that_reach_a_topic_need_their_keys() {
+    let Some(database) = Database::start() else { return };
+    let node = Node::start();
+    let directory = TempDir::new().expect("temp dir is created");
+    let sql = |statements: &str| database.query("postgres", statements);
+    sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1); \
+         CREATE TABLE outbox (id int PRIMARY KEY, aggregateid int NOT NULL UNIQUE); \
+         ALTER TABLE outbox REPLICA IDENTITY USING INDEX outbox_aggregateid_key; \
+         INSERT INTO outbox VALUES (1, 1); \
+         CREATE PUBLICATION inserts FOR ALL TABLES WITH (publish = 'insert')");
+    let worker = Worker::start(&node, directory.path(), &[], &[]);
+    let config = json(&database.source("postgres", "publication.name=inserts"));
+    let path = "/connector-plugins/PostgresConnector/config/validate";
+    assert!(worker.send("PUT", path, Some(&config)).1.contains(r#""error_count":0"#));
+
+    let settings = "skipped.operations=u\nsnapshot.include.collection.list=public.t\n\
+        transforms=r\ntransforms.r.type=io.debezium.transforms.outbox.EventRouter\n\
+        transforms.r.predicate=p\npredicates=p\npredicates.p.pattern=.*outbox\n\
+        predicates.p.type=org.apache.kafka.connect.transforms.predicates.TopicNameMatches";
+    put(&worker, &database.source("postgres", settings));
+    let mut consumer = events(&node);
+    let mut records = Vec::new();
+    read(&mut consumer, &mut records, 1).await;
+    // The key change is a delete, a tombstone and a create.
+    sql("DELETE FROM outbox; UPDATE t SET n = 1; UPDATE t SET id = 2");
+    read(&mut consumer, &mut records, 4).await;
+    assert!(records[3].value_str().expect("an event").contains(r#""after":{"id":2,"n":1}"#));
+    let status = worker.wait_for_states("source", "RUNNING,RUNNING");
+    assert!(!status.contains("message"), "{status}");
+    worker.stop();
+}
+
 #[test]
 fn a_filtered_publication_is_watched_and_follows_the_filters() {
     let Some(database) = Database::start() else { return };
@@ -145,8 +178,13 @@ fn a_filtered_publication_is_watched_and_follows_the_filters() {
          ALTER TABLE visits REPLICA IDENTITY FULL; \
          ALTER PUBLICATION dbz_publication SET TABLE a (id) WHERE (id > 0), visits; \
          ALTER PUBLICATION dbz_publication SET (publish = 'insert, update')");
-    let expected =
-        ["not include public.b", "public.c is unlogged", "public.a.n", "row filter", "DELETE"];
+    let expected = [
+        "not include public.b",
+        "public.c is unlogged",
+        "only snapshots read the column public.a.n",
+        "row filter",
+        "DELETE",
+    ];
     wait_for_status(&worker, |status| {
         expected.iter().all(|part| status.contains(part)) && !status.contains("replica identity")
     });
@@ -157,6 +195,12 @@ fn a_filtered_publication_is_watched_and_follows_the_filters() {
     wait_for_status(&worker, |status| status.contains("another connector may use"));
     assert_eq!(published(), "a\nvisits");
     sql("SELECT pg_drop_replication_slot('other')");
+    if sql("SELECT current_setting('server_version_num')::int >= 160000") == "t" {
+        sql("SELECT pg_create_physical_replication_slot('standby')");
+        put(&worker, &source("table.include.list=public.visits"));
+        wait_for_status(&worker, |status| status.contains("a connector on a standby"));
+        sql("SELECT pg_drop_replication_slot('standby')");
+    }
     put(&worker, &source("table.include.list=public.b"));
     wait(|| (published() == "b").then_some(()));
     worker.stop();

@@ -229,6 +229,20 @@ async fn offsets_survive_messages_and_crashes_but_not_a_restore() {
     let worker = start(&database, "");
     database.query("postgres", "INSERT INTO t VALUES (6)");
     keys_until(&mut consumer, &mut records, 6).await;
+
+    // An offset that a user moves past a transaction does not indicate a restore.
+    worker.send("PUT", "/connectors/source/stop", None);
+    worker.wait_for_states("source", "STOPPED");
+    database.query("postgres", "INSERT INTO t VALUES (7)");
+    let end = database.query("postgres", "SELECT pg_current_wal_lsn() - '0/0'");
+    let offsets = worker.send("GET", "/connectors/source/offsets", None).1;
+    let (before, after) = offsets.split_once(r#""lsn_commit":"#).expect("a commit");
+    let moved =
+        format!(r#"{before}"lsn_commit":{end}{}"#, after.trim_start_matches(char::is_numeric));
+    assert_eq!(worker.send("PATCH", "/connectors/source/offsets", Some(&moved)).0, 200);
+    worker.send("PUT", "/connectors/source/resume", None);
+    database.query("postgres", "INSERT INTO t VALUES (8)");
+    assert!(!keys_until(&mut consumer, &mut records, 8).await.contains(&7));
     worker.stop();
 }
 

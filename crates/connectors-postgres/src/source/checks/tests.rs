@@ -34,12 +34,16 @@ fn a_key_outside_the_replica_identity_rejects_only_a_new_connector() {
     for (setting, count) in [
         ((KEY_SETTING, "public.t:code"), 0),
         ((KEY_SETTING, "public.t:note"), 1),
-        (("skipped.operations", "d"), 1),
+        (("skipped.operations", "d"), 0),
         (("snapshot.mode", "INITIAL_ONLY"), 0),
         (("replica.identity.autoset.values", "public.t:FULL"), 0),
     ] {
         assert_eq!(warnings(&facts, &[setting], Stage::FirstStart), Some(count), "{setting:?}");
     }
+    facts.omits_deletes = true;
+    assert_eq!(warnings(&facts, &[], Stage::FirstStart), Some(1));
+    facts.omits_updates = true;
+    assert_eq!(warnings(&facts, &[], Stage::FirstStart), Some(0));
 }
 
 #[test]
