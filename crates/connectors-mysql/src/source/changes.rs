@@ -271,16 +271,8 @@ impl Reader {
         statement: Statement,
         sql: &str,
     ) -> Result<(), ConnectError> {
-        for name in statement.tables_with_unlogged_rows() {
-            if self.config.has_table(&self.catalog.folded(name)) {
-                self.report_skipped(
-                    &format!("unlogged rows of {name}"),
-                    &format!(
-                        "a partition or tablespace operation has added rows to table {name} or \
-                     removed rows from it without logging them, so these changes have no events"
-                    ),
-                );
-            }
+        if !origin.transaction.is_excluded {
+            self.unlogged_rows(&statement)?;
         }
         let changes = match statement {
             Statement::Truncate(name) => return self.truncate(origin, &name),
@@ -308,6 +300,23 @@ impl Reader {
             changes.iter().for_each(|change| self.add_schema_event(change, &source));
             self.position.event = index.map_or(0, |index| index + 1);
             self.position.row = 0;
+        }
+        Ok(())
+    }
+
+    /// Handles partition and tablespace operations, whose rows are not logged.
+    fn unlogged_rows(&self, statement: &Statement) -> Result<(), ConnectError> {
+        let tables = statement.tables_with_unlogged_rows().into_iter();
+        for name in tables.filter(|name| self.config.has_table(&self.catalog.folded(name))) {
+            let message = format!(
+                "a partition or tablespace operation has added rows to table {name} or removed \
+                 rows from it without logging them, so these changes have no events"
+            );
+            if statement.truncates_partition() && self.config.cdc.skips(Operation::Truncate) {
+                self.report_skipped(&format!("unlogged rows of {name}"), &message);
+            } else {
+                self.skip_unreadable(ConnectError::connect(message))?;
+            }
         }
         Ok(())
     }

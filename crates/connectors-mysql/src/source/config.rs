@@ -92,10 +92,12 @@ impl SourceConfig {
     ) -> Result<SourceConfig, ConnectError> {
         let settings = keys::definition().parse(properties)?;
         let names = |key: &str| NamePatterns::new(key, &settings.list(key).join(","));
+        let cdc = CdcConfig::new(&settings, properties, "database")?;
+        let allows_substitutes = cdc.tolerance.is_tolerant();
         Ok(SourceConfig {
             connector,
             server: server(&settings, properties)?,
-            cdc: CdcConfig::new(&settings, properties, "database")?,
+            cdc,
             initial_statements: statements(&settings.string("database.initial.statements")),
             server_id: settings.number("database.server.id").unwrap_or(1) as u32,
             history: history(&settings, properties),
@@ -119,6 +121,7 @@ impl SourceConfig {
                 _ => Locking::Minimal,
             },
             modes: Modes {
+                allows_substitutes,
                 decimal: DecimalMode::from_settings(&settings),
                 time: TimeMode::from_settings(&settings),
                 binary: BinaryMode::from_settings(&settings),

@@ -3,6 +3,10 @@
 //! A table that changes without being logged looks like an idle table, and only a new snapshot
 //! repairs its topic, so the task fails. A table that replication does not reach still matches its
 //! topic and may be written locally, so it only causes a warning.
+//!
+//! The active side of a primary-primary pair is a replica too, but it loses nothing while its peer
+//! is passive. MariaDB's `gtid_slave_pos` reveals the first transaction that the peer sends. The
+//! offset keeps the earlier value, so that a restart does not hide such a transaction.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_warnings as warnings;
@@ -10,10 +14,12 @@ use ottla_connect_warnings as warnings;
 use super::config::{SnapshotMode, SourceConfig};
 use super::definition::{TableName, is_same};
 use super::server::{self, Values};
+use crate::binlog::GtidSet;
 use crate::client::{Connection, Flavor, MySqlError, failed};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name RLIKE \
-    '^(log_(slave|replica)_updates|replicate_.*|gtid_slave_pos|wsrep_on|lower_case_table_names)$'";
+    '^(log_(slave|replica)_updates|replicate_.*|gtid_(slave|binlog)_pos|server_id|read_only|\
+    wsrep_on|lower_case_table_names)$'";
 /// The settings that select what a replica applies.
 const REPLICATION_FILTERS: [&str; 6] = [
     "replicate_do_db",
@@ -34,31 +40,42 @@ pub struct Coverage {
     /// The filters of each replication channel that applies changes.
     applying: Vec<Values>,
     has_stopped_channel: bool,
+    /// Whether the server is known to have received no transactions from its primaries.
+    has_passive_peers: bool,
 }
 
-/// Checks the captured tables once.
+/// Checks the captured tables once. Takes and returns the offset's [`Coverage::replicated`], which
+/// only the offsets of a replica that does not log its changes have.
 ///
 /// # Errors
 /// The changes to a table are not logged, or the server cannot be queried.
-pub async fn check(queries: &mut Connection, config: &SourceConfig) -> Result<(), ConnectError> {
+pub async fn check(
+    queries: &mut Connection,
+    config: &SourceConfig,
+    previous: Option<&str>,
+) -> Result<Option<String>, ConnectError> {
     if config.snapshot_mode == SnapshotMode::InitialOnly {
-        return Ok(());
+        return Ok(None);
     }
     let action = "cannot check what the server logs";
-    let coverage = Coverage::read(queries, None).await.map_err(failed(action))?;
+    let coverage = Coverage::read(queries, previous).await.map_err(failed(action))?;
     let mut tables = Vec::new();
     if coverage.depends_on_tables() {
         tables = server::tables(queries).await.map_err(failed(action))?;
         tables.retain(|name| config.has_table(name));
     }
-    coverage.check(&tables)
+    coverage.check(&tables)?;
+    let is_watched = coverage.has_passive_peers
+        && !coverage.logs_replicated_changes()
+        && (previous.is_some() || !coverage.applying.is_empty());
+    Ok(is_watched.then(|| coverage.replicated()))
 }
 
 impl Coverage {
-    /// Queries the server. `previous` reveals replication that ran only between two checks.
+    /// Queries the server. `previous` is what it had [replicated](Self::replicated) at the last check.
     pub async fn read(
         queries: &mut Connection,
-        previous: Option<&Coverage>,
+        previous: Option<&str>,
     ) -> Result<Coverage, MySqlError> {
         let variables = server::by_name(queries, VARIABLES).await?;
         let log = if_permitted(server::log_status(queries).await)?;
@@ -72,18 +89,45 @@ impl Coverage {
             .iter()
             .any(|channel| !is_running(channel, "io") || !is_running(channel, "sql"));
         applying.retain(|channel| is_running(channel, "sql"));
-        // MariaDB hides its channels from most users, but shows the filters as variables.
-        if applying.is_empty() && queries.flavor() == Flavor::MariaDb {
-            let applied = value(&variables, "gtid_slave_pos");
-            let has_applied = !applied.is_empty()
-                && previous.is_some_and(|previous| {
-                    value(&previous.variables, "gtid_slave_pos") != applied
-                });
-            if has_applied || server::is_replica(queries).await? {
-                applying.push(variables.clone());
+        let mut coverage =
+            Coverage { variables, log, applying, has_stopped_channel, has_passive_peers: false };
+        if queries.flavor() == Flavor::MariaDb {
+            let has_received = previous.map(|previous| coverage.has_received_since(previous));
+            coverage.has_passive_peers = match has_received {
+                Some(has_received) => !has_received,
+                None => coverage.may_be_the_writer()?,
+            };
+            // MariaDB hides its channels from most users, but shows the filters as variables.
+            if coverage.applying.is_empty()
+                && (has_received == Some(true) || server::is_replica(queries).await?)
+            {
+                coverage.applying.push(coverage.variables.clone());
             }
         }
-        Ok(Coverage { variables, log, applying, has_stopped_channel })
+        Ok(coverage)
+    }
+
+    /// Returns the last GTID that MariaDB has received in each domain. The server's own
+    /// transactions, which a peer may send back, are left out.
+    pub fn replicated(&self) -> String {
+        let own = format!("-{}-", value(&self.variables, "server_id"));
+        let gtids = value(&self.variables, "gtid_slave_pos").split(',');
+        gtids.filter(|gtid| !gtid.contains(&own)).collect::<Vec<_>>().join(",")
+    }
+
+    fn has_received_since(&self, previous: &str) -> bool {
+        self.replicated()
+            .split_terminator(',')
+            .any(|gtid| previous.split(',').all(|known| known != gtid))
+    }
+
+    /// Returns false if the server is read-only, or if its last transaction came from a primary.
+    fn may_be_the_writer(&self) -> Result<bool, MySqlError> {
+        let logged = GtidSet::parse(value(&self.variables, "gtid_binlog_pos"))?;
+        let mut received = GtidSet::parse(&self.replicated())?;
+        // Transactions of different domains have no order.
+        received.retain(|domain| logged.is_empty() || logged.has_domain(domain));
+        Ok(value(&self.variables, "read_only") == "OFF" && logged.contains_all(&received))
     }
 
     /// Returns false if every table would pass the [check](Self::check).
@@ -112,15 +156,23 @@ impl Coverage {
                  connector. {REPAIR}"
             )));
         }
-        if !self.logs_replicated_changes()
-            && let Some(table) = tables.iter().find(|table| self.is_replicated(table))
-        {
+        let unlogged = tables
+            .iter()
+            .find(|table| !self.logs_replicated_changes() && self.is_replicated(table));
+        if let Some(table) = unlogged.filter(|_| !self.has_passive_peers) {
             return Err(ConnectError::connect(format!(
                 "the server is a replica that does not log the changes it applies to table \
                  {table}; hint: enable log_slave_updates (log_replica_updates on MySQL), or \
                  connect to the primary. {REPAIR}"
             )));
         }
+        set_warning(
+            "unlogged replication",
+            unlogged.map(|_| {
+                "the server does not log the changes that it replicates, so the task fails when one \
+                 arrives; hint: enable log_slave_updates"
+            }),
+        );
         self.update_warnings(tables);
         Ok(())
     }
@@ -284,6 +336,24 @@ mod tests {
             assert_eq!(coverage.check(&tables).is_err(), is_replicated, "{filters}");
             coverage.variables = values("log_replica_updates=ON");
             assert!(coverage.check(&tables).is_ok());
+        }
+    }
+
+    #[test]
+    fn only_transactions_of_other_servers_make_a_peer_active() {
+        for (variables, may_be_the_writer, has_received) in [
+            ("", true, false),
+            ("read_only=ON", false, false),
+            ("gtid_slave_pos=0-2-5", false, false),
+            ("gtid_slave_pos=0-2-5 gtid_binlog_pos=0-1-6", true, false),
+            ("gtid_slave_pos=0-2-5,1-1-3 gtid_binlog_pos=1-1-3", true, false),
+            ("gtid_slave_pos=0-1-6 gtid_binlog_pos=0-1-6", true, false),
+            ("gtid_slave_pos=0-2-7 gtid_binlog_pos=0-1-6", false, true),
+        ] {
+            let all = values(&format!("server_id=1 read_only=OFF {variables}"));
+            let coverage = Coverage { variables: all, ..Coverage::default() };
+            assert_eq!(coverage.may_be_the_writer().unwrap(), may_be_the_writer, "{variables}");
+            assert_eq!(coverage.has_received_since("0-2-5"), has_received, "{variables}");
         }
     }
 }

@@ -151,6 +151,7 @@ impl Table {
             });
             columns.push(ReadColumn { name: column.name.clone(), index, kind });
         }
+        warn_about_defaults(name, &columns);
         let source = Arc::clone(&sources.schema);
         let events = TableEvents::new(&config.cdc, database, table, described, &key, source)?;
         let mut uncertain_labels = labels::uncertain(definition);
@@ -243,6 +244,21 @@ impl Table {
         ));
         self.unreadable.skip(&format!("a row of {schema}.{name}"), error)
     }
+}
+
+fn warn_about_defaults(table: &TableName, columns: &[ReadColumn]) {
+    let affected = columns.iter().filter(|column| column.kind.lacks_default);
+    let names: Vec<_> = affected.map(|column| column.name.as_str()).collect();
+    set_warning(
+        &format!("defaults of {table}"),
+        (!names.is_empty()).then(|| {
+            format!(
+                "the schemas of table {table} have no default for {}, because the declared default \
+                 cannot be converted",
+                names.join(", ")
+            )
+        }),
+    );
 }
 
 /// Returns the record key columns, and warns if the table's own key allows duplicates.
@@ -347,5 +363,19 @@ mod tests {
             event(&wrapping, "a BIGINT UNSIGNED", &["18446744073709551615"]),
             "null Struct{a=-1}"
         );
+    }
+
+    #[test]
+    fn substitutes_that_look_like_real_values_need_the_tolerance() {
+        for (column, text, substitute) in [
+            ("a DATE NOT NULL", "0000-00-00", "0"),
+            ("a DATETIME NOT NULL", "0000-00-00 00:00:00", "0"),
+            ("a BOOLEAN", "2", "true"),
+        ] {
+            assert!(event(&[], column, &[text]).starts_with("cannot convert"), "{column}");
+            let tolerated = event(&[("errors.tolerance", "all")], column, &[text]);
+            assert_eq!(tolerated, format!("null Struct{{a={substitute}}}"));
+        }
+        assert_eq!(event(&[], "a DATE", &["0000-00-00"]), "null Struct{}");
     }
 }

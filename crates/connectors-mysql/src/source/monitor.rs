@@ -35,13 +35,13 @@ pub struct Monitor {
 }
 
 impl Monitor {
-    pub fn start(config: Arc<SourceConfig>) -> Monitor {
+    pub fn start(config: Arc<SourceConfig>, replicated: Option<String>) -> Monitor {
         let (sender, changed) = mpsc::unbounded_channel();
         let checker = Checker {
             config,
             changed,
             queries: None,
-            coverage: None,
+            replicated,
             tables: Vec::new(),
             listed_at: None,
             inspected: BTreeSet::new(),
@@ -70,7 +70,8 @@ struct Checker {
     /// Emptied before each check, even if the server is unreachable.
     changed: mpsc::UnboundedReceiver<TableName>,
     queries: Option<Connection>,
-    coverage: Option<Coverage>,
+    /// [`Coverage::replicated`] at the last check.
+    replicated: Option<String>,
     /// The captured tables, sorted by name.
     tables: Vec<TableName>,
     listed_at: Option<Instant>,
@@ -90,7 +91,8 @@ impl Checker {
             match self.query().await {
                 Ok(coverage) => {
                     warnings::resolve(CHECKING);
-                    if let Err(error) = self.coverage.insert(coverage).check(&self.tables) {
+                    self.replicated = Some(coverage.replicated());
+                    if let Err(error) = coverage.check(&self.tables) {
                         return error;
                     }
                 }
@@ -113,7 +115,7 @@ impl Checker {
             self.inspect_tables(&mut queries).await.map_err(failed("cannot read the tables"))?;
             self.listed_at = Some(Instant::now());
         }
-        let coverage = Coverage::read(&mut queries, self.coverage.as_ref())
+        let coverage = Coverage::read(&mut queries, self.replicated.as_deref())
             .await
             .map_err(failed("cannot read the replication status"))?;
         self.queries = Some(queries);

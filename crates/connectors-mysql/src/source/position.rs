@@ -21,6 +21,8 @@ pub struct Position {
     /// The MySQL server whose log `file` and `pos` refer to, if it has no GTIDs. Debezium's offsets
     /// lack it.
     pub server_uuid: Option<String>,
+    /// The last GTIDs that a MariaDB server has received from its peers, if it does not log them.
+    pub replicated: Option<String>,
     /// The transaction that `event` and `row` refer to. Debezium's offsets lack it.
     pub gtid: Option<Gtid>,
     /// Whether `event` counts MariaDB's annotations, which the server sends only with
@@ -63,6 +65,7 @@ impl Position {
                 .and_then(Json::as_str)
                 .filter(is_uuid)
                 .map(str::to_owned),
+            replicated: offset.get("replicated").and_then(Json::as_str).map(str::to_owned),
             has_annotations: is_set("annotations"),
             event: number("event")?,
             row: number("row")?,
@@ -96,6 +99,9 @@ impl Position {
         }
         if let Some(gtid) = &self.gtid {
             let _ = write!(head, r#","gtid":"{gtid}""#);
+        }
+        if let Some(gtids) = &self.replicated {
+            let _ = write!(head, r#","replicated":{}"#, Json::from(gtids.as_str()));
         }
         if self.has_annotations {
             head.push_str(r#","annotations":true"#);

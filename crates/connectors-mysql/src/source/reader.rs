@@ -124,11 +124,10 @@ impl Reader {
         match mode {
             SnapshotMode::Never if self.position.is_snapshotting => {
                 let oldest = server::oldest(&mut queries).await;
-                self.position = oldest.map_err(failed("cannot list the binary logs"))?;
+                let oldest = oldest.map_err(failed("cannot list the binary logs"))?;
+                self.position = Position { replicated: self.position.replicated.take(), ..oldest };
             }
-            _ if self.position.is_snapshotting
-                || (mode == SnapshotMode::Always && !self.has_snapshot) =>
-            {
+            _ if self.needs_snapshot() => {
                 self.snapshot(&mut queries).await?;
                 self.has_snapshot = true;
             }
@@ -160,7 +159,15 @@ impl Reader {
                  connector has none",
             ));
         }
-        coverage::check(queries, &self.config).await
+        // A snapshot includes whatever the server has replicated so far.
+        let previous = self.position.replicated.as_deref().filter(|_| !self.needs_snapshot());
+        self.position.replicated = coverage::check(queries, &self.config, previous).await?;
+        Ok(())
+    }
+
+    fn needs_snapshot(&self) -> bool {
+        self.position.is_snapshotting
+            || (self.config.snapshot_mode == SnapshotMode::Always && !self.has_snapshot)
     }
 
     pub(super) fn forget_definitions(&mut self) {

@@ -41,6 +41,7 @@ impl Reader {
             locks.close().await;
         }
         if self.server_info.is_mariadb {
+            position.replicated.clone_from(&self.position.replicated);
             position.gtids = server::gtids_at(queries, &position).await.map_err(begin_failed())?;
         }
         if self.config.snapshot_mode != SnapshotMode::InitialOnly {

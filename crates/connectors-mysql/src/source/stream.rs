@@ -61,7 +61,8 @@ impl Reader {
         let first = stream.next().await.map_err(|error| self.interrupted(error))?;
         self.apply(&mut log, first).await?;
         reading_resumed();
-        let mut monitor = Monitor::start(Arc::clone(&self.config));
+        let mut monitor =
+            Monitor::start(Arc::clone(&self.config), self.position.replicated.clone());
         let interval = self.config.cdc.heartbeat_interval;
         let mut next_heartbeat = interval.map(|time| Instant::now() + time);
         loop {

@@ -27,6 +27,8 @@ pub struct Modes {
     pub time: TimeMode,
     pub binary: BinaryMode,
     pub unsigned: UnsignedMode,
+    /// Whether a required zero date may become 1970-01-01, and any nonzero `BOOLEAN` true.
+    pub allows_substitutes: bool,
 }
 
 /// `bigint.unsigned.handling.mode`.
@@ -45,6 +47,9 @@ pub struct ColumnConverter {
     pub schema: Arc<Schema>,
     form: Conversion,
     wraps_unsigned: bool,
+    allows_substitutes: bool,
+    /// Whether the schema lacks the column's default because it cannot be converted.
+    pub lacks_default: bool,
     /// The column's qualified name, and whether a substituted value has been reported. `None` while
     /// the column's default is converted.
     substitution: Option<(String, Once)>,
@@ -106,9 +111,20 @@ impl ColumnConverter {
         };
         let schema = Arc::new(Schema { optional: column.is_optional, ..schema });
         let wraps_unsigned = modes.unsigned == UnsignedMode::Wrapping;
-        let mut kind = ColumnConverter { schema, form, wraps_unsigned, substitution: None };
-        let default = column.default.as_deref().and_then(|text| kind.default(text));
-        Arc::make_mut(&mut kind.schema).default = default;
+        let mut kind = ColumnConverter {
+            schema,
+            form,
+            wraps_unsigned,
+            allows_substitutes: true,
+            lacks_default: column.has_encoded_default,
+            substitution: None,
+        };
+        if let Some(text) = &column.default {
+            let default = kind.default(text);
+            kind.lacks_default = default.is_none();
+            Arc::make_mut(&mut kind.schema).default = default.filter(|value| !value.is_null());
+        }
+        kind.allows_substitutes = modes.allows_substitutes;
         kind.substitution = Some((format!("{table}.{}", column.name), Once::new()));
         Ok(kind)
     }
@@ -118,6 +134,14 @@ impl ColumnConverter {
         match self.form {
             Conversion::Integer { is_unsigned: true } if self.schema.kind == SchemaType::Int64 => {
                 "values of 2^63 and above need bigint.unsigned.handling.mode=precise"
+            }
+            Conversion::Boolean => {
+                "a BOOLEAN other than 0 and 1 becomes true only if errors are tolerated"
+            }
+            Conversion::Date(_) | Conversion::DateTime(_)
+                if !self.schema.optional && !self.allows_substitutes =>
+            {
+                "the date does not exist, and a zero date becomes 1970-01-01 only if errors are tolerated"
             }
             Conversion::Date(_) | Conversion::DateTime(_) => "the date does not exist",
             Conversion::Time(Unit::Connect) => {

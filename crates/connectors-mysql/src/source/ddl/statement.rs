@@ -95,13 +95,19 @@ impl Statement {
         }
     }
 
+    /// Returns true if the statement discards all rows of a partition or tablespace.
+    pub fn truncates_partition(&self) -> bool {
+        let Statement::AlterTable { clauses: Ok(clauses), .. } = self else { return false };
+        matches!(clauses.first(), Some(Clause::UnloggedRows { is_truncation: true, .. }))
+    }
+
     /// Returns the tables whose rows the statement changes without logging row events.
     pub fn tables_with_unlogged_rows(&self) -> Vec<&TableName> {
         let Statement::AlterTable { name, clauses: Ok(clauses), .. } = self else {
             return Vec::new();
         };
         match clauses.first() {
-            Some(Clause::UnloggedRows { other_table }) => {
+            Some(Clause::UnloggedRows { other_table, .. }) => {
                 [name].into_iter().chain(other_table).collect()
             }
             _ => Vec::new(),
@@ -284,7 +290,9 @@ impl Parser<'_> {
         cursor.eat("IF EXISTS");
         let name = self.table()?;
         if self.cursor.is_at(&UNLOGGED_ROWS) {
-            let clauses = Ok(vec![Clause::UnloggedRows { other_table: self.other_table() }]);
+            let is_truncation = self.cursor.is_at(&["TRUNCATE", "DROP", "DISCARD"]);
+            let other_table = self.other_table();
+            let clauses = Ok(vec![Clause::UnloggedRows { other_table, is_truncation }]);
             return Some(Statement::AlterTable { name, to: None, clauses });
         }
         let mut to = None;

@@ -56,6 +56,8 @@ pub enum Clause {
     /// An operation on partitions or tablespaces that adds or removes rows, possibly also in a second table.
     UnloggedRows {
         other_table: Option<TableName>,
+        /// Whether the operation only discards rows.
+        is_truncation: bool,
     },
 }
 

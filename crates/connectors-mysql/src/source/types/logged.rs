@@ -17,7 +17,7 @@ impl ColumnConverter {
         let string = |text: String| Some(Value::String(text));
         match (&self.form, cell) {
             (_, Cell::Null) => Some(Value::Null),
-            (Conversion::Boolean, Cell::Integer { signed, .. }) => Some(self.boolean(signed)),
+            (Conversion::Boolean, Cell::Integer { signed, .. }) => self.boolean(signed),
             (Conversion::Integer { is_unsigned }, Cell::Integer { signed, unsigned }) => {
                 if *is_unsigned {
                     self.unsigned(unsigned)
@@ -43,7 +43,7 @@ impl ColumnConverter {
             (Conversion::Bits(len), Cell::Bits(bits)) => {
                 Some(Value::Bytes(Bytes::copy_from_slice(bits.to_le_bytes().get(..*len)?)))
             }
-            (Conversion::Date(unit), Cell::Date(Date::ZERO)) => Some(self.zero_date(unit.date(0)?)),
+            (Conversion::Date(unit), Cell::Date(Date::ZERO)) => self.zero_date(unit.date(0)?),
             (Conversion::Date(unit), Cell::Date(date)) if date.exists() => {
                 unit.date(date.days()?.into())
             }
@@ -57,10 +57,10 @@ impl ColumnConverter {
                 Some(unit.timestamp(time.epoch_us()?))
             }
             (Conversion::DateTime(unit), Cell::DateTime(time)) if time.date == Date::ZERO => {
-                Some(self.zero_date(unit.timestamp(0)))
+                self.zero_date(unit.timestamp(0))
             }
             (Conversion::Timestamp(_), Cell::Timestamp(0)) => {
-                Some(self.zero_date(Value::String(zoned(0, 0))))
+                self.zero_date(Value::String(zoned(0, 0)))
             }
             (Conversion::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
             (Conversion::Enum(_), Cell::Enum(0)) => string(String::new()),
@@ -114,20 +114,27 @@ impl ColumnConverter {
         Some(Value::String(text))
     }
 
-    fn zero_date(&self, epoch: Value) -> Value {
+    fn zero_date(&self, epoch: Value) -> Option<Value> {
         if self.schema.optional {
             self.report_substitution("zero dates, which are null in events");
-            return Value::Null;
+            return Some(Value::Null);
+        }
+        // The server itself stores a zero `TIMESTAMP` as the epoch, which is not otherwise valid.
+        if !self.allows_substitutes && !matches!(self.form, Conversion::Timestamp(_)) {
+            return None;
         }
         self.report_substitution("zero dates, which are 1970-01-01 in events");
-        epoch
+        Some(epoch)
     }
 
-    pub(super) fn boolean(&self, number: i64) -> Value {
+    pub(super) fn boolean(&self, number: i64) -> Option<Value> {
         if !matches!(number, 0 | 1) {
+            if !self.allows_substitutes {
+                return None;
+            }
             self.report_substitution("BOOLEAN values other than 0 and 1, which are true in events");
         }
-        Value::Boolean(number != 0)
+        Some(Value::Boolean(number != 0))
     }
 
     pub(super) fn unsigned(&self, number: u64) -> Option<Value> {

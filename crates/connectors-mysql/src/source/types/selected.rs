@@ -30,7 +30,7 @@ impl ColumnConverter {
             Conversion::Text(_) | Conversion::Enum(_) | Conversion::Set(_) => {
                 return Some(Value::String(from_utf8(text).ok()?.to_owned()));
             }
-            Conversion::Boolean => return Some(self.boolean(number(text)?)),
+            Conversion::Boolean => return self.boolean(number(text)?),
             Conversion::Integer { is_unsigned: false } => return self.integer(number(text)?),
             Conversion::Integer { .. } => return self.unsigned(number(text)?),
             Conversion::Float => return Some(self.float(number(text)?)),
@@ -59,20 +59,25 @@ impl ColumnConverter {
         self.convert_cell(cell)
     }
 
-    /// Converts a column default, if it can be represented in events.
+    /// Converts a column default. Returns null for a type whose schemas have no defaults, and `None`
+    /// if the default cannot be represented.
     pub(super) fn default(&self, text: &str) -> Option<Value> {
         let digits = match text.to_ascii_lowercase().as_str() {
             "true" => "1",
             "false" => "0",
             _ => text.trim(),
         };
-        let value = match self.form {
+        match self.form {
             Conversion::Text(_)
             | Conversion::Enum(_)
             | Conversion::Set(_)
             | Conversion::Binary(..) => self.convert_text(text.as_bytes()),
-            Conversion::Json | Conversion::Geometry { .. } | Conversion::Vector => None,
-            Conversion::Uuid | Conversion::Inet4 | Conversion::Inet6 => None,
+            Conversion::Json
+            | Conversion::Geometry { .. }
+            | Conversion::Vector
+            | Conversion::Uuid
+            | Conversion::Inet4
+            | Conversion::Inet6 => Some(Value::Null),
             Conversion::Bits(_) => {
                 self.convert_cell(Cell::Bits(u64::from_str_radix(digits, 2).ok()?))
             }
@@ -80,8 +85,7 @@ impl ColumnConverter {
                 self.convert_text(format!("{digits} 00:00:00").as_bytes())
             }
             _ => self.convert_text(digits.as_bytes()),
-        };
-        value.filter(|value| !value.is_null())
+        }
     }
 }
 

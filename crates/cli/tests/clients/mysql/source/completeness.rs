@@ -178,14 +178,50 @@ async fn only_the_commit_of_a_two_phase_alter_is_applied() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn task_fails_when_its_server_becomes_a_replica_that_does_not_log() {
+async fn lost_defaults_and_truncations_are_warnings_but_unlogged_rows_fail_the_task() {
     let Some(database) = Database::mariadb(&[]) else { return };
     let pipeline = Pipeline::start(database);
+    let Pipeline { worker, node, database, .. } = &pipeline;
     pipeline.configure(&[]);
-    Events::new(&pipeline.node, "srv.").ids_until(&pipeline.worker, 1).await;
-    pipeline.database.sql(&format!(
-        "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}; START SLAVE SQL_THREAD",
-        pipeline.database.port()
-    ));
-    assert_fails(&pipeline.worker, "srv", &["log_slave_updates"]);
+    Events::new(node, "srv.").ids_until(worker, 1).await;
+    database.sql(
+        "ALTER TABLE t ADD day DATE DEFAULT '2024-00-00', ADD zero DATE DEFAULT '0000-00-00',
+           ADD code BINARY(1) DEFAULT 0xff;
+         CREATE TABLE staged LIKE t; INSERT INTO staged VALUES (2, 0, NULL, NULL, NULL);
+         ALTER TABLE t PARTITION BY HASH (id); ALTER TABLE t TRUNCATE PARTITION p0",
+    );
+    pipeline.wait_for_warning("no default for day, code, because");
+    pipeline.wait_for_warning("without logging them");
+    database.sql("ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE staged");
+    assert_fails(worker, "srv", &["added rows to table inventory.t"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_replica_that_does_not_log_is_captured_until_its_peer_writes() {
+    let Some(database) = Database::mariadb(&[]) else { return };
+    let Some(peer) = Database::mariadb(&["--server-id=2", "--log-slave-updates"]) else { return };
+    for (replica, primary) in [(&database, &peer), (&peer, &database)] {
+        primary.sql("RESET MASTER");
+        replica.sql(&format!(
+            "CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_PORT = {}, MASTER_USER = 'debezium',
+               MASTER_PASSWORD = 'dbz'; START SLAVE",
+            primary.port()
+        ));
+    }
+    let pipeline = Pipeline::start(database);
+    let Pipeline { worker, node, database, .. } = &pipeline;
+    pipeline.configure(&[]);
+    let mut events = Events::new(node, "srv.");
+    events.ids_until(worker, 1).await;
+    database.sql("INSERT INTO t VALUES (2, 0)");
+    events.ids_until(worker, 2).await;
+    wait(|| peer.try_sql("SELECT COUNT(*) FROM t").ok().filter(|count| count == "2"));
+    pipeline.wait_for_warning("fails when one arrives");
+    assert_eq!(pipeline.validate(&[]), "");
+
+    peer.sql("STOP SLAVE; INSERT INTO t VALUES (3, 0)");
+    assert_fails(worker, "srv", &["log_slave_updates"]);
+    // Only the offset shows the gap once the server has written again.
+    database.sql("INSERT INTO t VALUES (4, 0)");
+    wait(|| pipeline.validate(&[]).contains("log_slave_updates").then_some(()));
 }
