@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 import kinds
 import literals
 import mysql_tables
+from cases import MARKERS
 from differences import ABSENT, Difference
 from replay import is_placeholder
 from rules import Rule, rule
@@ -75,6 +76,12 @@ def float_digits(d: Difference) -> bool:
     return d.agree(lambda value: kinds.float32(float(value)))
 
 
+@rule(SOURCES, f"{VALUE}|{SCHEMA}/@default", "text|varchar.*")
+def split_characters(d: Difference) -> bool:
+    """Debezium truncates a string between the halves of a surrogate pair, which is not valid Unicode."""
+    return d.column in d.case.masked and re.sub(r"[\ud800-\udbff]$", "", d.debezium) == d.ottla
+
+
 # The PostgreSQL source
 
 
@@ -116,13 +123,15 @@ def snapshot_position(d: Difference) -> bool:
 def first_sequence(d: Difference) -> bool:
     """Until the first commit after a snapshot, Ottla's previous commit is the snapshot's position. Debezium's is null."""
     previous, position = json.loads(d.ottla)
-    return json.loads(d.debezium) == [None, position] and int(previous) <= int(position)
+    is_first_change = d.topic == MARKERS and d.event.value["payload"]["after"]["id"] == 1
+    return is_first_change and json.loads(d.debezium) == [None, position] and int(previous) <= int(position)
 
 
-@rule(POSTGRES_SOURCE, "event")
-def skipped_key_changes(d: Difference) -> bool:
-    """With `skipped.operations=u`, Ottla skips every update. Debezium still reports an update that changes the key."""
-    return d.case.skips("u") and d.ottla == ABSENT and not d.event.headers.keys().isdisjoint(["__debezium.oldkey", "__debezium.newkey"])
+@rule(POSTGRES_SOURCE, "value/source/sequence")
+def idle_sequence(d: Difference) -> bool:
+    """An idle Ottla task advances its offset so that the server can discard WAL. That position counts as a commit."""
+    expected, found = json.loads(d.debezium), json.loads(d.ottla)
+    return found[1] == expected[1] and int(found[0]) > int(expected[0])
 
 
 @rule(POSTGRES_SOURCE, "value/source/ts_.s")
@@ -277,10 +286,12 @@ def binary_defaults(d: Difference) -> bool:
     return decode_binary(d, d.ottla).rstrip(b"\0") == bytes.fromhex(d.case.defaults[d.column][2:-1]).rstrip(b"\0")
 
 
-@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "(var)?char.*")
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", r"(var)?char.*|binary\(4\)")
 def hexadecimal_defaults(d: Difference) -> bool:
-    """The server prints a default with emoji in hexadecimal. Debezium takes the digits for text, and Ottla has no default."""
-    return d.ottla == ABSENT and "👍" in d.case.defaults[d.column] and bool(re.fullmatch("[0-9A-F]+", d.debezium))
+    """Debezium takes the digits of a hexadecimal default for the value. Ottla has no default, and the task has a warning."""
+    text = decode_binary(d, d.debezium).decode() if d.type == "binary(4)" else d.debezium
+    is_hexadecimal = d.type == "binary(4)" or "👍" in d.case.defaults[d.column]
+    return d.ottla == ABSENT and is_hexadecimal and bool(re.fullmatch(r"[0-9A-Fa-f]*\x00*", text))
 
 
 # The JDBC sink

@@ -29,6 +29,12 @@ class Event:
     def operation(self) -> str:
         return self.identity[0]
 
+    @property
+    def sequence(self) -> list[int]:
+        """Returns the positions by which consumers can order PostgreSQL's row changes. Other events have none."""
+        text = self.operation in ("c", "u", "d") and self.value["payload"]["source"]["sequence"]
+        return [int(position) for position in json.loads(text)] if text else []
+
     def tree(self) -> dict:
         """Returns everything that is compared, with the fields of each schema addressed by name."""
         tree = {"topic": self.topic, "headers": self.headers}

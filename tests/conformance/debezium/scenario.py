@@ -156,4 +156,5 @@ class Scenario:
                 capture.worker.stop_connector(self.case.name)
                 capture.worker.delete(self.case.name)
                 self.configure(side)
-            self.catch_up()
+                # Ottla removes no tables from its publication while the other slot is inactive.
+                self.catch_up()

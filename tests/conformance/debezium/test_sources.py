@@ -50,6 +50,9 @@ def check_events(scenario: Scenario, report: Report) -> None:
     for topic, events in ottla.items():
         if not scenario.was_killed and len(first_deliveries(events)) < len(events):
             report.fail(f"{topic} has duplicate events, although the worker was not killed")
+        sequences = [event.sequence for event in events if event.sequence]
+        if not scenario.was_killed and sequences != sorted(sequences):
+            report.fail(f"the sequences of {topic} decrease")
     if not case.skips("u") and not case.skips("d"):
         for table in scenario.captured:
             report.totals["replayed tables"] += 1
