@@ -109,7 +109,21 @@ impl Partition {
         }
         // A failed read must not wake the waiters, or a waiting request would keep waking itself.
         // They are woken if the error takes the partition offline.
-        let mut fetched = state.find(request, fetch, |error| self.report(error))?;
+        let found = state.find(request, fetch, |error| self.report(error));
+        // A leader that has stood down may name this follower as its successor, without knowing
+        // that it has lost records. A consumer would trust the response and reset its position.
+        let rejects_position = matches!(
+            found,
+            Err(ErrorCode::OffsetOutOfRange) | Ok(FetchResult { diverging: Some(_), .. })
+        );
+        let broker_id = self.identity.broker_id;
+        if rejects_position
+            && !state.leadership.is_leader(broker_id)
+            && !state.leadership.is_in_sync(broker_id)
+        {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let mut fetched = found?;
         if let Some(replica) = fetch.replica
             && fetched.diverging.is_none()
         {
@@ -225,8 +239,37 @@ mod tests {
     use ottla_world::memory::Faults;
 
     use super::*;
-    use crate::fixture::{Fixture, append, batch};
+    use crate::fixture::{BROKER, Fixture, append, batch};
     use crate::waiters::{Waiter, WakeCondition};
+
+    const SECOND_RECORD: PartitionRequest = PartitionRequest {
+        fetch_offset: 1,
+        log_start_offset: -1,
+        bytes_max: 1000,
+        current_leader_epoch: None,
+        last_fetched_epoch: None,
+    };
+    const CONSUMER: Fetch = Fetch {
+        replica: None,
+        replica_epoch: BrokerEpoch::NONE,
+        only_from_leader: false,
+        isolation: Isolation::HighWatermark,
+        bytes_left: 1000,
+        min_one_batch: true,
+    };
+
+    #[tokio::test]
+    async fn follower_outside_the_isr_does_not_reset_a_consumer() {
+        let cases: [(&[i32], _); 2] =
+            [(&[BROKER, 2], ErrorCode::OffsetOutOfRange), (&[2], ErrorCode::NotLeaderOrFollower)];
+        for (isr, expected) in cases {
+            let mut fixture = Fixture::new();
+            let id = fixture.create_replicated("a", 1, &[], &[BROKER, 2], isr);
+            fixture.move_leadership(id, 2);
+            let fetched = fixture.partition("a", 0).fetch(&SECOND_RECORD, &CONSUMER);
+            assert_eq!(fetched.err(), Some(expected));
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn failed_read_does_not_wake_waiting_requests() {
@@ -241,22 +284,10 @@ mod tests {
         let _registration = partition.waiters().register(&waiter, WakeCondition::Bytes);
         fixture.disk.set_faults(Faults { read_error_one_in: 1, ..Faults::default() });
 
-        let request = PartitionRequest {
-            fetch_offset: 1,
-            log_start_offset: -1,
-            bytes_max: 1000,
-            current_leader_epoch: None,
-            last_fetched_epoch: None,
-        };
-        let fetch = Fetch {
-            replica: None,
-            replica_epoch: BrokerEpoch::NONE,
-            only_from_leader: true,
-            isolation: Isolation::HighWatermark,
-            bytes_left: 1000,
-            min_one_batch: true,
-        };
-        assert_eq!(partition.fetch(&request, &fetch).err(), Some(ErrorCode::KafkaStorageError));
+        assert_eq!(
+            partition.fetch(&SECOND_RECORD, &CONSUMER).err(),
+            Some(ErrorCode::KafkaStorageError)
+        );
         assert!(tokio::time::timeout(Duration::from_secs(1), waiter.woken()).await.is_err());
     }
 }
