@@ -66,7 +66,7 @@ impl Partition {
         let checkpointed_start = state.checkpointed_start;
         let log = Self::follower_log(&mut state, leader_epoch)?;
         let log_start = log.log_start_offset();
-        let durable_start = if log.log_start_is_within_segment() {
+        let durable_start = if log.log_start_needs_checkpoint() {
             log_start.min(checkpointed_start)
         } else {
             log_start
