@@ -60,6 +60,7 @@ impl Filter<'_> {
         };
         let keeps_empty = self.enter_epoch(batch)
             || self.is_last_of_producer(batch)
+            || self.may_be_retried(batch)
             || batch.next_offset() == self.high_watermark;
         if is_aborted && !keeps_empty {
             return Ok(FilterOutcome::Dropped);
@@ -92,6 +93,15 @@ impl Filter<'_> {
         let safe = self.last_safe.get(&batch.producer_id);
         safe.is_some_and(|last| last.last_offset == batch.last_offset())
             || self.last_batches.get(&batch.producer_id).is_some_and(is_last)
+    }
+
+    /// Returns true for a batch that an idempotent producer may still have in flight. It is
+    /// retained, even if empty, so that a restarted or new replica recognizes the retry. Otherwise,
+    /// the producer would bump its epoch and write all of its unacknowledged batches again. A
+    /// transaction is compacted only after it has ended, so none of its batches is in flight.
+    fn may_be_retried(&self, batch: &BatchView<'_>) -> bool {
+        let from = self.last_batches.get(&batch.producer_id).and_then(|last| last.retriable_from);
+        !batch.is_transactional() && from.is_some_and(|from| batch.last_offset() >= from)
     }
 
     fn filter_records(

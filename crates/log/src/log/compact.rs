@@ -89,6 +89,10 @@ impl Log {
             aborted.extend(segment.aborted()?);
         }
         aborted.retain(|range: &AbortedRange| range.first_offset < bound);
+        if let Some(end) = self.producers.unread_end() {
+            // The cleaner must know every batch that a producer may retry.
+            self.read_back_producers(end)?;
+        }
         let lease = Arc::new(());
         self.compaction_lease = Arc::downgrade(&lease);
         Ok(Compaction {

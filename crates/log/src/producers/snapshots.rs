@@ -137,6 +137,11 @@ impl Producers {
         })
     }
 
+    /// Returns the offset of the loaded snapshot until the batches before it have been read.
+    pub(crate) fn unread_end(&self) -> Option<i64> {
+        self.unread_before
+    }
+
     /// Returns an empty state for a replay starting at `offset`.
     pub(crate) fn empty_at(&self, offset: i64) -> Producers {
         let disk = Arc::clone(&self.disk);

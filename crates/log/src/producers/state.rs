@@ -351,6 +351,7 @@ impl Producers {
         let last = |producer: &Producer| LastBatch {
             producer_epoch: producer.epoch,
             last_offset: producer.last().map(|batch| batch.last_offset),
+            retriable_from: producer.earlier().next().map(|batch| batch.last_offset),
             is_safe: producer.newest_offset < safe_end,
         };
         self.producers
@@ -366,6 +367,8 @@ pub(crate) struct LastBatch {
     pub(crate) producer_epoch: ProducerEpoch,
     /// Last offset of its last data batch, if known.
     pub(crate) last_offset: Option<i64>,
+    /// Last offset of the oldest batch that may be in flight together with that batch.
+    pub(crate) retriable_from: Option<i64>,
     /// True if the batch is on disk and committed, so that it survives any crash or truncation.
     pub(crate) is_safe: bool,
 }

@@ -122,6 +122,38 @@ fn latest(records: &[ReadRecord]) -> BTreeMap<String, (i64, Option<String>)> {
 }
 
 #[test]
+fn retries_of_compacted_batches_are_recognized_after_restarts() {
+    let produced = |base_sequence| {
+        let options = BatchOptions {
+            producer_id: 1,
+            producer_epoch: 0,
+            base_sequence,
+            ..BatchOptions::default()
+        };
+        batch(options, &[pair("key", Some("value"))])
+    };
+    let disk = disk(1);
+    let restart = |mut log: Log| {
+        let end = log.close(NOW).unwrap();
+        let mut log = open(&disk, true, end);
+        log.update_high_watermark(end).unwrap();
+        log
+    };
+    let mut log = open(&disk, true, 0);
+    for sequence in 0..8 {
+        append(&mut log, AppendOrigin::Client, produced(sequence));
+    }
+    log.roll(NOW).unwrap();
+    let mut log = restart(log);
+    compact(&mut log, NOW).unwrap();
+    let mut log = restart(log);
+    for sequence in 3..8 {
+        assert_eq!(append(&mut log, AppendOrigin::Client, produced(sequence)), i64::from(sequence));
+    }
+    assert_eq!(records(&log).len(), 1);
+}
+
+#[test]
 fn replica_of_a_compacted_log_learns_where_each_epoch_starts() {
     let mut log = open(&disk(1), false, 0);
     for epoch in [1, 2, 4] {

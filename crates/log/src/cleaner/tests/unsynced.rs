@@ -150,8 +150,11 @@ fn last_synced_batch_stays_while_a_later_one_is_unsynced() {
     log.truncate_to(recovery_point, NOW).unwrap();
     let left = log.active_producers();
     assert_eq!((left[0].producer_epoch.0, left[0].last_sequence), (0, 0));
-    // Once the later batches are on disk, the earlier batch is no longer needed.
-    append(&mut log, AppendOrigin::Client, produced(0, 1, false, &[pair("b", Some("z"))]));
+    // Once five later batches are on disk, the earlier batch is no longer needed.
+    for sequence in 1..=5 {
+        let records = produced(0, sequence, false, &[pair("b", Some("z"))]);
+        append(&mut log, AppendOrigin::Client, records);
+    }
     compact(&mut log, NOW).expect("something to compact");
     assert_eq!(counts(&log)[0], (1, 1));
 }
