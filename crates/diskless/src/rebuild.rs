@@ -212,9 +212,6 @@ impl LogStore {
                     log.truncate_to(end, self.now_ms())?;
                     log.append_as_follower(missing, LeaderEpoch(i32::MAX), self.now_ms())?;
                 }
-                if log.needs_flush_before_roll() {
-                    log.flush(self.now_ms())?;
-                }
                 Ok(())
             })?;
         }

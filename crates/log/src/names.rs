@@ -70,6 +70,8 @@ pub(crate) const SWAP_SUFFIX: &str = ".swap";
 
 /// Appended to the name of an offset index to mark a segment whose indexes are being rebuilt.
 pub(crate) const REBUILDING_SUFFIX: &str = ".rebuilding";
+/// Appended to the name of a closed segment to mark it until it has been synced.
+pub(crate) const UNSYNCED_SUFFIX: &str = ".unsynced";
 /// Appended to the name of a segment for the file that keeps its damaged bytes.
 pub(crate) const DAMAGED_SUFFIX: &str = ".damaged";
 

@@ -487,7 +487,6 @@ impl Log {
             let location = LogPosition { position, bytes: batch.header.size() as u64 };
             self.recent.push(batch.header.base_offset, batch.header.last_offset(), location);
             position += location.bytes;
-            self.unsynced.bytes += location.bytes;
             if let Some(aborted) = self.producers.apply(&batch.header, batch.marker) {
                 self.active_mut().append_aborted(aborted)?;
             }

@@ -65,6 +65,7 @@ impl Log {
             let detail = format!("a segment at {base_offset} would overlap others");
             return Err(Error::corrupt(&self.directory, detail));
         }
+        self.mark_unsynced_segment(base_offset)?;
         if self.has_prefix_guarantee {
             self.sync_for_prefix_guarantee()?;
         }

@@ -1,5 +1,5 @@
 //! The `Log` struct and its simple accessors.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
@@ -66,6 +66,8 @@ pub struct Log {
     pub(super) is_directory_durable: bool,
     /// Set by [`Log::enable_prefix_guarantee`].
     pub(super) has_prefix_guarantee: bool,
+    /// Base offsets of the segments that have a `.log.unsynced` marker.
+    pub(super) unsynced_segments: BTreeSet<i64>,
     pub(super) wal_state: Option<WalState>,
     /// The directory's inventory, held until this log is added to it.
     pub(super) inventory: Option<Arc<Inventory>>,

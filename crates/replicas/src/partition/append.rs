@@ -400,7 +400,6 @@ impl PartitionState {
         self.log.as_ref().is_some_and(|log| {
             // Flush closed segments promptly to keep crash recovery short.
             log.has_closed_unflushed()
-                || log.needs_flush_before_roll()
                 || log.waits_for_flush()
                 || (flush_messages < i64::MAX
                     && log.log_end_offset() - log.recovery_point() >= flush_messages)

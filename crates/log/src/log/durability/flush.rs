@@ -17,8 +17,6 @@ use crate::segment::{FileName, LazyFile};
 /// Changes that may not be on disk.
 #[derive(Clone, Debug, Default)]
 pub(in crate::log) struct UnsyncedChanges {
-    /// Record bytes written since the last flush began.
-    pub(in crate::log) bytes: u64,
     /// True if the log's directory has unsynced entries.
     pub(in crate::log) names: bool,
     /// True if files were deleted, which a crash could undo. A clean shutdown syncs the deletions.
@@ -53,7 +51,6 @@ impl UnsyncedChanges {
             taken.ended_from = min_offset([taken.ended_from, before.ended_from]);
         }
         self.in_progress = Some(Box::new(taken.clone()));
-        self.bytes = 0;
         self.flushes += 1;
         taken
     }
@@ -153,8 +150,7 @@ impl Log {
         unflushed > 0
             && (unflushed >= self.config.flush_messages
                 || now_ms.saturating_sub(self.last_flush_ms) >= self.config.flush_ms
-                || self.has_closed_unflushed()
-                || self.needs_flush_before_roll())
+                || self.has_closed_unflushed())
     }
 
     /// Returns true if, since the last flush, a segment was rolled or a transaction in a closed

@@ -149,6 +149,7 @@ impl Log {
         // Update the marker first: the cleaner relies on the recovery point, so the marker must not
         // contradict it.
         self.recovery_marker.on_synced(recovery_point)?;
+        self.unmark_synced_segments(flushed_to)?;
         self.recovery_point = flushed_to;
         self.is_directory_durable = true;
         self.recovery_marker.on_checkpointable(recovery_point);

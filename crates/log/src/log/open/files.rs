@@ -14,8 +14,8 @@ use crate::log::Log;
 use crate::log::durability::{RECOVERY_MARKER_FILE, RecoveryMarker};
 use crate::log::truncate::finish_full_truncation;
 use crate::names::{
-    CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, REBUILDING_SUFFIX, SWAP_SUFFIX, parse_directory_name,
-    with_suffix,
+    CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, REBUILDING_SUFFIX, SWAP_SUFFIX, UNSYNCED_SUFFIX,
+    parse_directory_name, with_suffix,
 };
 use crate::segment::{LazyFile, Scan, Segment, SegmentLocation};
 
@@ -30,6 +30,8 @@ pub struct UnopenedLog {
     pub(super) segments: BTreeMap<i64, Box<Segment>>,
     /// Segments with a missing or invalid index.
     pub(super) unindexed: BTreeSet<i64>,
+    /// Segments with a `.log.unsynced` marker.
+    pub(super) unsynced_segments: BTreeSet<i64>,
     pub(super) snapshots: BTreeSet<i64>,
     pub(super) recovery_marker: RecoveryMarker,
     pub(super) is_salvage_requested: bool,
@@ -81,6 +83,7 @@ impl UnopenedLog {
             is_new,
             segments: BTreeMap::new(),
             unindexed: BTreeSet::new(),
+            unsynced_segments: BTreeSet::new(),
             snapshots: BTreeSet::new(),
             recovery_marker,
             is_salvage_requested: names.iter().any(|name| name == SALVAGE_FILE),
@@ -123,6 +126,9 @@ impl UnopenedLog {
                 self.unindexed.insert(base_offset);
             }
         }
+        let markers = names.iter().filter_map(|name| name.strip_suffix(UNSYNCED_SUFFIX));
+        self.unsynced_segments =
+            markers.filter_map(FileKind::parse).map(|(base, _)| base).collect();
         // Bulk loading fills the B-tree's nodes, whereas sequential inserts would leave them half
         // empty.
         self.segments = segments.into_iter().collect();

@@ -64,6 +64,7 @@ impl UnopenedLog {
             is_new,
             segments,
             unindexed,
+            unsynced_segments,
             snapshots,
             recovery_marker,
             is_salvage_requested: _,
@@ -108,6 +109,7 @@ impl UnopenedLog {
             retired: Vec::new(),
             is_directory_durable: options.clean,
             has_prefix_guarantee: false,
+            unsynced_segments,
             wal_state: None,
             inventory: None,
             recovery_marker,
@@ -195,6 +197,7 @@ impl Log {
                 self.recovery_marker.finish_full_truncation()?;
             }
         }
+        self.unmark_synced_segments(self.recovery_point)?;
         // This recovery point may be checkpointed before the first flush.
         self.recovery_marker.on_checkpointable(self.recovery_point());
         // On a full disk nothing was synced, so the marker must stay.
@@ -430,7 +433,8 @@ impl Log {
         if bounds.synced_next_base().is_some() {
             return Ok(false);
         }
-        let is_compacted = self.config.cleanup_policy.compact || base_offset < scope.cleaned_to;
+        let is_compacted = base_offset < scope.cleaned_to
+            || self.config.cleanup_policy.compact && !self.unsynced_segments.contains(&base_offset);
         let end = self.segments[&base_offset].next_offset()?;
         let is_broken = next_base != end && (cut > 0 || !is_compacted);
         if is_broken && end < scope.required_end {

@@ -9,6 +9,7 @@ const SEEDS: u64 = 300;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Kind {
     Plain,
+    CompactedAfterEveryOtherCrash,
     /// With [`Log::ensure_prefix_guarantee`].
     PrefixGuaranteed,
     PrefixGuaranteedCompacted,
@@ -25,7 +26,8 @@ struct Model {
 fn run(seed: u64, kind: Kind) {
     let random = SeededRandom::new(seed);
     let mut disk = crate::fixture::disk(seed);
-    if kind == Kind::Plain {
+    let is_guaranteed = matches!(kind, Kind::PrefixGuaranteed | Kind::PrefixGuaranteedCompacted);
+    if !is_guaranteed {
         disk = disk.with_ordered_directory_ops();
     }
     let mut model = Model { appended: Vec::new(), flushed: 0, checkpointed: 0 };
@@ -35,9 +37,10 @@ fn run(seed: u64, kind: Kind) {
         let mut log = open_with(&disk, |options, config| {
             options.recovery_point = recovery_point;
             config.segment_bytes = 700;
-            config.cleanup_policy.compact = kind == Kind::PrefixGuaranteedCompacted;
+            config.cleanup_policy.compact = kind == Kind::PrefixGuaranteedCompacted
+                || kind == Kind::CompactedAfterEveryOtherCrash && restart % 2 == 1;
         });
-        if kind != Kind::Plain {
+        if is_guaranteed {
             log.ensure_prefix_guarantee().unwrap();
         }
         check(&log, &mut model, seed, restart);
@@ -130,20 +133,8 @@ fn prefix_guarantee_holds_when_directory_changes_are_reordered() {
 }
 
 #[test]
-fn compacted_log_with_prefix_guarantee_bounds_unsynced_bytes() {
-    let mut log = log_with(|config| {
-        config.segment_bytes = 1 << 30;
-        config.segment_index_bytes = 1 << 16;
-        config.cleanup_policy.compact = true;
-    });
-    let records = batch(&[NOW; 10_000]);
-    while log.size() < 20 << 20 {
-        append(&mut log, records.clone());
+fn survivors_are_a_prefix_although_the_cleanup_policy_changes() {
+    for seed in 0..SEEDS {
+        run(seed, Kind::CompactedAfterEveryOtherCrash);
     }
-    assert!(!log.is_flush_due(NOW));
-    log.enable_prefix_guarantee();
-    assert!(log.is_flush_due(NOW));
-    log.flush(NOW).unwrap();
-    append(&mut log, records);
-    assert!(!log.is_flush_due(NOW));
 }

@@ -1,0 +1,43 @@
+//! The `.log.unsynced` markers, which let recovery tell a lost tail from compaction.
+//!
+//! A power failure can lose the last batches of a closed segment and keep the next segment.
+//! Compaction leaves the same kind of gap. Neither the cleanup policy nor the checkpoints show
+//! which it was, because the policy can change and the checkpoints lag. A segment that is closed
+//! before it is synced therefore has an empty marker file until the next flush. The cleaner takes
+//! only flushed segments, and syncs the directory before it replaces them.
+use std::path::PathBuf;
+
+use ottla_world::OpenMode;
+
+use crate::error::{Error, Result};
+use crate::log::Log;
+use crate::names::{FileKind, UNSYNCED_SUFFIX, with_suffix};
+
+impl Log {
+    /// Marks the active segment if it has unsynced records that end at `next_base`.
+    pub(in crate::log) fn mark_unsynced_segment(&mut self, next_base: i64) -> Result<()> {
+        if self.recovery_point >= next_base || self.records_end != next_base {
+            return Ok(());
+        }
+        let base_offset = self.active().base_offset();
+        let path = self.unsynced_marker_path(base_offset);
+        self.unsynced_segments.insert(base_offset);
+        self.disk.open(&path, OpenMode::Create).map(drop).map_err(Error::io("create", &path))
+    }
+
+    /// Removes the markers of all segments except the closed ones that end after `recovery_point`.
+    pub(in crate::log) fn unmark_synced_segments(&mut self, recovery_point: i64) -> Result<()> {
+        let unsynced = self.floor_base(recovery_point)..self.active().base_offset();
+        while let Some(base_offset) =
+            self.unsynced_segments.iter().copied().find(|base| !unsynced.contains(base))
+        {
+            self.remove_file(&self.unsynced_marker_path(base_offset))?;
+            self.unsynced_segments.remove(&base_offset);
+        }
+        Ok(())
+    }
+
+    fn unsynced_marker_path(&self, base_offset: i64) -> PathBuf {
+        with_suffix(&FileKind::Records.path(&self.directory, base_offset), UNSYNCED_SUFFIX)
+    }
+}
