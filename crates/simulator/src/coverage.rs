@@ -8,6 +8,10 @@ use crate::scenario::AdminOperation;
 /// A log or log directory could not be opened, and stays offline until the next restart.
 pub(crate) const OFFLINE_AT_STARTUP: &str = "offline at startup";
 
+/// The start of the message about a log that stays offline because its volume is full. This branch
+/// is too rare to be required.
+pub(crate) const NO_SPACE_FOR_REPLAY: &str = "no space to restore records from the write-ahead log";
+
 /// Required branches, each with the start of the message that a node logs there.
 const LOGGED: &[(&str, &str)] = &[
     ("truncation", "truncated the log because it diverges"),
@@ -127,6 +131,8 @@ pub(crate) fn observe_log(message: &str) {
         LOGGED.iter().chain(SELF_MANAGED_LOGGED).find(|(_, start)| message.starts_with(start))
     {
         hit(branch);
+    } else if message.starts_with(NO_SPACE_FOR_REPLAY) {
+        hit(NO_SPACE_FOR_REPLAY);
     }
 }
 

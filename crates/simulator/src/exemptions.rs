@@ -12,7 +12,6 @@ use std::collections::BTreeSet;
 pub(crate) enum Exemption {
     DuplicateAfterDeletion,
     SequenceGapAfterDeletion,
-    EpochBumpInCompactedTopic,
     DeletionWithOfflineReplica,
     FollowerStartsLater,
     OffsetsOfRecreatedTopic,
@@ -24,6 +23,7 @@ pub(crate) enum Exemption {
     FaultWhileTieringEnds,
     ExitWithFaultyDisk,
     RestartAfterFaultyDisk,
+    RestartAfterFullVolume,
     RestartAfterUnregistration,
     DamagedBroker,
     OnlyCandidateSurvives,
@@ -40,10 +40,6 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
     (
         Exemption::SequenceGapAfterDeletion,
         "As in Kafka, a leader that has none of a producer's batches accepts any sequence number.",
-    ),
-    (
-        Exemption::EpochBumpInCompactedTopic,
-        "A new replica of a compacted log knows only the last batch of each producer.",
     ),
     (
         Exemption::DeletionWithOfflineReplica,
@@ -95,6 +91,11 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::RestartAfterFaultyDisk,
         "A log that could not be opened at startup stays offline until the next restart \
          (docs/disks.md).",
+    ),
+    (
+        Exemption::RestartAfterFullVolume,
+        "If a power failure leaves no space to replay the write-ahead log, the node needs a \
+         restart after space has been freed (docs/disks.md).",
     ),
     (
         Exemption::RestartAfterUnregistration,

@@ -56,7 +56,15 @@ impl LogDirectory {
     pub(super) fn restore(&self, opened: Result<Log>, synced_to: i64, now_ms: i64) -> Result<Log> {
         let Some(directory_wal) = self.wal.as_ref() else { return opened };
         let restored = opened.and_then(|mut log| {
-            log.replay(&directory_wal.replay, synced_to, now_ms)?;
+            let replayed = log.replay(&directory_wal.replay, synced_to, now_ms);
+            if replayed.as_ref().is_err_and(Error::is_disk_full) {
+                tracing::error!(
+                    partition = %log.partition(),
+                    "no space to restore records from the write-ahead log, which keeps them; \
+                     hint: free space on the volume, then restart the node"
+                );
+            }
+            replayed?;
             log.attach_wal(Arc::clone(&directory_wal.wal));
             Ok(log)
         });

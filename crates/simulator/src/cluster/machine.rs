@@ -20,7 +20,7 @@ use super::config::server_config;
 use super::damage::{self, FlippedBit};
 use super::process::{Process, Program, Started};
 use super::storage;
-use crate::coverage::{self, OFFLINE_AT_STARTUP};
+use crate::coverage::{self, NO_SPACE_FOR_REPLAY, OFFLINE_AT_STARTUP};
 use crate::exemptions::Exemption;
 use crate::invariants::RunningNode;
 use crate::scenario::{CrashPoint, NodeSpec, Scenario};
@@ -99,6 +99,8 @@ pub(crate) struct Machine {
     disk_fault: Option<DiskFault>,
     /// Whether the current process has had a faulty disk, which entitles it to exit.
     may_fail: bool,
+    /// Whether the current process could not replay its write-ahead log on a full volume.
+    pub lacks_space_for_replay: bool,
     hashed_operations: u64,
 }
 
@@ -138,6 +140,7 @@ impl Machine {
             pending_crash: None,
             disk_fault: None,
             may_fail: false,
+            lacks_space_for_replay: false,
             hashed_operations: 0,
         }
     }
@@ -307,7 +310,9 @@ impl Machine {
             return Ok(());
         };
         let offline_before = coverage::count(OFFLINE_AT_STARTUP);
+        let failed_replays = coverage::count(NO_SPACE_FOR_REPLAY);
         let exit = process.tick();
+        self.lacks_space_for_replay |= coverage::count(NO_SPACE_FOR_REPLAY) > failed_replays;
         self.has_joined |= process.started().is_some();
         let has_offline_log = coverage::count(OFFLINE_AT_STARTUP) > offline_before;
         if Exemption::RestartAfterFaultyDisk.applies_if(self.may_fail && has_offline_log) {
@@ -351,6 +356,7 @@ impl Machine {
         trace::event(format_args!("{} starts", self.host()));
         self.incarnation += 1;
         self.may_fail = false;
+        self.lacks_space_for_replay = false;
         if std::mem::take(&mut self.loses_indexes) {
             self.remove_indexes();
         }

@@ -1,11 +1,13 @@
 //! The phases in which compaction has to make progress: while clients write, and in an idle cluster.
 
+use std::time::Duration;
+
 use super::Simulation;
 use crate::exemptions::Exemption;
 use crate::invariants::{
     PendingCompactions, check_compacted_replicas, check_fully_compacted, has_expired_tombstones,
 };
-use crate::scenario::BULK_TOPIC;
+use crate::scenario::{Action, BULK_TOPIC, NodeFault};
 use crate::world::{self, TICK};
 use crate::{Violation, coverage, trace};
 
@@ -28,6 +30,8 @@ impl Simulation {
         if self.scenario.compacted_topics().is_empty() {
             return Ok(());
         }
+        // As in Kafka, a segment does not roll by age before the timestamp of its first batch.
+        self.run_until(trace::now() + self.largest_clock_lead())?;
         trace::event("compacting all logs");
         self.clients.run(|workloads| async move { workloads.compact_eagerly().await });
         self.wait_for("operations complete", Self::at_rest)?;
@@ -43,7 +47,21 @@ impl Simulation {
                 check_fully_compacted(&simulation.cluster.running(), now_ms)
             })?;
         }
+        // A coordinator writes when the session of a stopped member expires.
+        self.wait_for("cluster recovers", Self::at_rest)?;
         self.compare_compacted_replicas()
+    }
+
+    /// Returns how far any node's clock has been ahead.
+    fn largest_clock_lead(&self) -> Duration {
+        let formation = self.scenario.self_management.iter().flat_map(|it| &it.formation);
+        let leads = formation.chain(&self.scenario.steps).filter_map(|step| match step.action {
+            Action::Node { fault: NodeFault::StepClock { offset_ms }, .. } => {
+                u64::try_from(offset_ms).ok()
+            }
+            _ => None,
+        });
+        Duration::from_millis(leads.max().unwrap_or(0))
     }
 
     fn compare_compacted_replicas(&self) -> Result<(), Violation> {

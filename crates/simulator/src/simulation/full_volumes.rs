@@ -5,6 +5,7 @@ use std::time::Duration;
 use ottla_world::Random as _;
 
 use super::{RECOVERY_TIMEOUT, Simulation};
+use crate::exemptions::Exemption;
 use crate::scenario::AdminOperation;
 use crate::{Violation, coverage, trace};
 
@@ -34,6 +35,11 @@ impl Simulation {
         });
         self.wait_for("full volume can be freed", Self::has_no_full_log)?;
         self.limit_volumes(None);
+        for machine in &mut self.cluster.machines {
+            if Exemption::RestartAfterFullVolume.applies_if(machine.lacks_space_for_replay) {
+                machine.stop(Duration::ZERO);
+            }
+        }
         self.clients.workloads().pause_writes(Duration::ZERO);
         Ok(())
     }

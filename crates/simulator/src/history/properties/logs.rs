@@ -113,9 +113,7 @@ pub fn justified_epoch_bump(model: &Model, topic: &str) -> Result<(), Violation>
             || model.deletable_before(partition) > 0
             || model.logs.get(partition).is_none_or(|log| !log.acknowledged.contains_key(value))
     });
-    if may_have_gap
-        || Exemption::EpochBumpInCompactedTopic.applies_if(model.topics[topic].is_compacted)
-    {
+    if may_have_gap {
         return Ok(());
     }
     let detail = format!("a producer of {topic} bumped its epoch, although no send failed");
