@@ -316,7 +316,7 @@ impl JsonConverter {
                 ));
             }
             (Some(logical::DATE), Value::Date(ms)) => (ms / DAY_MS).into(),
-            (Some(logical::TIME), Value::Date(ms)) if !(0..DAY_MS).contains(ms) => {
+            (Some(logical::TIME), Value::Date(ms)) if !(0..=DAY_MS).contains(ms) => {
                 return Err(ConnectError::data(
                     "Kafka Connect Time type should not have any date fields set to non-zero values.",
                 ));
@@ -743,6 +743,16 @@ mod tests {
         let text = Bytes::from(format!("[{}", "0,".repeat(3_000_000)));
         let error = converter(false).to_value("t", Some(&text)).expect_err("an error");
         assert!(error.message.contains("decodes to more than"), "{}", error.message);
+    }
+
+    #[test]
+    fn a_time_may_be_the_end_of_the_day() {
+        let converts = |ms| {
+            let schema = Some(Arc::new(Schema::logical(logical::TIME, 0)));
+            let value = SchemaAndValue { schema, value: Value::Date(ms) };
+            converter(false).to_bytes("t", &value).is_ok()
+        };
+        assert!(converts(DAY_MS) && !converts(DAY_MS + 1));
     }
 
     #[test]
