@@ -60,6 +60,7 @@ pub struct ColumnConverter {
     form: Conversion,
     /// Name of the type, with domains resolved to their base type.
     name: String,
+    modifier: i32,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -183,7 +184,7 @@ impl ColumnConverter {
                 None => return None,
             }
         };
-        Some(ColumnConverter { schema: Arc::new(schema), form, name })
+        Some(ColumnConverter { schema: Arc::new(schema), form, name, modifier })
     }
 
     /// Returns the same converter for a field with this schema, which its struct values will refer

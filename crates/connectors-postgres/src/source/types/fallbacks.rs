@@ -4,7 +4,7 @@ use bytes::Bytes;
 use ottla_connect_api::data::{SchemaType, Value};
 use ottla_connectors_common::placeholders::Placeholders;
 
-use super::{BinaryMode, ColumnConverter, Conversion};
+use super::{BinaryMode, ColumnConverter, Conversion, numeric};
 use crate::source::geometry;
 
 impl ColumnConverter {
@@ -23,8 +23,13 @@ impl ColumnConverter {
             Conversion::ZonedTimestamp(_) => Value::String("1970-01-01T00:00:00Z".to_owned()),
             Conversion::ZonedTime => Value::String("00:00:00Z".to_owned()),
             Conversion::Array(_) => Value::Array(Vec::new()),
-            Conversion::Decimal(_) | Conversion::VariableDecimal | Conversion::Money(..) => {
+            Conversion::Decimal(_) | Conversion::VariableDecimal => {
                 self.parse("0").unwrap_or(Value::Null)
+            }
+            Conversion::Money(..) => self.parse("0.00").unwrap_or(Value::Null),
+            Conversion::Text if self.name == "numeric" => {
+                let scale = numeric(self.modifier).map_or(0, |(_, scale)| scale.max(0) as usize);
+                Value::String(format!("{:.scale$}", 0.0))
             }
             Conversion::Date(_) => self.parse("1970-01-01").unwrap_or(Value::Null),
             Conversion::Time(_) => self.parse("00:00:00").unwrap_or(Value::Null),
@@ -36,9 +41,8 @@ impl ColumnConverter {
                 texts.into_iter().find_map(|text| self.parse(text)).unwrap_or(Value::Null)
             }
             Conversion::HstoreMap => Value::Map(Vec::new()),
-            Conversion::Text | Conversion::Binary(_) | Conversion::Hstore => {
-                Value::String(String::new())
-            }
+            Conversion::Hstore => Value::String("{}".to_owned()),
+            Conversion::Text | Conversion::Binary(_) => Value::String(String::new()),
         }
     }
 

@@ -98,3 +98,18 @@ fn hstore_becomes_json() {
     assert_eq!(map.entry("a").and_then(Value::as_str), Some("1"));
     assert_eq!(map.entry("b"), Some(&Value::Null));
 }
+
+#[test]
+fn fillers_in_string_form_can_be_parsed() {
+    let modes = Modes { decimal: DecimalMode::String, ..MODES };
+    for (name, modifier, expected) in [
+        ("numeric", (10 << 16 | 3) + 4, "0.000"),
+        ("numeric", -1, "0"),
+        ("money", -1, "0.00"),
+        ("hstore", -1, "{}"),
+    ] {
+        let types = PgTypes::from([(1, PgType { name: name.to_owned(), ..PgType::default() })]);
+        let kind = ColumnConverter::new(&types, 1, modifier, modes).expect("a known type");
+        assert_eq!(kind.filler().as_str(), Some(expected));
+    }
+}
