@@ -82,6 +82,12 @@ def split_characters(d: Difference) -> bool:
     return d.column in d.case.masked and re.sub(r"[\ud800-\udbff]$", "", d.debezium) == d.ottla
 
 
+@rule(SOURCES, f"{SCHEMA}/@default", "varchar.*")
+def masked_defaults(d: Difference) -> bool:
+    """Converters can write a default in place of null, so Ottla masks it like the column's values."""
+    return d.column in d.case.masked and bool(re.fullmatch(r"(?s)\*{3}|.{0,2}|[0-9a-f]{9,}", d.ottla))
+
+
 # The PostgreSQL source
 
 
@@ -215,6 +221,32 @@ def inner_arrays(d: Difference) -> bool:
 def infinite_dates(d: Difference) -> bool:
     """Debezium's numbers for infinite dates result from an overflow. Ottla keeps the numbers that its sinks recognize."""
     return abs(d.debezium) > 2e9 and d.ottla in (2_146_033_979, 2_146_033_980)
+
+
+@rule(POSTGRES_SOURCE, VALUE, "timestamp")
+def infinite_timestamps(d: Difference) -> bool:
+    """Debezium's infinities in milliseconds overflow in a sink that uses microseconds. Ottla's are the limits of that range."""
+    return (d.debezium, d.ottla) in [(9223372036825200000, 2**63 // 1000), (-9223372036832400000, -(2**63) // 1000)]
+
+
+@rule(POSTGRES_SOURCE, VALUE, "numeric")
+def non_finite_strings(d: Difference) -> bool:
+    """Debezium has the names of Java constants. Ottla has the spelling that PostgreSQL and number parsers accept."""
+    return (d.debezium, d.ottla) in [("NAN", "NaN"), ("POSITIVE_INFINITY", "Infinity")]
+
+
+@rule(POSTGRES_SOURCE, VALUE, r"integer\[\]\[\]")
+def skipped_matrices(d: Difference) -> bool:
+    """For a value that it cannot convert, Debezium invents an array of nulls. Ottla writes null and reports it."""
+    return (d.debezium, d.ottla) == ([None, None], None)
+
+
+@rule(POSTGRES_SOURCE, "value/after/COLUMN", "bytea")
+def binary_placeholders(d: Difference) -> bool:
+    """Ottla encodes the placeholder like any binary value. In some modes, Debezium has plain text, or null, which erases the value."""
+    is_lost = d.debezium is None and d.case.settings["binary.handling.mode"] == "base64-url-safe"
+    # After a key change, Ottla has the value itself.
+    return (is_lost or is_placeholder(d.debezium)) and (is_placeholder(d.ottla) or "__debezium.oldkey" in d.event.headers)
 
 
 # The MySQL source

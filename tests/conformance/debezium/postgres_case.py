@@ -43,6 +43,8 @@ class PostgresCase(Case):
         if column.type == MATRIX:
             # A column that is added later may never get a value, so the task's fate would be unknown.
             return column.is_nullable and table not in self.tables
+        if column.type == "bytea" and self.settings["binary.handling.mode"] == "base64-url-safe":
+            return column.is_nullable
         return column.is_nullable or not (column.kind is unreadable and column.type == "numeric")
 
     def draw_table(self, name: str) -> SourceTable:
