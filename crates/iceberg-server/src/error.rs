@@ -41,6 +41,15 @@ pub(crate) const PARTITIONING: JobKind = JobKind {
     grace: Duration::ZERO,
 };
 
+/// Reading the key subject of an upsert table that continues without it. The subject is the topic.
+pub(crate) const KEY_SCHEMAS: JobKind = JobKind {
+    name: "iceberg-key-schemas",
+    summary: "The key schemas of Iceberg upsert tables cannot be read",
+    hint: "Keys are compared as bytes, so a key gets a second row if its schema changes. Check the schema registry, and \
+           let the writer read the subject TOPIC-key.",
+    grace: JobKind::GRACE,
+};
+
 /// An error in a table task. No error is fatal: the failed step is always retried.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Error {

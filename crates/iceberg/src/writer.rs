@@ -69,6 +69,9 @@ use crate::progress::{LastRecord, Progress};
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::SnapshotBuilder;
 
+/// The table property that is set once the topic is known to have key schemas in the registry.
+const KEY_SUBJECT: &str = "ottla.key.subject.found";
+
 /// The number of pending key changes that triggers a commit.
 const PENDING_CHANGES_MAX: usize = 1_000_000;
 
@@ -106,6 +109,7 @@ pub struct Writer {
     rows: RowConverter,
     /// `None` if records are only appended.
     upserts: Option<Upserts>,
+    has_key_subject: bool,
     base: BaseState,
     /// Includes the pending records.
     progress: Progress,
@@ -207,6 +211,7 @@ impl Writer {
             names: NameGenerator::new(&table.location, seed),
             rows: RowConverter::new(columns, &source, legacy_avro_bytes),
             upserts,
+            has_key_subject: table.properties.contains_key(KEY_SUBJECT),
             pending: PendingFiles::new(
                 unpartitioned_id.into(),
                 options.partition_by,
@@ -282,6 +287,17 @@ impl Writer {
     /// reporting it here.
     pub fn add_schema(&mut self, id: SchemaId, schema: Result<ParsedSchema, String>) {
         self.rows.add_schema(id, schema);
+    }
+
+    /// Returns whether this writer or an earlier one has [marked](Self::mark_key_subject) the table.
+    #[must_use]
+    pub fn has_key_subject(&self) -> bool {
+        self.has_key_subject
+    }
+
+    /// Records with the next commit that the topic has key schemas in the registry.
+    pub fn mark_key_subject(&mut self) {
+        self.has_key_subject = true;
     }
 
     /// Provides the versions of the key schema. Keys with these IDs, including the keys in the
@@ -508,6 +524,9 @@ impl Writer {
         properties.insert(LAST_LEGACY_ID.to_owned(), columns.last_legacy_id.to_string());
         let legacy_avro_bytes = self.rows.has_legacy_avro_bytes.to_string();
         properties.insert(LEGACY_AVRO_BYTES.to_owned(), legacy_avro_bytes);
+        if self.has_key_subject {
+            properties.insert(KEY_SUBJECT.to_owned(), "true".to_owned());
+        }
         commit.updates.push(Update::SetProperties { updates: properties });
         if let Some(spec) = spec {
             set_default_spec(&mut commit, table, &spec);

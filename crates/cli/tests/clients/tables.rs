@@ -317,6 +317,35 @@ async fn upserts_follow_keys_whose_schema_and_partition_change() {
     expect(2, 50).await;
     write(3, 20, "long").await;
     expect(3, 40).await;
+    for query in ["", "?permanent=true"] {
+        let request = Request::delete(format!("http://{registry}/subjects/t-key{query}"));
+        let request = request.body(Bytes::new()).expect("the input is valid");
+        let response = HttpClient::default().exchange(request, WAIT_TIMEOUT).await;
+        assert!(response.expect("the server responds").status().is_success());
+    }
+    write(4, 30, "long").await;
+    expect(4, 30).await;
+    let (_, table) = lake.request(&format!("GET {TABLES}/t"), "", "").await;
+    assert_eq!(table["metadata"]["properties"]["ottla.key.subject.found"], "true");
+}
+
+#[tokio::test]
+async fn upserts_with_integer_keys_do_not_need_the_registry() {
+    let [catalog] = free_addresses();
+    let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
+    let registry = silent.local_addr().expect("the socket is bound");
+    let lake = IcebergNode::start(catalog, &[], &format!("schema.registry.url=http://{registry}"));
+    lake.node.create("t", 1).await;
+    let producer =
+        Producer::new(ProducerConfig::new(&lake.node.address)).expect("the config is valid");
+    for (key, value) in [(1_i64 << 24, "1"), (1 << 24, "2"), (1 << 40, "3")] {
+        let record = ProducerRecord::new("t", value).with_key(key.to_be_bytes().to_vec());
+        drop(producer.send(record).await.expect("the record is queued"));
+    }
+    producer.flush().await;
+    lake.alter("t", &[("ottla.iceberg.write.mode", "upsert")]).await;
+    lake.set_mode("t", "raw").await;
+    lake.expect(&[(0, 1, 2), (0, 2, 3)]).await;
 }
 
 #[tokio::test]

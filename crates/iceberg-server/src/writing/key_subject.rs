@@ -1,7 +1,10 @@
 //! Tracks the versions of a topic's key subject, so that an upsert table recognizes a key after its
 //! schema has changed.
+//!
+//! Plain keys, such as integers, can look like any number of schema IDs. Their lookups are therefore
+//! limited, and a table can [continue without an answer](KeySubject::postpone).
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
@@ -12,13 +15,29 @@ use tokio::time::Instant;
 
 use super::schemas;
 
-/// The pause after a lookup that did not find its ID. Plain keys can look like any number of IDs.
-const LOOKUP_BACKOFF: Duration = Duration::from_secs(10);
+/// How long an ID that the subject lacks is not looked up again.
+const MISS_PERIOD: Duration = Duration::from_secs(10);
+/// The maximum number of lookups in that period while the subject has no versions.
+const LOOKUPS_MAX: usize = 10;
+/// The delay of a postponed lookup.
+const POSTPONEMENT: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct KeySubject {
+    /// Includes versions that have since been deleted, because rows may still have their IDs.
     pub versions: HashMap<SchemaId, ParsedSchema>,
-    missed_at: Option<Instant>,
+    /// Whether a lookup has been completed or postponed.
+    pub was_looked_up: bool,
+    misses: Option<Misses>,
+    /// The ID of the postponed lookup, and when it is due.
+    postponed: Option<(SchemaId, Instant)>,
+}
+
+/// The IDs that recent lookups did not find.
+struct Misses {
+    since: Instant,
+    lookups: usize,
+    ids: HashSet<SchemaId>,
 }
 
 impl KeySubject {
@@ -27,14 +46,24 @@ impl KeySubject {
         self.versions.len() > 1
     }
 
-    /// Returns an ID in the keys of these records that is due to be looked up.
-    pub fn unknown_id(&self, records: &[ConsumerRecord]) -> Option<SchemaId> {
-        if self.missed_at.is_some_and(|time| time.elapsed() < LOOKUP_BACKOFF) {
-            return None;
+    /// Returns an ID that is due to be looked up before these records are appended.
+    pub fn unknown_id(&mut self, records: &[ConsumerRecord]) -> Option<SchemaId> {
+        if let Some((id, due_at)) = self.postponed {
+            return (Instant::now() >= due_at).then_some(id);
         }
-        let ids = records.iter().filter_map(|record| SchemaId::split(record.key.as_deref()?));
-        ids.map(|(id, _)| id)
-            .find(|id| matches!(id, SchemaId::Id(1..)) && !self.versions.contains_key(id))
+        self.misses.take_if(|misses| misses.since.elapsed() >= MISS_PERIOD);
+        let mut unknown = key_ids(records).filter(|id| !self.versions.contains_key(id));
+        match &self.misses {
+            None => unknown.next(),
+            Some(misses) if misses.lookups >= LOOKUPS_MAX && self.versions.is_empty() => None,
+            Some(misses) => unknown.find(|id| !misses.ids.contains(id)),
+        }
+    }
+
+    /// Suspends all lookups after the lookup of `id` has failed.
+    pub fn postpone(&mut self, id: SchemaId) {
+        self.was_looked_up = true;
+        self.postponed = Some((id, Instant::now() + POSTPONEMENT));
     }
 
     /// Adds the versions that the subject has gained, after a key with this `id` was read.
@@ -43,10 +72,19 @@ impl KeySubject {
         registry: &RegistryClient,
         topic: &str,
         id: SchemaId,
+        records: &[ConsumerRecord],
     ) -> Result<(), ClientError> {
-        match self.read_versions(registry, &format!("{topic}-key"), id).await {
-            Err(error) if !error.is_not_found() => return Err(error),
-            _ => self.missed_at = (!self.versions.contains_key(&id)).then(Instant::now),
+        found(self.read_versions(registry, &format!("{topic}-key"), id).await)?;
+        self.was_looked_up = true;
+        self.postponed = None;
+        let misses = self.misses.get_or_insert_with(|| Misses {
+            since: Instant::now(),
+            lookups: 0,
+            ids: HashSet::new(),
+        });
+        if misses.lookups < LOOKUPS_MAX {
+            misses.lookups += 1;
+            misses.ids.extend(key_ids(records).filter(|id| !self.versions.contains_key(id)));
         }
         Ok(())
     }
@@ -57,20 +95,17 @@ impl KeySubject {
         subject: &str,
         id: SchemaId,
     ) -> Result<(), ClientError> {
-        // The client caches the latest version, so there may be later ones.
-        let latest = registry.latest(subject).await?.version;
-        // This waits for a registry instance that is behind the producer's.
-        if let Err(error) = registry.record_schema(id, subject).await
-            && !error.is_not_found()
-        {
-            return Err(error);
+        // Soft-deleted versions can follow the latest version.
+        let latest = found(registry.latest(subject).await)?.map_or(0, |latest| latest.version);
+        if latest > 0 {
+            // This waits for a registry instance that is behind the producer's.
+            found(registry.record_schema(id, subject).await)?;
         }
         for number in 1.. {
-            let version = match registry.version(subject, number).await {
-                Ok(version) => version,
-                Err(error) if !error.is_not_found() => return Err(error),
-                Err(_) if number <= latest => continue,
-                Err(_) => break,
+            let version = match found(registry.version(subject, number).await)? {
+                Some(version) => version,
+                None if number <= latest => continue,
+                None => break,
             };
             match schemas::parse(registry, &version.schema).await? {
                 Ok(schema) => {
@@ -87,5 +122,19 @@ impl KeySubject {
             }
         }
         Ok(())
+    }
+}
+
+/// Returns the schema IDs that the keys appear to begin with.
+fn key_ids(records: &[ConsumerRecord]) -> impl Iterator<Item = SchemaId> {
+    let ids = records.iter().filter_map(|record| SchemaId::split(record.key.as_deref()?));
+    ids.map(|(id, _)| id).filter(|id| matches!(id, SchemaId::Id(1..)))
+}
+
+/// Converts "not found" to `None`.
+fn found<T>(result: Result<T, ClientError>) -> Result<Option<T>, ClientError> {
+    match result {
+        Err(error) if error.is_not_found() => Ok(None),
+        other => other.map(Some),
     }
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use ottla_client::ConsumerRecord;
 use ottla_iceberg::maintenance::MaintenanceLimits;
-use ottla_iceberg::{Record, WriteMode};
+use ottla_iceberg::{Mode, Record, WriteMode};
+use ottla_registry_client::ClientError;
 use ottla_supervision::Job;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -19,13 +20,15 @@ use super::reader::TopicReader;
 use super::schedule::Schedule;
 use super::table::Table;
 use super::{Shared, schemas};
-use crate::error::{COMMIT, Error, MAINTENANCE, Outage, PARTITIONING};
+use crate::error::{COMMIT, Error, KEY_SCHEMAS, MAINTENANCE, Outage, PARTITIONING};
 use crate::topics::{LOOKUP_INTERVAL, TableTopic};
 
 /// Time after which a reopened table that has nothing to commit is considered recovered.
 const RECOVERY_TIME: Duration = Duration::from_secs(10);
 /// How long a stopping task keeps appending records it has already fetched.
 const DRAIN_TIME: Duration = Duration::from_secs(2);
+/// How long a table whose keys may be plain waits for the registry.
+const KEY_LOOKUP_TIME: Duration = Duration::from_secs(5);
 
 type Settings = watch::Receiver<TableTopic>;
 
@@ -35,6 +38,7 @@ struct Jobs {
     orphans: Job,
     publication: Job,
     partitioning: Job,
+    key_schemas: Job,
 }
 
 /// A single attempt to write a table, ending at the first error.
@@ -63,6 +67,7 @@ pub(super) async fn run(shared: Arc<Shared>, mut settings: Settings) {
         orphans: shared.jobs.job(&MAINTENANCE),
         publication: shared.jobs.job(&COMMIT),
         partitioning: shared.jobs.job(&PARTITIONING),
+        key_schemas: shared.jobs.job(&KEY_SCHEMAS),
     };
     while !is_closed(&settings) {
         let outcome = match Session::open(&shared, &jobs, settings.clone()).await {
@@ -184,25 +189,54 @@ impl<'a> Session<'a> {
         if self.topic.source.write_mode == WriteMode::Append {
             return Ok(());
         }
+        let Some(id) = self.key_subject.unknown_id(records) else { return Ok(()) };
+        // Version numbers start again after a hard delete, so cached versions may be wrong.
+        let mut registry = registry.with_empty_cache();
+        if !self.table.writer.has_key_subject() && self.topic.source.mode == Mode::Raw {
+            registry = registry.with_timeout(KEY_LOOKUP_TIME);
+        }
         let known = self.key_subject.versions.len();
-        while let Some(id) = self.key_subject.unknown_id(records) {
-            let topic = self.topic.name.clone();
-            let mut outage = Outage::new(&topic, "get the key schemas", &self.shared.jobs);
-            while let Err(error) = self.key_subject.refresh(registry, &topic, id).await {
-                tokio::select! {
-                    () = outage.back_off(&error) => continue,
-                    () = closed(&mut self.settings) => {}
+        let topic = self.topic.name.clone();
+        let started_at = Instant::now();
+        let mut outage = Outage::new(&topic, "get the key schemas", &self.shared.jobs);
+        while let Err(error) = self.key_subject.refresh(&registry, &topic, id, records).await {
+            if !self.waits_for_key_schemas(&error, started_at.elapsed()) {
+                if !self.jobs.key_schemas.has_failed(&topic) {
+                    tracing::warn!(topic, %error, "cannot get the key schemas, so the Iceberg table compares keys as bytes");
                 }
-                self.commit().await?;
-                return Err(Error::Outdated("the schema registry is unavailable"));
+                self.jobs.key_schemas.failed(&topic, error);
+                self.key_subject.postpone(id);
+                return Ok(());
             }
-            outage.end();
+            tokio::select! {
+                () = outage.back_off(&error) => continue,
+                () = closed(&mut self.settings) => {}
+            }
+            self.commit().await?;
+            return Err(Error::Outdated("the schema registry is unavailable"));
+        }
+        outage.end();
+        self.jobs.key_schemas.succeeded(&topic);
+        if !self.key_subject.versions.is_empty() {
+            self.table.writer.mark_key_subject();
         }
         if self.key_subject.has_evolved() && self.key_subject.versions.len() > known {
             self.commit().await?;
             self.table.writer.set_key_schemas(self.key_subject.versions.clone());
         }
         Ok(())
+    }
+
+    /// Returns whether a failed lookup holds up the table. Without evidence of a key subject, the keys
+    /// may be plain, and must not make the table depend on the registry.
+    fn waits_for_key_schemas(&self, error: &ClientError, waited: Duration) -> bool {
+        if self.table.writer.has_key_subject() || !self.key_subject.versions.is_empty() {
+            return true;
+        }
+        // At first, the registry may still be starting, and values with schemas need it anyway.
+        error.is_outage()
+            && !self.key_subject.was_looked_up
+            && (waited < KEY_LOOKUP_TIME || self.topic.source.mode == Mode::Schema)
     }
 
     /// Commits the pending records before returning `error`, because it may not be possible to read
