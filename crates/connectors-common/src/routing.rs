@@ -19,6 +19,15 @@ pub struct TopicRouting {
     routers: Vec<Router>,
 }
 
+/// Whether other topics get the same name as a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Sharing {
+    Never,
+    /// The answer depends on the other topics' records.
+    Possible,
+    Always,
+}
+
 struct Router {
     /// `None` if the new name comes from the record's value.
     transform: Option<Box<dyn Transform>>,
@@ -61,22 +70,19 @@ impl TopicRouting {
 
     /// Returns whether a record with this timestamp, from a topic other than `topic`, can get a name
     /// that satisfies `collides`.
-    pub fn is_shared(
+    pub fn sharing(
         &self,
         topic: &str,
         timestamp: Option<i64>,
         collides: impl Fn(&str) -> bool,
-    ) -> bool {
-        self.topics.iter().filter(|other| *other != topic).any(|other| {
-            self.names(other, timestamp).is_none_or(|names| names.iter().any(|name| collides(name)))
-        })
-    }
-
-    /// Returns the topic name for an ID that contains the offset of a record from `topic`: the name
-    /// after transforms, or the original name if other topics get the same name.
-    pub fn name_for_ids<'a>(&self, topic: &'a str, record: &'a ConnectRecord) -> &'a str {
-        let is_shared = self.is_shared(topic, record.timestamp, |name| name == record.topic);
-        if is_shared { topic } else { &record.topic }
+    ) -> Sharing {
+        let others = self.topics.iter().filter(|other| *other != topic);
+        let sharings = others.map(|other| match self.names(other, timestamp) {
+            Some(names) if !names.iter().any(|name| collides(name)) => Sharing::Never,
+            Some(names) if names.len() == 1 => Sharing::Always,
+            _ => Sharing::Possible,
+        });
+        sharings.max().unwrap_or(Sharing::Never)
     }
 
     /// Warns about topics whose keys share a target. `keyed_target` describes the target for a name
@@ -177,23 +183,24 @@ mod tests {
     }
 
     #[test]
-    fn ids_use_the_original_topic_only_if_another_topic_can_get_the_same_name() {
+    fn a_name_is_shared_only_if_another_topic_can_get_it() {
+        use Sharing::{Always, Never, Possible};
+
         let by_name = "~predicate=p predicates.p.type=TopicNameMatches predicates.p.pattern=app1";
         for (settings, routed, expected) in [
-            ("", "logs", "app1"),
-            ("topics=app1", "logs", "logs"),
-            ("topics=app1,other", "logs", "logs"),
-            ("topics=app1,logs", "logs", "app1"),
-            ("~regex=app(.) ~replacement=logs$1", "logs1", "logs1"),
-            (by_name, "logs", "logs"),
-            ("~predicate=p predicates.p.type=HasHeaderKey predicates.p.name=h", "logs", "app1"),
-            ("~type=TimestampRouter", "app1-19700101", "app1-19700101"),
-            ("~type=TimestampRouter ~topic.format=${timestamp}", "19700101", "app1"),
-            ("~type=io.debezium.transforms.outbox.EventRouter", "orders", "app1"),
+            ("", "logs", Always),
+            ("topics=app1", "logs", Never),
+            ("topics=app1,other", "logs", Never),
+            ("topics=app1,logs", "logs", Always),
+            ("~regex=app(.) ~replacement=logs$1", "logs1", Never),
+            (by_name, "logs", Never),
+            ("~predicate=p predicates.p.type=HasHeaderKey predicates.p.name=h", "logs", Possible),
+            ("~type=TimestampRouter", "app1-19700101", Never),
+            ("~type=TimestampRouter ~topic.format=${timestamp}", "19700101", Always),
+            ("~type=io.debezium.transforms.outbox.EventRouter", "orders", Possible),
         ] {
-            let record = ConnectRecord::new(routed, SchemaAndValue::NULL);
-            let record = ConnectRecord { timestamp: Some(0), ..record };
-            assert_eq!(routing(settings).name_for_ids("app1", &record), expected, "{settings}");
+            let sharing = routing(settings).sharing("app1", Some(0), |name| name == routed);
+            assert_eq!(sharing, expected, "{settings}");
         }
     }
 

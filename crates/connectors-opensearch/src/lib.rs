@@ -10,8 +10,10 @@
 //! - `cluster`: sends requests, with failover between servers
 //! - `indices`: creates missing indices, data streams and mappings
 //! - `origins`: keeps the offsets of merged and recreated topics apart
+//! - `claims`: orders the topics that tasks add to an index at the same time
 //! - `task`: writes each batch as sequential bulk requests
 
+mod claims;
 mod cluster;
 mod config;
 mod document;

@@ -1,20 +1,23 @@
 //! Keeps the offsets of different topics apart in document IDs and versions.
 //!
-//! Offsets repeat when several topics are routed to one index, and when a topic is recreated. The
-//! first case follows from the configuration. For the second, the `_meta` of each index lists the
-//! topic IDs that have been written under each name. A topic's position in that list is its
-//! generation. Generation 0 has the same IDs and versions as in the Java connectors.
+//! Offsets repeat when several topics are routed to one index, and when a topic is recreated. If the
+//! configuration always merges topics, IDs contain their original names. For the other cases, the
+//! `_meta` of each index lists the topic IDs that have been written under each name. A topic's
+//! position in that list is its generation. Generation 0 has the same IDs and versions as in the Java
+//! connectors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition};
 use ottla_connectors_common::outbound::AttemptError;
-use ottla_connectors_common::routing::TopicRouting;
+use ottla_connectors_common::routing::{Sharing, TopicRouting};
 use ottla_http_client::Method;
 
+use crate::claims;
 use crate::cluster::Cluster;
 use crate::config::{IdStrategy, SinkConfig};
 use crate::indices::{mapping_path, mappings, response_error};
@@ -25,6 +28,8 @@ pub const TOPIC_IDS: &str = "ottla_topic_ids";
 const OFFSET_BITS: u32 = 48;
 /// The maximum number of cached names per topic. Time-based routing creates names indefinitely.
 const NAMES_MAX: usize = 1000;
+/// The time after which a topic ID that the server rejected is stored again.
+const STORE_BACKOFF: Duration = Duration::from_secs(10);
 
 /// How one topic's offsets are used in one target. The default is right for the only topic that the
 /// target has ever had.
@@ -63,8 +68,10 @@ impl Origin {
 pub struct Origins {
     pub routing: TopicRouting,
     topics: BTreeMap<Arc<str>, Topic>,
-    /// The lists with more than one ID, by target and name.
+    /// The lists that have several IDs, were claimed or could not be stored, by target and name.
     lists: BTreeMap<(String, String), Vec<Json>>,
+    /// The time at which the origins expire, because a list could not be stored.
+    retry_at: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -79,7 +86,7 @@ struct Topic {
 
 impl Origins {
     pub fn new(routing: TopicRouting) -> Origins {
-        Origins { routing, topics: BTreeMap::new(), lists: BTreeMap::new() }
+        Origins { routing, topics: BTreeMap::new(), lists: BTreeMap::new(), retry_at: None }
     }
 
     pub fn topic_identified(&mut self, name: &Arc<str>, id: &str) {
@@ -95,11 +102,15 @@ impl Origins {
         self.topics.values_mut().for_each(|topic| topic.origins.clear());
     }
 
-    /// Bounds the cache. It must not be called during a batch.
+    /// Bounds the size and the age of the cache. It must not be called during a batch.
     pub fn trim(&mut self) {
-        if self.topics.values().any(|topic| topic.origins.len() > NAMES_MAX) {
+        if self.lists.len() > NAMES_MAX * self.topics.len()
+            || self.topics.values().any(|topic| topic.origins.len() > NAMES_MAX)
+        {
             self.forget();
             self.lists.clear();
+        } else if self.retry_at.take_if(|time| *time <= Instant::now()).is_some() {
+            self.forget();
         }
     }
 
@@ -124,41 +135,85 @@ impl Origins {
         }
         let target = config.targets.for_topic(&record.topic)?;
         let ids = config.ids(&record.topic);
-        let is_shared =
-            self.routing.is_shared(&position.topic, record.timestamp, |name| match ids {
-                IdStrategy::Key => {
-                    config.targets.for_topic(name).is_ok_and(|other| other == target)
-                }
-                _ => name == record.topic,
-            });
+        let sharing = self.routing.sharing(&position.topic, record.timestamp, |name| match ids {
+            IdStrategy::Key => config.targets.for_topic(name).is_ok_and(|other| other == target),
+            _ => name == record.topic,
+        });
+        let is_shared = sharing != Sharing::Never;
         let uses_offsets = ids == IdStrategy::TopicPartitionOffset
             || (config.is_versioned(ids) && config.version_header.is_none() && !is_shared);
         let mut origin = Origin { is_shared, ..Origin::default() };
-        let topic = self.topics.entry(Arc::clone(&position.topic)).or_default();
-        if let Some(id) = topic.id.as_deref().filter(|_| uses_offsets) {
-            let name = origin.name(record, position);
+        let id = self.topics.get(&position.topic).and_then(|topic| topic.id.clone());
+        if let Some(id) = id.filter(|_| uses_offsets) {
             let indices = mappings(cluster, &target).await?.unwrap_or(Json::Null);
-            let key = (target.clone(), name.to_owned());
-            let known = self.lists.get(&key).map_or(&[][..], Vec::as_slice);
-            let mut listed = listed_ids(&indices, name, known).to_vec();
-            let found = listed.iter().position(|other| other.as_str() == Some(id));
-            origin.is_listed = found.is_some();
+            if sharing == Sharing::Possible {
+                origin.is_shared =
+                    !self.claim(cluster, &indices, &target, &record.topic, &id).await?;
+            }
+            let name = origin.name(record, position);
+            let id = Json::from(id.as_str());
+            origin.is_listed = listed_ids(&indices, name, &[]).contains(&id);
+            let mut listed = self.list(&indices, &target, name);
+            let found = listed.iter().position(|other| *other == id);
             origin.generation = found.unwrap_or(listed.len()) as i64;
-            listed.extend(found.is_none().then(|| Json::from(id)));
-            match store_ids(cluster, &indices, name, &listed).await {
-                Err(failure)
-                    if found.is_none() && (origin.generation > 0 || topic.is_recreated) =>
-                {
+            listed.extend(found.is_none().then_some(id));
+            let stored = store_ids(cluster, &indices, name, &listed).await;
+            let is_stored = stored.is_ok();
+            let is_successor = origin.generation > 0 || self.topics[&position.topic].is_recreated;
+            match stored {
+                Err(failure) if found.is_none() && is_successor => {
                     return Err(recreated(name, &target, failure));
                 }
+                Err(failure) if failure.error.is_retriable() => return Err(failure),
                 stored => report(name, &target, stored),
             }
-            if listed.len() > 1 {
-                self.lists.insert(key, listed);
+            if !is_stored {
+                self.retry_at.get_or_insert_with(|| Instant::now() + STORE_BACKOFF);
+            }
+            if listed.len() > 1 || !is_stored {
+                self.lists.insert((target, name.to_owned()), listed);
             }
         }
+        let topic = self.topics.entry(Arc::clone(&position.topic)).or_default();
         topic.origins.insert(record.topic.clone(), origin);
         Ok(())
+    }
+
+    /// Returns the latest list for a name.
+    fn list(&self, indices: &Json, target: &str, name: &str) -> Vec<Json> {
+        let known = self.lists.get(&(target.to_owned(), name.to_owned()));
+        listed_ids(indices, name, known.map_or(&[], Vec::as_slice)).to_vec()
+    }
+
+    /// Adds a topic ID to the list for a name that other tasks may use too. Returns `false` if the
+    /// server denies this.
+    async fn claim(
+        &mut self,
+        cluster: &mut Cluster,
+        indices: &Json,
+        target: &str,
+        name: &str,
+        id: &str,
+    ) -> Result<bool, AttemptError> {
+        let mut listed = self.list(indices, target, name);
+        match claims::claim(cluster, target, name, id, &mut listed).await {
+            Ok(()) => {
+                ottla_connect_warnings::resolve(claims::INDEX);
+                self.lists.insert((target.to_owned(), name.to_owned()), listed);
+                Ok(true)
+            }
+            Err(failure) if failure.error.is_retriable() => Err(failure),
+            Err(failure) => {
+                let message = format!(
+                    "document IDs contain the original topic names, because transforms might merge \
+                     topics: {}; hint: allow the user to create, read and write the index {}",
+                    failure.error,
+                    claims::INDEX
+                );
+                ottla_connect_warnings::warn(claims::INDEX, message);
+                Ok(false)
+            }
+        }
     }
 
     /// Stores the lists of recreated topics again in the targets that a batch has written to. An
@@ -166,7 +221,7 @@ impl Origins {
     /// generation 0, whose versions are lower than those of the batch.
     pub async fn restore(&self, cluster: &mut Cluster, is_written: impl Fn(&str) -> bool) {
         for ((target, name), known) in &self.lists {
-            if !is_written(target) {
+            if known.len() == 1 || !is_written(target) {
                 continue;
             }
             let store = async {

@@ -71,7 +71,8 @@ pub fn typed() -> ConnectRecord {
     ConnectRecord::new("t", value.expect("a value"))
 }
 
-/// A server on which every index exists. Each bulk request gets the next scripted response.
+/// A server on which every index exists. Each bulk request, and each request that stores the topic
+/// ID `scripted-id`, gets the next scripted response.
 struct Mock {
     address: String,
     /// The headers and bodies of the bulk requests.
@@ -96,16 +97,17 @@ impl Mock {
                     },
                 };
                 let request = read_request(&mut stream).await;
-                let (status, body) = if request.starts_with("POST /_bulk") {
-                    seen.lock().push(request);
-                    responses.next().expect("another scripted response")
-                } else if request.starts_with("PUT /t/_mapping") {
-                    mapping = request.lines().last().expect("a body").to_owned();
-                    assert!(mapping.contains(r#""owner":"ann""#), "{mapping}");
-                    (200, "{}".to_owned())
-                } else {
-                    (200, format!(r#"{{"t":{{"mappings":{mapping}}}}}"#))
-                };
+                let (status, body) =
+                    if request.starts_with("POST /_bulk") || request.contains("scripted-id") {
+                        seen.lock().push(request);
+                        responses.next().expect("another scripted response")
+                    } else if request.starts_with("PUT /t/_mapping") {
+                        mapping = request.lines().last().expect("a body").to_owned();
+                        assert!(mapping.contains(r#""owner":"ann""#), "{mapping}");
+                        (200, "{}".to_owned())
+                    } else {
+                        (200, format!(r#"{{"t":{{"mappings":{mapping}}}}}"#))
+                    };
                 let length = body.len();
                 let response = format!(
                     "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
@@ -287,4 +289,16 @@ async fn merged_and_recreated_topics_get_their_own_ids_and_versions() {
         let request = first_request(&server, &pairs, "a", id).await;
         assert!(request.contains(expected), "{expected}: {request}");
     }
+}
+
+#[tokio::test]
+async fn a_topic_id_is_stored_again_after_a_transient_failure() {
+    let responses = vec![(503, String::new()), (200, String::new()), items(&[200])];
+    let server = Mock::start(None, responses).await;
+    let mut task = task(Vendor::Confluent, &server.address, &[]);
+    task.topic_identified(&SinkPartition { topic: "t".into(), partition: 0 }, "scripted-id");
+    let records = numbered(&["1"]);
+    assert!(task.put(&records).await.expect_err("unavailable").is_retriable());
+    task.put(&records).await.expect("written");
+    assert!(server.requests.lock()[1].starts_with("PUT /t/_mapping"));
 }

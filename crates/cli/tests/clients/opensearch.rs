@@ -159,6 +159,7 @@ fn documents_follow_their_topics_over_bad_records_new_schemas_and_crashes() {
     let orders = crashes(&mut fixture, orders);
     recreated_topics(&mut fixture, orders);
     deleted_index(&mut fixture);
+    routing_by_record(&fixture);
 }
 
 fn preflight(fixture: &Fixture) {
@@ -339,4 +340,25 @@ fn deleted_index(fixture: &mut Fixture) {
     fixture.write("Orders", vec![(Some("k0"), order(12))]);
     fixture.start_worker();
     fixture.expect("orders", &json!({"k0": {"count": 12}}));
+}
+
+/// Merges two topics with a transform whose effect the configuration does not reveal.
+fn routing_by_record(fixture: &Fixture) {
+    for topic in ["app1", "app2"] {
+        fixture.runtime.block_on(fixture.node.create(topic, 1));
+        fixture.write(topic, vec![(None, order(1))]);
+    }
+    let lines = format!(
+        "connector.class={AIVEN}\nconnection.url=http://{}\ntopics=app1,app2\nkey.ignore=true\ntasks.max=2
+        consumer.override.partition.assignment.strategy=org.apache.kafka.clients.consumer.RoundRobinAssignor
+        transforms=r\ntransforms.r.type=RegexRouter\ntransforms.r.regex=.*\ntransforms.r.replacement=apps
+        transforms.r.predicate=p\ntransforms.r.negate=true\npredicates=p
+        predicates.p.type=org.apache.kafka.connect.transforms.predicates.RecordIsTombstone",
+        fixture.engine.address()
+    );
+    let worker = fixture.worker.as_ref().expect("it is running");
+    let (status, response) =
+        worker.send("PUT", "/connectors/apps/config", Some(&crate::stores::json("apps", &lines)));
+    assert_eq!(status, 201, "{response}");
+    fixture.expect("apps", &json!({"apps+0+0": {"count": 1}, "apps+0+0+1": {"count": 1}}));
 }

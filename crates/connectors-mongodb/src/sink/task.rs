@@ -191,6 +191,7 @@ impl MongoTask {
         positions: &[RecordPosition],
     ) -> Result<(), MongoError> {
         self.rejected.clear();
+        self.offset_ids.expire();
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         // A partial queue would be taken for the whole batch after a failure.
         let mut queue = VecDeque::new();

@@ -3,10 +3,14 @@
 use super::{EVENTS, Mongo, SINK, SOURCE, await_offset, values};
 use crate::stores::{Platform, STRING_CONVERTERS, json};
 
+/// Makes the transform `r` depend on each record.
+const UNLESS_TOMBSTONE: &str = "transforms.r.predicate=p\ntransforms.r.negate=true\npredicates=p
+    predicates.p.type=org.apache.kafka.connect.transforms.predicates.RecordIsTombstone";
+
 #[test]
 fn documents_keep_their_field_names_and_do_not_replace_each_other() {
     let Some(mongo) = Mongo::primary() else { return };
-    let platform = Platform::start(&["d.a", "e.a", "app1", "app2"]);
+    let platform = Platform::start(&["d.a", "e.a", "app1", "app2", "other"]);
     field_names(&mongo, &platform);
     dropped_views(&mongo, &platform);
     offset_ids(&mongo, &platform);
@@ -72,6 +76,13 @@ fn offset_ids(mongo: &Mongo, platform: &Platform) {
     );
     platform.configure("merged", &format!("{sink}\ntopics.regex=app.*\ntasks.max=2"));
     platform.configure("renamed", &format!("{sink}\ntopics=app1\ncollection=one"));
+    platform.configure(
+        "by-record",
+        &format!("{sink}\ntopics=app2,other\ncollection=some\n{UNLESS_TOMBSTONE}"),
+    );
+    mongo.expect("d", "some", r#"[{"_id": "logs#0#0", "n": 2}]"#);
+    platform.write("other", [("key", "{n: 4}")]);
+    mongo.expect("d", "some", r#"[{"_id": "logs#0#0", "n": 2}, {"_id": "logs#0#0#1", "n": 4}]"#);
     mongo.expect("d", "logs", r#"[{"_id": "app1#0#0", "n": 1}, {"_id": "app2#0#0", "n": 2}]"#);
     mongo.expect("d", "one", r#"[{"_id": "logs#0#0", "n": 1}]"#);
     platform.worker().send("PUT", "/connectors/renamed/stop", None);
