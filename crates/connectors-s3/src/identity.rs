@@ -6,9 +6,10 @@
 //! they need no read permission.
 //!
 //! An object that is older than the marker comes from a sink that left no markers. It is replaced
-//! only if it starts with the record that is about to replace it. Otherwise a second marker,
-//! `ID.OFFSET`, records that names contain the ID from this offset on. Each marker is stored before
-//! the objects that depend on it, so a task that repeats records chooses the same names.
+//! only if it starts with the record that is about to replace it or, if it cannot be read, if the
+//! timestamps fit. Otherwise a second marker, `ID.OFFSET`, records that names contain the ID from this
+//! offset on. Each marker is stored before the objects that depend on it, so a task that repeats
+//! records chooses the same names.
 
 use bytes::Bytes;
 use ottla_connect_api::RecordPosition;
@@ -22,6 +23,10 @@ use crate::shape::Shape;
 
 /// The assumed maximum difference between the clocks of a producer and of object storage.
 const CLOCK_SKEW_MAX_MS: i64 = 60_000;
+/// The precision of an object's modification time.
+const MODIFIED_PRECISION_MS: i64 = 1000;
+/// The assumed maximum time for which a running sink keeps a file open.
+const FILE_AGE_MAX_MS: i64 = 24 * 60 * 60 * 1000;
 
 /// The ID of a partition's topic, and what the markers say about it.
 pub struct Identity {
@@ -100,6 +105,7 @@ impl Identity {
                 _ if self.marked_ms.is_none() => continue,
                 _ if is_record_newer => "is older than the record at its offset",
                 Some(_) => continue,
+                None if is_redelivered(record, position, &object) => continue,
                 None => "cannot be read and may hold other records",
             };
             let reason = format!("{} {reason}", store.url(&key));
@@ -148,6 +154,16 @@ impl Identity {
     fn marker_key(&self) -> String {
         format!("{}{}", self.directory, self.topic_id)
     }
+}
+
+/// Judges by timestamps whether an unreadable object was written from this record. The records of a
+/// recreated topic are newer than the object, unless the topic was filled with historical data.
+/// Such a topic is read from offset 0, so an old timestamp proves nothing there.
+fn is_redelivered(record: &ConnectRecord, position: &RecordPosition, object: &Object) -> bool {
+    record.timestamp.is_some_and(|timestamp| {
+        let age_ms = object.modified_ms.saturating_sub(timestamp);
+        age_ms > -MODIFIED_PRECISION_MS && (position.offset > 0 || age_ms <= FILE_AGE_MAX_MS)
+    })
 }
 
 /// Returns an object's contents, or `None` if reading is denied or would exceed the memory limit.

@@ -39,6 +39,26 @@ async fn an_object_without_a_marker_is_replaced_only_by_the_same_records() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn an_unreadable_object_is_replaced_only_by_records_from_its_time() {
+    const WEEK_MS: i64 = 7 * 24 * 3_600_000;
+    const MEMORY_BYTES: usize = 8 << 20;
+    for (offset, age_ms, object_count) in
+        [(0, 5000, 1), (3, WEEK_MS, 1), (0, -5000, 2), (0, WEEK_MS, 2)]
+    {
+        let store = MemoryStore::new(0, 0);
+        let key = format!("topics/t/partition=0/t+0+{offset:010}.json");
+        store.put(&key, vec![0; MEMORY_BYTES + 1].into()).await.unwrap();
+        tokio::time::advance(Duration::from_secs(1)).await;
+        let records =
+            plain(0..3).map(|record| ConnectRecord { timestamp: Some(-age_ms), ..record });
+        let sink = Sink::on(&store, &format!("s3.buffer.memory={MEMORY_BYTES}"), offset);
+        sink.with_topic_id("A").put(records).await;
+        let objects = store.list("topics/t/", None).await.unwrap();
+        assert_eq!(objects.len(), object_count, "{offset} {age_ms}: {objects:?}");
+    }
+}
+
 #[tokio::test]
 async fn clusters_that_write_to_different_directories_keep_their_names() {
     let by_path =
