@@ -8,7 +8,7 @@ use ottla_connect_api::data::{Field, Schema, SchemaAndValue, SchemaType, Struct,
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceRecord};
-use ottla_connect_warnings::warn;
+use ottla_connect_warnings::{resolve, warn};
 use ottla_connectors_common::instants::{format_instant, parse_instant};
 use ottla_java::date_pattern::Pattern;
 
@@ -16,6 +16,9 @@ use super::offset::{self, KEY, Offset, TIMESTAMP, text_of};
 
 /// Last millisecond of the year 9999.
 const TIMESTAMP_MAX: i64 = 253_402_300_799_999;
+
+/// The subject of the warning about unsorted responses.
+const UNSORTED: &str = "unsorted responses";
 
 /// The order of the elements in a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -157,10 +160,12 @@ impl PageFormat {
         }
         if self.filter != Filter::All && !elements.is_sorted_by_key(|element| element.timestamp) {
             warn(
-                "unsorted responses",
+                UNSORTED,
                 "a response was not sorted by time, so elements can be missed or repeated; hint: \
                  request a sorted list, and check http.response.list.order.direction",
             );
+        } else if elements.len() > 1 {
+            resolve(UNSORTED);
         }
         let last_time = offset.timestamp();
         let mut is_past_offset = false;
@@ -260,12 +265,14 @@ mod tests {
             ("http.response.record.key.pointer", "/0,/1"),
             ("http.response.record.timestamp.pointer", "/2"),
         ];
+        let warnings = ottla_connect_warnings::Warnings::new("task");
         for (body, expected) in [
             (r#"[["a","b",2],["a","c",1]]"#, 0),
             (r#"[["a","b",1],["a","c",3],["a","d",2]]"#, 1),
+            ("[]", 1),
+            (r#"[["a","b",1],["a","c",3]]"#, 0),
             (r#"[["a","",1],["","a",2]]"#, 1),
         ] {
-            let warnings = ottla_connect_warnings::Warnings::new("task");
             warnings.scope(async { unseen_keys(&settings, body) }).await;
             assert_eq!(warnings.list().len(), expected, "{body}");
         }
