@@ -100,7 +100,9 @@ fn standalone_servers_report_changes_and_reject_those_that_they_may_not_report()
         json!({ "connector.class": "Datagen", "kafka.topic": "views", "password": "opensesame" });
     let body = json!({ "name": "views", "config": config, "initial_state": "STOPPED" });
     connect.request_ok("POST", "/connectors", &body.to_string());
+    connect.request_ok("PUT", "/connector-plugins/Datagen/config/validate", &config.to_string());
     connect.process.kill();
+    events.push(await_request(&brokers, "validate_connector_config", "Datagen", SUCCESS));
     events.push(await_request(&brokers, "create_connector", "views", SUCCESS));
     for event in events {
         assert_eq!(event["unmapped"]["reported_by"]["user"]["uid"], "User:ANONYMOUS");

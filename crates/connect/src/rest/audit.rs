@@ -6,7 +6,7 @@ use ottla_audit::{Auditor, Caller, Effects, Outcome, Report, Resource};
 use super::{Handler, Request, RestResponse, bodies};
 use crate::herder::RestError;
 
-/// Passes a request to `handler`, and records it if it is a user's change.
+/// Passes a request to `handler`, and records it if it is a user's change or validation.
 pub(super) async fn handle(
     audit: Auditor,
     caller: Caller,
@@ -33,7 +33,7 @@ pub(super) fn connector(name: &str) -> Resource {
     Resource::new("connector", name)
 }
 
-/// Returns `None` for reads, validations and requests between workers.
+/// Returns `None` for reads and requests between workers.
 fn describe(request: &Request) -> Option<(&'static str, Resource)> {
     let path: Vec<&str> = request.path.iter().map(String::as_str).collect();
     Some(match (request.method.as_str(), path.as_slice()) {
@@ -54,6 +54,10 @@ fn describe(request: &Request) -> Option<(&'static str, Resource)> {
         ("PUT", ["connectors", name, "topics", "reset"]) => ("reset_topics", connector(name)),
         ("PATCH", ["connectors", name, "offsets"]) => ("alter_offsets", connector(name)),
         ("DELETE", ["connectors", name, "offsets"]) => ("delete_offsets", connector(name)),
+        // A validation connects to the systems that the caller names, with the worker's secrets.
+        ("PUT", ["connector-plugins", plugin, "config", "validate"]) => {
+            ("validate_connector_config", Resource::new("connector_plugin", plugin))
+        }
         ("PUT", ["admin", "loggers", name]) => ("set_log_level", Resource::new("logger", name)),
         _ => return None,
     })
