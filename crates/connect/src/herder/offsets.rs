@@ -36,8 +36,9 @@ impl Herder {
             }
             ConnectorPlugin::Sink(_) => self.sink_offsets(name, config).await?,
         };
-        let pair =
-            |(partition, offset)| Json::object([("partition", partition), ("offset", offset)]);
+        let pair = |(partition, offset)| {
+            Json::object([("partition", partition), ("offset", without_checks(offset))])
+        };
         Ok(Json::object([("offsets", Json::Array(pairs.into_iter().map(pair).collect()))]))
     }
 
@@ -273,4 +274,13 @@ fn sink_offsets(
         offsets.insert(TopicPartition::new(text(topic), number), offset);
     }
     Ok(offsets)
+}
+
+/// Removes the members with which a source verifies its position. They would contradict a position
+/// that a user edits and submits.
+fn without_checks(mut offset: Json) -> Json {
+    if let Json::Object(members) = &mut offset {
+        members.retain(|(name, _)| !name.starts_with("ottla.check."));
+    }
+    offset
 }

@@ -4,6 +4,7 @@
 //! contains the data that was read, and whether another file is a copy of that data.
 
 use std::fs::File;
+use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 
 use ottla_connect_api::json::Json;
@@ -14,6 +15,8 @@ use super::lines::{Line, Lines};
 const HEAD_BYTES: usize = 256;
 /// The maximum length of a line used as a fingerprint, including its terminator.
 const LAST_BYTES_MAX: u64 = 4096;
+/// The prefix of the fields that the worker stores, but omits from the REST API.
+const CHECK_PREFIX: &str = "ottla.check.";
 /// Words commonly added to a rotated file's name.
 const ROTATION_WORDS: [&str; 6] = ["old", "bak", "prev", "orig", "copy", "save"];
 
@@ -43,6 +46,30 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
+    /// Creates a fingerprint that matches any content before `position`.
+    pub fn at(position: u64) -> Fingerprint {
+        Fingerprint { position, ..Fingerprint::default() }
+    }
+
+    /// Parses a single file's offset, which may have only a position.
+    pub fn from_single_offset(offset: &Json) -> Fingerprint {
+        let members = offset
+            .members()
+            .iter()
+            .map(|(name, value)| (name.trim_start_matches(CHECK_PREFIX), value.clone()));
+        Self::from_offset(&Json::object(members)).unwrap_or_else(|| {
+            Self::at(offset.get("position").and_then(Json::as_i64).unwrap_or(0).max(0) as u64)
+        })
+    }
+
+    /// Returns a single file's offset. As in Kafka, users see only its position.
+    pub fn to_single_offset(self) -> Json {
+        Json::object(self.members().map(|(name, value)| match name {
+            "position" => (name.to_owned(), value),
+            _ => (format!("{CHECK_PREFIX}{name}"), value),
+        }))
+    }
+
     /// Parses the fingerprint in a stored offset.
     pub fn from_offset(offset: &Json) -> Option<Fingerprint> {
         let number = |name: &str| offset.get(name)?.as_i64();
@@ -71,10 +98,21 @@ impl Fingerprint {
 
     /// Adds a line that was read.
     pub fn add(&mut self, line: &Line) {
-        let len = line.next.saturating_sub(self.position);
+        self.set_last_line(&line.text, self.position..line.next);
+    }
+
+    /// Advances to the end of the line that occupies `bytes`, including its terminator.
+    pub fn set_last_line(&mut self, text: &str, bytes: Range<u64>) {
+        let len = bytes.end.saturating_sub(bytes.start);
         let is_short = len <= LAST_BYTES_MAX;
-        self.last = is_short.then(|| LastLine { len, hash: hash(line.text.as_bytes()) });
-        self.position = line.next;
+        self.last = is_short.then(|| LastLine { len, hash: hash(text.as_bytes()) });
+        self.position = bytes.end;
+    }
+
+    /// Returns whether `file` has a hole in place of this content, because it was truncated and its
+    /// writer has continued at the old position.
+    pub fn is_hole_in(&self, file: &File) -> bool {
+        bytes_at(file, self.position.saturating_sub(1), self.position) == [0]
     }
 
     /// Extends the head fingerprint to cover the bytes read so far.

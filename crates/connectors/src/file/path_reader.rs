@@ -5,6 +5,7 @@ use std::path::Path;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 
+use super::content::Fingerprint;
 use super::directory::Directory;
 use super::single::SingleFile;
 use super::source::{FileLine, LineReader};
@@ -24,9 +25,9 @@ enum Reader {
 }
 
 impl PathReader {
-    /// Starts at `position` if the path is a file, and at `offsets` otherwise.
-    pub fn new(path: &str, position: u64, offsets: Vec<(Json, Json)>) -> PathReader {
-        let reader = Reader::File(SingleFile::new(path, position));
+    /// Starts after `start` if the path is a file, and at `offsets` otherwise.
+    pub fn new(path: &str, start: Fingerprint, offsets: Vec<(Json, Json)>) -> PathReader {
+        let reader = Reader::File(SingleFile::new(path, start));
         PathReader { path: path.to_owned(), offsets, reader }
     }
 
@@ -74,7 +75,8 @@ mod tests {
     fn directory_may_be_created_later() {
         let directory = tempfile::tempdir().expect("a directory");
         let logs = directory.path().join("logs");
-        let mut reader = PathReader::new(&logs.display().to_string(), 0, Vec::new());
+        let mut reader =
+            PathReader::new(&logs.display().to_string(), Fingerprint::default(), Vec::new());
         assert_eq!(reader.read(10).expect("a missing path is not an error").len(), 0);
         assert_eq!(reader.missing(), Some(logs.display().to_string()));
         fs::create_dir(&logs).expect("created");

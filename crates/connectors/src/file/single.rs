@@ -2,7 +2,7 @@
 //! renamed.
 
 use std::fs::File;
-use std::io::{Seek as _, SeekFrom};
+use std::io::{self, Seek as _, SeekFrom};
 use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
@@ -10,6 +10,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::json::Json;
 use ottla_connect_warnings::{resolve, warn};
 
+use super::content::Fingerprint;
 use super::lines::Lines;
 use super::source::{FileLine, LineReader};
 
@@ -21,42 +22,118 @@ const ROTATION_HINT: &str = "hint: to follow rotated logs, set file to a directo
 /// A reader that opens the file once it exists.
 pub struct SingleFile {
     path: PathBuf,
-    start: u64,
+    /// The lines that have been returned.
+    content: Fingerprint,
+    /// Whether `content` has changed since it was last returned as an offset.
+    has_advanced: bool,
     open: Option<(File, Lines)>,
 }
 
 impl SingleFile {
-    /// Starts at byte `start`. Each line carries a compact offset (its position) and a null
-    /// partition.
-    pub fn new(path: &str, start: u64) -> SingleFile {
-        SingleFile { path: path.into(), start, open: None }
+    /// Starts after `content`. Each line carries a compact offset (its position) and a null
+    /// partition. The fingerprint is stored only after each batch.
+    pub fn new(path: &str, content: Fingerprint) -> SingleFile {
+        SingleFile { path: path.into(), content, has_advanced: false, open: None }
     }
 
-    fn open(&mut self) -> Result<Option<&mut (File, Lines)>, ConnectError> {
+    fn read_lines(&mut self, lines_max: usize) -> io::Result<Vec<FileLine>> {
+        let mut found = Vec::new();
         if self.open.is_none() {
-            let mut file = match File::open(&self.path) {
-                Ok(file) => file,
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-                Err(error) => return Err(self.failed(&error)),
-            };
-            let len = file.metadata().map_err(|error| self.failed(&error))?.len();
-            if len < self.start {
-                self.start_over();
-            }
-            file.seek(SeekFrom::Start(self.start)).map_err(|error| self.failed(&error))?;
-            self.open = Some((file, Lines::at(self.start)));
+            self.open()?;
         }
-        Ok(self.open.as_mut())
+        loop {
+            self.take_buffered(&mut found, lines_max);
+            if found.len() >= lines_max {
+                break;
+            }
+            if self.is_truncated()? {
+                self.start_over();
+                self.open()?;
+            }
+            let Some((file, lines)) = &mut self.open else { break };
+            if lines.fill(file)? == 0 {
+                break;
+            }
+        }
+        if found.is_empty() {
+            self.check_replacement()?;
+        }
+        Ok(found)
     }
 
-    /// Checks why the open file has no new lines.
-    fn check_rotation(&mut self) -> std::io::Result<()> {
-        let Some((file, lines)) = &self.open else { return Ok(()) };
-        let open = file.metadata()?;
-        // Devices and the files in /proc always have a length of 0.
-        if (1..lines.end()).contains(&open.len()) {
+    fn open(&mut self) -> io::Result<()> {
+        let mut file = match File::open(&self.path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            file => file?,
+        };
+        if file.metadata()?.len() < self.content.position() {
             self.start_over();
-        } else if self.path.metadata().is_ok_and(|named| named.ino() != open.ino()) {
+        }
+        let position = self.content.position();
+        file.seek(SeekFrom::Start(position))?;
+        self.content.read_head(&file);
+        self.open = Some((file, Lines::at(position)));
+        Ok(())
+    }
+
+    /// Moves complete lines from the buffer to `found`.
+    fn take_buffered(&mut self, found: &mut Vec<FileLine>, lines_max: usize) {
+        let Some((file, lines)) = &mut self.open else { return };
+        let mut last_bytes = self.content.position()..self.content.position();
+        while found.len() < lines_max
+            && let Some(line) = lines.next_line()
+        {
+            if found.is_empty() {
+                let estimated_lines = lines.buffered_bytes() / (line.text.len() + 1) + 1;
+                found.reserve(estimated_lines.min(lines_max));
+            }
+            line.report_if_lossy(&self.path);
+            last_bytes = last_bytes.end..line.next;
+            found.push(FileLine {
+                text: line.text,
+                key: None,
+                partition: Json::Null,
+                offset: Json::Integer(line.next as i64),
+            });
+        }
+        if let Some(last) = found.last().filter(|_| !last_bytes.is_empty()) {
+            self.content.set_last_line(&last.text, last_bytes);
+            self.content.read_head(file);
+            self.has_advanced = true;
+        }
+    }
+
+    /// Returns whether the open file has lost what was read, even if it has grown again.
+    fn is_truncated(&mut self) -> io::Result<bool> {
+        let Some((file, lines)) = &self.open else { return Ok(false) };
+        let len = file.metadata()?.len();
+        // Devices and the files in /proc always have a length of 0.
+        if len == 0 || (len >= lines.end() && self.content.is_in(file)?) {
+            return Ok(false);
+        }
+        if self.content.is_hole_in(file) {
+            self.content = Fingerprint::at(self.content.position());
+            return Ok(false);
+        }
+        Ok(true)
+    }
+
+    fn start_over(&mut self) {
+        let message = format!(
+            "{} no longer has the lines read so far: reading it from the start as a new file; \
+             {ROTATION_HINT}",
+            self.path.display()
+        );
+        warn(TRUNCATED, message);
+        self.content = Fingerprint::default();
+        self.open = None;
+    }
+
+    /// Warns while the path names another file than the open one.
+    fn check_replacement(&self) -> io::Result<()> {
+        let Some((file, _)) = &self.open else { return Ok(()) };
+        let inode = file.metadata()?.ino();
+        if self.path.metadata().is_ok_and(|named| named.ino() != inode) {
             let path = self.path.display();
             warn(
                 REPLACED,
@@ -67,21 +144,6 @@ impl SingleFile {
         }
         Ok(())
     }
-
-    fn start_over(&mut self) {
-        let message = format!(
-            "{} is shorter than the position read so far: reading it from the start as a new \
-             file; {ROTATION_HINT}",
-            self.path.display()
-        );
-        warn(TRUNCATED, message);
-        self.start = 0;
-        self.open = None;
-    }
-
-    fn failed(&self, error: &std::io::Error) -> ConnectError {
-        ConnectError::connect(format!("cannot read {}: {error}", self.path.display()))
-    }
 }
 
 impl LineReader for SingleFile {
@@ -90,35 +152,14 @@ impl LineReader for SingleFile {
     }
 
     fn read(&mut self, lines_max: usize) -> Result<Vec<FileLine>, ConnectError> {
-        let path = self.path.clone();
-        let Some((file, lines)) = self.open()? else { return Ok(Vec::new()) };
-        let mut found = Vec::new();
-        while found.len() < lines_max {
-            if let Some(line) = lines.next_line() {
-                if found.is_empty() {
-                    let estimated_lines = lines.buffered_bytes() / (line.text.len() + 1) + 1;
-                    found.reserve(estimated_lines.min(lines_max));
-                }
-                line.report_if_lossy(&path);
-                found.push(FileLine {
-                    text: line.text,
-                    key: None,
-                    partition: Json::Null,
-                    offset: Json::Integer(line.next as i64),
-                });
-                continue;
-            }
-            let read = lines.fill(file).map_err(|error| {
-                ConnectError::connect(format!("cannot read {}: {error}", path.display()))
-            })?;
-            if read == 0 {
-                break;
-            }
-        }
-        if found.is_empty() {
-            self.check_rotation().map_err(|error| self.failed(&error))?;
-        }
-        Ok(found)
+        self.read_lines(lines_max).map_err(|error| {
+            ConnectError::connect(format!("cannot read {}: {error}", self.path.display()))
+        })
+    }
+
+    fn pending_offsets(&mut self) -> Vec<(Json, Json)> {
+        let has_advanced = std::mem::take(&mut self.has_advanced);
+        Vec::from_iter(has_advanced.then(|| (Json::Null, self.content.to_single_offset())))
     }
 }
 
@@ -129,6 +170,29 @@ mod tests {
     use super::*;
 
     #[test]
+    fn file_that_has_grown_again_is_read_from_the_start() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let path = directory.path().join("test.txt").display().to_string();
+        for restarts in [false, true] {
+            let mut file = SingleFile::new(&path, Fingerprint::default());
+            for (content, expected) in [
+                ("a\nb\n", "ab"),
+                ("c\nd\ne\n", "cde"),
+                ("c\nd\ne\nf\n", "f"),
+                ("\0\0\0\0\0\0\0\0g\n", "g"),
+            ] {
+                fs::write(&path, content).expect("written");
+                let lines = file.read(10).expect("readable");
+                assert_eq!(String::from_iter(lines.into_iter().map(|line| line.text)), expected);
+                if restarts {
+                    let (_, offset) = file.pending_offsets().remove(0);
+                    file = SingleFile::new(&path, Fingerprint::from_single_offset(&offset));
+                }
+            }
+        }
+    }
+
+    #[test]
     fn truncated_file_is_read_from_the_start() {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("test.txt");
@@ -136,7 +200,7 @@ mod tests {
         // First an offset past the end, as left by the previous release, then offsets at and before
         // the end.
         for (position, expected) in [(13, Some("hello")), (6, None), (2, Some("llo"))] {
-            let mut file = SingleFile::new(&path.display().to_string(), position);
+            let mut file = SingleFile::new(&path.display().to_string(), Fingerprint::at(position));
             let lines = file.read(10).expect("readable");
             let text = lines.first().map(|line| line.text.as_str());
             assert_eq!((lines.len() <= 1, text), (true, expected), "{position}");

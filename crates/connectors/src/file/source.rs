@@ -15,6 +15,7 @@ use ottla_connect_api::{
 use ottla_connect_warnings::{inherit_blocking, resolve, warn};
 use tokio::sync::mpsc;
 
+use super::content::Fingerprint;
 use super::path_reader::PathReader;
 use super::{FILE, file_key, one_task};
 
@@ -119,8 +120,8 @@ impl SourceConnector for FileStreamSource {
             };
             let partition = Json::object([(FILENAME, Json::from(path))]);
             let offset = offsets.offset(&partition);
-            let position = offset.as_ref().and_then(|offset| offset.get(POSITION)?.as_i64());
-            let reader = PathReader::new(path, position.unwrap_or(0).max(0) as u64, offsets.all());
+            let start = offset.as_ref().map(Fingerprint::from_single_offset).unwrap_or_default();
+            let reader = PathReader::new(path, start, offsets.all());
             let task = FileSourceTask::start(Box::new(reader), lines_max, topic, partition)?;
             Ok(Box::new(task) as Box<dyn SourceTask>)
         })
@@ -269,6 +270,7 @@ impl SourceTask for FileSourceTask {
             (Json::Null, position @ Json::Integer(_)) => {
                 (self.partition.clone(), Json::object([(POSITION, position)]))
             }
+            (Json::Null, offset) => (self.partition.clone(), offset),
             full => full,
         }
     }
