@@ -5,24 +5,24 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_client::cluster::Topics;
-use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
+use ottla_client::cluster::{MetadataImage, Topics};
+use ottla_client::{ErrorCode, TopicPartition};
 use ottla_connect_api::ConnectError;
 use ottla_connect_warnings::inherit;
 use ottla_time::ExponentialBackoff;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::problems::Problems;
 use super::settings::{MirrorConfig, TaskShare};
-use super::topics::TopicReplicator;
+use super::topics::{Partitions, TopicReplicator};
 
 /// The initial backoff while topics are missing on the target. It doubles after each attempt.
 const RETRY_BACKOFF_MIN: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF_MAX: Duration = Duration::from_secs(60);
 
-/// The interval between checks that the source partitions are available.
+/// The interval between checks that the replicated topics exist and are available.
 const CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// Starts the periodic work. Returns the task's source partitions that also exist on the target.
@@ -30,12 +30,23 @@ pub fn start(
     config: &MirrorConfig,
     share: TaskShare,
     background: &mut JoinSet<()>,
-) -> Result<watch::Receiver<BTreeSet<TopicPartition>>, ConnectError> {
+) -> Result<watch::Receiver<Partitions>, ConnectError> {
     let topics = Arc::new(TopicReplicator::new(config)?);
-    let (found, partitions) = watch::channel(BTreeSet::new());
+    let (found, partitions) = watch::channel(Partitions::new());
+    let outdated = Arc::new(Notify::new());
     let refresh = config.interval("refresh.topics");
-    background.spawn(inherit(find_partitions(Arc::clone(&topics), share, refresh, found)));
-    background.spawn(inherit(check_periodically(topics.source.clone(), partitions.clone())));
+    background.spawn(inherit(find_partitions(
+        Arc::clone(&topics),
+        share,
+        refresh,
+        found,
+        Arc::clone(&outdated),
+    )));
+    background.spawn(inherit(check_periodically(
+        Arc::clone(&topics),
+        partitions.clone(),
+        outdated,
+    )));
     // Only the first task syncs topic configurations and ACLs.
     if share.index == 0 {
         for (aspect, key) in
@@ -54,7 +65,8 @@ async fn find_partitions(
     topics: Arc<TopicReplicator>,
     share: TaskShare,
     refresh: Option<Duration>,
-    found: watch::Sender<BTreeSet<TopicPartition>>,
+    found: watch::Sender<Partitions>,
+    outdated: Arc<Notify>,
 ) {
     let mut backoff = ExponentialBackoff::new(RETRY_BACKOFF_MIN, RETRY_BACKOFF_MAX);
     let mut failures = Problems::retrying();
@@ -69,7 +81,10 @@ async fn find_partitions(
                          or MirrorMaker may not describe it"
                     )
                 }));
-                comparison.partitions.retain(|key| share.owns(&key.topic, key.partition));
+                if comparison.is_complete && refresh.is_none() {
+                    topics.fix_topics(&comparison.partitions);
+                }
+                comparison.partitions.retain(|key, _| share.owns(&key.topic, key.partition));
                 found.send_if_modified(|known| {
                     let is_new = *known != comparison.partitions;
                     *known = comparison.partitions;
@@ -82,40 +97,60 @@ async fn find_partitions(
                 false
             }
         };
-        if is_complete {
+        let delay = if is_complete {
             backoff.reset();
-            match refresh {
-                Some(refresh) => sleep(refresh.max(RETRY_BACKOFF_MIN)).await,
-                None => std::future::pending().await,
-            }
+            refresh.map_or(Duration::MAX, |refresh| refresh.max(RETRY_BACKOFF_MIN))
         } else {
             // New topics take a moment to appear in the metadata, and some can never be created.
-            sleep(backoff.next_delay()).await;
+            backoff.next_delay()
+        };
+        // The topics are compared again in either case.
+        let _ = timeout(delay, outdated.notified()).await;
+    }
+}
+
+/// Reports unavailable partitions, which look like idle partitions to a consumer. Notifies `outdated`
+/// when a topic is deleted on either cluster, or returns to the source cluster.
+async fn check_periodically(
+    topics: Arc<TopicReplicator>,
+    partitions: watch::Receiver<Partitions>,
+    outdated: Arc<Notify>,
+) {
+    let mut failures = Problems::retrying();
+    let mut deleted = BTreeSet::<Arc<str>>::new();
+    loop {
+        sleep(CHECK_INTERVAL).await;
+        let partitions = partitions.borrow().clone();
+        let assigned: BTreeSet<_> = partitions.keys().map(|key| Arc::clone(&key.topic)).collect();
+        let names: Vec<&str> = assigned.union(&deleted).map(|name| &**name).collect();
+        let image = match topics
+            .source
+            .cluster()
+            .refresh(Topics::Named { names: &names, create: false })
+            .await
+        {
+            Ok(image) => image,
+            Err(error) => {
+                failures.set([format!("cannot reach the source cluster: {error}")]);
+                continue;
+            }
+        };
+        failures.set(unavailable(&image, &partitions));
+        let missing = assigned
+            .union(&deleted)
+            .filter(|name| image.refused.get(*name) == Some(&ErrorCode::UnknownTopicOrPartition));
+        let missing: BTreeSet<_> = missing.cloned().collect();
+        let has_source_changed = missing != deleted || !missing.is_disjoint(&assigned);
+        deleted = missing;
+        // The worker reports an unreachable target cluster.
+        if has_source_changed || topics.has_lost_target(&partitions).await.unwrap_or(false) {
+            outdated.notify_one();
         }
     }
 }
 
-/// Reports unavailable partitions, which look like idle partitions to a consumer.
-async fn check_periodically(source: Admin, partitions: watch::Receiver<BTreeSet<TopicPartition>>) {
-    let mut failures = Problems::retrying();
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        let partitions = partitions.borrow().clone();
-        let found = unavailable(&source, &partitions).await;
-        failures.set(
-            found.unwrap_or_else(|error| vec![format!("cannot reach the source cluster: {error}")]),
-        );
-    }
-}
-
 /// Returns a message for each partition that cannot be read.
-async fn unavailable(
-    source: &Admin,
-    partitions: &BTreeSet<TopicPartition>,
-) -> Result<Vec<String>, Error> {
-    let mut names: Vec<&str> = partitions.iter().map(|key| &*key.topic).collect();
-    names.dedup();
-    let image = source.cluster().refresh(Topics::Named { names: &names, create: false }).await?;
+fn unavailable(image: &MetadataImage, partitions: &Partitions) -> Vec<String> {
     let problem = |key: &TopicPartition| {
         if image.refused.get(&key.topic) == Some(&ErrorCode::TopicAuthorizationFailed) {
             return Some(format!("the source cluster denies access to topic {}", key.topic));
@@ -123,7 +158,7 @@ async fn unavailable(
         let leader = image.partition(&key.topic, key.partition)?.leader;
         leader.is_none().then(|| format!("partition {key} has no leader on the source cluster"))
     };
-    Ok(partitions.iter().filter_map(problem).collect())
+    partitions.keys().filter_map(problem).collect()
 }
 
 /// A kind of topic metadata that is synced periodically.

@@ -13,41 +13,49 @@ use super::formats::Checkpoint;
 pub struct SourceOffset {
     /// Zero if it is unknown, as in the offsets of Apache's MirrorMaker.
     pub topic_id: Uuid,
+    /// The topic that the record was copied to, or zero.
+    pub target_id: Uuid,
     pub offset: i64,
 }
 
 impl SourceOffset {
     /// Returns the form that is committed. Apache's MirrorMaker reads only `offset`.
     pub fn to_stored(self) -> Json {
-        if self.topic_id.is_zero() {
-            return offset(self.offset);
-        }
-        Json::object([
-            ("offset", Json::Integer(self.offset)),
-            ("topicId", Json::String(self.topic_id.to_string())),
-        ])
+        let ids = [("topicId", self.topic_id), ("targetTopicId", self.target_id)].into_iter();
+        let ids = ids
+            .filter(|(_, id)| !id.is_zero())
+            .map(|(name, id)| (name, Json::String(id.to_string())));
+        Json::object([("offset", Json::Integer(self.offset))].into_iter().chain(ids))
     }
 
     pub fn from_stored(json: &Json) -> Option<Self> {
-        let topic_id = match json.get("topicId") {
-            Some(id) => id.as_str()?.parse().ok()?,
-            None => Uuid::ZERO,
-        };
-        Some(Self { topic_id, offset: json.get("offset")?.as_i64()? })
+        let id =
+            |name: &str| json.get(name).map_or(Some(Uuid::ZERO), |id| id.as_str()?.parse().ok());
+        Some(Self {
+            topic_id: id("topicId")?,
+            target_id: id("targetTopicId")?,
+            offset: json.get("offset")?.as_i64()?,
+        })
     }
 
     /// Returns the form that each record carries, which needs no strings.
     pub fn to_compact(self) -> Json {
-        let id = u128::from_be_bytes(*self.topic_id.as_bytes());
-        Json::Array([self.offset, (id >> 64) as i64, id as i64].map(Json::Integer).into())
+        let [source, target] =
+            [self.topic_id, self.target_id].map(|id| u128::from_be_bytes(*id.as_bytes()));
+        let parts = [
+            self.offset,
+            (source >> 64) as i64,
+            source as i64,
+            (target >> 64) as i64,
+            target as i64,
+        ];
+        Json::Array(parts.map(Json::Integer).into())
     }
 
     pub fn from_compact(json: &Json) -> Option<Self> {
-        let Json::Array(parts) = json else { return None };
-        let [Json::Integer(offset), Json::Integer(high), Json::Integer(low)] = parts[..] else {
-            return None;
-        };
-        Some(Self { topic_id: Uuid::from_halves(high as u64, low as u64), offset })
+        let part = |index: usize| json.elements().get(index)?.as_i64();
+        let id = |index| Some(Uuid::from_halves(part(index)? as u64, part(index + 1)? as u64));
+        Some(Self { offset: part(0)?, topic_id: id(1)?, target_id: id(3)? })
     }
 }
 
@@ -198,7 +206,7 @@ mod tests {
     #[test]
     fn offsets_round_trip_with_and_without_a_topic_id() {
         for topic_id in [Uuid::ZERO, Uuid::from_halves(u64::MAX - 1, 1 << 63)] {
-            let offset = SourceOffset { topic_id, offset: 5 };
+            let offset = SourceOffset { topic_id, target_id: Uuid::from_halves(3, 4), offset: 5 };
             assert_eq!(SourceOffset::from_compact(&offset.to_compact()), Some(offset));
             assert_eq!(SourceOffset::from_stored(&offset.to_stored()), Some(offset));
             assert_eq!(offset.to_stored().get("offset"), Some(&Json::Integer(5)));

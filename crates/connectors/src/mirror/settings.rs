@@ -297,7 +297,7 @@ impl MirrorConfig {
     pub fn replication_consumer(&self) -> Result<Consumer, ConnectError> {
         let mut values = self.client(Side::Source, "consumer", "replication-consumer")?;
         values.insert("enable.auto.commit".to_owned(), "false".to_owned());
-        // A deleted topic stays assigned until the next refresh.
+        // A deleted topic stays assigned until discovery notices it.
         values.insert("allow.auto.create.topics".to_owned(), "false".to_owned());
         for (name, default) in READ_DEFAULTS {
             let value = values.entry(name.to_owned()).or_insert_with(|| default.to_owned());

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use ottla_client::consumer::Discontinuity;
-use ottla_client::{Consumer, ConsumerRecord, ErrorCode, TopicPartition};
+use ottla_client::{Consumer, ConsumerRecord, ErrorCode, TopicPartition, Uuid};
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::json::Json;
@@ -28,7 +28,7 @@ use super::settings::{
     MirrorConfig, TaskShare, blacklist_key, definition, one_class, patterns, replication_keys,
     task_configs,
 };
-use super::topics::TopicReplicator;
+use super::topics::{Partitions, TopicReplicator};
 
 /// How long a denied fetch is reported if it does not happen again.
 const DENIAL_EXPIRY: Duration = Duration::from_secs(15);
@@ -184,7 +184,9 @@ impl SourceConnector for MirrorSource {
     fn check_offset(&self, partition: &Json, offset: &Json) -> Result<(), ConnectError> {
         offsets::check(partition, &["cluster", "topic"], true, offset, false)?;
         if !offset.is_null() && SourceOffset::from_stored(offset).is_none() {
-            return Err(ConnectError::connect("The offset's 'topicId' key must be a topic ID"));
+            return Err(ConnectError::connect(
+                "The offset's 'topicId' and 'targetTopicId' keys must be topic IDs",
+            ));
         }
         Ok(())
     }
@@ -194,11 +196,13 @@ struct MirrorSourceTask {
     config: MirrorConfig,
     consumer: Consumer,
     /// This task's source partitions that also exist on the target cluster.
-    desired: watch::Receiver<BTreeSet<TopicPartition>>,
-    assigned: BTreeSet<TopicPartition>,
+    desired: watch::Receiver<Partitions>,
+    assigned: Partitions,
+    /// Whether transforms may send the records to other topics than the target topics.
+    has_transforms: bool,
     /// The offset after which each partition continues, where known.
     positions: BTreeMap<TopicPartition, SourceOffset>,
-    /// Partitions whose committed offset has no topic ID yet.
+    /// Partitions whose committed offset lacks a topic ID.
     unidentified: BTreeSet<TopicPartition>,
     /// The time of the last denied fetch, while it is reported.
     denied_at: Option<Instant>,
@@ -236,7 +240,10 @@ impl MirrorSourceTask {
         Ok(Self {
             consumer: config.replication_consumer()?,
             desired,
-            assigned: BTreeSet::new(),
+            assigned: Partitions::new(),
+            has_transforms: properties
+                .get("transforms")
+                .is_some_and(|list| !list.trim().is_empty()),
             unidentified: unidentified.map(|(key, _)| key.clone()).collect(),
             positions,
             denied_at: None,
@@ -252,9 +259,9 @@ impl MirrorSourceTask {
         if desired == self.assigned {
             return Ok(());
         }
-        let all: Vec<TopicPartition> = desired.iter().cloned().collect();
+        let all: Vec<TopicPartition> = desired.keys().cloned().collect();
         self.consumer.assign(&all).await?;
-        for partition in desired.difference(&self.assigned) {
+        for partition in desired.keys().filter(|key| !self.assigned.contains_key(key)) {
             if let Some(position) = self.positions.get(partition) {
                 self.consumer.seek_in_topic(
                     partition,
@@ -263,6 +270,9 @@ impl MirrorSourceTask {
                 )?;
             }
         }
+        for (partition, target_id) in &desired {
+            self.follow_target(partition, *target_id)?;
+        }
         tracing::info!(
             source = self.config.policy.source,
             target = self.config.target,
@@ -270,6 +280,37 @@ impl MirrorSourceTask {
             "replicating"
         );
         self.assigned = desired;
+        Ok(())
+    }
+
+    /// Starts a partition again if its records were copied to a topic that has since been deleted.
+    fn follow_target(
+        &mut self,
+        partition: &TopicPartition,
+        target_id: Uuid,
+    ) -> Result<(), ottla_client::Error> {
+        let Some(position) = self.positions.get_mut(partition) else { return Ok(()) };
+        if target_id.is_zero() || position.target_id == target_id {
+            return Ok(());
+        }
+        let former_id = std::mem::replace(&mut position.target_id, target_id);
+        self.unidentified.insert(partition.clone());
+        if former_id.is_zero() {
+            return Ok(());
+        }
+        let consequence = if self.has_transforms {
+            "it gets only new records; hint: to replicate it again, reset the connector's offsets"
+        } else {
+            self.consumer.seek_to_beginning(std::slice::from_ref(partition))?;
+            self.positions.remove(partition);
+            self.unidentified.remove(partition);
+            "it is replicated again from its start"
+        };
+        let topic = self.config.policy.remote_topic(&partition.topic);
+        warnings::warn(
+            &format!("target {topic}"),
+            format_args!("topic {topic} was deleted on the target cluster, so {consequence}"),
+        );
         Ok(())
     }
 
@@ -337,7 +378,8 @@ impl MirrorSourceTask {
         while let Some(first) = records.peek() {
             let key = first.topic_partition();
             let topic_id = self.consumer.topic_id(&key).unwrap_or_default();
-            let mut position = SourceOffset { topic_id, offset: first.offset };
+            let target_id = self.assigned.get(&key).copied().unwrap_or_default();
+            let mut position = SourceOffset { topic_id, target_id, offset: first.offset };
             while let Some(record) = records
                 .next_if(|record| record.partition == key.partition && record.topic == key.topic)
             {

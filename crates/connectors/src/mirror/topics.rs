@@ -2,6 +2,7 @@
 //! the source.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_client::admin::{
@@ -9,7 +10,8 @@ use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, ConfigSource, DescribeConfigsOptions, NewPartitions,
     NewTopic, PatternType, ResourceType,
 };
-use ottla_client::{Admin, ApiError, Error, ErrorCode, TopicPartition};
+use ottla_client::cluster::Topics;
+use ottla_client::{Admin, ApiError, Error, ErrorCode, TopicPartition, Uuid};
 use ottla_connect_api::ConnectError;
 
 use super::creation;
@@ -26,6 +28,9 @@ const AUDIT_TOPIC: &str = "_ottla-audit-log";
 /// Partition counts by topic.
 type PartitionCounts = BTreeMap<String, i32>;
 
+/// Source partitions, each with the ID of its topic on the target cluster.
+pub type Partitions = BTreeMap<TopicPartition, Uuid>;
+
 /// Replicates everything about topics except their records.
 pub struct TopicReplicator {
     pub source: Admin,
@@ -34,6 +39,8 @@ pub struct TopicReplicator {
     /// Alias of the target cluster.
     target_alias: String,
     topics: NameFilter,
+    /// The only topics to replicate, once no new topics are to be discovered.
+    fixed_topics: OnceLock<BTreeSet<String>>,
     /// The entries of `topics` that are names instead of regular expressions.
     named_topics: Vec<String>,
     /// Whether heartbeats are replicated even if `topics` does not match them.
@@ -50,7 +57,7 @@ pub struct TopicReplicator {
 /// The result of comparing the topics of both clusters.
 pub struct Comparison {
     /// The source partitions that exist on the target.
-    pub partitions: BTreeSet<TopicPartition>,
+    pub partitions: Partitions,
     /// Whether all source partitions exist on the target.
     pub is_complete: bool,
     /// The reasons why topics or partitions cannot be created on the target.
@@ -78,6 +85,7 @@ impl TopicReplicator {
             policy: config.policy.clone(),
             target_alias: config.target.clone(),
             topics: config.topic_filter()?,
+            fixed_topics: OnceLock::new(),
             named_topics: settings.list("topics").iter().filter(is_name).cloned().collect(),
             with_heartbeats: settings.flag("heartbeats.replication.enabled")
                 && config.policy.renames_heartbeats(),
@@ -108,7 +116,10 @@ impl TopicReplicator {
     /// Creates missing topics and partitions, or only checks that the target would accept them.
     pub async fn replicate(&self, validate_only: bool) -> Result<Comparison, Error> {
         let mut source = Self::sizes(&self.source).await?;
-        source.retain(|topic, _| self.is_replicated(topic));
+        let fixed = self.fixed_topics.get();
+        source.retain(|topic, _| {
+            self.is_replicated(topic) && fixed.is_none_or(|fixed| fixed.contains(topic))
+        });
         let mut target = Self::sizes(&self.target).await?;
         let missing = missing(&source, &target, &self.policy);
         let mut rejections = Vec::new();
@@ -121,10 +132,13 @@ impl TopicReplicator {
             target = Self::sizes(&self.target).await?;
         }
         let is_complete = self::missing(&source, &target, &self.policy).is_empty();
+        let image = self.target.cluster().metadata();
         let partitions = source.iter().flat_map(|(topic, size)| {
-            let target_count = target.get(&self.policy.remote_topic(topic)).copied().unwrap_or(0);
+            let remote = self.policy.remote_topic(topic);
+            let target_id = image.topic_id(&remote);
+            let target_count = target.get(&remote).copied().unwrap_or(0);
             (0..(*size).min(target_count))
-                .map(|partition| TopicPartition::new(topic.as_str(), partition))
+                .map(move |partition| (TopicPartition::new(topic.as_str(), partition), target_id))
         });
         // If both directions share `topics`, a name can refer to a topic on the target.
         let unknown_topics = self.named_topics.iter().filter(|topic| {
@@ -134,6 +148,24 @@ impl TopicReplicator {
         });
         let unknown_topics = unknown_topics.cloned().collect();
         Ok(Comparison { partitions: partitions.collect(), is_complete, rejections, unknown_topics })
+    }
+
+    /// Limits later comparisons to the topics of these partitions. Only the first call has an effect.
+    pub fn fix_topics(&self, partitions: &Partitions) {
+        self.fixed_topics
+            .get_or_init(|| partitions.keys().map(|key| key.topic.to_string()).collect());
+    }
+
+    /// Returns whether the target topic of any of these partitions was deleted.
+    pub async fn has_lost_target(&self, partitions: &Partitions) -> Result<bool, Error> {
+        let ids: BTreeMap<String, Uuid> = partitions
+            .iter()
+            .map(|(key, id)| (self.policy.remote_topic(&key.topic), *id))
+            .collect();
+        let names: Vec<&str> = ids.keys().map(String::as_str).collect();
+        let topics = Topics::Named { names: &names, create: false };
+        let image = self.target.cluster().refresh_once(topics).await?;
+        Ok(ids.iter().any(|(name, id)| image.topic(name).is_none_or(|topic| topic.topic_id != *id)))
     }
 
     async fn create(
@@ -175,7 +207,7 @@ impl TopicReplicator {
             {
                 match outcome {
                     Ok(()) if validate_only => {}
-Ok(()) => tracing::info!(topic, "partitions added"),
+                    Ok(()) => tracing::info!(topic, "partitions added"),
                     // Another task got there first.
                     Err(error) if error.code == ErrorCode::InvalidPartitions => {}
                     Err(error) => rejections.push(format!(

@@ -70,7 +70,9 @@ impl OffsetTranslator {
         let is_continued = !only_latest && self.has_syncs(&sync.partition, sync.topic_id);
         self.topic_ids.insert(sync.partition.clone(), sync.topic_id);
         match self.pairs.get_mut(&sync.partition) {
-            Some(pairs) if is_continued && pair.0 >= pairs[0].0 => insert(pairs, pair),
+            Some(pairs) if is_continued && pair.0 >= pairs[0].0 && pair.1 >= pairs[0].1 => {
+                insert(pairs, pair)
+            }
             Some(pairs) => **pairs = [pair; PAIRS],
             None => {
                 self.pairs.insert(sync.partition, Box::new([pair; PAIRS]));
@@ -84,6 +86,21 @@ impl OffsetTranslator {
         self.topic_ids
             .get(partition)
             .is_some_and(|known| *known == topic_id || known.is_zero() || topic_id.is_zero())
+    }
+
+    /// Returns the source partitions that have syncs.
+    pub fn partitions(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.pairs.keys()
+    }
+
+    /// Returns whether an earlier translation is now known to skip records, as it can after the
+    /// target topic was recreated.
+    pub fn refutes(&self, partition: &TopicPartition, upstream: i64, downstream: i64) -> bool {
+        self.pairs.get(partition).is_some_and(|pairs| {
+            pairs.iter().any(|pair| {
+                pair.0 >= upstream - 1 && pair.1 + i64::from(pair.0 < upstream) < downstream
+            })
+        })
     }
 
     /// Returns the highest target offset that is known not to skip any records. Returns `None` if
@@ -178,6 +195,10 @@ mod tests {
         // The source was truncated, which invalidates the earlier pairs.
         translator.apply(sync(50, 300), false);
         assert_eq!(translator.translate(&partition, 150), Some(301));
+        assert!(!translator.refutes(&partition, 51, 301));
+        // So does a new target topic.
+        translator.apply(sync(50, 7), false);
+        assert!(translator.refutes(&partition, 51, 301));
     }
 
     #[test]

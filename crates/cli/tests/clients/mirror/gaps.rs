@@ -40,11 +40,17 @@ async fn a_recreated_topic_is_replicated_from_its_start() {
 
     recreate(8..16).await;
     commit(&a, "readers", &TopicPartition::new("orders", 0), 1).await;
-    let _maker = MirrorMaker::start(&a, &b, settings);
+    let maker = MirrorMaker::start(&a, &b, settings);
     expect_values(&b, "a.orders", 0..16).await;
     let copy = TopicPartition::new("a.orders", 0);
     until("an offset", async || committed_offset(&b, "readers", &copy).await.is_some()).await;
     assert_eq!(committed_offset(&b, "readers", &copy).await, Some(9));
+    maker.stop();
+
+    b.delete("a.orders").await;
+    let _maker = MirrorMaker::start(&a, &b, settings);
+    expect_values(&b, "a.orders", 8..16).await;
+    until("the new offset", async || committed_offset(&b, "readers", &copy).await == Some(1)).await;
 }
 
 #[test]

@@ -127,10 +127,12 @@ impl GroupReplicator {
             return Ok(None);
         }
         let downstream = translator.translate(partition, committed.offset);
-        drop(translator);
         let target_partition = self.target_partition(partition);
         let emitted = self.emitted.lock();
         let previous = emitted.get(group).and_then(|emitted| emitted.get(&target_partition));
+        let previous = previous.filter(|previous| {
+            !translator.refutes(partition, previous.upstream, previous.downstream)
+        });
         let Some(downstream) = downstream else {
             // Compaction removes old syncs, but an earlier checkpoint skips no records.
             if previous.is_some_and(|previous| previous.upstream <= committed.offset) {
@@ -211,11 +213,23 @@ impl GroupReplicator {
         }
         // A request for all partitions would omit the topics that cannot be described, instead of reporting an error.
         let partitions: Vec<TopicPartition> = checkpoints.keys().cloned().collect();
-        let committed = self.target.list_group_offsets(group, Some(&partitions)).await?;
+        let mut committed = self.target.list_group_offsets(group, Some(&partitions)).await?;
         failures.extend(committed.iter().filter_map(|(partition, committed)| {
             let error = committed.as_ref().err()?;
             Some(format!("cannot read an offset on the target cluster for {partition}: {error}"))
         }));
+        // An offset that MirrorMaker translated for a deleted target topic counts as missing.
+        for (partition, committed) in &mut committed {
+            if let (Ok(committed), Some(own)) = (committed, synced.get(partition))
+                && checkpoints
+                    .get(partition)
+                    .is_some_and(|latest| latest.downstream < own.downstream)
+            {
+                committed.take_if(|committed| {
+                    committed.offset == own.downstream && self.is_refuted(own)
+                });
+            }
+        }
         let offsets = offsets_to_commit(group, &checkpoints, synced, committed);
         if offsets.is_empty() {
             return Ok(failures);
@@ -236,6 +250,14 @@ impl GroupReplicator {
             }
         }
         Ok(failures)
+    }
+
+    fn is_refuted(&self, checkpoint: &Checkpoint) -> bool {
+        let translator = self.translator.lock();
+        translator.partitions().any(|source| {
+            self.target_partition(source) == checkpoint.partition
+                && translator.refutes(source, checkpoint.upstream, checkpoint.downstream)
+        })
     }
 
     async fn is_idle_on_target(&self, group: &str) -> Result<bool, Error> {
