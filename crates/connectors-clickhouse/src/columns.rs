@@ -105,6 +105,11 @@ impl ColumnType {
         }
     }
 
+    /// Returns the type without `Nullable`.
+    pub fn non_null(&self) -> &ColumnType {
+        if let ColumnType::Nullable(inner) = self { inner } else { self }
+    }
+
     pub fn is_temporal(&self) -> bool {
         matches!(self, Self::Date | Self::Date32 | Self::DateTime | Self::DateTime64(_))
     }

@@ -11,12 +11,16 @@ use ottla_connectors_common::keys::{
     flag, invalid_setting, is_set_to, non_empty_text, number, required, text, unsupported,
 };
 
+use crate::text_rows::TextFormat;
+
 /// Left out of the definition on purpose, because validation responses would expose any password in
 /// it.
 pub const CONNECTION_PROPERTIES: &str = "jdbcConnectionProperties";
 
 /// The server setting that identifies an insert.
 pub const TOKEN: &str = "insert_deduplication_token";
+/// The server setting that decides whether fields without a column are dropped or rejected.
+pub const SKIP_UNKNOWN: &str = "input_format_skip_unknown_fields";
 
 pub fn definition() -> ConfigDef {
     ConfigDef::new([
@@ -178,12 +182,18 @@ impl SinkConfig {
         (database.to_owned(), self.tables.get(name).map_or(name, String::as_str).replace('`', ""))
     }
 
-    /// Returns the ClickHouse format name for string values.
-    pub fn text_format(&self) -> &'static str {
-        let mut formats = ["CSV", "TSV"].into_iter();
-        formats
-            .find(|format| is_set_to(&self.settings, "insertFormat", format))
-            .unwrap_or(super::rows::JSON)
+    /// Returns the format of string values.
+    pub fn text_format(&self) -> TextFormat {
+        if is_set_to(&self.settings, "insertFormat", "csv") {
+            let delimiter = self.server_settings.get("format_csv_delimiter");
+            TextFormat::Csv {
+                delimiter: delimiter.and_then(|text| text.parse().ok()).unwrap_or(','),
+            }
+        } else if is_set_to(&self.settings, "insertFormat", "tsv") {
+            TextFormat::Tsv
+        } else {
+            TextFormat::Json
+        }
     }
 }
 

@@ -6,6 +6,7 @@
 //! - `config`: settings; no I/O
 //! - `server`: runs statements over HTTP and classifies errors
 //! - `columns`, `rows`, `scalars`: column types, row encoding and range checks; no I/O
+//! - `text_rows`: the same checks for rows that arrive as strings; no I/O
 //! - `warnings`: reports the data that the server leaves out without an error
 
 mod columns;
@@ -14,6 +15,7 @@ mod rows;
 mod scalars;
 mod server;
 mod sink;
+mod text_rows;
 mod warnings;
 
 pub use sink::ClickHouseSink;

@@ -7,7 +7,7 @@ use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decim
 use ottla_connect_api::json::Json;
 
 use crate::columns::{Column, ColumnType};
-use crate::scalars::{self, Mismatch, Timestamp};
+use crate::scalars::{self, Allowances, Mismatch, Timestamp};
 
 pub const JSON: &str = "JSONEachRow";
 /// The maximum number of field names that a warning lists.
@@ -23,8 +23,7 @@ pub struct RowEncoder {
     pub validates: bool,
     /// `replace.null.with.default`
     pub fills_defaults: bool,
-    /// Whether the server's `Date32` and `DateTime64` extend beyond the years 1900 to 2299.
-    pub has_all_years: bool,
+    pub allowed: Allowances,
     /// The fields that had a value but no column or tuple element.
     pub dropped_fields: BTreeSet<String>,
     /// The fields that had a time more precise than their column.
@@ -61,6 +60,11 @@ impl RowEncoder {
         let mut out = Vec::new();
         self.write_object(&mut out, None, &members, &kind_of)?;
         Ok(out)
+    }
+
+    /// Rejects null if the server would replace it with a default against the user's setting.
+    pub fn check_null(&self, declared: &ColumnType) -> Result<(), Mismatch> {
+        if self.fills_defaults || declared.accepts_null() { Ok(()) } else { Err(Mismatch::Null) }
     }
 
     fn members<'a>(&self, schema: Option<&'a Schema>, value: &'a Value) -> Option<Vec<Member<'a>>> {
@@ -116,14 +120,14 @@ impl RowEncoder {
         schema: Option<&Schema>,
         value: &Value,
     ) -> Result<(), ConnectError> {
-        let error = |mismatch| ConnectError::data(format!("the value of {column} {mismatch}"));
-        let kind = if let ColumnType::Nullable(inner) = declared { inner } else { declared };
+        let error = |mismatch: Mismatch| mismatch.in_column(column);
+        let kind = declared.non_null();
         let scalar = match value {
             Value::Struct(_) | Value::Map(_) => {
                 let members = self.members(schema, value).expect("structs and maps have members");
                 if let ColumnType::Map(keys, _) = kind {
                     for (key, ..) in &members {
-                        scalars::check_string(keys, key, self.has_all_years).map_err(error)?;
+                        scalars::check_string(keys, key, self.allowed).map_err(error)?;
                     }
                 }
                 return self.write_object(out, Some(column), &members, &|name| kind.member(name));
@@ -140,7 +144,7 @@ impl RowEncoder {
             }
             Value::Bytes(bytes) if schema.is_some_and(|schema| schema.is(logical::DECIMAL)) => {
                 let scale = schema.and_then(Schema::scale).ok_or_else(|| error(Mismatch::Scale))?;
-                scalars::decimal(kind, long_decimal::text(bytes, scale))
+                scalars::decimal(kind, long_decimal::text(bytes, scale), self.allowed)
             }
             Value::Bytes(bytes) => {
                 write_string(out, bytes);
@@ -148,16 +152,17 @@ impl RowEncoder {
             }
             Value::String(text) => {
                 write_string(out, text.as_bytes());
-                return scalars::check_string(kind, text, self.has_all_years).map_err(error);
+                return scalars::check_string(kind, text, self.allowed).map_err(error);
             }
-            Value::Decimal(number) => {
-                scalars::decimal(kind, long_decimal::text(&number.to_bytes(), number.scale))
-            }
-            Value::Null if self.fills_defaults || declared.accepts_null() => Ok(Json::Null),
-            Value::Null => Err(Mismatch::Null),
+            Value::Decimal(number) => scalars::decimal(
+                kind,
+                long_decimal::text(&number.to_bytes(), number.scale),
+                self.allowed,
+            ),
+            Value::Null => self.check_null(declared).map(|()| Json::Null),
             Value::Boolean(flag) => Ok(Json::Boolean(*flag)),
-            Value::Float32(number) => scalars::float(kind, *number),
-            Value::Float64(number) => scalars::float(kind, *number),
+            Value::Float32(number) => scalars::float(kind, *number, self.allowed),
+            Value::Float64(number) => scalars::float(kind, *number, self.allowed),
             Value::Int8(number) => self.integer(column, kind, schema, (*number).into()),
             Value::Int16(number) => self.integer(column, kind, schema, (*number).into()),
             Value::Int32(number) => self.integer(column, kind, schema, (*number).into()),
@@ -165,7 +170,9 @@ impl RowEncoder {
             Value::Date(ms) if kind.is_temporal() => {
                 self.time(column, kind, Timestamp { ticks: *ms, digits: 3 })
             }
-            Value::Date(ms) => scalars::integer(kind, schema, scalars::logical_units(schema, *ms)),
+            Value::Date(ms) => {
+                scalars::integer(kind, schema, scalars::logical_units(schema, *ms), self.allowed)
+            }
         };
         out.extend(scalar.map_err(error)?.to_string().bytes());
         Ok(())
@@ -183,18 +190,19 @@ impl RowEncoder {
         {
             return self.time(column, kind, time);
         }
-        scalars::integer(kind, schema, number)
+        scalars::integer(kind, schema, number, self.allowed)
     }
 
     fn time(&mut self, column: &str, kind: &ColumnType, time: Timestamp) -> Result<Json, Mismatch> {
         if !time.is_exact_in(kind) {
             note(&mut self.truncated_fields, column);
         }
-        time.to_json(kind)
+        time.to_json(kind, self.allowed)
     }
 }
 
-fn note(fields: &mut BTreeSet<String>, name: &str) {
+/// Adds a name to the fields that a warning lists.
+pub fn note(fields: &mut BTreeSet<String>, name: &str) {
     if fields.len() < LISTED_FIELDS_MAX && !fields.contains(name) {
         fields.insert(name.to_owned());
     }
@@ -251,6 +259,23 @@ mod tests {
         };
         assert_eq!(write("LowCardinality(Nullable(Int32))").as_deref(), Ok(r#"{"c":null}"#));
         assert!(write("Int32").unwrap_err().message.contains("not Nullable"));
+    }
+
+    #[test]
+    fn explicit_settings_relax_the_checks() {
+        let allowed = Allowances { time_overflow: true, empty_strings: true, all_years: false };
+        for (kind, payload, expected) in [
+            ("DateTime", "-5", "0"),
+            ("Date", r#""1950-01-01""#, r#""1950-01-01""#),
+            ("Int8", r#""""#, r#""""#),
+        ] {
+            assert!(written(&mut RowEncoder::default(), kind, "none", payload).is_err());
+            let mut encoder = RowEncoder { allowed, ..RowEncoder::default() };
+            assert_eq!(
+                written(&mut encoder, kind, "none", payload),
+                Ok(format!(r#"{{"c":{expected}}}"#))
+            );
+        }
     }
 
     #[test]

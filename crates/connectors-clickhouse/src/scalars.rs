@@ -7,6 +7,7 @@
 use std::fmt;
 use std::ops::RangeInclusive;
 
+use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 use ottla_connect_api::data::{Schema, logical};
 use ottla_connect_api::json::Json;
@@ -28,6 +29,13 @@ pub enum Mismatch {
     Null,
 }
 
+impl Mismatch {
+    /// Returns the error that rejects the record.
+    pub fn in_column(self, column: &str) -> ConnectError {
+        ConnectError::data(format!("the value of {column} {self}"))
+    }
+}
+
 impl fmt::Display for Mismatch {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
@@ -44,6 +52,17 @@ impl fmt::Display for Mismatch {
             }
         })
     }
+}
+
+/// The properties and settings of the server that relax the checks.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Allowances {
+    /// `Date32` and `DateTime64` extend beyond the years 1900 to 2299.
+    pub all_years: bool,
+    /// The user has chosen a `date_time_overflow_behavior` other than `throw`.
+    pub time_overflow: bool,
+    /// The user has enabled `input_format_json_empty_as_default`.
+    pub empty_strings: bool,
 }
 
 /// A point in time: `ticks` counts seconds since 1970, with `digits` decimal places.
@@ -77,9 +96,10 @@ impl Timestamp {
 
     /// Converts the time for a date or time column. `DateTime64` gets ISO 8601, because server
     /// versions disagree about the unit of a number.
-    pub fn to_json(self, kind: &ColumnType) -> Result<Json, Mismatch> {
-        let seconds = self.seconds();
-        in_range(seconds_range(kind).contains(&seconds))?;
+    pub fn to_json(self, kind: &ColumnType, allowed: Allowances) -> Result<Json, Mismatch> {
+        let range = seconds_range(kind);
+        in_range(allowed.time_overflow || range.contains(&self.seconds()))?;
+        let seconds = self.seconds().clamp(*range.start(), *range.end());
         let day = || DateTime::from_ms(seconds * 1000).local_date_text();
         Ok(match kind {
             ColumnType::DateTime => Json::Integer(seconds),
@@ -100,15 +120,21 @@ impl Timestamp {
 }
 
 /// Converts an integer. For a date or time column, it is interpreted in the column's unit.
-pub fn integer(kind: &ColumnType, schema: Option<&Schema>, number: i64) -> Result<Json, Mismatch> {
+pub fn integer(
+    kind: &ColumnType,
+    schema: Option<&Schema>,
+    number: i64,
+    allowed: Allowances,
+) -> Result<Json, Mismatch> {
     match *kind {
         ColumnType::Integer(ref range) | ColumnType::Enum(ref range) => {
             in_range(range.contains(&number.into())).map(|()| Json::Integer(number))
         }
         ColumnType::Date | ColumnType::Date32 => {
-            Timestamp { ticks: number.saturating_mul(DAY_SECONDS), digits: 0 }.to_json(kind)
+            Timestamp { ticks: number.saturating_mul(DAY_SECONDS), digits: 0 }
+                .to_json(kind, allowed)
         }
-        ColumnType::DateTime => Timestamp { ticks: number, digits: 0 }.to_json(kind),
+        ColumnType::DateTime => Timestamp { ticks: number, digits: 0 }.to_json(kind, allowed),
         // Current servers read a number as seconds, which schemaless records may rely on.
         ColumnType::DateTime64(digits) if schema.is_some() || !WIDE_SECONDS.contains(&number) => {
             let time = Timestamp { ticks: number, digits };
@@ -116,7 +142,7 @@ pub fn integer(kind: &ColumnType, schema: Option<&Schema>, number: i64) -> Resul
             if schema.is_none() && WIDE_SECONDS.contains(&time.seconds().saturating_mul(1000)) {
                 return Err(Mismatch::UnknownUnit);
             }
-            time.to_json(kind)
+            time.to_json(kind, allowed)
         }
         _ => Ok(Json::Integer(number)),
     }
@@ -131,15 +157,18 @@ pub fn logical_units(schema: Option<&Schema>, ms: i64) -> i64 {
 pub fn float(
     kind: &ColumnType,
     number: impl Into<f64> + fmt::Display + Copy,
+    allowed: Allowances,
 ) -> Result<Json, Mismatch> {
     let double: f64 = number.into();
     match kind {
         ColumnType::Decimal(scale) if double.is_finite() => {
-            return decimal(kind, number.to_string())
+            return decimal(kind, number.to_string(), allowed)
                 .or_else(|mismatch| without_rounding_error(double, *scale).ok_or(mismatch));
         }
         ColumnType::Float32 => in_range((double as f32).is_finite() == double.is_finite())?,
-        _ if kind.is_temporal() => in_range(seconds_range(kind).contains(&(double as i64)))?,
+        _ if kind.is_temporal() && !allowed.time_overflow => {
+            in_range(seconds_range(kind).contains(&(double as i64)))?
+        }
         _ => {}
     }
     Ok(Json::Double(double))
@@ -154,16 +183,18 @@ fn without_rounding_error(number: f64, scale: i64) -> Option<Json> {
 }
 
 /// Converts a decimal number.
-pub fn decimal(kind: &ColumnType, digits: String) -> Result<Json, Mismatch> {
-    check_number(kind, &digits)?;
+pub fn decimal(kind: &ColumnType, digits: String, allowed: Allowances) -> Result<Json, Mismatch> {
+    check_number(kind, &digits, allowed)?;
     Ok(if *kind == ColumnType::Text { Json::String(digits) } else { Json::Number(digits) })
 }
 
-/// Checks a string. `has_all_years` tells whether the server's `Date32` and `DateTime64` extend
-/// beyond the years 1900 to 2299. Formats that are not recognized here are left to the server.
-pub fn check_string(kind: &ColumnType, text: &str, has_all_years: bool) -> Result<(), Mismatch> {
+/// Checks a string. Formats that are not recognized here are left to the server.
+pub fn check_string(kind: &ColumnType, text: &str, allowed: Allowances) -> Result<(), Mismatch> {
+    if (allowed.empty_strings && text.is_empty()) || (allowed.time_overflow && kind.is_temporal()) {
+        return Ok(());
+    }
     if !kind.is_temporal() {
-        return check_number(kind, text);
+        return check_number(kind, text, allowed);
     }
     let Some(date) = leading_date(text) else { return Ok(()) };
     if DateTime::from_ms(date.to_ms()) != date {
@@ -173,13 +204,14 @@ pub fn check_string(kind: &ColumnType, text: &str, has_all_years: bool) -> Resul
     let midnight = date.to_ms() / 1000;
     let is_well_inside =
         range.contains(&(midnight - DAY_SECONDS)) && range.contains(&(midnight + 2 * DAY_SECONDS));
-    if is_well_inside || (has_all_years && range == WIDE_SECONDS) {
+    if is_well_inside || (allowed.all_years && range == WIDE_SECONDS) {
         return Ok(());
     }
     in_range(range.contains(&parse_instant(text).map_or(midnight, |ms| ms.div_euclid(1000))))
 }
 
-fn check_number(kind: &ColumnType, text: &str) -> Result<(), Mismatch> {
+/// Checks a number that the server parses.
+pub fn check_number(kind: &ColumnType, text: &str, allowed: Allowances) -> Result<(), Mismatch> {
     let approximate = || text.parse::<f64>().ok().filter(|number| number.is_finite());
     match kind {
         ColumnType::Integer(range) => in_range(match text.parse::<i128>() {
@@ -194,7 +226,7 @@ fn check_number(kind: &ColumnType, text: &str) -> Result<(), Mismatch> {
         }
         ColumnType::Decimal(scale) if decimal_places(text) > *scale => Err(Mismatch::Scale),
         ColumnType::Float32 | ColumnType::DateTime | ColumnType::DateTime64(_) => {
-            approximate().map_or(Ok(()), |number| float(kind, number).map(drop))
+            approximate().map_or(Ok(()), |number| float(kind, number, allowed).map(drop))
         }
         _ => Ok(()),
     }

@@ -14,7 +14,8 @@ use ottla_http_client::{HttpClient, Request, Response, authority, authorization,
 use ottla_tls::ClientTls;
 
 use crate::columns::Column;
-use crate::config::{SinkConfig, TOKEN, Table};
+use crate::config::{SKIP_UNKNOWN, SinkConfig, TOKEN, Table};
+use crate::scalars::Allowances;
 
 /// Transient error codes: timeouts; memory, disk and part limits; unreachable replicas or Keeper;
 /// and read-only tables.
@@ -37,11 +38,15 @@ const TOO_WIDE: &str = "Too many partitions for single INSERT";
 /// Identifies an error in a materialized view.
 const IN_VIEW: &str = "while pushing to view";
 
+/// Settings with which the user lets the server replace values.
+const TIME_OVERFLOW: &str = "date_time_overflow_behavior";
+const EMPTY_AS_DEFAULT: &str = "input_format_json_empty_as_default";
+
 /// Default settings for each insert, applied if the server supports them.
 const DEFAULT_INSERT_SETTINGS: [(&str, &str); 6] = [
-    ("input_format_skip_unknown_fields", "1"),
+    (SKIP_UNKNOWN, "1"),
     ("date_time_input_format", "best_effort"),
-    ("date_time_overflow_behavior", "throw"),
+    (TIME_OVERFLOW, "throw"),
     ("async_insert", "0"),
     ("wait_for_async_insert", "1"),
     (TOKEN, ""),
@@ -82,7 +87,7 @@ pub struct Server {
     settings: BTreeMap<String, String>,
     /// The default settings that the server supports; `None` until it has been queried.
     known: Option<Vec<(&'static str, &'static str)>>,
-    has_all_years: Option<bool>,
+    allowances: Option<Allowances>,
 }
 
 impl Server {
@@ -103,7 +108,7 @@ impl Server {
             insert_timeout: duration(settings, "clickhouseClientInsertTimeoutMs"),
             settings: config.server_settings.clone(),
             known: None,
-            has_all_years: None,
+            allowances: None,
         })
     }
 
@@ -116,18 +121,35 @@ impl Server {
         Ok(rows.iter().filter_map(Column::from_description).collect())
     }
 
-    /// Returns whether `Date32` and `DateTime64` extend beyond the years 1900 to 2299, to which older
-    /// servers clamp them.
+    /// Returns what the server's version and the user's settings allow. The first call adopts the
+    /// relevant settings from the user's profile, so that the sink's defaults do not override them.
     ///
     /// # Errors
     /// Fails if the server is unavailable.
-    pub async fn has_all_years(&mut self) -> Result<bool, AttemptError> {
-        if let Some(known) = self.has_all_years {
+    pub async fn allowances(&mut self) -> Result<Allowances, AttemptError> {
+        if let Some(known) = self.allowances {
             return Ok(known);
         }
+        let profile = format!(
+            "SELECT name, value FROM system.settings \
+             WHERE changed AND name IN ('{TIME_OVERFLOW}', '{EMPTY_AS_DEFAULT}')"
+        );
+        for row in self.query(&profile).await? {
+            if let [Some(name), Some(value)] = ["name", "value"].map(|key| row.get(key)?.as_str()) {
+                self.settings.entry(name.to_owned()).or_insert_with(|| value.to_owned());
+            }
+        }
         let probe = "SELECT 1 WHERE toString(toDate32('9999-12-31')) = '9999-12-31'";
-        let has_all_years = self.probe(probe).await?;
-        Ok(*self.has_all_years.insert(has_all_years))
+        let all_years = self.probe(probe).await?;
+        let is_one_of = |name: &str, values: [&str; 2]| {
+            self.settings.get(name).is_some_and(|value| values.contains(&&*value.to_lowercase()))
+        };
+        let allowances = Allowances {
+            all_years,
+            time_overflow: is_one_of(TIME_OVERFLOW, ["ignore", "saturate"]),
+            empty_strings: is_one_of(EMPTY_AS_DEFAULT, ["1", "true"]),
+        };
+        Ok(*self.allowances.insert(allowances))
     }
 
     /// Inserts rows. A table with deduplication accepts each `token` only once.

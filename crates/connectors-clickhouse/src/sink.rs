@@ -18,7 +18,7 @@ use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use sha2::{Digest as _, Sha256};
 
 use crate::columns::Column;
-use crate::config::{CONNECTION_PROPERTIES, SinkConfig, Table, definition};
+use crate::config::{CONNECTION_PROPERTIES, SKIP_UNKNOWN, SinkConfig, Table, definition};
 use crate::rows::{JSON, RowEncoder};
 use crate::server::{Server, StatementError};
 use crate::warnings::{FieldWarnings, warn_about_settings};
@@ -231,7 +231,7 @@ impl ClickHouseTask {
             let encoder = RowEncoder {
                 validates: !self.config.settings.flag("bypassSchemaValidation"),
                 fills_defaults: self.config.settings.flag("replace.null.with.default"),
-                has_all_years: self.server.has_all_years().await?,
+                allowed: self.server.allowances().await?,
                 ..RowEncoder::default()
             };
             tables.insert(topic, (columns, encoder));
@@ -242,13 +242,14 @@ impl ClickHouseTask {
     fn prepare(&mut self, records: &[ConnectRecord], mut tables: Tables<'_>) {
         self.rejected.clear();
         let splits = !self.config.settings.flag("ignorePartitionsWhenBatching");
+        let text_format = self.config.text_format();
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (index, record) in records.iter().enumerate() {
             let Some((columns, encoder)) = tables.get_mut(record.topic.as_str()) else { continue };
             let (format, row) = match &record.value.value {
                 Value::Null => continue,
                 Value::String(text) => {
-                    (self.config.text_format(), Ok(text.trim_end_matches('\n').as_bytes().to_vec()))
+                    (text_format.name(), encoder.text_rows(columns, text_format, text))
                 }
                 _ => (JSON, encoder.row(columns, &record.value)),
             };
@@ -261,7 +262,11 @@ impl ClickHouseTask {
         for ((topic, _, format), rows) in groups {
             self.queue.push_back(Insert { table: self.config.table(topic), format, rows });
         }
-        for (topic, (_, encoder)) in &tables {
+        for (topic, (_, encoder)) in &mut tables {
+            // The user has chosen either to drop such fields or to have their rows rejected.
+            if self.config.server_settings.contains_key(SKIP_UNKNOWN) {
+                encoder.dropped_fields.clear();
+            }
             self.warnings.report(topic, encoder);
         }
     }

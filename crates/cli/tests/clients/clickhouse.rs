@@ -136,6 +136,9 @@ fn basic_configuration_schemas_and_texts_work_as_pasted() {
         let status = worker.wait_for_states(name, "RUNNING,FAILED");
         assert!(status.contains(reason) && !status.contains("xyzzy"), "{status}");
     }
+    platform.write("lines", [("key", "4294967296,wrapped")]);
+    let status = worker.wait_for_states("lines", "RUNNING,FAILED");
+    assert!(status.contains("outside the range"), "{status}");
     let exact = json("exact", &format!("{plain}\nexactlyOnce=true"));
     let (status, response) = worker.send("PUT", "/connectors/exact/config", Some(&exact));
     assert!(status == 400 && response.contains("KeeperMap"), "{response}");
