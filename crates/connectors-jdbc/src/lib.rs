@@ -22,3 +22,6 @@ mod times;
 use dialect::{DatabaseError, Dialect, Quotes, TableName};
 pub use sink::{AivenJdbcSink, DebeziumJdbcSink, JdbcSink};
 pub use source::{AivenJdbcSource, JdbcSource};
+
+/// The table in which the sink stores topic IDs. The source does not read it.
+const TOPIC_IDS_TABLE: &str = "__ottla_topic_ids";

@@ -41,6 +41,8 @@ pub struct TestDatabase<'a> {
     pub local: &'a str,
     pub instant: &'a str,
     pub generated: &'a str,
+    /// The timestamp that sorts before all valid times.
+    pub no_time: &'a str,
     /// A statement that sets the session's zone to UTC.
     pub use_utc: &'a str,
 }

@@ -157,8 +157,11 @@ impl SinkDialect for MySql {
         if config.insert_mode != InsertMode::Upsert {
             return Ok(None);
         }
-        let rows =
-            self.connection.query(&format!("SHOW INDEX FROM {table} WHERE Non_unique = 0")).await?;
+        let sql = format!("SHOW INDEX FROM {table} WHERE Non_unique = 0");
+        let rows = match self.connection.query(&sql).await {
+            Err(error) if error.code() == NO_SUCH_TABLE => return Ok(None),
+            rows => rows?,
+        };
         let mut indexes: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for row in &rows {
             indexes.entry(cell(row, INDEX_NAME)).or_default().push(cell(row, INDEX_COLUMN));

@@ -30,6 +30,7 @@ const CONVERTIBLE_SECONDS: Range<i64> = 86_400..i32::MAX as i64 - 86_400;
 
 impl SourceDialect for MySql {
     type Form = ColumnType;
+    const NO_TIME: &'static str = "0";
 
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
         let names = columns.iter().map(|(name, _)| QUOTES.name(name));
@@ -104,6 +105,10 @@ impl SourceDialect for MySql {
             name: cell(row, 1).to_owned(),
         };
         Ok(self.connection.query(sql).await?.iter().filter(is_included).map(name).collect())
+    }
+
+    async fn unlogged_tables(&mut self) -> Result<Vec<TableName>, MySqlError> {
+        Ok(Vec::new())
     }
 
     async fn hides_rows(&mut self, _table: &TableName) -> Result<bool, MySqlError> {

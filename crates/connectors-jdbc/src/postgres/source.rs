@@ -44,6 +44,7 @@ pub struct Form {
 
 impl SourceDialect for Postgres {
     type Form = Form;
+    const NO_TIME: &'static str = "'-infinity'";
 
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime {
         let has_instant = columns.iter().any(|(_, kind)| *kind == TimeKind::Instant);
@@ -117,16 +118,14 @@ impl SourceDialect for Postgres {
         };
         let letters: String = types.iter().map(letter).collect();
         // A standby cannot read unlogged tables.
-        let sql = format!(
-            "SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace \
-             WHERE strpos('{letters}', relkind::text) > 0 AND (relpersistence = 'p' OR NOT pg_is_in_recovery()) \
-             AND nspname <> 'information_schema' AND nspname !~ '^pg_' ORDER BY 1, 2"
+        let condition = format!(
+            "strpos('{letters}', relkind::text) > 0 AND (relpersistence = 'p' OR NOT pg_is_in_recovery())"
         );
-        let tables = self.connection.query(&sql).await?.into_iter().filter_map(|row| {
-            let [schema, name]: [Option<String>; 2] = row.try_into().ok()?;
-            Some(TableName { schema, name: name? })
-        });
-        Ok(tables.collect())
+        tables_where(&mut self.connection, &condition).await
+    }
+
+    async fn unlogged_tables(&mut self) -> Result<Vec<TableName>, PgError> {
+        tables_where(&mut self.connection, "relpersistence = 'u' AND relkind IN ('r', 'p')").await
     }
 
     async fn hides_rows(&mut self, table: &TableName) -> Result<bool, PgError> {
@@ -194,6 +193,22 @@ impl SourceDialect for Postgres {
             .map(|row| row.into_iter().map(|text| text.map(String::into_bytes)).collect())
             .collect())
     }
+}
+
+/// Lists the non-system tables that meet a condition on `pg_class`.
+async fn tables_where(
+    connection: &mut Connection,
+    condition: &str,
+) -> Result<Vec<TableName>, PgError> {
+    let sql = format!(
+        "SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace \
+         WHERE {condition} AND nspname <> 'information_schema' AND nspname !~ '^pg_' ORDER BY 1, 2"
+    );
+    let tables = connection.query(&sql).await?.into_iter().filter_map(|row| {
+        let [schema, name]: [Option<String>; 2] = row.try_into().ok()?;
+        Some(TableName { schema, name: name? })
+    });
+    Ok(tables.collect())
 }
 
 /// Returns a table's columns, including generated ones. Unlike the description of a query, the

@@ -4,11 +4,12 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-use ottla_connect_api::ConnectError;
 use ottla_connect_api::record::ConnectRecord;
+use ottla_connect_api::{ConnectError, RecordPosition};
 
 use super::config::SinkConfig;
 use super::debezium::events::fill_in_source;
+use super::debezium::partitions::Partitions;
 use super::dialect::{SinkDialect, WriteError};
 use super::fields;
 use crate::TableName;
@@ -29,8 +30,14 @@ pub struct Change<'a> {
     pub table: TableName,
     /// The key and the row.
     pub record: Cow<'a, ConnectRecord>,
-    /// Whether to check that the row does not replace another record's row.
-    pub is_verified: bool,
+    pub position: &'a RecordPosition,
+}
+
+/// The records that the worker delivers at once, each with its position.
+#[derive(Clone, Copy)]
+pub struct Batch<'a> {
+    pub records: &'a [ConnectRecord],
+    pub positions: &'a [RecordPosition],
 }
 
 /// The tables of the topics that a task has seen.
@@ -65,18 +72,25 @@ impl Routes {
     pub fn change<'a, D: SinkDialect>(
         &mut self,
         config: &SinkConfig,
+        partitions: &Partitions,
+        batch: Batch<'a>,
         index: usize,
-        original: &'a ConnectRecord,
     ) -> Result<Option<Change<'a>>, WriteError> {
+        let original = &batch.records[index];
+        let position = &batch.positions[index];
         let (operation, record) = match config.debezium {
-            Some(reader) => match reader.read(config, original)? {
-                Some((operation, row)) => (operation, Cow::Owned(row)),
-                None => return Ok(None),
-            },
+            Some(reader) => {
+                match reader.read(config, original, || partitions.follows_delete(batch, index))? {
+                    Some((operation, row)) => (operation, Cow::Owned(row)),
+                    None => return Ok(None),
+                }
+            }
             None if original.value.value.is_null() => (Operation::Delete, Cow::Borrowed(original)),
             None => (Operation::Write, Cow::Borrowed(original)),
         };
-        if operation != Operation::Truncate {
+        if operation == Operation::Truncate {
+            partitions.check_truncate(&position.topic)?;
+        } else {
             fields::check(config, &record)?;
         }
         let table = if config.names_tables_by_source() {
@@ -92,7 +106,7 @@ impl Routes {
             self.table::<D>(config, &record.topic)
         };
         let table = table.map_err(WriteError::from_task_error)?;
-        Ok(Some(Change { index, operation, table, record, is_verified: false }))
+        Ok(Some(Change { index, operation, table, record, position }))
     }
 
     fn table<D: SinkDialect>(

@@ -5,13 +5,14 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
+use ottla_connectors_common::routing::own_positions;
 use tokio::time::{Instant, sleep_until};
 
-use super::changes::Routes;
-use super::config::{self, InsertMode, KeyMode, SinkConfig};
+use super::changes::{Batch, Routes};
+use super::config::{self, SinkConfig};
 use super::debezium;
+use super::debezium::partitions::Partitions;
 use super::dialect::SinkDialect;
-use super::offset_keys::OffsetKeys;
 use super::tables::missing_table;
 use super::writer::Writer;
 use crate::DatabaseError as _;
@@ -118,7 +119,9 @@ impl Connector for DebeziumJdbcSink {
         config: &Properties,
         tasks_max: usize,
     ) -> Result<Vec<Properties>, ConnectError> {
-        JdbcSink.task_configs(config, tasks_max)
+        // A task knows how many partitions a topic has only if it is assigned all of them.
+        let truncates = debezium::config::definition().parse(config)?.flag("truncate.enabled");
+        JdbcSink.task_configs(config, if truncates { 1 } else { tasks_max })
     }
 }
 
@@ -214,8 +217,8 @@ async fn table_problems<D: SinkDialect>(
 struct JdbcTask<D: SinkDialect> {
     writer: Writer<D>,
     routes: Routes,
-    /// Set if rows are overwritten by their topic, partition and offset.
-    offset_keys: Option<OffsetKeys>,
+    /// Empty except in Debezium's sink.
+    partitions: Partitions,
     /// Records from the last batch that the database rejected.
     rejected: Vec<(usize, ConnectError)>,
     /// Number of failures since the last successful batch.
@@ -225,11 +228,9 @@ struct JdbcTask<D: SinkDialect> {
 
 impl<D: SinkDialect> JdbcTask<D> {
     fn new(config: SinkConfig, server: D::Server) -> Result<Self, ConnectError> {
-        let overwrites_by_offset =
-            config.key_mode == KeyMode::Kafka && config.insert_mode == InsertMode::Upsert;
         Ok(JdbcTask {
             routes: Routes::new::<D>(&config)?,
-            offset_keys: overwrites_by_offset.then(OffsetKeys::default),
+            partitions: Partitions::default(),
             writer: Writer::new(config, server),
             rejected: Vec::new(),
             failures: 0,
@@ -240,14 +241,13 @@ impl<D: SinkDialect> JdbcTask<D> {
     /// Writes a batch, and returns the index and error of each rejected record.
     async fn write(
         &mut self,
-        records: &[ConnectRecord],
-        positions: &[RecordPosition],
+        batch: Batch<'_>,
     ) -> Result<Vec<(usize, ConnectError)>, ConnectError> {
         let config = self.writer.config();
-        let mut changes = Vec::with_capacity(records.len());
+        let mut changes = Vec::with_capacity(batch.records.len());
         let mut rejected = Vec::new();
-        for (index, record) in records.iter().enumerate() {
-            match self.routes.change::<D>(config, index, record) {
+        for index in 0..batch.records.len() {
+            match self.routes.change::<D>(config, &self.partitions, batch, index) {
                 Ok(change) => changes.extend(change),
                 Err(failure) if failure.is_caused_by_record && config.tolerates_errors => {
                     rejected.push((index, failure.error));
@@ -255,14 +255,10 @@ impl<D: SinkDialect> JdbcTask<D> {
                 Err(failure) => return Err(failure.error),
             }
         }
-        if let Some(keys) = &mut self.offset_keys {
-            for change in &mut changes {
-                if let Some(position) = positions.get(change.index) {
-                    change.is_verified = keys.observe(&change.record.topic, position)?;
-                }
-            }
-        }
         rejected.extend(self.writer.write(&changes).await?);
+        if self.writer.config().debezium.is_some() {
+            self.partitions.advance(batch);
+        }
         rejected.sort_by_key(|(index, _)| *index);
         Ok(rejected)
     }
@@ -273,7 +269,7 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
         &'a mut self,
         records: &'a [ConnectRecord],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
-        self.put_from(records, &[])
+        Box::pin(async move { self.put_from(records, &own_positions(records)?).await })
     }
 
     fn put_from<'a>(
@@ -285,7 +281,7 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
             if let Some(time) = self.not_before.take() {
                 sleep_until(time).await;
             }
-            let error = match self.write(records, positions).await {
+            let error = match self.write(Batch { records, positions }).await {
                 Ok(rejected) => {
                     self.rejected = rejected;
                     self.failures = 0;
@@ -307,12 +303,23 @@ impl<D: SinkDialect> SinkTask for JdbcTask<D> {
     fn assigned<'a>(
         &'a mut self,
         added: &'a [SinkPartition],
-        _revoked: &'a [SinkPartition],
+        revoked: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         if let Some(reader) = self.writer.config().debezium {
-            reader.check_partitions(added);
+            self.partitions.assign(reader, added, revoked);
         }
         Box::pin(async { Ok(()) })
+    }
+
+    fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
+        self.writer.topic_identified(&partition.topic, topic_id);
+    }
+
+    fn tick(&mut self) -> BoxFuture<'_, Result<(), ConnectError>> {
+        Box::pin(async move {
+            self.writer.update_warnings().await;
+            Ok(())
+        })
     }
 
     fn refused_records(&mut self) -> Vec<(usize, ConnectError)> {

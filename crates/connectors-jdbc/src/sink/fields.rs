@@ -251,6 +251,23 @@ pub fn columns(
     Ok(columns)
 }
 
+/// Returns the names of the topic, partition and offset columns for `pk.mode=kafka`.
+pub fn kafka_key_columns<'a>(
+    config: &'a SinkConfig,
+    table: &str,
+) -> Result<[&'a str; 3], ConnectError> {
+    match config.key_fields.as_slice() {
+        [] => Ok(KAFKA_KEY_COLUMNS),
+        [topic, partition, offset] => Ok([topic, partition, offset].map(String::as_str)),
+        fields => Err(record_error(format!(
+            "PK mode for table '{table}' is kafka so there should either be no field names defined for \
+             defaults [{}] to be applicable, or exactly 3, defined fields are: [{}]",
+            KAFKA_KEY_COLUMNS.join(", "),
+            fields.join(", ")
+        ))),
+    }
+}
+
 fn keys(
     config: &SinkConfig,
     table: &str,
@@ -264,18 +281,7 @@ fn keys(
     match config.key_mode {
         KeyMode::None => Ok(Vec::new()),
         KeyMode::Kafka => {
-            let names: Vec<&str> = match fields.len() {
-                0 => KAFKA_KEY_COLUMNS.into(),
-                3 => fields.iter().map(String::as_str).collect(),
-                _ => {
-                    return Err(record_error(format!(
-                        "PK mode for table '{table}' is {mode} so there should either be no field names defined for \
-                         defaults [{}] to be applicable, or exactly 3, defined fields are: [{}]",
-                        KAFKA_KEY_COLUMNS.join(", "),
-                        fields.join(", ")
-                    )));
-                }
-            };
+            let names = kafka_key_columns(config, table)?;
             let parts = [
                 (SchemaType::String, Origin::Topic),
                 (SchemaType::Int32, Origin::Partition),
@@ -287,7 +293,9 @@ fn keys(
                 .collect())
         }
         KeyMode::RecordKey | KeyMode::RecordValue => {
-            let is_key = config.key_mode == KeyMode::RecordKey;
+            // A tombstone has the key fields only in its key.
+            let is_key = config.key_mode == KeyMode::RecordKey
+                || (config.deletes && record.value.value.is_null());
             let (part, name) = if is_key { (&record.key, "key") } else { (&record.value, "value") };
             let schema = part.schema.as_ref().ok_or_else(|| {
                 record_error(format!(

@@ -1,5 +1,4 @@
-//! The sink's destination tables. Their columns are looked up once, and created if the settings
-//! allow it.
+//! The sink's destination tables. Their columns are cached, and created if the settings allow it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,8 +29,8 @@ struct CachedColumns {
 pub struct TableCache {
     existing: BTreeMap<TableName, Columns>,
     known: BTreeMap<TableName, CachedColumns>,
-    /// Tables that have been checked for warnings.
-    examined: BTreeSet<TableName>,
+    /// The columns of the last whole row that was written to each table.
+    row_columns: BTreeMap<TableName, Arc<SinkColumns>>,
     /// Whether a transaction is open that DDL would implicitly commit.
     pub is_frozen: bool,
 }
@@ -93,17 +92,45 @@ impl TableCache {
         defined?;
         // Two names may have matched one existing column.
         check_names::<D>(table, &columns)?;
-        if has_row && !self.examined.contains(table) {
-            editor.examine(&columns).await?;
-            self.examined.insert(table.clone());
-        }
         let columns = Arc::new(columns);
+        if has_row || !self.row_columns.contains_key(table) {
+            self.row_columns.insert(table.clone(), Arc::clone(&columns));
+        }
         let schemas = [record.key.schema.clone(), record.value.schema.clone()];
         self.known.insert(
             table.clone(),
             CachedColumns { topic: record.topic.clone(), schemas, columns: Arc::clone(&columns) },
         );
         Ok(Some(columns))
+    }
+
+    /// Returns the columns that the sink writes to a table.
+    pub fn row_columns(&self, table: &TableName) -> Option<&Arc<SinkColumns>> {
+        self.row_columns.get(table)
+    }
+
+    /// Returns true if a column of one of these tables no longer has its cached type.
+    pub async fn is_stale<D: SinkDialect>(
+        &self,
+        connection: &mut D,
+        config: &SinkConfig,
+        tables: &BTreeSet<&TableName>,
+    ) -> Result<bool, WriteError> {
+        for &table in tables {
+            let Some(cached) = self.existing.get(table) else { continue };
+            let name = config.quotes::<D>().table(table);
+            let current =
+                connection.existing(&name).await.map_err(|error| read_error(error, &name))?;
+            let has_changed = current.iter().any(|(name, new)| {
+                cached
+                    .get(name)
+                    .is_some_and(|old| old.kind != new.kind || old.precision != new.precision)
+            });
+            if has_changed {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Makes all of a table's columns nullable, except those in `kept`.
@@ -162,7 +189,10 @@ fn check_names<D: SinkDialect>(
 }
 
 /// Finds a column by name, falling back to a case-insensitive match.
-fn find<'a>(existing: &'a Columns, column_name: &str) -> Option<(&'a String, &'a ExistingColumn)> {
+pub fn find<'a>(
+    existing: &'a Columns,
+    column_name: &str,
+) -> Option<(&'a String, &'a ExistingColumn)> {
     let is_same =
         |(name, _): &(&String, &ExistingColumn)| name.to_lowercase() == column_name.to_lowercase();
     existing.get_key_value(column_name).or_else(|| existing.iter().find(is_same))
@@ -270,16 +300,6 @@ impl<D: SinkDialect> TableEditor<'_, D> {
                 self.run_ddl(&sql).await?;
                 column.is_required = false;
             }
-        }
-        Ok(())
-    }
-
-    /// Warns if a write could miss the row with the matching key.
-    async fn examine(&mut self, all: &[SinkColumn]) -> Result<(), WriteError> {
-        let warning = self.connection.table_warning(self.config, &self.name, all).await;
-        if let Some(warning) = warning.map_err(|error| read_error(error, &self.name))? {
-            let subject = format!("table {}", self.name);
-            ottla_connect_warnings::warn(&subject, format_args!("{subject}: {warning}"));
         }
         Ok(())
     }

@@ -2,17 +2,24 @@
 //!
 //! With `errors.tolerance=all`, a batch that the database rejects is retried record by record.
 //! Rejected records go to the dead-letter queue, and the rest are committed.
+//!
+//! Values are converted and checked with cached column types. The types are read again before the
+//! commit, when the transaction's locks keep them from changing. If they differ, the batch is rolled
+//! back and written again.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_connect_api::ConnectError;
 
 use super::changes::{Change, Operation};
-use super::config::SinkConfig;
+use super::config::{InsertMode, KeyMode, SinkConfig};
 use super::dialect::{Action, Run, SinkDialect, WriteError};
 use super::fields::{self, SinkColumn, SinkColumns};
+use super::offset_keys::{self, OffsetKeys};
+use super::statements;
+use super::table_warnings::TableWarnings;
 use super::tables::TableCache;
-use super::{offset_keys, statements};
 use crate::{DatabaseError as _, Quotes};
 
 /// A connection and its cached table metadata.
@@ -21,6 +28,8 @@ pub struct Writer<D: SinkDialect> {
     server: D::Server,
     connection: Option<D>,
     tables: TableCache,
+    warnings: TableWarnings,
+    offset_keys: OffsetKeys,
     /// Whether to make the columns of unsent large values nullable, because the batch inserts a row
     /// without them. This happens when a row's key changed and the row was gone before the source
     /// could read the values.
@@ -46,6 +55,8 @@ impl<D: SinkDialect> Writer<D> {
             server,
             connection: None,
             tables: TableCache::default(),
+            warnings: TableWarnings::default(),
+            offset_keys: OffsetKeys::default(),
             makes_nullable: false,
         }
     }
@@ -53,6 +64,23 @@ impl<D: SinkDialect> Writer<D> {
     /// Returns the task's settings.
     pub fn config(&self) -> &SinkConfig {
         &self.config
+    }
+
+    /// Notes the ID of a topic whose records follow.
+    pub fn topic_identified(&mut self, topic: &Arc<str>, id: &str) {
+        self.offset_keys.topic_identified(topic, id);
+    }
+
+    /// Updates the warnings about tables, if the writer is connected.
+    pub async fn update_warnings(&mut self) {
+        let Some(mut connection) = self.connection.take() else { return };
+        match self.warnings.update(&mut connection, &self.config).await {
+            Ok(()) => self.connection = Some(connection),
+            // The next batch reconnects, and reports an outage.
+            Err(error) => {
+                tracing::warn!(%error, "cannot check the indexes and policies of the tables")
+            }
+        }
     }
 
     /// Writes the records atomically. If errors are tolerated, returns the index and error of each
@@ -95,7 +123,7 @@ impl<D: SinkDialect> Writer<D> {
             Some(connection) => connection,
             None => self.connect().await.map_err(WriteError::from_task_error)?,
         };
-        let written = self.transaction(&mut connection, changes, strategy).await;
+        let written = self.commit_batch(&mut connection, changes, strategy).await;
         if written.is_ok() {
             self.connection = Some(connection);
         } else {
@@ -113,7 +141,36 @@ impl<D: SinkDialect> Writer<D> {
         Ok(connection)
     }
 
-    async fn transaction(
+    async fn commit_batch(
+        &mut self,
+        connection: &mut D,
+        changes: &[Change<'_>],
+        strategy: WriteStrategy,
+    ) -> Result<Vec<(usize, ConnectError)>, WriteError> {
+        if self.config.key_mode == KeyMode::Kafka && self.config.insert_mode == InsertMode::Upsert {
+            let begun = self.offset_keys.begin_batch(connection, &self.config, changes).await;
+            begun.map_err(WriteError::from_task_error)?;
+        }
+        let tables: BTreeSet<_> = changes.iter().map(|change| &change.table).collect();
+        let mut left_out = self.begin_and_write(connection, changes, strategy).await?;
+        while self.tables.is_stale(connection, &self.config, &tables).await? {
+            let undone = connection.run("ROLLBACK").await;
+            undone.map_err(|error| WriteError::from_database_error(error, "cannot roll back"))?;
+            self.tables.forget();
+            left_out = self.begin_and_write(connection, changes, strategy).await?;
+        }
+        let committed = connection.run("COMMIT").await;
+        committed.map_err(|error| WriteError::from_row_error(error, "cannot commit"))?;
+        for table in tables {
+            if let Some(columns) = self.tables.row_columns(table) {
+                self.warnings.watch(table, columns);
+            }
+        }
+        let ended = self.offset_keys.end_batch(connection, &self.config).await;
+        ended.map(|()| left_out).map_err(WriteError::from_task_error)
+    }
+
+    async fn begin_and_write(
         &mut self,
         connection: &mut D,
         changes: &[Change<'_>],
@@ -126,15 +183,10 @@ impl<D: SinkDialect> Writer<D> {
         initialized.map_err(|error| {
             WriteError::from_database_error(error, "cannot begin a transaction")
         })?;
-        let left_out = match strategy {
-            WriteStrategy::Together => self.rows(connection, changes).await.map(|()| Vec::new())?,
-            _ => self.one_by_one(connection, changes, strategy).await?,
-        };
-        connection
-            .run("COMMIT")
-            .await
-            .map_err(|error| WriteError::from_row_error(error, "cannot commit"))?;
-        Ok(left_out)
+        match strategy {
+            WriteStrategy::Together => self.rows(connection, changes).await.map(|()| Vec::new()),
+            _ => self.one_by_one(connection, changes, strategy).await,
+        }
     }
 
     /// Creates all tables and columns that a batch needs, before its transaction begins.
@@ -229,7 +281,7 @@ impl<D: SinkDialect> Writer<D> {
                     .await?;
             }
             match &mut waiting {
-                _ if change.is_verified => {
+                _ if self.offset_keys.is_doubtful(change) => {
                     flush(connection, quotes, waiting.take()).await?;
                     offset_keys::write_verified(connection, quotes, &next, record).await?;
                 }

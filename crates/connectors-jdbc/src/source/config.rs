@@ -11,6 +11,7 @@ use ottla_connectors_cdc::filters::NamePatterns;
 use ottla_connectors_common::tolerance::Tolerance;
 use ottla_connectors_common::zone::Zone;
 
+use super::granularity::{EpochFormat, GRANULARITY};
 use super::mode::Mode;
 use super::position::Position;
 use super::tables::{TableFilter, table_types};
@@ -145,9 +146,18 @@ fn common_keys() -> Vec<ConfigKey> {
             "Legacy setting: true is equivalent to numeric.mapping=precision_only.",
         )
         .or("false"),
-        low("timestamp.granularity", ConfigType::String, "How timestamps are represented.")
-            .or("connect_logical")
-            .check(|name, value| checks::one_of(name, value, &["connect_logical"])),
+        low(
+            GRANULARITY,
+            ConfigType::String,
+            "How timestamps are represented: connect_logical, which has only milliseconds, or \
+             micros_long, micros_string, nanos_long or nanos_string.",
+        )
+        .or("connect_logical")
+        .check(|name, value| {
+            let all =
+                ["connect_logical", "micros_long", "micros_string", "nanos_long", "nanos_string"];
+            checks::one_of(name, value, &all)
+        }),
         low("batch.max.rows", ConfigType::Int, "Maximum number of rows per batch.")
             .or("1000")
             .check(checks::at_least_one),
@@ -185,6 +195,9 @@ pub struct SourceConfig {
     timestamps: Option<ColumnChoice>,
     incrementing: Option<ColumnChoice>,
     pub tolerance: Tolerance,
+    pub epoch_format: Option<EpochFormat>,
+    /// Whether the user has explicitly chosen times with only milliseconds.
+    pub accepts_milliseconds: bool,
     pub validates_non_null: bool,
     pub zone: Zone,
     pub delay_ms: i64,
@@ -208,7 +221,7 @@ pub fn read(
 ) -> Result<(Database, SourceConfig), ConnectError> {
     let settings = definition(vendor).parse(properties)?;
     let database = Database::new(&settings, properties)?;
-    let config = SourceConfig::new(&settings, &database, Tolerance::new(properties, &[]))?;
+    let config = SourceConfig::new(&settings, &database, properties)?;
     Ok((database, config))
 }
 
@@ -216,7 +229,7 @@ impl SourceConfig {
     fn new(
         settings: &Settings,
         database: &Database,
-        tolerance: Tolerance,
+        properties: &Properties,
     ) -> Result<SourceConfig, ConnectError> {
         let number = |key: &str| settings.number(key).unwrap_or(0);
         let numbers = match settings.string("numeric.mapping").to_ascii_lowercase().as_str() {
@@ -249,11 +262,14 @@ impl SourceConfig {
         if matches!(&timestamps, Some(ColumnChoice::Fixed(names)) if names.is_empty()) {
             return Err(ConnectError::config(format!("mode={mode} needs timestamp.column.name")));
         }
+        let epoch_format = EpochFormat::from_setting(&settings.string(GRANULARITY));
         Ok(SourceConfig {
             numbers,
             timestamps,
             incrementing: choice("incrementing", "incrementing.column.name", INCREMENTING_MAPPING)?,
-            tolerance,
+            tolerance: Tolerance::new(properties, &[]),
+            epoch_format,
+            accepts_milliseconds: epoch_format.is_none() && properties.contains_key(GRANULARITY),
             delay_ms: number("timestamp.delay.interval.ms"),
             start_position,
             validates_non_null: settings.flag("validate.non.null"),

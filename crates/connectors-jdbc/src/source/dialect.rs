@@ -16,6 +16,8 @@ pub type Row = Vec<Option<Vec<u8>>>;
 pub trait SourceDialect: Dialect {
     /// The format in which the server sends a column's values.
     type Form: Send + Sync;
+    /// The SQL value that sorts before all valid times. It cannot be an offset.
+    const NO_TIME: &'static str;
 
     /// Returns the expression for a row's time: the first non-null value among these columns.
     fn row_time(columns: &[(&str, TimeKind)]) -> RowTime;
@@ -51,6 +53,11 @@ pub trait SourceDialect: Dialect {
     fn tables(
         &mut self,
         types: &[TableType],
+    ) -> impl Future<Output = Result<Vec<TableName>, Self::Error>> + Send;
+
+    /// Lists the tables whose rows do not survive a crash.
+    fn unlogged_tables(
+        &mut self,
     ) -> impl Future<Output = Result<Vec<TableName>, Self::Error>> + Send;
 
     /// Returns true if the user may not be able to see all of a table's rows.

@@ -7,15 +7,19 @@
 //! - `config`: settings with Confluent's names
 //! - `tables` (pure): table selection
 //! - `inspection`: checks that the selected tables can be read completely
+//! - `conditions`: the warnings that each poll renews
 //! - `reader`: runs the queries
 //! - `rows` (pure): builds a table's query and converts its rows to records
+//! - `granularity` (pure): timestamps with more than milliseconds
 //! - `mode` (pure): the columns and the condition that detect new rows
 //! - `position` (pure): offsets
 //! - `dialect`: database-specific behavior
 
+mod conditions;
 mod config;
 mod connector;
 mod dialect;
+mod granularity;
 mod inspection;
 mod mode;
 mod position;

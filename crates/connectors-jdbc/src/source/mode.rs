@@ -124,6 +124,12 @@ impl ModeColumns {
         &self.null_conditions
     }
 
+    /// Returns a condition matching the rows that polling would miss because their time is a zero
+    /// date or negative infinity.
+    pub fn no_time_condition<D: SourceDialect>(&self) -> Option<String> {
+        self.time.as_ref().map(|time| format!("{} = {}", time.sql.order, D::NO_TIME))
+    }
+
     /// Returns the expressions to select after the record's columns.
     pub fn selected(&self) -> impl Iterator<Item = &str> {
         let time = self.time.as_ref().map(|time| time.sql.value.as_str());
@@ -175,23 +181,25 @@ impl ModeColumns {
             TimeKind::Local => D::local_time(us),
             TimeKind::Instant => D::instant(us),
         };
-        let mut since_us = position.timestamp_us.unwrap_or(0);
-        if *is_date {
-            // `timestamp.initial` can fall in the middle of a day, but the date on rows written
-            // later that day is equivalent to the start of the day.
-            since_us -= since_us.rem_euclid(DAY_US);
-        }
-        let since = literal(since_us);
+        // `timestamp.initial` can fall in the middle of a day, but the date on rows written later
+        // that day is equivalent to the start of the day.
+        let since_us =
+            position.timestamp_us.map(|us| if *is_date { us - us.rem_euclid(DAY_US) } else { us });
+        let since = since_us.map_or_else(|| D::NO_TIME.to_owned(), literal);
         // Without fractional seconds, future rows can still be stamped with the current second.
         let limit_us = limit_us.max(0);
         let limit = literal(limit_us - limit_us % resolution_us);
-        let indexed = D::index_condition(sql, since_us)
+        let indexed = since_us
+            .and_then(|us| D::index_condition(sql, us))
             .map(|condition| format!("{condition} AND "))
             .unwrap_or_default();
         let number = position.incrementing.unwrap_or(-1);
         let RowTime { value: at, order, .. } = sql;
         match &self.incrementing {
             None => format!(" WHERE {indexed}{at} > {since} AND {at} < {limit} ORDER BY {order}"),
+            Some(id) if since_us.is_none() => {
+                format!(" WHERE {at} > {since} AND {at} < {limit} ORDER BY {order}, {id}")
+            }
             Some(id) => format!(
                 " WHERE {indexed}{at} < {limit} AND (({at} = {since} AND {id} > {number}) OR {at} > {since}) ORDER BY {order}, {id}"
             ),

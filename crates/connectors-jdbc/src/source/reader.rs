@@ -5,17 +5,18 @@ use std::time::Duration;
 
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, SourceOffsets, SourceRecord};
-use ottla_connect_warnings::{resolve, retrying, warn};
+use ottla_connect_warnings::{resolve, retrying};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_common::time::SECOND_US;
 use tokio::sync::mpsc;
 use tokio::time::sleep;
 
+use super::conditions::Conditions;
 use super::config::{SourceConfig, StartPosition};
-use super::dialect::{Clock, Origin, SourceDialect};
+use super::dialect::{Clock, SourceDialect};
 use super::inspection;
 use super::position::Position;
-use super::rows::{QUERY, Rows};
+use super::rows::{QUERY, Rows, name_of};
 use crate::DatabaseError as _;
 
 /// Backoff after a failed poll.
@@ -33,6 +34,7 @@ pub struct Reader {
     offsets: BTreeMap<String, Position>,
     /// The position of each table that has been read since then.
     positions: BTreeMap<String, Position>,
+    conditions: Conditions,
     out: mpsc::Sender<Batch>,
 }
 
@@ -47,7 +49,13 @@ impl Reader {
             let name = partition.get("table").or_else(|| partition.get(QUERY))?;
             Some((name.as_str()?.to_owned(), Position::from_json(&offset)))
         });
-        Reader { config, offsets: known.collect(), positions: BTreeMap::new(), out }
+        Reader {
+            config,
+            offsets: known.collect(),
+            positions: BTreeMap::new(),
+            conditions: Conditions::default(),
+            out,
+        }
     }
 
     /// Polls until a non-retriable error occurs.
@@ -75,14 +83,18 @@ impl Reader {
     /// Reads the new rows from every table.
     async fn read<D: SourceDialect>(&mut self, server: &D::Server) -> Result<(), ConnectError> {
         let mut connection = D::open(server).await?;
-        for origin in inspection::origins(&mut connection, &self.config).await? {
-            let rows = inspection::describe(&mut connection, &self.config, origin).await?;
-            // A custom query may be expensive, so it is checked only once.
-            if matches!(rows.origin, Origin::Table(_)) || self.positions.is_empty() {
-                inspection::check_nulls(&mut connection, &self.config, &rows).await?;
+        for selected in
+            inspection::select(&mut connection, &self.config, &mut self.conditions).await?
+        {
+            let is_first = !self.positions.contains_key(&name_of(&selected.origin));
+            let conditions = &mut self.conditions;
+            let rows =
+                inspection::inspect(&mut connection, &self.config, conditions, &selected, is_first);
+            if let Some(rows) = rows.await? {
+                self.read_rows(&mut connection, &rows).await?;
             }
-            self.read_rows(&mut connection, &rows).await?;
         }
+        self.conditions.end_poll();
         connection.close().await;
         Ok(())
     }
@@ -107,20 +119,15 @@ impl Reader {
 
     /// Warns if local times are assumed to follow the server's clock, but are published as if they
     /// were in UTC.
-    fn warn_of_zone(&self, table: &str, clock: Clock) {
-        let subject = format!("time zone of {table}");
+    fn warn_of_zone(&mut self, table: &str, clock: Clock) {
         let offset_minutes = (clock.local_us - clock.instant_us) / (60 * SECOND_US);
-        if offset_minutes == 0 || !self.config.zone.is_utc() {
-            return resolve(&subject);
-        }
-        warn(
-            &subject,
-            format_args!(
+        if offset_minutes != 0 && self.config.zone.is_utc() {
+            self.conditions.warn(format!(
                 "the database session is not in UTC, but db.timezone is, and the timestamp column \
                  of {table} has no time zone; hint: set db.timezone to the zone of the column, or \
                  if that is UTC, set the session's zone to UTC in connection.url"
-            ),
-        );
+            ));
+        }
     }
 
     async fn read_rows<D: SourceDialect>(
@@ -165,6 +172,9 @@ impl Reader {
         loop {
             let fetched = connection.fetch(self.config.batch_rows).await.map_err(read_error)?;
             let is_end = fetched.is_empty();
+            if !self.config.accepts_milliseconds {
+                rows.report_dropped_microseconds(&fetched);
+            }
             let mut batch = Vec::with_capacity(fetched.len() + 1);
             for row in fetched {
                 let next = rows.position::<D>(&row)?;

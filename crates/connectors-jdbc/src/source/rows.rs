@@ -12,6 +12,7 @@ use ottla_connectors_common::zone::Zone;
 
 use super::config::SourceConfig;
 use super::dialect::{ColumnRole, Origin, Row, SourceColumn, SourceDialect, TimeKind};
+use super::granularity::{EpochFormat, GRANULARITY, dropped_us, has_milliseconds};
 use super::mode::{Mode, ModeColumns};
 use super::position::Position;
 use crate::Quotes;
@@ -33,6 +34,7 @@ pub struct Rows<Form> {
     schema: Arc<Schema>,
     topic: String,
     tolerance: Tolerance,
+    epoch_format: Option<EpochFormat>,
 }
 
 impl<Form> Rows<Form> {
@@ -64,8 +66,13 @@ impl<Form> Rows<Form> {
         }
         let mode = ModeColumns::new::<D>(mode, &name, &columns)?;
         let topic = topic_of(config, &origin);
-        let fields =
-            columns.iter().map(|column| Field::new(&*column.name, Arc::clone(&column.schema)));
+        let fields = columns.iter().map(|column| match config.epoch_format {
+            Some(format) if column.schema.is(logical::TIMESTAMP) => {
+                let optional = column.schema.optional;
+                Field::new(&*column.name, Schema { optional, ..Schema::new(format.kind) })
+            }
+            _ => Field::new(&*column.name, Arc::clone(&column.schema)),
+        });
         let schema = Arc::new(Schema { name: title, ..Schema::structure(fields.collect()) });
         let zone = Some(config.zone.clone()).filter(|zone| !zone.is_utc());
         Ok(Rows {
@@ -78,6 +85,7 @@ impl<Form> Rows<Form> {
             schema,
             topic,
             tolerance: config.tolerance,
+            epoch_format: config.epoch_format,
         })
     }
 
@@ -143,27 +151,63 @@ impl<Form> Rows<Form> {
     ) -> Result<Option<ConnectRecord>, ConnectError> {
         let mut values = Vec::with_capacity(self.columns.len());
         for (column, raw) in self.columns.iter().zip(row) {
-            let value = match raw.as_ref().map_or(Ok(Value::Null), |raw| D::value(column, raw)) {
-                Ok(value) => value,
-                Err(reason) if column.schema.optional => {
-                    let what = format!("a value of {}.{}", self.name, column.name);
-                    self.tolerance.skip(&what, ConnectError::data(reason))?;
-                    Value::Null
-                }
-                Err(reason) => {
-                    let error = ConnectError::data(format!("column {}: {reason}", column.name));
-                    self.tolerance.skip(&format!("a row of {}", self.name), error)?;
-                    return Ok(None);
-                }
-            };
-            values.push(match (&self.zone, column.role) {
-                (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
-                (Some(zone), _) => in_utc(value, &column.schema, zone),
-            });
+            let value =
+                match raw.as_ref().map_or(Ok(Value::Null), |raw| self.value::<D>(column, raw)) {
+                    Ok(value) => value,
+                    Err(reason) if column.schema.optional => {
+                        let what = format!("a value of {}.{}", self.name, column.name);
+                        self.tolerance.skip(&what, ConnectError::data(reason))?;
+                        Value::Null
+                    }
+                    Err(reason) => {
+                        let error = ConnectError::data(format!("column {}: {reason}", column.name));
+                        self.tolerance.skip(&format!("a row of {}", self.name), error)?;
+                        return Ok(None);
+                    }
+                };
+            values.push(value);
         }
         let value = Value::Struct(Struct { schema: Arc::clone(&self.schema), values });
         let value = SchemaAndValue::new(Arc::clone(&self.schema), value);
         Ok(Some(ConnectRecord::new(&self.topic, value)))
+    }
+
+    /// Reports the columns in which these rows have more precise times than their records.
+    pub fn report_dropped_microseconds(&self, rows: &[Row]) {
+        for (index, field) in self.schema.fields.iter().enumerate() {
+            let values = rows.iter().filter_map(|row| row.get(index)?.as_deref());
+            if has_milliseconds(&field.schema) && values.flat_map(dropped_us).any(|us| us > 0) {
+                let remedy = if field.schema.is(logical::TIMESTAMP) {
+                    "set timestamp.granularity=micros_long"
+                } else {
+                    "cast the column to text in `query`"
+                };
+                let message = format!(
+                    "truncated times in {}.{} to milliseconds; hint: {remedy}, or set \
+                     {GRANULARITY}=connect_logical if this is intended",
+                    self.name, field.name
+                );
+                ottla_connect_warnings::skipped(&message, &message);
+            }
+        }
+    }
+
+    fn value<D: SourceDialect<Form = Form>>(
+        &self,
+        column: &SourceColumn<Form>,
+        raw: &[u8],
+    ) -> Result<Value, String> {
+        let value = D::value(column, raw)?;
+        let value = match (&self.zone, column.role) {
+            (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
+            (Some(zone), _) => in_utc(value, &column.schema, zone),
+        };
+        match (self.epoch_format, value) {
+            (Some(format), Value::Date(ms)) if column.schema.is(logical::TIMESTAMP) => {
+                format.value(ms, raw)
+            }
+            (_, value) => Ok(value),
+        }
     }
 }
 

@@ -5,8 +5,8 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{ConfigValue, Settings, invalid};
 use ottla_connectors_cdc::filters::NamePatterns;
 
-use crate::TableName;
 use crate::database::Database;
+use crate::{TOPIC_IDS_TABLE, TableName};
 
 /// A table type.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +108,11 @@ impl TableFilter {
         if self.include.is_empty() { "table.whitelist" } else { "table.include.list" }
     }
 
+    /// Returns true if the tables are listed by name, rather than selected by schema or pattern.
+    pub fn lists_names(&self) -> bool {
+        !self.whitelist.is_empty()
+    }
+
     /// Describes the part of the selection that matches none of the database's tables, if any.
     pub fn unmatched(&self, tables: &[TableName]) -> Option<String> {
         let selected: Vec<&TableName> = tables.iter().filter(|table| self.matches(table)).collect();
@@ -135,6 +140,7 @@ impl TableFilter {
         };
         let schema = table.schema.as_deref().unwrap_or_default();
         is_included
+            && table.name != TOPIC_IDS_TABLE
             && !is_in(&self.blacklist)
             && !self.exclude.matches(&full)
             && self.schemas.iter().all(|pattern| pattern.is_match(schema).unwrap_or(false))

@@ -95,5 +95,19 @@ impl TestDatabase<'_> {
         );
         assert_fails(platform, "both", &both, "would both be written to table by_items");
         assert!(status(platform, "both").contains("other.shop.items has several partitions"));
+        platform.write("other.shop.items", [event('t', 0, "")]);
+        let split =
+            format!("{both}\ntopics=other.shop.items\ncollection.name.format=split\ntasks.max=2");
+        assert_fails(platform, "split", &split, "truncate events are rejected");
+
+        // Compaction or a transform can leave a tombstone without its delete event.
+        let named = format!(
+            "{sink}\nprimary.key.mode={by_value}\n{removes}\ncollection.name.format=by_items"
+        );
+        platform.write(EVENTS, [(key(2), String::new())]);
+        let failed = platform.worker().wait_for_states("by_items", "RUNNING,FAILED");
+        assert!(failed.contains("does not identify its table"), "{failed}");
+        platform.configure("named", &named);
+        self.expect(platform, "named", "SELECT id FROM by_items", "4");
     }
 }

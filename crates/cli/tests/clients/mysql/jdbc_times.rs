@@ -30,7 +30,7 @@ fn mysql_keeps_the_meaning_of_times_and_checks_the_columns_of_the_mode() {
 fn check(database: &Database) {
     database.sql(ZONE);
     let subject = TestDatabase {
-        sql: &|sql| database.sql(sql),
+        sql: &|sql| database.sql(&format!("SET sql_mode = 'STRICT_ALL_TABLES'; {sql}")),
         connection: format!(
             "connection.url={}\nconnection.user=mysqluser\nconnection.password=mysqlpw",
             database.url()
@@ -38,6 +38,7 @@ fn check(database: &Database) {
         local: "datetime",
         instant: "timestamp",
         generated: "int AUTO_INCREMENT",
+        no_time: "0000-00-00",
         use_utc: "SET time_zone = '+00:00'",
     };
     subject.check();

@@ -20,6 +20,7 @@ fn times_keep_their_meaning_and_the_columns_of_the_mode_are_checked() {
         local: "timestamp",
         instant: "timestamptz",
         generated: "int GENERATED ALWAYS AS IDENTITY",
+        no_time: "-infinity",
         use_utc: "SET timezone = 'UTC'",
     };
     subject.check();
@@ -62,6 +63,41 @@ fn a_restricted_user_reads_every_row_and_column_or_fails() {
         |status| status.contains("a row of public.lines") && status.contains("public.lines.amount"),
     );
     assert!(!warnings.contains("123456789"), "{warnings}");
+}
+
+#[test]
+fn warnings_about_tables_end_with_their_cause() {
+    let Some(database) = Database::start() else { return };
+    let sql = |sql| database.query("postgres", sql);
+    sql("CREATE USER app PASSWORD 'app'; CREATE SCHEMA app AUTHORIZATION app;
+        CREATE TABLE items (id int, n int); ALTER TABLE items ENABLE ROW LEVEL SECURITY; GRANT ALL ON items TO app;
+        SET ROLE app; CREATE TABLE app.items (id serial, n int); INSERT INTO app.items DEFAULT VALUES;
+        CREATE UNLOGGED TABLE app.cache (note text)");
+    let platform = Platform::start(&["items"]);
+    let url = format!(
+        "connection.url=jdbc:postgresql:///postgres?host={}&user=app&password=app",
+        database.directory.path().display()
+    );
+    let source = format!("{SOURCE}\n{url}\nmode=incrementing\ntopic.prefix=\nschema.pattern=app");
+    platform.configure("source", &source);
+    let update =
+        "table.name.format=public.items\ninsert.mode=update\npk.mode=record_value\npk.fields=id";
+    platform.configure("sink", &format!("{SINK}\n{url}\ntopics=items\n{update}"));
+    assert_invalid(
+        &platform,
+        "named",
+        &format!("{source}\ntable.whitelist=cache"),
+        "no auto-incremented column",
+    );
+    let warnings =
+        [("source", "unlogged table app.cache is not read"), ("sink", "row-level security")];
+    for (name, warning) in warnings {
+        until(|| status(&platform, name), |status| status.contains(warning));
+    }
+    sql("ALTER TABLE app.cache ADD id serial; ALTER USER app BYPASSRLS");
+    for (name, _) in warnings {
+        until(|| status(&platform, name), |status| !status.contains("hint"));
+    }
 }
 
 #[test]

@@ -63,7 +63,7 @@ pub fn definition() -> ConfigDef {
         }),
         list("primary.key.fields", "Primary key fields; empty for all."),
         flag("delete.enabled", "Apply delete events and tombstones."),
-        flag("truncate.enabled", "Apply truncate events."),
+        flag("truncate.enabled", "Apply truncate events. The connector then runs one task."),
         text(
             "schema.evolution",
             "basic creates tables and columns; none and validate-only do not.",

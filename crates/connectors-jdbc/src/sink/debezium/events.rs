@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Field, Schema, SchemaAndValue, Struct, Value};
 use ottla_connect_api::record::ConnectRecord;
-use ottla_connect_api::{ConnectError, SinkPartition};
 
 use crate::sink::changes::Operation;
 use crate::sink::config::{KeyMode, SinkConfig};
@@ -46,30 +46,17 @@ pub struct EventReader {
 }
 
 impl EventReader {
-    /// Warns if truncates are applied from a topic that has several partitions.
-    pub fn check_partitions(self, assigned: &[SinkPartition]) {
-        for SinkPartition { topic, partition } in assigned {
-            if self.truncates == Handling::Apply && *partition > 0 {
-                ottla_connect_warnings::warn(
-                    &format!("truncates in {topic}"),
-                    format_args!(
-                        "topic {topic} has several partitions, so a truncate may remove later rows \
-                         and keep earlier ones; hint: use one partition, or set truncate.enabled=false"
-                    ),
-                );
-            }
-        }
-    }
-
     /// Returns a record's operation and a record whose value is the row, or `None` if there is
-    /// nothing to write.
+    /// nothing to write. `follows_delete` tells whether the previous record is a delete event, if
+    /// that is known.
     ///
     /// # Errors
-    /// The record lacks its row or the headers for its key.
+    /// The record lacks its row, its key or its table.
     pub fn read(
         self,
         config: &SinkConfig,
         record: &ConnectRecord,
+        follows_delete: impl FnOnce() -> Option<bool>,
     ) -> Result<Option<(Operation, ConnectRecord)>, ConnectError> {
         let schema_name = record.value.schema.as_ref().and_then(|schema| schema.name.as_deref());
         if schema_name.is_some_and(|name| name.contains("SchemaChangeValue")) {
@@ -86,10 +73,9 @@ impl EventReader {
                 _ => (Operation::Write, row(event, "after")?),
             },
             None if record.value.value.is_null() => {
-                // Such a tombstone does not identify its row. The delete event before it does.
-                let is_incomplete =
-                    key_from_value || self.key_from_headers || config.names_tables_by_source();
-                if is_incomplete || !self.deletes.applies("delete") {
+                if !self.deletes.applies("delete")
+                    || !self.applies_tombstone(config, record, follows_delete)?
+                {
                     return Ok(None);
                 }
                 (Operation::Delete, SchemaAndValue::NULL)
@@ -104,6 +90,54 @@ impl EventReader {
         let topic = record.topic.clone();
         Ok(Some((operation, ConnectRecord { topic, key, value, headers: Vec::new(), ..*record })))
     }
+
+    /// Returns true if a tombstone identifies its row, and false if its delete event does.
+    fn applies_tombstone(
+        self,
+        config: &SinkConfig,
+        record: &ConnectRecord,
+        follows_delete: impl FnOnce() -> Option<bool>,
+    ) -> Result<bool, ConnectError> {
+        let has_field = |name: &String| {
+            if self.key_from_headers {
+                record.headers.iter().any(|header| header.key == *name)
+            } else {
+                structure(&record.key.value).is_some_and(|key| key.get(name).is_some())
+            }
+        };
+        let has_key = (config.key_mode == KeyMode::RecordKey && !self.key_from_headers)
+            || (!config.key_fields.is_empty() && config.key_fields.iter().all(has_field));
+        let (missing, hint) = if config.names_tables_by_source() {
+            ("table", "use ${topic} instead of ${source.FIELD} in collection.name.format")
+        } else if has_key {
+            return Ok(true);
+        } else {
+            ("row", "use primary.key.mode=record_key, or primary.key.fields that tombstones have")
+        };
+        let message = || format!("a tombstone in {} does not identify its {missing}", record.topic);
+        match follows_delete() {
+            Some(true) => {}
+            Some(false) => {
+                return Err(ConnectError::data(format!(
+                    "{}, and follows no delete event; hint: {hint}",
+                    message()
+                )));
+            }
+            None => ottla_connect_warnings::skipped(
+                &format!("tombstones in {}", record.topic),
+                format_args!(
+                    "{}, and was skipped because its delete event may precede the task's first record; hint: {hint}",
+                    message()
+                ),
+            ),
+        }
+        Ok(false)
+    }
+}
+
+/// Returns true if a record is a change event for a deleted row.
+pub fn is_delete_event(record: &ConnectRecord) -> bool {
+    envelope(record).and_then(|event| event.get("op")?.as_str()) == Some("d")
 }
 
 /// Replaces each `${source.FIELD}` in a table name.
