@@ -130,7 +130,7 @@ impl SinkDialect for Postgres {
         let sql = statement(quotes, run);
         let written = self.connection.execute(&sql, &run.rows).await;
         written.map(drop).map_err(|error| WriteError {
-            lacks_unavailable_value: run.action == Action::Change
+            lacks_unavailable_value: matches!(run.action, Action::Change | Action::Insert)
                 && error.code() == NOT_NULL_VIOLATION,
             ..WriteError::from_row_error(error, &format!("cannot run {sql}"))
         })

@@ -31,8 +31,8 @@ pub struct Writer<D: SinkDialect> {
     warnings: TableWarnings,
     offset_keys: OffsetKeys,
     /// Whether to make the columns of unsent large values nullable, because the batch inserts a row
-    /// without them. This happens when a row's key changed and the row was gone before the source
-    /// could read the values.
+    /// without them. This happens when updates are appended, or when a row's key changed and the row
+    /// was gone before the source could read the values.
     makes_nullable: bool,
 }
 
@@ -274,7 +274,7 @@ impl<D: SinkDialect> Writer<D> {
             // A table that does not exist has no rows to delete.
             let Some(columns) = columns else { continue };
             let Some(next) = self.run_of(change, columns)? else { continue };
-            if self.makes_nullable && next.action == Action::Change {
+            if self.makes_nullable && matches!(next.action, Action::Change | Action::Insert) {
                 flush(connection, quotes, waiting.take()).await?;
                 self.tables
                     .make_nullable(connection, &self.config, &next.table, &next.columns)
@@ -316,6 +316,15 @@ impl<D: SinkDialect> Writer<D> {
         } else {
             all
         };
+        let appends = config.insert_mode == InsertMode::Insert || config.key_mode == KeyMode::Kafka;
+        if appends && is_partial && !is_deletion {
+            let message = format!(
+                "new rows of {} lack large values that an update left unchanged; hint: set \
+                 REPLICA IDENTITY FULL on the source table, or upsert by the record's key",
+                table.full_name()
+            );
+            ottla_connect_warnings::skipped(&message, &message);
+        }
         let action = if is_deletion {
             Action::Delete
         } else if is_partial && columns.iter().all(|column| column.is_key) {

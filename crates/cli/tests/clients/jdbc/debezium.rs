@@ -87,6 +87,12 @@ impl TestDatabase<'_> {
         until(|| status(platform, "kept"), |status| status.contains("delete events are ignored"));
         assert!(!status(platform, "srv_shop_items").contains("message"), "there are no warnings");
 
+        platform.configure(
+            "history",
+            &format!("{sink}\ninsert.mode=insert\ncollection.name.format=history"),
+        );
+        until(|| status(platform, "history"), |status| status.contains("lack large values"));
+
         let runtime = Runtime::new().expect("the runtime starts");
         runtime.block_on(platform.node.create("other.shop.items", 2));
         platform.write("other.shop.items", [event('c', 2, "null")]);
