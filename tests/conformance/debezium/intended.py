@@ -332,7 +332,7 @@ def hexadecimal_defaults(d: Difference) -> bool:
 POSTGRES_SINK_EXCLUDED_TYPES = {
     SHAPES: "They need PostGIS in the target.",
     r"numeric\(60,20\)": "Debezium limits the precision to 38 digits.",
-    r"(time.*|date|hstore|numeric.*)\[\]": "Debezium does not convert the elements of these arrays.",
+    r"(time.*|date|hstore|bytea|numeric.*)\[\]": "Debezium does not convert the elements of these arrays.",
 }
 MYSQL_SINK_EXCLUDED_TYPES = {
     r"decimal\(65,30\)": "Debezium limits the precision to 38 digits.",
@@ -341,6 +341,21 @@ MYSQL_SINK_EXCLUDED_TYPES = {
 }
 # Debezium writes invalid SQL for some defaults of other types, such as times.
 SINK_DEFAULT_TYPES = r"smallint|int|integer|bigint|boolean|year|inet|uuid|(numeric|decimal)\(10,2\)"
+
+
+@rule(SINKS, "columns/COLUMN/type", "money|bigint unsigned")
+def undeclared_precision(d: Difference) -> bool:
+    """If a decimal's schema has no precision, Debezium allows 38 digits. Ottla allows as many as the database does."""
+    return (d.debezium, d.ottla) in [("numeric(38,2)", "numeric"), ("decimal(38,0)", "decimal(65,0)")]
+
+
+@rule(SINKS, "order|columns/COLUMN|row/COLUMN")
+def columns_of_deletes(d: Difference) -> bool:
+    """Debezium adds a new column even for a delete. Ottla adds it with the first row that has the field."""
+    written = d.event.value["payload"]["after"]
+    if d.field == "order":
+        return d.ottla == [name for name in d.debezium if name in written]
+    return d.ottla == ABSENT and d.column not in written
 
 
 @rule(POSTGRES_SINK, "row/COLUMN", r"(real|float8)(\[\])?")
@@ -355,6 +370,12 @@ def stored_placeholders(d: Difference) -> bool:
     if d.type == "integer[]":
         return is_placeholder(json.loads(f"[{d.debezium[1:-1]}]"))
     return is_placeholder(d.debezium.removeprefix("\\x"))
+
+
+@rule(POSTGRES_SINK, "columns/COLUMN/nullable", r"text|jsonb|bytea|integer\[\]")
+def appended_placeholders(d: Difference) -> bool:
+    """If an update becomes a new row, Debezium stores the placeholder of an unchanged large value. Ottla stores null."""
+    return d.ottla and d.table.replica_identity != "FULL"
 
 
 @rule(POSTGRES_SINK, "task")
@@ -379,3 +400,15 @@ def case_sensitive_keys(d: Difference) -> bool:
 def timestamp_range(d: Difference) -> bool:
     """MySQL's TIMESTAMP cannot hold instants before 1970 or after 2038."""
     return (d.debezium, d.ottla) == ("timestamp(6)", "datetime(6)")
+
+
+@rule(MYSQL_SINK, "columns/COLUMN/default", "decimal.*")
+def text_defaults(d: Difference) -> bool:
+    """Debezium gives a LONGTEXT column no default. Ottla keeps the default."""
+    return d.debezium is None and d.case.settings["decimal.handling.mode"] == "string" and d.column in d.case.defaults
+
+
+@rule(MYSQL_SINK, "row/COLUMN", "decimal.*")
+def rows_before_text_defaults(d: Difference) -> bool:
+    """In rows that predate such a column, Ottla has the default, as the source table does. Debezium has null."""
+    return text_defaults(d) and float(d.ottla) == float(d.case.defaults[d.column].strip("'"))

@@ -1,7 +1,6 @@
 """Cases and settings for the JDBC sink, and the table that a sink has written."""
 
 import re
-from collections.abc import Iterable, Iterator
 from typing import ClassVar
 
 import intended
@@ -11,8 +10,8 @@ from connect import Worker
 from databases import Database, Postgres
 from mysql_case import MySqlCase
 from postgres_case import PostgresCase
-from records import parse
-from servers import PATIENCE, Node, until
+from records import Event
+from servers import PATIENCE, until
 from tables import Column
 from workers import DebeziumWorker, check_task
 
@@ -40,6 +39,11 @@ class PostgresSinkCase(PostgresCase):
     # Debezium's sink can only add columns.
     alterations: ClassVar = ["add"]
 
+    def allows(self, table: SourceTable, column: Column) -> bool:
+        # Debezium's sink does not escape the strings of a map.
+        is_map = column.type == "hstore" and self.settings["hstore.handling.mode"] == "map"
+        return not is_map and super().allows(table, column)
+
 
 class MySqlSinkCase(MySqlCase):
     catalog = writable(MySqlCase.catalog, intended.MYSQL_SINK_EXCLUDED_TYPES)
@@ -47,12 +51,14 @@ class MySqlSinkCase(MySqlCase):
     alterations: ClassVar = ["add"]
 
 
-def draw_settings(case: Case, table: SourceTable) -> dict[str, str]:
+def draw_settings(case: Case, table: SourceTable, events: list[Event]) -> dict[str, str]:
     modes = [
         {"insert.mode": "insert", "primary.key.mode": "none"},
-        {"insert.mode": case.random.choice(["insert", "upsert"]), "primary.key.mode": "kafka"},
         {"insert.mode": "upsert", "primary.key.mode": "record_value", "primary.key.fields": "id"},
     ]
+    # In this mode, Debezium's sink fails instead of adding a column.
+    if all(event.value["schema"] == events[0].value["schema"] for event in events if event.value):
+        modes.append({"insert.mode": case.random.choice(["insert", "upsert"]), "primary.key.mode": "kafka"})
     if table.key:
         keyed = {"insert.mode": "upsert", "primary.key.mode": "record_key"}
         deleting = keyed | {"delete.enabled": "true"}
@@ -61,21 +67,6 @@ def draw_settings(case: Case, table: SourceTable) -> dict[str, str]:
     if case.chance(0.2):
         settings["field.exclude.list"] = case.random.choice(table.columns[1:]).name
     return settings
-
-
-def copy_by_schema(node: Node, source: str, target: str) -> Iterator[int]:
-    """Copies a topic, and yields the copy's end offset before each schema change and at the end."""
-    producer = node.producer()
-    records = node.records(source)
-    schema = parse(records[0].value())["schema"]
-    for offset, record in enumerate(records):
-        if (value := parse(record.value())) and value["schema"] != schema:
-            schema = value["schema"]
-            producer.flush()
-            yield offset
-        producer.produce(target, record.value(), record.key(), headers=record.headers())
-    producer.flush()
-    yield len(records)
 
 
 def run_until(worker: Worker, name: str, config: dict[str, str], end_offset: int) -> None:
@@ -91,8 +82,9 @@ def run_until(worker: Worker, name: str, config: dict[str, str], end_offset: int
         worker.delete(name)
 
 
-def write(worker: Worker, database: Database, topic: str, end_offsets: Iterable[int], settings: dict[str, str]) -> dict:
-    """Writes a topic to an empty database, with a new task for each end offset, and returns the result."""
+def write(worker: Worker, database: Database, events: list[Event], settings: dict[str, str]) -> dict:
+    """Writes a topic to an empty database, and returns the result."""
+    topic = events[0].topic
     connection = database.sink_config("target")
     config = {
         "connector.class": "io.debezium.connector.jdbc.JdbcSinkConnector",
@@ -105,8 +97,7 @@ def write(worker: Worker, database: Database, topic: str, end_offsets: Iterable[
     }
     config |= settings | (REFERENCE_SETTINGS if isinstance(worker, DebeziumWorker) else {})
     try:
-        for end_offset in end_offsets:
-            run_until(worker, f"{type(worker).__name__}-{topic}", config, end_offset)
+        run_until(worker, f"{type(worker).__name__}-{topic}", config, len(events))
         return read_target(database)
     finally:
         with database.session("target") as session:
@@ -142,11 +133,15 @@ def queries(database: Database) -> type[PostgresQueries | MySqlQueries]:
 
 
 def read_target(database: Database) -> dict:
-    """Returns the name, the definition and the rows of the only table, with each value as the server prints it."""
+    """Returns the name, the definition and the rows of the topic's table, with each value as the server prints it."""
     sql = queries(database)
     with database.session("target") as session:
-        (table,) = session.values(sql.tables)
+        (table,) = (name for name in session.values(sql.tables) if "__ottla_topic_ids" not in name)
         columns = {column.pop("name"): column for column in session.rows(sql.columns.format(table))}
+        for column in columns.values():
+            # PostgreSQL prints a default as it was written, so its value is compared.
+            if sql is PostgresQueries and column["default"]:
+                (column["default"],) = session.values(f"SELECT ({column['default']})::{column['type']}::text")
         key = [name for name, column in columns.items() if column["key"]]
         # Without a key, rows are only appended, and both servers return them in that order.
         order = f"ORDER BY id, {', '.join(key)}" if key else ""

@@ -42,21 +42,20 @@ def test_tables_are_equal(case_type, rules, seed, seconds, start):
 def compare_topics(scenario: Scenario, workers: list[Worker], report: Report) -> Iterator[Difference]:
     case = scenario.case
     for topic, events in scenario.ottla.finish().items():
-        if not (table := case.table_of(topic)):
+        # The topic of an empty partition can begin with a truncate event, from which no table can be created.
+        if not (table := case.table_of(topic)) or events[0].operation == "t":
             continue
-        settings = sinks.draw_settings(case, table)
+        settings = sinks.draw_settings(case, table, events)
         scenario.history.append(f"sink of {topic}: {settings}")
-        # Debezium's sink adds columns only when its task starts, so it gets the topic one schema at a time.
-        copy = f"sink.{events[0].topic}"
-        end_offsets = sinks.copy_by_schema(workers[0].node, events[0].topic, copy)
         try:
-            debezium = sinks.write(workers[1], scenario.database, copy, end_offsets, settings)
-            ottla = sinks.write(workers[0], scenario.database, copy, [len(events)], settings)
+            # Ottla runs first, so that its failure is reported even if Debezium's would be an intended difference.
+            ottla, debezium = (sinks.write(worker, scenario.database, events, settings) for worker in workers)
         except TaskFailed as failure:
             yield failure.difference(case, topic)
             continue
         report.totals.update(tables=1, rows=len(ottla["rows"]))
+        last_write = next(event for event in reversed(events) if event.operation in ("r", "c", "u"))
         rows = zip(debezium.pop("rows"), ottla.pop("rows"), strict=True)
-        yield from (Difference(case, topic, *found) for found in compare_trees(debezium, ottla))
+        yield from (Difference(case, topic, *found, last_write) for found in compare_trees(debezium, ottla))
         if debezium["ids"] == ottla["ids"]:
-            yield from (Difference(case, topic, *found) for pair in rows for found in compare_trees(*pair, ("row",)))
+            yield from (Difference(case, topic, *found, last_write) for pair in rows for found in compare_trees(*pair, ("row",)))
