@@ -96,11 +96,21 @@ impl TableEvents {
             key,
             value,
             has_tombstones: config.has_tombstones,
-            skips_deletes: config.skips(Operation::Delete),
-            skips_updates: config.skips(Operation::Update),
+            skips_deletes: false,
+            skips_updates: false,
             skips_unchanged: config.skips_unchanged,
             tolerance: config.tolerance,
         })
+    }
+
+    /// Applies `skipped.operations` to each event that an update produces, as Debezium does for
+    /// PostgreSQL. For MySQL, it skips only whole changes.
+    pub fn with_skipped_events(self, config: &CdcConfig) -> TableEvents {
+        TableEvents {
+            skips_deletes: config.skips(Operation::Delete),
+            skips_updates: config.skips(Operation::Update),
+            ..self
+        }
     }
 
     /// Returns the schema of the `source` field.
@@ -147,7 +157,7 @@ impl TableEvents {
     }
 
     /// Returns the records for a change. A delete is followed by a tombstone, if enabled, and a key
-    /// change becomes a delete, unless deletes are skipped, and a create.
+    /// change becomes a delete and a create.
     pub fn records(
         &self,
         operation: Operation,

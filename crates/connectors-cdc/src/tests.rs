@@ -72,9 +72,12 @@ fn only_optional_values_outside_the_key_become_null() {
 }
 
 #[test]
-fn a_key_change_has_no_delete_if_deletes_are_skipped() {
-    let table = table(&[("skipped.operations", "d")], &["id"]).unwrap();
+fn a_key_change_loses_its_delete_only_if_single_events_are_skipped() {
+    let settings = [("skipped.operations", "d")];
+    let table = table(&settings, &["id"]).unwrap();
     let row = |id| Some(vec![Value::Int32(id)]);
+    assert_eq!(table.records(Operation::Update, row(1), row(2), Value::Null, 0).len(), 3);
+    let table = table.with_skipped_events(&config(&settings).unwrap());
     assert_eq!(table.records(Operation::Update, row(1), row(2), Value::Null, 0).len(), 1);
 }
 

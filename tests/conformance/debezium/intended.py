@@ -288,6 +288,12 @@ def rounded_defaults(d: Difference) -> bool:
     return d.ottla == int(d.case.defaults[d.column]) and d.agree(float)
 
 
+@rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "bigint unsigned")
+def wrapped_defaults(d: Difference) -> bool:
+    """Debezium caps a default of 2^63 or more. Ottla converts it like the same value in a row."""
+    return d.debezium == 2**63 - 1 and d.ottla == int(d.case.defaults[d.column]) - 2**64
+
+
 @rule(MYSQL_SOURCE, f"{SCHEMA}/@default", "timestamp.*")
 def default_time_zone(d: Difference) -> bool:
     """Debezium takes a default in the server's time zone for UTC."""

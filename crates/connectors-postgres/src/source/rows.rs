@@ -88,7 +88,8 @@ impl Table {
             });
         }
         let source = Arc::new(source_schema());
-        let events = TableEvents::new(&config.cdc, schema, name, described, key, source)?;
+        let events = TableEvents::new(&config.cdc, schema, name, described, key, source)?
+            .with_skipped_events(&config.cdc);
         let lacks_key = columns.iter().any(|column| column.is_key && !column.is_in_identity);
         Ok(Table {
             ignores_deletes: lacks_key && drops_deletes(&events, &columns, config),
