@@ -175,7 +175,11 @@ impl TableEvents {
             std::iter::once(event).chain(tombstone).collect::<Vec<_>>()
         };
         match (before, after) {
-            (Some(before), Some(after)) if self.skips_unchanged && before == after => Vec::new(),
+            (Some(before), Some(after))
+                if self.skips_unchanged && are_identical(&before, &after) =>
+            {
+                Vec::new()
+            }
             (Some(before), Some(after)) if !self.is_same_key(&before, &after) => {
                 let header = |name: &str, row: &[Value]| Header {
                     key: format!("__debezium.{name}"),
@@ -246,6 +250,20 @@ impl TableEvents {
         }
         Struct { schema: Arc::clone(&self.value), values }
     }
+}
+
+/// Compares values as they appear in events: NaN equals itself, and the two zeros differ.
+pub fn are_identical(left: &[Value], right: &[Value]) -> bool {
+    left.len() == right.len()
+        && left.iter().zip(right).all(|pair| match pair {
+            (Value::Float32(left), Value::Float32(right)) => left.to_bits() == right.to_bits(),
+            (Value::Float64(left), Value::Float64(right)) => left.to_bits() == right.to_bits(),
+            (Value::Array(left), Value::Array(right)) => are_identical(left, right),
+            (Value::Struct(left), Value::Struct(right)) => {
+                are_identical(&left.values, &right.values)
+            }
+            (left, right) => left == right,
+        })
 }
 
 fn check_field_names(

@@ -82,6 +82,15 @@ fn a_key_change_loses_its_delete_only_if_single_events_are_skipped() {
 }
 
 #[test]
+fn nan_is_not_a_change_but_the_sign_of_zero_is() {
+    let table = table(&[("skip.messages.without.change", "true")], &["id", "a"]).unwrap();
+    let row = |number| Some(vec![Value::Int32(1), Value::Array(vec![Value::Float64(number)])]);
+    let count =
+        |old, new| table.records(Operation::Update, row(old), row(new), Value::Null, 0).len();
+    assert_eq!([count(f64::NAN, f64::NAN), count(0.0, -0.0)], [0, 1]);
+}
+
+#[test]
 fn patterns_may_contain_escaped_commas() {
     let filter = config(&[("table.include.list", r"s\.t\d{1\,2}, s.u\\,s.v")]).unwrap().filter;
     assert!(["t12", r"u\", "v"].iter().all(|table| filter.has_table("s", table)));

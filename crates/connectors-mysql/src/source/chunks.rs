@@ -10,6 +10,7 @@ use ottla_connect_api::data::Value;
 use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
+use ottla_connectors_cdc::events::are_identical;
 use ottla_connectors_cdc::incremental::{self, Column, Key, Layout, Order, Row};
 use ottla_connectors_cdc::signals::{self, ChunkError, Database, TextRow};
 
@@ -128,7 +129,9 @@ impl Reader {
             return;
         }
         let cdc = &self.config.cdc;
-        let is_skipped = cdc.skips(operation) || (cdc.skips_unchanged && before == after);
+        let is_unchanged =
+            matches!((before, after), (Some(old), Some(new)) if are_identical(old, new));
+        let is_skipped = cdc.skips(operation) || (cdc.skips_unchanged && is_unchanged);
         let cells = |row: &Option<Vec<Value>>| -> Option<Vec<Cell>> {
             Some(row.as_ref()?.iter().cloned().map(Some).collect())
         };
