@@ -26,6 +26,7 @@ pub(crate) enum Exemption {
     RestartAfterFullVolume,
     RestartAfterUnregistration,
     DamagedBroker,
+    BatchMovedIntoGap,
     OnlyCandidateSurvives,
     TooManyDeadBrokers,
 }
@@ -106,6 +107,11 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::DamagedBroker,
         "Fetches send batches unchecked, so the logs of a broker with flipped bits, and the records \
          that clients receive meanwhile, are not checked until the files are restored.",
+    ),
+    (
+        Exemption::BatchMovedIntoGap,
+        "No flipped bit moves a batch into an adjacent gap of a compacted log. Kafka's checksum \
+         does not cover the base offset, so that log is valid (docs/disks.md).",
     ),
     (
         Exemption::OnlyCandidateSurvives,

@@ -1,5 +1,6 @@
 //! Damages the synced files of a stopped node, and restores them as an operator would.
 
+use std::cmp::Ordering;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,7 @@ use ottla_world::disk::{read_file, write_all_at};
 use ottla_world::memory::MemoryDisk;
 use ottla_world::{Disk as _, OpenMode};
 
+use crate::exemptions::Exemption;
 use crate::{coverage, trace};
 
 /// The positions of the lowest bytes of the header fields that the checksum does not cover.
@@ -54,14 +56,17 @@ pub(super) fn flip_bits(
             batches.extend(read_batches(segment, &read_file(disk, segment, u64::MAX)?));
         }
         // A higher offset or epoch in the last batch would be indistinguishable from a valid one.
-        batches.pop();
-        if batches.is_empty() || rng.one_in(4) {
+        let candidates = batches.len().saturating_sub(1) as u64;
+        if candidates == 0 || rng.one_in(4) {
             continue;
         }
         // Of two batches, prefer the one with more records, whose offsets can overlap with others.
-        let [first, second] = [(); 2].map(|()| &batches[rng.below(batches.len() as u64) as usize]);
+        let [first, second] = [(); 2].map(|()| &batches[rng.below(candidates) as usize]);
         let batch = if first.header.count > second.header.count { first } else { second };
         let bit = FlippedBit::choose(disk, batch, rng)?;
+        if Exemption::BatchMovedIntoGap.applies_if(bit.moves_into_gap(batch, &batches)) {
+            continue;
+        }
         write(disk, &bit.path, &bit.damaged())?;
         let loses_indexes = rng.one_in(2);
         if loses_indexes {
@@ -90,6 +95,22 @@ impl FlippedBit {
             position: batch.position + byte,
             mask: 1 << rng.below(rng.pick(&[2, 8])),
         })
+    }
+
+    /// Returns true if the bit changes the batch's offsets but keeps it between its neighbors.
+    fn moves_into_gap(&self, batch: &StoredBatch, log: &[StoredBatch]) -> bool {
+        let header = &batch.header;
+        let first = header.base_offset ^ i64::from(self.mask);
+        let last = first + i64::from(header.last_offset_delta);
+        let keeps_order =
+            |other: &StoredBatch| match other.header.base_offset.cmp(&header.base_offset) {
+                Ordering::Less => other.header.last_offset() < first,
+                Ordering::Equal => true,
+                Ordering::Greater => last < other.header.base_offset,
+            };
+        self.position == batch.position + BASE_OFFSET_BYTE
+            && *batch.segment <= *self.path.with_file_name(format!("{first:020}.log"))
+            && log.iter().all(keeps_order)
     }
 
     fn damaged(&self) -> Vec<u8> {
