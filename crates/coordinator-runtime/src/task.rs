@@ -125,10 +125,13 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
             self.decide(request, Verification::NotRequired, None);
         }
         let mut requests = deferred.requests.into_iter();
+        let is_checked = simulation::is_active() && self.has_loaded_consistent_state();
         // Start session timers right after loading, before the first request.
         let mut outcome = self.tick();
         loop {
-            self.check_in_simulation();
+            if is_checked {
+                self.assert_consistent();
+            }
             let queued_commands = commands.len() + requests.len();
             if let Err(code) = outcome.and_then(|()| self.flush_and_respond(queued_commands)) {
                 if self.context.may_write() {
@@ -162,10 +165,22 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
         }
     }
 
-    fn check_in_simulation(&self) {
-        if simulation::is_active()
-            && let Err(violation) = self.runner.machine().check_consistency()
-        {
+    /// Checks the loaded state. It can lack records that were compacted in favor of others that an
+    /// unclean election has removed, so the simulator decides whether that is a failure.
+    fn has_loaded_consistent_state(&self) -> bool {
+        let Err(violation) = self.runner.machine().check_consistency() else { return true };
+        let partition = self.context.partition.index();
+        tracing::error!(
+            coordinator = S::NAME,
+            partition,
+            violation,
+            "a coordinator has loaded an inconsistent state"
+        );
+        false
+    }
+
+    fn assert_consistent(&self) {
+        if let Err(violation) = self.runner.machine().check_consistency() {
             let partition = self.context.partition.index();
             panic!("{} coordinator {partition} is inconsistent: {violation}", S::NAME);
         }

@@ -8,8 +8,9 @@ use crate::scenario::AdminOperation;
 /// A log or log directory could not be opened, and stays offline until the next restart.
 pub(crate) const OFFLINE_AT_STARTUP: &str = "offline at startup";
 
-/// The start of the message about a log that stays offline because its volume is full. This branch
-/// is too rare to be required.
+/// Branches that are not required, and are named by the start of their messages.
+const UNWANTED: &[&str] = &[INCONSISTENT_COORDINATOR, NO_SPACE_FOR_REPLAY];
+pub(crate) const INCONSISTENT_COORDINATOR: &str = "a coordinator has loaded an inconsistent state";
 pub(crate) const NO_SPACE_FOR_REPLAY: &str = "no space to restore records from the write-ahead log";
 
 /// Required branches, each with the start of the message that a node logs there.
@@ -131,8 +132,8 @@ pub(crate) fn observe_log(message: &str) {
         LOGGED.iter().chain(SELF_MANAGED_LOGGED).find(|(_, start)| message.starts_with(start))
     {
         hit(branch);
-    } else if message.starts_with(NO_SPACE_FOR_REPLAY) {
-        hit(NO_SPACE_FOR_REPLAY);
+    } else if let Some(branch) = UNWANTED.iter().find(|start| message.starts_with(**start)) {
+        hit(branch);
     }
 }
 

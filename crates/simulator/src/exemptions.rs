@@ -65,7 +65,7 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
     (
         Exemption::CompactionBeforeLoss,
         "As in Kafka, replicas differ if one of them has compacted a record away in favor of a \
-         record that an unclean election then removes.",
+         record that an unclean election then removes. A coordinator may then load a partial state.",
     ),
     (
         Exemption::ManualElectionAfterLoss,

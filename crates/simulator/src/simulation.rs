@@ -282,6 +282,14 @@ impl Simulation {
     }
 
     fn check_all(&mut self) -> Result<(), Violation> {
+        if coverage::count(coverage::INCONSISTENT_COORDINATOR) > 0
+            && !Exemption::CompactionBeforeLoss.applies_if(self.scenario.permits_loss)
+        {
+            return Err(Violation::new(
+                "coordinator consistency",
+                coverage::INCONSISTENT_COORDINATOR,
+            ));
+        }
         self.invariants.check_consistency(&self.cluster.running())
     }
 
