@@ -42,6 +42,21 @@ impl Log {
         })
     }
 
+    /// Like [`Log::truncate_to`], for a follower that fetches the rest from its leader.
+    ///
+    /// After an unclean election, `offset` can lie in a gap that compaction has left. The log then
+    /// ends at its last batch instead. Otherwise it would not fetch the leader's records in that
+    /// gap, and its consumers could not reach its end.
+    pub fn truncate_as_follower(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        let may_be_compacted = offset < self.high_watermark.max(self.cleaned_to);
+        if self.truncate_to(offset, now_ms)? && may_be_compacted {
+            let last = self.segments.values().rfind(|segment| segment.bytes() > 0);
+            let end = last.map_or(Ok(0), |segment| segment.next_offset())?;
+            self.truncate_to(end.max(self.log_start), now_ms)?;
+        }
+        Ok(())
+    }
+
     fn truncate_segments(&mut self, offset: i64, now_ms: i64) -> Result<()> {
         let keeps = self.floor_base(offset);
         self.revoke_compaction();

@@ -187,7 +187,7 @@ impl Partition {
                 None => leader.end_offset,
             };
             let end = log.log_end_offset();
-            log.truncate_to(offset.min(end), now_ms)?;
+            log.truncate_as_follower(offset.min(end), now_ms)?;
             Ok(end - log.log_end_offset())
         })
         .inspect(|removed| {
@@ -213,7 +213,7 @@ impl Partition {
             if end < leader_start {
                 log.truncate_fully_and_start_at(leader_start, now_ms)?;
             } else if end > leader_end {
-                log.truncate_to(leader_end, now_ms)?;
+                log.truncate_as_follower(leader_end, now_ms)?;
             }
             self.mark_if_emptied(state, leader_start);
             Ok(())

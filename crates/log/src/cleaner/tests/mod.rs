@@ -154,6 +154,18 @@ fn retries_of_compacted_batches_are_recognized_after_restarts() {
 }
 
 #[test]
+fn follower_that_is_truncated_into_a_gap_ends_at_its_last_batch() {
+    let mut log = open(&disk(1), true, 0);
+    for key in ["a", "b", "b", "b"] {
+        put(&mut log, &[pair(key, Some("value"))]);
+    }
+    log.roll(NOW).unwrap();
+    compact(&mut log, NOW).unwrap();
+    log.truncate_as_follower(3, NOW).unwrap();
+    assert_eq!(log.log_end_offset(), 1);
+}
+
+#[test]
 fn replica_of_a_compacted_log_learns_where_each_epoch_starts() {
     let mut log = open(&disk(1), false, 0);
     for epoch in [1, 2, 4] {
