@@ -88,6 +88,17 @@ def masked_defaults(d: Difference) -> bool:
     return d.column in d.case.masked and bool(re.fullmatch(r"(?s)\*{3}|.{0,2}|[0-9a-f]{9,}", d.ottla))
 
 
+@rule(SOURCES, "event")
+def hidden_changes(d: Difference) -> bool:
+    """With `skip.messages.without.change`, Debezium also skips real changes to values that it masks or loses."""
+    if not (d.operation == "u" and d.debezium == ABSENT and "skip.messages.without.change" in d.case.settings):
+        return False
+    before, after = (d.event.value["payload"][part] for part in ("before", "after"))
+    if changed := [name for name in after if before[name] != after[name]]:
+        return all(d.case.columns[name].type == "name" for name in changed)
+    return not d.case.masked.isdisjoint(after)
+
+
 # The PostgreSQL source
 
 
