@@ -4,6 +4,7 @@
 //! - `state`: fields and simple accessors
 //! - `open`: loading and recovery
 //! - `replay`: rebuilds producer state from batches
+//! - `early_epochs`: rebuilds the leader epochs of records that a crash has brought back
 //! - `append`, `read`: the write and read paths
 //! - `recent`: positions of the most recent batches
 //! - `slice_batches`: iterates over the batch headers in a slice
@@ -26,6 +27,7 @@ mod append;
 mod compact;
 mod consistency;
 mod durability;
+mod early_epochs;
 mod emptied_marker;
 mod full_disk;
 mod history;

@@ -3,15 +3,14 @@ use ottla_log::{Isolation, Log, ReadOptions};
 use ottla_sim::SimRng;
 
 use crate::batches::{Batch, Record, decode_all};
-use crate::history::History;
 
 const PROBES: usize = 4;
 
 /// Compares a few random lookups with a scan of `found`.
-pub fn check(log: &Log, history: &History, found: &[Batch], rng: &SimRng) -> Result<(), String> {
+pub fn check(log: &Log, found: &[Batch], rng: &SimRng) -> Result<(), String> {
     check_offsets(log, found, rng)?;
     check_times(log, found, rng)?;
-    let known_from = history.log_start_max;
+    let known_from = log.local_log_start_offset();
     let known = found.iter().position(|batch| batch.last_offset >= known_from);
     check_epochs(log, &found[known.unwrap_or(found.len())..], known_from)
 }

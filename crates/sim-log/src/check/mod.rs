@@ -48,7 +48,7 @@ pub fn check(
     if !guarantees.is_alive {
         history.mark_hidden_as_uncertain(guarantees.end);
     }
-    indexes::check(log, history, &found, rng)?;
+    indexes::check(log, &found, rng)?;
     producers::check(log, history, &found, guarantees.now_ms)?;
     Ok(found)
 }

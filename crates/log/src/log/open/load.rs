@@ -532,6 +532,7 @@ impl Log {
         }
         self.high_watermark = self.log_start;
         self.epochs.truncate_from_end(self.log_end)?;
+        self.restore_early_epochs()?;
         self.find_remote_start(checkpointed_start);
         self.epochs.truncate_from_start(self.retained_start_offset())
     }

@@ -260,3 +260,20 @@ fn interrupted_swaps_are_finished_or_undone_as_in_kafka() {
         "{found:?}"
     );
 }
+
+#[test]
+fn records_that_return_after_a_crash_have_their_epochs() {
+    let disk = MemoryDisk::new(1);
+    let mut log = open(&disk);
+    for epoch in [0, 1, 1, 2] {
+        log.append(batch(&[NOW]), AppendOrigin::Client, leader(epoch)).unwrap();
+    }
+    log.update_high_watermark(4).unwrap();
+    log.increment_log_start_offset(3).unwrap();
+    drop(log);
+
+    let log = open(&disk);
+    assert_eq!(log.log_start_offset(), 0, "the start offset was not checkpointed");
+    let end = |epoch| log.end_offset_for_epoch(LeaderEpoch(epoch)).unwrap().end_offset;
+    assert_eq!([0, 1, 2].map(end), [1, 3, 4]);
+}

@@ -5,7 +5,6 @@ use crate::epochs::EpochStart;
 use crate::error::Result;
 use crate::log::status::{LogStatus, Requirement};
 use crate::log::{AbortedTransaction, Log, TieringConfig};
-use crate::segment::Scan;
 
 /// A log's tiered storage state.
 #[derive(Debug, Default)]
@@ -151,29 +150,13 @@ impl Log {
         self.epochs.set_irreplaceable(self.hides_remote_start());
     }
 
-    /// Reads the epochs of local records that precede the earliest known epoch. Such records appear
-    /// when a crash undoes an advance of the log start offset. Their epochs are needed because
-    /// remote segments are looked up by epoch.
+    /// Gives every local record an epoch, because remote segments are looked up by epoch.
     fn complete_local_epochs(&mut self) -> Result<()> {
-        let known_from = self.epochs.earliest().map_or(self.log_end, |at| at.start_offset);
-        if known_from <= self.log_start {
+        if self.epochs_known_from() <= self.log_start {
             return Ok(());
         }
         self.mutate(Requirement::DirectoryEntries, |log| {
-            let mut found: Vec<EpochStart> = Vec::new();
-            for (_, segment) in log.segments.range(..known_from) {
-                let mut scan = Scan::headers(segment.records(), 0, segment.bytes());
-                while let Some(located) = scan.next()? {
-                    let leader_epoch =
-                        LeaderEpoch(located.header.partition_leader_epoch).max(OLD_FORMAT_EPOCH);
-                    if leader_epoch
-                        > found.last().map_or(LeaderEpoch::NONE, |last| last.leader_epoch)
-                    {
-                        let start_offset = located.header.base_offset;
-                        found.push(EpochStart { leader_epoch, start_offset });
-                    }
-                }
-            }
+            let found = log.read_early_epochs(OLD_FORMAT_EPOCH)?;
             log.epochs.prepend(&found, log.log_start)?;
             log.epochs.truncate_from_start(log.log_start)
         })
