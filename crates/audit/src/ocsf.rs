@@ -143,7 +143,7 @@ fn api_activity_id(operation: &str) -> i64 {
         4
     } else if has(&["create", "register", "add", "produce", "insert"]) {
         1
-    } else if has(&["fetch", "describe", "list", "metadata", "get"]) {
+    } else if has(&["fetch", "describe", "list", "metadata", "get", "validate"]) {
         2
     } else {
         3
