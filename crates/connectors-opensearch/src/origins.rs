@@ -164,11 +164,12 @@ impl Origins {
                 Err(failure) if found.is_none() && is_successor => {
                     return Err(recreated(name, &target, failure));
                 }
-                Err(failure) if failure.error.is_retriable() => return Err(failure),
                 stored => report(name, &target, stored),
             }
             if !is_stored {
-                self.retry_at.get_or_insert_with(|| Instant::now() + STORE_BACKOFF);
+                // The first failure is often transient, so the next batch tries again.
+                let backoff = if found.is_none() { Duration::ZERO } else { STORE_BACKOFF };
+                self.retry_at.get_or_insert_with(|| Instant::now() + backoff);
             }
             if listed.len() > 1 || !is_stored {
                 self.lists.insert((target, name.to_owned()), listed);

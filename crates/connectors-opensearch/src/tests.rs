@@ -293,12 +293,12 @@ async fn merged_and_recreated_topics_get_their_own_ids_and_versions() {
 
 #[tokio::test]
 async fn a_topic_id_is_stored_again_after_a_transient_failure() {
-    let responses = vec![(503, String::new()), (200, String::new()), items(&[200])];
+    let responses = vec![(503, String::new()), items(&[200]), (200, String::new()), items(&[200])];
     let server = Mock::start(None, responses).await;
     let mut task = task(Vendor::Confluent, &server.address, &[]);
     task.topic_identified(&SinkPartition { topic: "t".into(), partition: 0 }, "scripted-id");
-    let records = numbered(&["1"]);
-    assert!(task.put(&records).await.expect_err("unavailable").is_retriable());
-    task.put(&records).await.expect("written");
-    assert!(server.requests.lock()[1].starts_with("PUT /t/_mapping"));
+    for offset in 0..2 {
+        task.put(&[record("1", "{}", offset)]).await.expect("written");
+    }
+    assert!(server.requests.lock()[2].starts_with("PUT /t/_mapping"));
 }
