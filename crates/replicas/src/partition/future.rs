@@ -74,7 +74,7 @@ impl Partition {
     }
 
     /// Returns the log start offset and the directories that must checkpoint it, which are those
-    /// where the log is tiered or has a segment below that offset. A log that is being moved may
+    /// where the log may be tiered or has a segment below that offset. A log that is being moved may
     /// end up in either directory after a crash.
     pub(crate) fn start_to_checkpoint(&self) -> Option<(i64, Vec<usize>)> {
         let future = self.future.lock();
@@ -83,8 +83,8 @@ impl Partition {
         let start = log.log_start_offset();
         let copy = future.as_ref().map(|future| (&future.log, future.slot.directory()));
         let files = [(log, self.directory())].into_iter().chain(copy);
-        let before =
-            files.filter(|(log, _)| log.tiering().is_some() || log.has_segment_before(start));
+        let may_be_tiered = log.may_open_as_tiered();
+        let before = files.filter(|(log, _)| may_be_tiered || log.has_segment_before(start));
         let directories: Vec<usize> = before.map(|(_, directory)| directory).collect();
         (!directories.is_empty()).then_some((start, directories))
     }
@@ -200,6 +200,9 @@ impl Partition {
         let mut promoted = directory.promote(copy, now_ms).map_err(failed)?;
         promoted.update_config(Arc::clone(&settings.log));
         promoted.set_tiering(tiering).map_err(failed)?;
+        if self.cluster.has_store() {
+            promoted.allow_tiering();
+        }
         if let Some(offset) = highest_remote {
             promoted.set_highest_remote_offset(offset);
         }

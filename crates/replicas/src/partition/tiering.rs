@@ -98,6 +98,9 @@ impl Partition {
     pub(crate) fn set_tiering(&self, topic: TopicTiering) {
         let mut state = self.state.lock();
         state.deletes_on_disable = topic.deletes_on_disable;
+        if let Some(log) = state.log.as_mut().filter(|_| self.cluster.has_store()) {
+            log.allow_tiering();
+        }
         state.stored.has_full_snapshot &= topic.tiering.is_none();
         let changed = state.log.as_mut().filter(|log| log.tiering() != topic.tiering.as_ref());
         let outcome = changed.map(|log| log.set_tiering(topic.tiering));

@@ -14,6 +14,8 @@ pub(in crate::log) struct RemoteState {
     /// retained but hidden, because the settings may not be known yet.
     pub(in crate::log) start: Option<i64>,
     pub(in crate::log) highest_offset: Option<i64>,
+    /// Set by [`Log::allow_tiering`].
+    is_allowed: bool,
 }
 
 /// The epoch that a tiered log assumes for leading messages in formats 0 and 1, which have none.
@@ -48,6 +50,19 @@ impl Log {
         if was_tiered { Ok(()) } else { self.complete_local_epochs() }
     }
 
+    /// Records that the broker has remote storage, so the topic can be tiered by the next startup.
+    /// Call this only once the topic's settings are known.
+    pub fn allow_tiering(&mut self) {
+        self.remote.is_allowed = true;
+    }
+
+    /// Returns true if the next startup may take the log for a tiered one, whose first segment does
+    /// not show where it starts.
+    pub fn may_open_as_tiered(&self) -> bool {
+        self.remote.tiering.is_some()
+            || self.remote.is_allowed && self.log_start > 0 && !self.hides_remote_start()
+    }
+
     /// Permanently forgets the remote records, so that the log starts at its local log start
     /// offset. Called on every replica when tiering is disabled with
     /// `remote.log.delete.on.disable=true`.
@@ -68,7 +83,7 @@ impl Log {
     /// tiered log and every log that starts in the middle of its first segment. A failed log is
     /// included too, because a power failure may bring back the segments that it deleted last.
     pub fn log_start_needs_checkpoint(&self) -> bool {
-        self.remote.tiering.is_some()
+        self.may_open_as_tiered()
             || self.log_start_is_within_segment()
             || self.status == LogStatus::Offline
     }
