@@ -23,6 +23,7 @@ import org.apache.kafka.common.record.internal.SimpleRecord;
 /** Random histories for the cleaners of both: what they leave is the same, batch by batch, and the last value of every key. */
 final class Cleaning {
     private static final int KEYS = 12;
+    private static final int IN_FLIGHT_MAX = 5;
 
     /** A topic's history: every kind of batch in turn, from a seed. */
     private static final class History {
@@ -34,6 +35,8 @@ final class Cleaning {
         /** By node: producer ids, and how far their sequences are. */
         final Map<Node, long[]> producers = new HashMap<>();
         int[] sequences = new int[3];
+        /** The base sequences of the idempotent producer's batches, newest first. */
+        final List<Integer> idempotentBatches = new ArrayList<>();
         /** Ahead of the clock that markers have, so that whatever follows a marker begins a segment. */
         long now = System.currentTimeMillis() / 1000 * 1000 + 86_400_000L;
 
@@ -91,12 +94,27 @@ final class Cleaning {
             until(pair.ottla, history, "cleaner-offset-checkpoint");
             Map<String, List<String>> theirs = left(pair.kafka, history);
             Map<String, List<String>> ours = left(pair.ottla, history);
+            takeRetriableHeaders(history, theirs, ours, found);
             if (!theirs.equals(ours)) found.add(history.topic + ": " + difference(theirs, ours));
             check(history, theirs, found);
         }
         pair.both((node, admin, raw) -> policy(admin, "delete"));
         hasFailed |= !found.isEmpty();
         Judge.expect(found.isEmpty(), "the same to be left:\n" + String.join("\n", found));
+    }
+
+    /**
+     * Requires an empty batch in Ottla for each batch that Kafka has removed although its producer may retry it, and
+     * takes exactly those out of the comparison (`repeated-batches` in docs/compatibility.md).
+     */
+    private static void takeRetriableHeaders(History history, Map<String, List<String>> theirs, Map<String, List<String>> ours, List<String> found) {
+        for (int sequence : history.idempotentBatches.stream().limit(IN_FLIGHT_MAX).toList()) {
+            String identity = " producer 0 0 " + sequence + " ";
+            if (theirs.values().stream().flatMap(List::stream).anyMatch(batch -> batch.contains(identity))) continue;
+            boolean isKept = false;
+            for (List<String> batches : ours.values()) isKept |= batches.removeIf(batch -> batch.contains(" 0" + identity));
+            if (!isKept) found.add(history.topic + ": Ottla has no empty batch with sequence " + sequence);
+        }
     }
 
     private static List<Step> steps(History history) {
@@ -110,6 +128,7 @@ final class Cleaning {
             SimpleRecord[] records = records(history, 1 + random.nextInt(6), isTransactional ? open.computeIfAbsent(producer, none -> new TreeMap<>()) : history.latest);
             int sequence = producer < 0 ? -1 : history.sequences[producer];
             if (producer >= 0) history.sequences[producer] += records.length;
+            if (producer == 0) history.idempotentBatches.add(0, sequence);
             steps.add(new Step(records, producer, sequence, isTransactional, null));
             if (isTransactional && random.nextInt(3) == 0) end(history, steps, open, producer);
         }
