@@ -251,7 +251,7 @@ pub(crate) async fn publication(
     }))
 }
 
-/// Returns true if the server has a standby that can have logical slots of its own, as it can since
+/// Returns true if the server has a standby that supports logical slots, which requires
 /// PostgreSQL 16. The primary does not list those slots.
 pub(crate) async fn has_decoding_standby(connection: &mut Connection) -> Result<bool, PgError> {
     let sql = "SELECT current_setting('server_version_num')::int >= 160000 AND EXISTS (\
