@@ -62,8 +62,8 @@ const CHECKPOINT: JobKind = JobKind {
 const MOVE: JobKind = JobKind {
     name: "log-move",
     summary: "Replicas cannot be moved to another log directory",
-    hint: "These replicas stay in their current directory. Fix the cause, cancel the move by assigning the current \
-           directory, and start the move again.",
+    hint: "These replicas stay in their current directory. A move to a full directory starts again when the log \
+           fits. Otherwise, fix the cause, cancel the move by assigning the current directory, and start it again.",
     grace: JobKind::GRACE,
 };
 

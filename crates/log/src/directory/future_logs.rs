@@ -50,9 +50,15 @@ impl LogDirectory {
         self.free_log_path(partition)?;
         self.remove_from_checkpoints(partition)?;
         let path = self.path.join(format!("{partition}.{unique}{FUTURE_SUFFIX}"));
-        let mut log = self.open_moved(path, config, now_ms, None)?;
-        log.assign_topic_id(topic_id)?;
-        Ok(log)
+        let created = self.open_moved(path.clone(), config, now_ms, None).and_then(|mut log| {
+            log.assign_topic_id(topic_id)?;
+            Ok(log)
+        });
+        if created.as_ref().is_err_and(Error::is_disk_full) {
+            // Otherwise, the next startup would resume a move that was rejected.
+            self.remove(&path)?;
+        }
+        created
     }
 
     /// Reads the topic ID of an unopened future log. Returns `None` if its `partition.metadata` is

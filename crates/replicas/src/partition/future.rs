@@ -47,6 +47,8 @@ pub(crate) enum CopyError {
     Read(Error),
     #[error("the copy cannot be written: {0}")]
     Write(Error),
+    #[error("the destination has no space for the copy: {error}")]
+    NoSpace { directory: usize, error: Error },
     #[error("the copy rejected a batch of the log: {0}")]
     Rejected(String),
 }
@@ -197,7 +199,13 @@ impl Partition {
             slot.report(&error);
             CopyError::Write(error)
         };
-        let mut promoted = directory.promote(copy, now_ms).map_err(failed)?;
+        let path = copy.directory().to_owned();
+        let promoted = directory.promote(copy, now_ms);
+        if promoted.as_ref().is_err_and(Error::is_disk_full) {
+            // The copy no longer belongs to a move, so nothing else would free its space.
+            directory.remove(&path).map_err(failed)?;
+        }
+        let mut promoted = promoted.map_err(failed)?;
         promoted.update_config(Arc::clone(&settings.log));
         promoted.set_tiering(tiering).map_err(failed)?;
         if self.cluster.has_store() {
@@ -250,7 +258,11 @@ impl FutureReplica {
     ) -> Result<T, CopyError> {
         work(&mut self.log).map_err(|error| {
             self.slot.report(&error);
-            CopyError::Write(error)
+            if error.is_disk_full() {
+                CopyError::NoSpace { directory: self.slot.directory(), error }
+            } else {
+                CopyError::Write(error)
+            }
         })
     }
 
@@ -263,7 +275,7 @@ impl FutureReplica {
             self.with_log(|copy| copy.set_tiering(tiering))?;
         }
         while let Some(offset) = self.diverging_offset(log) {
-            self.with_log(|copy| copy.truncate_to(offset, now_ms).map(drop))?;
+            self.with_log(|copy| copy.truncate_as_follower(offset, now_ms))?;
         }
         let lacks_remote = tiering.is_some() && self.log.log_start_offset() > log_start;
         if self.log.log_end_offset() < local_start || lacks_remote {

@@ -63,7 +63,7 @@ pub(crate) async fn describe_log_dirs(
             is_future_key: false,
             ..DescribeLogDirsPartition::default()
         };
-        if let Some(copy) = partition.future_usage() {
+        if let Some(copy) = broker.replicas.move_progress(&partition) {
             let copied = DescribeLogDirsPartition {
                 partition_size: i64::try_from(copy.bytes).unwrap_or(i64::MAX),
                 offset_lag: copy.offset_lag,

@@ -20,7 +20,7 @@ use crate::replica_manager::ReplicaManager;
 const FREE_BYTES_MIN: u64 = 1_100_000;
 
 impl ReplicaManager {
-    /// Frees space in full directories, resumes appends to the logs that have space again, and
+    /// Frees space in full directories, resumes the logs and moves that have space again, and
     /// tells the controller which replicas have none.
     pub fn resume_full_logs(&self, now_ms: i64) {
         let mut full_logs = self.all();
@@ -42,12 +42,18 @@ impl ReplicaManager {
                 self.compare_assignment(&partition, known);
             }
         }
+        self.restart_postponed_moves(now_ms);
     }
 
     /// Returns true if a directory's volume has next to no free space.
     pub(super) fn is_out_of_space(&self, directory: usize) -> bool {
+        self.lacks_space_for(directory, 0)
+    }
+
+    /// Returns true if `bytes` more would leave a directory's volume with next to no free space.
+    pub(in crate::replica_manager) fn lacks_space_for(&self, directory: usize, bytes: u64) -> bool {
         self.space(directory)
-            .is_ok_and(|space| space.free_bytes < FREE_BYTES_MIN.min(space.total_bytes / 8))
+            .is_ok_and(|space| space.free_bytes < bytes + FREE_BYTES_MIN.min(space.total_bytes / 8))
     }
 
     /// Returns the directory ID that the metadata should have for a replica.

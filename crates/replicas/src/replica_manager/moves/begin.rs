@@ -3,7 +3,7 @@
 //! A move begins with an empty future log in the destination directory, which the `copier` threads
 //! fill. A future log left by the previous process is resumed.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Weak};
 
@@ -13,6 +13,7 @@ use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use super::postponed::PostponedMove;
 use crate::partition::Partition;
 use crate::replica_manager::{ReplicaManager, ReplicaState};
 
@@ -21,6 +22,8 @@ use crate::replica_manager::{ReplicaManager, ReplicaState};
 pub(in crate::replica_manager) struct Moves {
     state: Mutex<State>,
     changed: Notify,
+    /// Changed only under the state change lock.
+    pub(super) postponed: Mutex<BTreeMap<TopicPartition, PostponedMove>>,
 }
 
 #[derive(Debug, Default)]
@@ -104,7 +107,8 @@ impl ReplicaManager {
     /// # Errors
     /// Returns the same errors as Kafka:
     /// - `INVALID_TOPIC_EXCEPTION` if the name is too long for a future log.
-    /// - `INVALID_REPLICA_ASSIGNMENT` if the directory is cordoned.
+    /// - `INVALID_REPLICA_ASSIGNMENT` if the directory is cordoned, unless the request cancels a
+    ///   move out of it.
     /// - `REPLICA_NOT_AVAILABLE` if the partition is not hosted here. The directory is still
     ///   remembered.
     /// - `LOG_DIR_NOT_FOUND`, `KAFKA_STORAGE_ERROR` or `UNKNOWN_TOPIC_OR_PARTITION`.
@@ -122,6 +126,11 @@ impl ReplicaManager {
         let topic = self.topics.by_name(&name.topic);
         let replica =
             topic.map_or(ReplicaState::Absent, |topic| self.replica_of(&topic, name.partition));
+        let cancels_move = matches!(&replica, ReplicaState::Online(partition)
+            if partition.directory() == destination && self.move_progress(partition).is_some());
+        if self.states.is_cordoned(destination) && !cancels_move {
+            return Err(ErrorCode::InvalidReplicaAssignment);
+        }
         let partition = match replica {
             ReplicaState::Offline => return Err(ErrorCode::KafkaStorageError),
             ReplicaState::Planned | ReplicaState::Loading => {
@@ -140,8 +149,11 @@ impl ReplicaManager {
         // Serialize requests so that they cannot create two future logs.
         let _state_change_guard = self.state_change_lock.lock();
         if let Some((copy, directory)) = partition.take_future(|known| known != destination) {
-            self.jobs.moves.succeeded(name);
             self.delete_future_log(copy, directory, now_ms);
+        }
+        if partition.future_directory().is_none() {
+            self.moves.postponed.lock().remove(name);
+            self.jobs.moves.succeeded(name);
         }
         if partition.log_offsets().is_err() {
             return Err(ErrorCode::KafkaStorageError);
@@ -155,18 +167,20 @@ impl ReplicaManager {
             // duplicate.
             return Err(ErrorCode::KafkaStorageError);
         }
+        if !self.has_space_for_copy(&partition, destination) {
+            self.jobs.moves.failed(name, format_args!("{path} has no space for the log"));
+            self.postpone_move(&partition, destination);
+            return Ok(());
+        }
         self.begin_move(&partition, name, destination, now_ms)
     }
 
-    /// Resolves a path to the index of a usable log directory.
+    /// Resolves a path to the index of an online log directory.
     fn destination(&self, path: &Path) -> Result<usize, ErrorCode> {
         let open = |open: &crate::replica_manager::OpenDirectory| open.log_directory.path() == path;
         match self.directories.iter().position(open) {
             Some(directory) if self.states.is_offline(directory) => {
                 Err(ErrorCode::KafkaStorageError)
-            }
-            Some(directory) if self.states.is_cordoned(directory) => {
-                Err(ErrorCode::InvalidReplicaAssignment)
             }
             Some(directory) => Ok(directory),
             None if self.absent.iter().any(|absent| absent == path) => {
@@ -176,7 +190,7 @@ impl ReplicaManager {
         }
     }
 
-    fn begin_move(
+    pub(super) fn begin_move(
         &self,
         partition: &Arc<Partition>,
         name: &TopicPartition,

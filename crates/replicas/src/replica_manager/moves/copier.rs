@@ -101,6 +101,11 @@ impl Shared {
                 if !cleaning_guard.is_cancelled() {
                     self.partitions.jobs.moves.failed(partition.name(), error);
                 }
+                // A state change may be waiting for this guard.
+                drop(cleaning_guard);
+                if let CopyError::NoSpace { directory, .. } = failure {
+                    self.partitions.on_destination_full(&partition, directory);
+                }
             }
         }
     }

@@ -16,7 +16,7 @@ use ottla_world::{Disk, OpenMode};
 
 use crate::fixture::remote::Bucket;
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
-use crate::partition::CopyOutcome;
+use crate::partition::{CopyOutcome, FutureUsage};
 use crate::replica_manager::Copiers;
 
 /// Two directories and a topic `t` in `/a` with a few records.
@@ -97,6 +97,58 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert_eq!(appended.base_offset, 3);
     partition.flush(START_MS);
     assert_eq!(partition.with_log(|log| log.recovery_point()), Some(4));
+}
+
+/// Starts a move that fills `/b`, and returns once it may be retried.
+fn with_postponed_move() -> Fixture {
+    let fixture = fixture();
+    let large = batch(&[&"x".repeat(500_000)]);
+    fixture.partition("t", 0).append(large, append(1)).expect("appended");
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    fixture.disk.limit_volume(Path::new("/b"), Some(300_000));
+    copy(&fixture);
+    assert!(fixture.partitions().jobs.moves.has_failed(name()));
+    fixture.clock.advance(Duration::from_mins(1));
+    fixture
+}
+
+#[tokio::test]
+async fn move_that_cannot_fit_writes_nothing() {
+    let fixture = fixture();
+    let large = batch(&[&"x".repeat(500_000)]);
+    fixture.partition("t", 0).append(large, append(1)).expect("appended");
+    fixture.disk.limit_volume(Path::new("/b"), Some(300_000));
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    assert!(fixture.subdirectories("/b").is_empty());
+    assert!(fixture.partitions().jobs.moves.has_failed(name()));
+}
+
+#[tokio::test]
+async fn move_that_fills_its_destination_frees_the_space_and_waits_until_the_log_fits() {
+    let fixture = with_postponed_move();
+    fixture.partitions().remove_deleted(START_MS);
+    fixture.partitions().resume_full_logs(START_MS);
+    assert!(fixture.subdirectories("/b").is_empty());
+    let progress = fixture.partitions().move_progress(&fixture.partition("t", 0));
+    assert_eq!(progress, Some(FutureUsage { directory: 1, bytes: 0, offset_lag: 4 }));
+
+    fixture.disk.limit_volume(Path::new("/b"), None);
+    fixture.partitions().resume_full_logs(START_MS);
+    copy(&fixture);
+    let partition = fixture.partition("t", 0);
+    assert_eq!(partition.directory(), 1);
+    assert_eq!(partition.log_offsets().expect("online").log_end, 4);
+    assert!(!fixture.partitions().jobs.moves.has_failed(name()));
+}
+
+#[tokio::test]
+async fn postponed_move_can_be_canceled() {
+    let fixture = with_postponed_move();
+    assert_eq!(request_move(&fixture, "/a"), Ok(()));
+    assert!(!fixture.partitions().jobs.moves.has_failed(name()));
+    fixture.disk.limit_volume(Path::new("/b"), None);
+    fixture.partitions().resume_full_logs(START_MS);
+    assert_eq!(fixture.partition("t", 0).future_directory(), None);
 }
 
 #[tokio::test]
