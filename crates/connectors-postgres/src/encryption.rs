@@ -62,7 +62,7 @@ impl SslMode {
     ///
     /// # Errors
     /// The name is unknown.
-    pub fn tables_to_publish(name: &str) -> Result<SslMode, ConnectError> {
+    pub fn parse(name: &str) -> Result<SslMode, ConnectError> {
         Ok(match name.to_ascii_lowercase().as_str() {
             "disable" => SslMode::Disable,
             "allow" => SslMode::Allow,
@@ -108,7 +108,7 @@ impl Encryption {
     pub fn set(&mut self, name: &str, value: &str) -> Result<bool, ConnectError> {
         let text = Some(value.to_owned()).filter(|value| !value.is_empty());
         match name {
-            "sslmode" => self.mode = Some(SslMode::tables_to_publish(value)?),
+            "sslmode" => self.mode = Some(SslMode::parse(value)?),
             "ssl" => self.is_enabled = !value.eq_ignore_ascii_case("false"),
             "sslrootcert" => self.roots = text,
             "sslcert" => self.certificate = text,

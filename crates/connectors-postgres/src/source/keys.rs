@@ -49,7 +49,7 @@ pub fn definition() -> ConfigDef {
         )
         .or("prefer")
         .check(|name, value| {
-            let checked = SslMode::tables_to_publish(&value.to_string());
+            let checked = SslMode::parse(&value.to_string());
             checked.map(drop).map_err(|error| invalid(name, &value.to_string(), &error.message))
         }),
         low("database.sslrootcert", ConfigType::String, "PEM file with the CA certificates.")
