@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 
 use super::chunk::Chunk;
 use crate::fixture::remote::{Bucket, TIERED, offload, wait_until};
-use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
+use crate::fixture::{BROKER, Directories, Fixture, START_MS, append, batch, config};
 use crate::{Copiers, Fetch, Partition, PartitionRequest, Tier};
 
 const DIRECTORIES: [&str; 2] = ["/a", "/b"];
@@ -137,6 +137,23 @@ async fn log_start_survives_a_restart_below_the_local_one() {
         assert_eq!(fetch(&partition, 6, None), Err(ErrorCode::OffsetOutOfRange));
         consume(&partition, 7..RECORDS).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn log_start_survives_a_shutdown_before_the_metadata_is_known() {
+    let (fixture, _, partition) = filled(&Bucket::default(), &[]);
+    offload(fixture.partitions(), &partition).await;
+    partition.delete_records(7).expect("below the high watermark");
+    fixture.partitions().stop_remote_storage().await;
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
+    let Fixture { disk, clock, broker, .. } = fixture;
+    drop((broker, partition));
+
+    let directories = Directories { directories: &DIRECTORIES, ..Directories::default() };
+    let fixture = Fixture::built_on(disk, clock, directories, MetadataImage::empty());
+    fixture.load();
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
+    assert_eq!(fixture.text("/a/log-start-offset-checkpoint"), "0\n1\nt 0 7\n");
 }
 
 #[tokio::test(start_paused = true)]

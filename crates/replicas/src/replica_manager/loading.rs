@@ -144,6 +144,15 @@ impl LogLoader {
         unopened.waiting.iter().chain(&unopened.failed).filter_map(known).collect()
     }
 
+    /// Returns the start offset that the previous process checkpointed for a log.
+    pub(super) fn checkpointed_start(
+        &self,
+        directory: usize,
+        name: &TopicPartition,
+    ) -> Option<i64> {
+        self.directories.get(directory)?.listing.log_starts.get(name).copied()
+    }
+
     /// Returns true if a directory has an unopened log, which rules out a clean shutdown. A log
     /// that failed to open is included only if `is_needed` returns true.
     pub(super) fn has_unopened(

@@ -89,14 +89,18 @@ impl ReplicaManager {
                 waiting[partition.directory()].push(ClosingLog { log, is_future: false });
             }
         }
+        let mut log_starts = self.last_checkpoints(Checkpoint::LogStarts);
         for UnclaimedLog { directory, log } in
             std::mem::take(&mut *self.unclaimed.lock()).into_values()
         {
+            // Without its topic's settings, the log cannot tell whether it still needs this entry.
+            if let Some(start) = self.loading.checkpointed_start(directory, log.partition()) {
+                log_starts[directory].insert(log.partition().clone(), start);
+            }
             waiting[directory].push(ClosingLog { log, is_future: false });
         }
         let high_watermarks = self.last_checkpoints(Checkpoint::HighWatermarks);
         let recovery_points = self.last_checkpoints(Checkpoint::RecoveryPoints);
-        let log_starts = self.last_checkpoints(Checkpoint::LogStarts);
         let known = high_watermarks.into_iter().zip(recovery_points).zip(log_starts);
         let directory_state = |(directory, (waiting, known)): (usize, (Vec<ClosingLog>, _))| {
             let ((high_watermarks, recovery_points), log_starts) = known;
