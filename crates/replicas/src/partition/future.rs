@@ -47,8 +47,11 @@ pub(crate) enum CopyError {
     Read(Error),
     #[error("the copy cannot be written: {0}")]
     Write(Error),
-    #[error("the destination has no space for the copy: {error}")]
-    NoSpace { directory: usize, error: Error },
+    #[error("the destination has no space for the log")]
+    NoSpace { directory: usize },
+    /// The future log has already been removed.
+    #[error("the destination has no space to complete the move")]
+    NoSpaceToPromote { directory: usize },
     #[error("the copy rejected a batch of the log: {0}")]
     Rejected(String),
 }
@@ -204,6 +207,7 @@ impl Partition {
         if promoted.as_ref().is_err_and(Error::is_disk_full) {
             // The copy no longer belongs to a move, so nothing else would free its space.
             directory.remove(&path).map_err(failed)?;
+            return Err(CopyError::NoSpaceToPromote { directory: slot.directory() });
         }
         let mut promoted = promoted.map_err(failed)?;
         promoted.update_config(Arc::clone(&settings.log));
@@ -259,7 +263,7 @@ impl FutureReplica {
         work(&mut self.log).map_err(|error| {
             self.slot.report(&error);
             if error.is_disk_full() {
-                CopyError::NoSpace { directory: self.slot.directory(), error }
+                CopyError::NoSpace { directory: self.slot.directory() }
             } else {
                 CopyError::Write(error)
             }

@@ -24,6 +24,8 @@ pub(in crate::replica_manager) struct Moves {
     changed: Notify,
     /// Changed only under the state change lock.
     pub(super) postponed: Mutex<BTreeMap<TopicPartition, PostponedMove>>,
+    /// The partitions that the threads are copying, whose destinations must hold the rest.
+    pub(super) copying: Mutex<Vec<Arc<Partition>>>,
 }
 
 #[derive(Debug, Default)]

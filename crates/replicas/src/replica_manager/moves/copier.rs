@@ -93,7 +93,12 @@ impl Shared {
     async fn run(&self) {
         while let Some(partition) = self.partitions.moves.next().await {
             let Some(cleaning_guard) = self.begin(&partition).await else { continue };
-            if let Err(failure) = self.fill(&partition, &cleaning_guard).await {
+            let outcome = match self.partitions.claim_space(&partition) {
+                Ok(()) => self.fill(&partition, &cleaning_guard).await,
+                Err(failure) => Err(failure),
+            };
+            self.partitions.release_space(&partition);
+            if let Err(failure) = outcome {
                 let topic = partition.topic();
                 let index = partition.index();
                 let error = &failure as &dyn std::error::Error;
@@ -103,9 +108,7 @@ impl Shared {
                 }
                 // A state change may be waiting for this guard.
                 drop(cleaning_guard);
-                if let CopyError::NoSpace { directory, .. } = failure {
-                    self.partitions.on_destination_full(&partition, directory);
-                }
+                self.partitions.postpone_if_full(&partition, &failure);
             }
         }
     }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ottla_time::MonotonicTime;
 
-use crate::partition::{FutureUsage, Partition};
+use crate::partition::{CopyError, FutureUsage, Partition};
 use crate::replica_manager::ReplicaManager;
 
 /// Limits the attempts if the free space does not show why a copy failed, as with a user's quota.
@@ -34,9 +34,36 @@ impl ReplicaManager {
         })
     }
 
-    /// Returns true if `destination` has space for the log, and 5% more for indexes and growth.
+    /// Returns true if `destination` has space for the log, besides the copies in progress.
     pub(super) fn has_space_for_copy(&self, partition: &Partition, destination: usize) -> bool {
-        let bytes = partition.with_log(|log| log.size()).unwrap_or(0);
+        self.fits_beside(&self.moves.copying.lock(), partition, destination)
+    }
+
+    /// Counts the rest of a copy against its destination until [`ReplicaManager::release_space`].
+    pub(super) fn claim_space(&self, partition: &Arc<Partition>) -> Result<(), CopyError> {
+        let mut copying = self.moves.copying.lock();
+        if let Some(directory) = partition.future_directory()
+            && !self.fits_beside(&copying, partition, directory)
+        {
+            return Err(CopyError::NoSpace { directory });
+        }
+        copying.push(Arc::clone(partition));
+        Ok(())
+    }
+
+    pub(super) fn release_space(&self, partition: &Arc<Partition>) {
+        self.moves.copying.lock().retain(|other| !Arc::ptr_eq(other, partition));
+    }
+
+    /// Allows 5% for indexes and growth.
+    fn fits_beside(
+        &self,
+        copying: &[Arc<Partition>],
+        partition: &Partition,
+        destination: usize,
+    ) -> bool {
+        let others = copying.iter().filter(|other| other.future_directory() == Some(destination));
+        let bytes: u64 = others.map(Arc::as_ref).chain([partition]).map(bytes_to_copy).sum();
         !self.lacks_space_for(destination, bytes + bytes / 20)
     }
 
@@ -50,16 +77,22 @@ impl ReplicaManager {
         self.moves.postponed.lock().insert(partition.name(), postponed);
     }
 
-    /// Deletes a future log that has filled `destination`, and postpones its move.
-    pub(super) fn on_destination_full(&self, partition: &Arc<Partition>, destination: usize) {
+    /// Postpones a move that has failed for lack of space, and deletes its future log.
+    pub(super) fn postpone_if_full(&self, partition: &Arc<Partition>, failure: &CopyError) {
         let _state_change_guard = self.state_change_lock.lock();
-        match partition.take_future(|known| known == destination) {
-            Some((copy, _)) => {
-                self.postpone_move(partition, destination);
-                self.delete_log(destination, copy, self.environment.clock.now_ms());
+        match *failure {
+            CopyError::NoSpace { directory } => {
+                let Some((copy, _)) = partition.take_future(|known| known == directory) else {
+                    // The move has been canceled in the meantime.
+                    return self.jobs.moves.succeeded(partition.name());
+                };
+                self.postpone_move(partition, directory);
+                self.delete_log(directory, copy, self.environment.clock.now_ms());
             }
-            // The move has been canceled in the meantime.
-            None => self.jobs.moves.succeeded(partition.name()),
+            CopyError::NoSpaceToPromote { directory } if partition.future_directory().is_none() => {
+                self.postpone_move(partition, directory);
+            }
+            _ => {}
         }
     }
 
@@ -70,9 +103,6 @@ impl ReplicaManager {
         }
         let _state_change_guard = self.state_change_lock.lock();
         let now = self.environment.clock.monotonic_time();
-        // Copies that fit only one at a time would fill the volume again together.
-        let mut busy: Vec<usize> =
-            self.all().iter().filter_map(|partition| partition.future_directory()).collect();
         self.moves.postponed.lock().retain(|name, postponed| {
             let destination = postponed.destination;
             let partition = postponed.partition.upgrade();
@@ -80,16 +110,20 @@ impl ReplicaManager {
                 return false;
             };
             let can_start = postponed.retry_at <= now
-                && !busy.contains(&destination)
                 && self.offline_directory_count() == 0
                 && !self.states.is_cordoned(destination)
                 && self.has_space_for_copy(&partition, destination);
             if !can_start {
                 return true;
             }
-            busy.push(destination);
+            self.jobs.moves.failed(name, "the move has waited for space, and is being retried");
             postponed.retry_at = now.saturating_add(RETRY_BACKOFF);
             self.begin_move(&partition, name, destination, now_ms).is_err()
         });
     }
+}
+
+fn bytes_to_copy(partition: &Partition) -> u64 {
+    let copied = partition.future_usage().map_or(0, |copy| copy.bytes);
+    partition.with_log(|log| log.size()).unwrap_or(0).saturating_sub(copied)
 }

@@ -99,7 +99,7 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert_eq!(partition.with_log(|log| log.recovery_point()), Some(4));
 }
 
-/// Starts a move that fills `/b`, and returns once it may be retried.
+/// Starts a move whose destination then loses its free space, and returns once it may be retried.
 fn with_postponed_move() -> Fixture {
     let fixture = fixture();
     let large = batch(&[&"x".repeat(500_000)]);
@@ -124,7 +124,7 @@ async fn move_that_cannot_fit_writes_nothing() {
 }
 
 #[tokio::test]
-async fn move_that_fills_its_destination_frees_the_space_and_waits_until_the_log_fits() {
+async fn postponed_move_has_no_copy_and_waits_until_the_log_fits() {
     let fixture = with_postponed_move();
     fixture.partitions().remove_deleted(START_MS);
     fixture.partitions().resume_full_logs(START_MS);
@@ -139,6 +139,22 @@ async fn move_that_fills_its_destination_frees_the_space_and_waits_until_the_log
     assert_eq!(partition.directory(), 1);
     assert_eq!(partition.log_offsets().expect("online").log_end, 4);
     assert!(!fixture.partitions().jobs.moves.has_failed(name()));
+}
+
+#[tokio::test]
+async fn copy_in_progress_counts_against_the_free_space() {
+    let mut fixture = fixture();
+    fixture.create("u", 1, &[]);
+    let [first, second] = ["t", "u"].map(|topic| fixture.partition(topic, 0));
+    for partition in [&first, &second] {
+        partition.append(batch(&[&"x".repeat(500_000)]), append(1)).expect("appended");
+    }
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    fixture.disk.limit_volume(Path::new("/b"), Some(2_000_000));
+    fixture.partitions().claim_space(&first).expect("space for one log");
+    assert!(!fixture.partitions().has_space_for_copy(&second, 1));
+    fixture.partitions().release_space(&first);
+    assert!(fixture.partitions().has_space_for_copy(&second, 1));
 }
 
 #[tokio::test]
