@@ -33,6 +33,9 @@ impl Simulation {
         // As in Kafka, a segment does not roll by age before the timestamp of its first batch.
         self.run_until(trace::now() + self.largest_clock_lead())?;
         trace::event("compacting all logs");
+        // A write to an empty active segment would close no segment, and so start no compaction.
+        self.clients.run(|workloads| async move { workloads.write_to_all().await });
+        self.wait_for("cluster recovers", Self::at_rest)?;
         self.clients.run(|workloads| async move { workloads.compact_eagerly().await });
         self.wait_for("operations complete", Self::at_rest)?;
         for _ in 0..2 {
