@@ -12,6 +12,7 @@ use std::collections::BTreeSet;
 pub(crate) enum Exemption {
     DuplicateAfterDeletion,
     SequenceGapAfterDeletion,
+    WriteAfterProducerClosed,
     DeletionWithOfflineReplica,
     FollowerStartsLater,
     OffsetsOfRecreatedTopic,
@@ -41,6 +42,11 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
     (
         Exemption::SequenceGapAfterDeletion,
         "As in Kafka, a leader that has none of a producer's batches accepts any sequence number.",
+    ),
+    (
+        Exemption::WriteAfterProducerClosed,
+        "A throttled request can be processed after its producer has closed, so an unacknowledged \
+         record may be appended after the final scan.",
     ),
     (
         Exemption::DeletionWithOfflineReplica,

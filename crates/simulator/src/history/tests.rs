@@ -195,6 +195,19 @@ fn scan_must_find_acknowledged_records() {
 }
 
 #[test]
+fn only_an_unacknowledged_record_may_appear_after_the_scan() {
+    let read_later = |offset| {
+        let session = Session { id: 99, started_at: SCANNER.started_at + Duration::from_secs(1) };
+        Event::Read(Read { session, ..read(offset, 1) })
+    };
+    let sent = || Event::Sent(Value(1), write());
+    Fixture::new().apply(sent()).scan(0, &[]).apply(read_later(10)).passes();
+    Fixture::new().apply(sent()).scan(0, &[]).apply(read_later(9)).violates("no unseen write");
+    Fixture::new().apply(sent()).poll(10, 10, 1).scan(0, &[]).violates("no unseen write");
+    Fixture::new().produce(10, 1).scan(0, &[]).apply(read_later(10)).violates("no unseen write");
+}
+
+#[test]
 fn failed_send_must_not_be_read() {
     let mut history = Fixture::new();
     history.apply(Event::Sent(Value(1), write())).poll(0, 0, 1).passes();

@@ -166,6 +166,13 @@ pub(super) fn complete_scan(
         if may_be_deleted && log.scanned().all(|read| read.value.key() != value.key()) {
             continue;
         }
+        let mut reads = log.reads.iter().filter(|read| read.value == value);
+        let may_be_late = offset >= scan.offsets.end
+            && !log.acknowledged.contains_key(&value)
+            && reads.all(|read| read.session.started_at > scan.session.started_at);
+        if Exemption::WriteAfterProducerClosed.applies_if(may_be_late) {
+            continue;
+        }
         let property = match model.transaction_of(value) {
             _ if may_be_deleted => "deleted key stays deleted",
             Some(transaction) if transaction.was_read => "no torn transaction",
