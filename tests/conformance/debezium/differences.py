@@ -51,6 +51,9 @@ class Difference:
         if self.field == "task":
             return f"{self.topic}: a task failed. Debezium: {self.debezium} Ottla: {self.ottla}"
         place = f"{self.topic} {self.operation} {'/'.join(self.path)} {self.type}"
+        if self.field == "event" and self.event and self.event.value:
+            rows = {part: self.event.value["payload"].get(part) for part in ("before", "after")}
+            return f"{place}: only {'Ottla' if self.debezium == ABSENT else 'Debezium'} has {self.event.identity}: {rows!r:.2000}"
         default = f" DEFAULT {self.case.defaults[self.column]!r}" if self.column in self.case.defaults else ""
         return f"{place}: Debezium has {self.debezium!r:.160}, Ottla has {self.ottla!r:.160}{default}"
 

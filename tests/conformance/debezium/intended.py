@@ -106,6 +106,12 @@ def must_fail(d: Difference, reason: str, message: str) -> bool:
     return reason in d.case.required_failures() and message in d.ottla
 
 
+def has_new_identity(d: Difference) -> bool:
+    """Returns true if the event is the result of an update to the key or to another column of the replica identity."""
+    has_old_identity = d.table.replica_identity != "FULL" and d.event.value["payload"]["before"] is not None
+    return "__debezium.oldkey" in d.event.headers or has_old_identity
+
+
 @rule(POSTGRES_SOURCE, "task")
 def row_security(d: Difference) -> bool:
     """Debezium's snapshot silently omits the rows that a policy hides."""
@@ -178,6 +184,13 @@ def partitions_copied_twice(d: Difference) -> bool:
     return d.operation == "r" and d.ottla == ABSENT and d.table.is_partitioned and not gets_changes
 
 
+@rule(POSTGRES_SOURCE, "event")
+def unpublished_key_changes(d: Difference) -> bool:
+    """If updates are skipped, Debezium creates a publication without them, and so loses the deletes and creates of key changes."""
+    is_key_change = not {"__debezium.oldkey", "__debezium.newkey"}.isdisjoint(d.event.headers)
+    return d.debezium == ABSENT and is_key_change and d.case.skips("u") and not d.case.is_reader
+
+
 @rule(POSTGRES_SOURCE, "value/source/snapshot")
 def last_snapshot_row(d: Difference) -> bool:
     """If the last table is partitioned, Debezium's snapshot can end with the second copy of its rows."""
@@ -192,8 +205,8 @@ def generated_columns(d: Difference) -> bool:
 
 @rule(POSTGRES_SOURCE, "value/after/COLUMN", r"text|jsonb|bytea|integer\[\]")
 def large_values_of_new_keys(d: Difference) -> bool:
-    """When a key changes, Ottla reads unchanged large values from the table, because the new key has no earlier event."""
-    return "__debezium.oldkey" in d.event.headers and (is_placeholder(d.debezium) or d.column in d.case.masked)
+    """When a row's identity changes, Ottla reads unchanged large values from the table, because no earlier event has the new one."""
+    return has_new_identity(d) and (is_placeholder(d.debezium) or d.column in d.case.masked)
 
 
 @rule(POSTGRES_SOURCE, "value/after/COLUMN", "text")
@@ -228,6 +241,16 @@ def inner_arrays(d: Difference) -> bool:
     return d.debezium[0].startswith("[Ljava.lang.String;@") and d.ottla == ["{a,b}", "{c,NULL}"]
 
 
+@rule(POSTGRES_SOURCE, "event")
+def invented_changes(d: Difference) -> bool:
+    """With `skip.messages.without.change`, Debezium keeps an update whose rows differ only in the arrays that it invents."""
+    if not (d.operation == "u" and d.ottla == ABSENT and "skip.messages.without.change" in d.case.settings):
+        return False
+    before, after = (d.event.value["payload"][part] for part in ("before", "after"))
+    changed = {name: d.case.columns[name].type for name in after if before[name] != after[name]}
+    return all(type == "integer[][]" or (type == "text[][]" and before[name] and after[name]) for name, type in changed.items())
+
+
 @rule(POSTGRES_SOURCE, VALUE, "date")
 def infinite_dates(d: Difference) -> bool:
     """Debezium's numbers for infinite dates result from an overflow. Ottla keeps the numbers that its sinks recognize."""
@@ -255,9 +278,9 @@ def skipped_matrices(d: Difference) -> bool:
 @rule(POSTGRES_SOURCE, "value/after/COLUMN", "bytea")
 def binary_placeholders(d: Difference) -> bool:
     """Ottla encodes the placeholder like any binary value. In some modes, Debezium has plain text, or null, which erases the value."""
-    is_lost = d.debezium is None and d.case.settings["binary.handling.mode"] == "base64-url-safe"
+    is_lost = d.debezium is None and d.case.settings["binary.handling.mode"].startswith("base64")
     # After a key change, Ottla has the value itself.
-    return (is_lost or is_placeholder(d.debezium)) and (is_placeholder(d.ottla) or "__debezium.oldkey" in d.event.headers)
+    return (is_lost or is_placeholder(d.debezium)) and (is_placeholder(d.ottla) or has_new_identity(d))
 
 
 # The MySQL source

@@ -43,7 +43,7 @@ class PostgresCase(Case):
         if column.type == MATRIX:
             # A column that is added later may never get a value, so the task's fate would be unknown.
             return column.is_nullable and table not in self.tables
-        if column.type == "bytea" and self.settings["binary.handling.mode"] == "base64-url-safe":
+        if column.type == "bytea" and self.settings["binary.handling.mode"].startswith("base64"):
             return column.is_nullable
         return column.is_nullable or not (column.kind is unreadable and column.type == "numeric")
 
