@@ -25,6 +25,8 @@ pub(super) struct PartitionHistory {
     /// True if the topic is diskless in the newest metadata.
     pub is_diskless: bool,
     leaders: BTreeMap<LeaderEpoch, NodeId>,
+    /// The leader epoch of each replica in its latest sample.
+    sampled_epochs: BTreeMap<NodeId, LeaderEpoch>,
     /// The highest high watermark of each epoch's leader.
     committed_ends: BTreeMap<LeaderEpoch, i64>,
     newest_partition_epoch: PartitionEpoch,
@@ -73,7 +75,11 @@ impl PartitionHistory {
             let end = self.committed_ends.entry(status.leader_epoch).or_default();
             *end = status.offsets.high_watermark.max(*end);
         }
-        if self.leaders.values().any(|leader| *leader == node) {
+        // A node that is starting or stopping is not sampled, but it can be elected.
+        let previous = self.sampled_epochs.insert(node, status.leader_epoch);
+        let mut skipped = previous.map_or(0, |epoch| epoch.0 + 1)..status.leader_epoch.0;
+        let may_have_led = skipped.any(|epoch| !self.leaders.contains_key(&LeaderEpoch(epoch)));
+        if may_have_led || self.leaders.values().any(|leader| *leader == node) {
             self.ledger.deleted_before = self.ledger.deleted_before.max(status.offsets.log_start);
         }
         Ok(())
