@@ -358,6 +358,8 @@ impl Machine {
         self.may_fail = false;
         self.lacks_space_for_replay = false;
         if std::mem::take(&mut self.loses_indexes) {
+            // A disk can break while its node is down. The fault is applied again below.
+            self.disk.set_faults(Faults::default());
             self.remove_indexes();
         }
         self.apply_disk_fault();
