@@ -11,7 +11,7 @@ const TOPIC: &str = "t";
 const GROUP: GroupId = GroupId(0);
 const CLIENT: Session = Session { id: 0, started_at: Duration::ZERO };
 /// A session that starts after every recreation.
-const SCANNER: Session = Session { id: 1, started_at: Duration::MAX };
+const SCANNER: Session = Session { id: 1, started_at: Duration::from_hours(1) };
 
 struct Fixture {
     model: Model,
