@@ -134,11 +134,11 @@ async fn postponed_move_has_no_copy_and_waits_until_the_log_fits() {
 
     fixture.disk.limit_volume(Path::new("/b"), None);
     fixture.partitions().resume_full_logs(START_MS);
-    copy(&fixture);
+    // The threads cannot be started a second time.
     let partition = fixture.partition("t", 0);
-    assert_eq!(partition.directory(), 1);
-    assert_eq!(partition.log_offsets().expect("online").log_end, 4);
-    assert!(!fixture.partitions().jobs.moves.has_failed(name()));
+    partition.copy_chunk(1 << 20, START_MS).expect("copied");
+    let progress = fixture.partitions().move_progress(&partition);
+    assert_eq!(progress.map(|copy| (copy.directory, copy.offset_lag)), Some((1, 0)));
 }
 
 #[tokio::test]
