@@ -94,7 +94,12 @@ impl<'a> SegmentCopy<'a> {
         let keys = &self.keys;
         with_tiered(log, |_| Ok(()))?;
         let closed = Arc::clone(&self.closed);
-        let indexes = storage.blocking(move || closed.read_indexes()).await??;
+        // Intact replicas delete their copies once the segment is in remote storage.
+        let read = move || closed.verify().and_then(|()| closed.read_indexes());
+        let indexes = storage.blocking(read).await?;
+        // A replica that has become a follower may have truncated the segment, which is no damage.
+        with_tiered(log, |_| Ok(()))?;
+        let indexes = indexes?;
         let (indexes, manifest) = pack(
             self.partition,
             &self.segment,

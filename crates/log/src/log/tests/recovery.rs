@@ -13,7 +13,7 @@ fn file(name: &str) -> std::path::PathBuf {
     Path::new(DIRECTORY).join(name)
 }
 
-fn overwrite(disk: &MemoryDisk, name: &str, position: u64, bytes: &[u8]) {
+pub(super) fn overwrite(disk: &MemoryDisk, name: &str, position: u64, bytes: &[u8]) {
     let file = disk.open(&file(name), OpenMode::Write).unwrap();
     write_all_at(file.as_ref(), &mut [IoSlice::new(bytes)], position).unwrap();
 }

@@ -5,6 +5,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_world::Disk;
 use ottla_world::memory::MemoryDisk;
 
+use super::recovery::overwrite;
 use super::{DIRECTORY, NOW, append, batch, everything, leader, names, open, open_with, produced};
 use crate::fixture::disk;
 use crate::{AppendOrigin, EpochEnd, EpochStart, Log, ReadError, TieringConfig};
@@ -53,6 +54,17 @@ fn only_remote_segments_leave_the_disk() {
     let rejected = log.read(everything(1));
     assert!(matches!(rejected, Err(ReadError::OutOfRange { log_start_offset: 0, .. })));
     assert!(log.log_start_needs_checkpoint());
+}
+
+#[test]
+fn damaged_segment_fails_verification() {
+    for (field, position) in [("base offset", 7), ("length", 11), ("epoch", 15), ("records", 65)] {
+        let disk = disk(1);
+        let closed = written(&disk).closed_segment(2).unwrap().unwrap();
+        closed.verify().unwrap();
+        overwrite(&disk, "00000000000000000002.log", position, &[0xee]);
+        assert!(closed.verify().is_err_and(|error| error.is_damaged_segment()), "{field}");
+    }
 }
 
 #[test]

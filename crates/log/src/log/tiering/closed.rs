@@ -3,15 +3,16 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_wire::records::BatchView;
 use ottla_world::File;
 use ottla_world::disk::read_exact_at;
 
-use crate::epochs::{EpochStart, epochs_within};
-use crate::error::Result;
+use crate::epochs::{EPOCHS_FILE, EpochStart, contradicting_epoch, epochs_within};
+use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::replay::replay;
 use crate::producers::Producers;
-use crate::segment::Segment;
+use crate::segment::{Scan, Segment};
 
 /// Offsets and size of a closed segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -115,6 +116,24 @@ impl ClosedSegment {
         read_exact_at(self.records.as_ref(), &mut bytes, range.start)
             .map_err(self.segment().records().name().io_error("read"))?;
         Ok(bytes.into())
+    }
+
+    /// Checks the checksum, offsets and leader epoch of every batch. Blocks on disk I/O.
+    pub fn verify(&self) -> Result<()> {
+        let file = self.segment().records();
+        let mut scan = Scan::batches(file, 0, self.summary.bytes).below(self.summary.next_offset);
+        while let Some(located) = scan.next()? {
+            let position = located.position;
+            BatchView::first(scan.borrow(&located)?)
+                .and_then(|batch| batch.check_crc())
+                .map_err(|error| Error::batch(&file.path(), position, error))?;
+            if let Some(listed) = contradicting_epoch(&self.epochs, &located.header) {
+                let detail =
+                    format!("batch at {position}: {EPOCHS_FILE} has epoch {listed} for it");
+                return Err(Error::corrupt(&file.path(), detail));
+            }
+        }
+        Ok(())
     }
 
     /// Reads the indexes. Blocks on disk I/O.
