@@ -436,6 +436,13 @@ def case_sensitive_keys(d: Difference) -> bool:
     return d.ottla == "utf8mb4_0900_bin" and d.column in (None, *d.table.key)
 
 
+@rule(MYSQL_SINK, "task")
+def binary_keys(d: Difference) -> bool:
+    """Debezium declares a binary key column as LONGBLOB, which MySQL cannot index, so it fails to create the table."""
+    has_binary_key = any("binary" in column.type and column.name in d.table.key for column in d.table.columns)
+    return has_binary_key and "Could not find table" in d.debezium
+
+
 @rule(MYSQL_SINK, "columns/COLUMN/type", "timestamp.*")
 def timestamp_range(d: Difference) -> bool:
     """MySQL's TIMESTAMP cannot hold instants before 1970 or after 2038."""
