@@ -138,6 +138,10 @@ class Case(ABC):
         if self.chance(0.15) and "derived" not in self.tables[0].key:
             self.settings["message.key.columns"] = f"{self.qualified('t0')}:id"
 
+    def event_key(self, table: SourceTable) -> tuple[str, ...]:
+        """Returns the columns in the keys of a table's events."""
+        return ("id",) if table.name == "t0" and "message.key.columns" in self.settings else table.key
+
     def append(self, setting: str, item: str) -> None:
         self.settings[setting] = f"{self.settings[setting]},{item}" if setting in self.settings else item
 

@@ -115,7 +115,7 @@ class PostgresCase(Case):
     def required_failures(self) -> set[str]:
         failures = set()
         for table in self.tables:
-            key = ("id",) if table.name == "t0" and "message.key.columns" in self.settings else table.key
+            key = self.event_key(table)
             identity = {"DEFAULT": table.key, "INDEX": table.unique, "FULL": key}[table.replica_identity]
             if table.has_row_security and self.is_reader:
                 failures.add("row_security")

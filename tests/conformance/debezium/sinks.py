@@ -59,10 +59,10 @@ def draw_settings(case: Case, table: SourceTable, events: list[Event]) -> dict[s
     # In this mode, Debezium's sink fails instead of adding a column.
     if all(event.value["schema"] == events[0].value["schema"] for event in events if event.value):
         modes.append({"insert.mode": case.random.choice(["insert", "upsert"]), "primary.key.mode": "kafka"})
-    if table.key:
+    if key := case.event_key(table):
         keyed = {"insert.mode": "upsert", "primary.key.mode": "record_key"}
         deleting = keyed | {"delete.enabled": "true"}
-        modes += [keyed, deleting, deleting | {"use.reduction.buffer": "true"}, deleting | {"primary.key.fields": table.key[-1]}]
+        modes += [keyed, deleting, deleting | {"use.reduction.buffer": "true"}, deleting | {"primary.key.fields": key[-1]}]
     settings = case.random.choice(modes) | {name: case.random.choice(values) for name, values in OPTIONS.items() if case.chance(0.3)}
     if case.chance(0.2):
         settings["field.exclude.list"] = case.random.choice(table.columns[1:]).name
