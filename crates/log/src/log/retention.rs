@@ -3,6 +3,7 @@
 //! A segment is removed from the log immediately. Its files are renamed, and then deleted after
 //! `file.delete.delay.ms`, by which time readers have finished with them.
 use std::io::ErrorKind;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use ottla_world::disk::is_disk_full;
@@ -228,16 +229,21 @@ impl Log {
 
     /// Removes files that were deleted `file.delete.delay.ms` ago.
     pub fn remove_deleted_files(&mut self, now_ms: i64) -> Result<()> {
-        if self.retired.iter().all(|retired| retired.due_ms > now_ms) {
-            return Ok(());
-        }
-        self.mutate(Requirement::DirectoryEntries, |log| {
-            log.remove_retired(|retired| retired.due_ms <= now_ms)
-        })
+        while self.remove_next_deleted(now_ms)? {}
+        Ok(())
+    }
+
+    /// Like [`Log::remove_deleted_files`], for one segment. Returns false if none is due.
+    pub fn remove_next_deleted(&mut self, now_ms: i64) -> Result<bool> {
+        let Some(index) = self.retired.iter().position(|retired| retired.due_ms <= now_ms) else {
+            return Ok(false);
+        };
+        self.mutate(Requirement::DirectoryEntries, |log| log.remove_retired(index..index + 1))?;
+        Ok(true)
     }
 
     pub(super) fn remove_all_retired(&mut self) -> Result<()> {
-        self.remove_retired(|_| true)
+        self.remove_retired(0..self.retired.len())
     }
 
     /// Removes deleted files immediately if the disk is full. Fetches hold their files open, but
@@ -262,10 +268,8 @@ impl Log {
         }
     }
 
-    fn remove_retired(&mut self, is_due: impl Fn(&RetiredFiles) -> bool) -> Result<()> {
-        let (due, later) = std::mem::take(&mut self.retired).into_iter().partition(is_due);
-        self.retired = later;
-        let due: Vec<RetiredFiles> = due;
+    fn remove_retired(&mut self, indexes: Range<usize>) -> Result<()> {
+        let due: Vec<RetiredFiles> = self.retired.drain(indexes).collect();
         self.unsynced.has_deleted_files |= !due.is_empty();
         for path in due.iter().flat_map(|retired| &retired.paths) {
             self.remove_file(path)?;

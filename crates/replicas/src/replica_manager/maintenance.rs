@@ -92,7 +92,10 @@ impl ReplicaManager {
     /// Removes the files that were deleted `file.delete.delay.ms` ago.
     pub fn remove_deleted(&self, now_ms: i64) {
         for partition in self.all() {
-            let outcome = partition.with_log(|log| log.remove_deleted_files(now_ms));
+            // Removing a large file takes time, so other requests get the lock in between.
+            let remove_next = || partition.with_log(|log| log.remove_next_deleted(now_ms));
+            let outcome =
+                std::iter::from_fn(remove_next).find(|removed| !matches!(removed, Ok(true)));
             if let Some(Err(error)) = outcome {
                 let topic = partition.topic();
                 let index = partition.index();
