@@ -33,7 +33,7 @@ use crate::fatal_error::{FatalError, NodeStopper};
 use crate::membership::registration::registration_request;
 use crate::membership::{
     BrokerRegistration, Departure, Heartbeats, IdGuard, InSyncChanges, LogStarts, Membership,
-    RetryTimeouts, check_cluster, check_takeover, report_lost_replicas,
+    RetryTimeouts, StallWatch, check_cluster, check_takeover, report_lost_replicas,
     wait_for_matching_listeners, watch_isolation,
 };
 use crate::metadata_log::Publish;
@@ -97,6 +97,7 @@ pub(crate) struct BrokerListeners {
 pub(crate) struct RunningBroker {
     network: Network,
     heartbeats: Heartbeats,
+    _stalls: Option<StallWatch>,
     _isolation: JoinSet<()>,
     replication: Option<(InSyncChanges, LogStarts)>,
     tiering: Option<RunningTiering>,
@@ -272,6 +273,7 @@ impl RunningBroker {
         let network = Network::for_broker(bound, &broker, &limits.broker, start.network_options);
         let scheduler =
             Scheduler::start(Arc::clone(&broker), Arc::clone(&environment.clock), config)?;
+        let stalls = StallWatch::start(node, Arc::clone(&partitions), Arc::clone(&registration))?;
         let heartbeats = heartbeats(config, membership, &registration)?;
         let clock = Arc::clone(&environment.clock);
         let forwarding = collector.zip(broker.client_metrics.queue());
@@ -279,6 +281,7 @@ impl RunningBroker {
         Ok(Self {
             network,
             heartbeats,
+            _stalls: stalls,
             _isolation: watch_isolation(node, &broker),
             replication,
             tiering,

@@ -105,9 +105,11 @@ impl FaultInjectors {
         let disks = [None, stalling.as_ref(), small.as_ref()];
         let placed = (1..).zip(setups).zip(disks).map(|((id, setup), disk)| {
             let group = network.as_ref().map(|_| PrivateNetwork::prefix(id));
-            let prefixes = [group, disk.map(PrivateDisk::prefix)];
+            // As on a large machine, some threads keep running while others wait for the disk.
+            let threads = "env TOKIO_WORKER_THREADS=16".to_owned();
+            let prefixes = [group, disk.map(PrivateDisk::prefix), Some(threads)];
             let prefix: Vec<String> = prefixes.into_iter().flatten().collect();
-            if prefix.is_empty() { setup } else { setup.within(&prefix.join(" ")) }
+            setup.within(&prefix.join(" "))
         });
         let setups = placed.collect();
         (FaultInjectors { network, small, stalling }, setups)

@@ -45,6 +45,8 @@ pub struct AppendInfo {
     pub bytes: u64,
     /// The producer had sent this batch before; nothing was written.
     pub duplicate: bool,
+    /// True for a producer's batch with a sequence number, by which a leader recognizes a retry.
+    pub is_idempotent: bool,
     /// Leader epoch in which the batch was appended or detected as a duplicate, or -1 if there was
     /// nothing to append.
     pub leader_epoch: LeaderEpoch,
@@ -215,6 +217,7 @@ impl Log {
             record_count: i64::from(batch.header.count),
             bytes: bytes as u64,
             duplicate: false,
+            is_idempotent: batch.header.base_sequence >= 0,
             leader_epoch: options.leader_epoch,
         })
     }
@@ -282,6 +285,7 @@ impl Log {
             record_count: 0,
             bytes: 0,
             duplicate: true,
+            is_idempotent: true,
             leader_epoch,
         }
     }
@@ -343,6 +347,7 @@ impl Log {
             record_count: kept.iter().map(|batch| i64::from(batch.header.count)).sum(),
             bytes,
             duplicate: false,
+            is_idempotent: false,
             leader_epoch: LeaderEpoch(last.header.partition_leader_epoch),
         })
     }
@@ -425,6 +430,7 @@ impl Log {
             record_count: 0,
             bytes: 0,
             duplicate: false,
+            is_idempotent: false,
             leader_epoch: LeaderEpoch::NONE,
         }
     }

@@ -82,6 +82,8 @@ pub struct BrokerRegistration {
     retry_timeouts: RetryTimeouts,
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
+    /// True while a log does not respond.
+    is_stalled: AtomicBool,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
 }
@@ -162,6 +164,7 @@ impl BrokerRegistration {
             reserve,
             retry_timeouts,
             is_ready: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
             controller_jobs: Mutex::default(),
         })
     }
@@ -176,6 +179,11 @@ impl BrokerRegistration {
     pub fn advance_metadata_offset(&self, offset: i64) {
         let mut known = self.metadata_offset.lock();
         *known = offset.max(*known);
+    }
+
+    /// Sets whether heartbeats ask the controller to fence this broker.
+    pub(super) fn set_stalled(&self, is_stalled: bool) {
+        self.is_stalled.store(is_stalled, Ordering::Relaxed);
     }
 
     /// Reports replica-to-directory assignments to the controller.
@@ -310,7 +318,8 @@ impl BrokerRegistration {
             broker_epoch: self.epoch.0,
             current_metadata_offset,
             want_shut_down,
-            want_fence: false,
+            // Both flags together would report this broker as dead.
+            want_fence: !want_shut_down && self.is_stalled.load(Ordering::Relaxed),
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
             unknown_tagged_fields: vec![JobFailures::question()],

@@ -9,7 +9,7 @@
 //!
 //! When a broker's heartbeats stop, its listeners are probed. If they do not respond, the broker is
 //! hung or partitioned from the network. A broker that responds to clients but sends no heartbeats
-//! for a longer period is also considered stuck, perhaps on a stalled disk. If
+//! for a longer period is also considered stuck. If
 //! `broker.session.timeout.ms` is set explicitly, a silent broker gets that full timeout instead.
 //!
 //! A false positive is harmless: a fenced broker can lead and follow again after its next
@@ -51,6 +51,10 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 /// (more if its heartbeat interval is long).
 const STUCK_SILENCE_MIN: Duration = Duration::from_secs(3);
 
+/// How long the previous controller's broker has for its first heartbeat. If the metadata log's
+/// disk has stalled, that broker responds to probes, but never learns of the new controller.
+const FIRST_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Interval between probes of a silent broker.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -86,13 +90,15 @@ struct Contact {
     seen_at: Instant,
     /// The last two intervals between heartbeats.
     intervals: [Option<Duration>; 2],
+    /// True for the previous controller's broker, until its first heartbeat.
+    was_controller: bool,
 }
 
 impl Contact {
     fn new(link: Link, epoch: BrokerEpoch) -> Self {
         let seen_at = Instant::now();
         let intervals = [None; 2];
-        Self { link, epoch, is_closed: false, seen_at, intervals }
+        Self { link, epoch, is_closed: false, seen_at, intervals, was_controller: false }
     }
 
     fn next(self, epoch: BrokerEpoch, seen_at: Instant) -> Self {
@@ -110,9 +116,12 @@ impl Contact {
         self.seen_at + SILENCE_MIN.max(2 * self.interval().unwrap_or_default())
     }
 
-    /// Returns when the broker is considered stuck regardless of probes. Returns `None` before its
-    /// second heartbeat, because early heartbeats may still go to another controller.
+    /// Returns when the broker is considered stuck regardless of probes. For most brokers, this is
+    /// `None` before the second heartbeat, because early heartbeats may go to another controller.
     fn stuck_at(&self) -> Option<Instant> {
+        if self.was_controller {
+            return Some(self.seen_at + FIRST_HEARTBEAT_TIMEOUT);
+        }
         Some(self.seen_at + STUCK_SILENCE_MIN.max(4 * self.interval()?))
     }
 
@@ -278,24 +287,26 @@ impl Liveness {
         let image = self.quorum.image();
         let others = image.brokers.values().filter(|broker| broker.id != self.node_id);
         for broker in others.filter(|broker| !broker.fenced).map(|broker| broker.id) {
-            let probe = if Some(broker) == former {
-                Probe::Response(SHORT_PROBE_TIMEOUT)
-            } else {
-                Probe::Connection
-            };
             tokio::spawn(Arc::clone(self).probe_after_failover(
                 broker,
-                probe,
+                Some(broker) == former,
                 Link::Outbound(epoch),
             ));
         }
     }
 
     /// Probes a broker and keeps a connection to it open until its first heartbeat arrives.
-    async fn probe_after_failover(self: Arc<Self>, broker: NodeId, probe: Probe, link: Link) {
+    async fn probe_after_failover(
+        self: Arc<Self>,
+        broker: NodeId,
+        was_controller: bool,
+        link: Link,
+    ) {
         let image = self.quorum.image();
         let Some(known) = image.broker(broker) else { return };
-        self.track(broker, Contact::new(link, known.epoch));
+        self.track(broker, Contact { was_controller, ..Contact::new(link, known.epoch) });
+        let probe =
+            if was_controller { Probe::Response(SHORT_PROBE_TIMEOUT) } else { Probe::Connection };
         if self.fence_unless(broker, Some(probe)).await {
             return;
         }

@@ -15,6 +15,7 @@
 //! - `envelope`, `envelope_groups`: wrap forwarded client requests
 //! - `liveness`: detects crashed or hung brokers
 //! - `isolation`: reports leaders that have stood down, and redirects their clients
+//! - `stalls`: fences this broker while its disk does not respond
 //! - `in_sync_changes`: sends ISR changes to the controller
 //! - `log_starts`: checkpoints log start offsets after DeleteRecords
 mod admission;
@@ -34,6 +35,7 @@ mod lost_replicas;
 mod peer_listeners;
 pub(crate) mod registration;
 mod roles;
+mod stalls;
 pub(crate) mod upkeep;
 
 pub(crate) use admission::{check_cluster, check_takeover};
@@ -51,3 +53,4 @@ pub(crate) use lost_replicas::report_lost_replicas;
 pub(crate) use peer_listeners::wait_for_matching_listeners;
 pub(crate) use roles::{Membership, require_controllers};
 pub use roles::{has_role, node_id};
+pub(crate) use stalls::StallWatch;

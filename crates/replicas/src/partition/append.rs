@@ -278,11 +278,16 @@ impl Partition {
         state.is_durable(self.identity.broker_id, appended.last_offset + 1, required_acks)
     }
 
-    /// Returns true if another broker is now the leader and, as far as is known, has the appended
-    /// records and may still commit them.
-    pub fn may_still_commit(&self, appended: &AppendInfo) -> bool {
+    /// Returns true if the producer should wait for the next leader, which, as far as is known, has
+    /// the appended records and may still commit them.
+    ///
+    /// An idempotent producer must retry at once instead. It goes on sending later batches to the
+    /// next leader, which recognizes a retry only among the producer's last five batches.
+    pub fn awaits_next_leader(&self, appended: &AppendInfo) -> bool {
         let state = self.state.lock();
-        state.leadership.follows(self.identity.broker_id) && state.is_committed(appended).is_none()
+        !appended.is_idempotent
+            && state.leadership.follows(self.identity.broker_id)
+            && state.is_committed(appended).is_none()
     }
 
     /// Returns the log's offsets if this broker has been the leader continuously since

@@ -10,13 +10,14 @@ use ottla_log::EpochEnd;
 use ottla_wire::messages::{
     BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord,
 };
+use ottla_wire::records::BatchOptions;
 use ottla_wire::{ErrorCode, Uuid};
 
 use super::{IsrDecision, IsrProposal, Partition, PartitionRequest};
 use crate::fixture::replication::{
     FollowerFetch, LeaderResponse, apply_response, handle_fetch, next_fetch,
 };
-use crate::fixture::{BROKER, Fixture, START_MS, append, batch};
+use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with};
 use crate::waiters::{Waiter, WakeCondition};
 
 const FOLLOWER: i32 = 2;
@@ -267,18 +268,52 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     let copied = put();
     let lost = put();
     fixture.move_leadership(topic_id, FOLLOWER);
-    assert!(partition.may_still_commit(&copied) && partition.may_still_commit(&lost));
+    assert!(partition.awaits_next_leader(&copied) && partition.awaits_next_leader(&lost));
     let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
     partition
         .truncate_to_leader(LeaderEpoch(1), end, START_MS)
         .expect("the replica should be a follower");
-    assert!(partition.may_still_commit(&copied) && !partition.may_still_commit(&lost));
+    assert!(partition.awaits_next_leader(&copied) && !partition.awaits_next_leader(&lost));
     let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("the replica should be a follower");
     let response =
         LeaderResponse::Records { records: Bytes::new(), high_watermark: 1, log_start_offset: 0 };
     assert!(apply_response(&partition, &fetch, response, START_MS));
     assert_eq!(partition.is_acknowledged(&copied, -1), Ok(true));
     assert_eq!(partition.is_acknowledged(&lost, -1), Err(ErrorCode::NotLeaderOrFollower));
+}
+
+#[tokio::test]
+async fn former_leader_does_not_delay_the_retry_of_an_idempotent_producer() {
+    let mut fixture = Fixture::new();
+    let (topic_id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
+    let options =
+        BatchOptions { producer_id: 7, producer_epoch: 0, base_sequence: 0, ..Default::default() };
+    let put =
+        || partition.append(batch_with(options.clone(), &["x"]), append(-1)).expect("a leader");
+    let appends = [put(), put()];
+    fixture.move_leadership(topic_id, FOLLOWER);
+    for appended in appends {
+        assert_eq!(partition.is_acknowledged(&appended, -1), Err(ErrorCode::NotLeaderOrFollower));
+        assert!(!partition.awaits_next_leader(&appended));
+    }
+}
+
+#[tokio::test]
+async fn a_partition_that_stays_locked_is_stalled() {
+    let mut fixture = Fixture::new();
+    let (_, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
+    let stalled = |timeout| fixture.partitions().find_stalled(timeout);
+    assert_eq!(partition.with_log(|_| stalled(Duration::ZERO)), Some(Some(partition.name())));
+    assert_eq!(stalled(LONG), None);
+}
+
+#[tokio::test]
+async fn the_only_in_sync_replica_is_not_replaceable() {
+    let mut fixture = Fixture::new();
+    let (topic_id, _) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
+    assert!(fixture.partitions().is_replaceable());
+    fixture.apply([isr_change(topic_id, &[BROKER])]);
+    assert!(!fixture.partitions().is_replaceable());
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_ids::NodeId;
@@ -249,6 +250,12 @@ impl Partition {
     /// Runs maintenance `work` on the log. Returns `None` if the partition is closed.
     pub fn with_log<Outcome>(&self, work: impl FnOnce(&mut Log) -> Outcome) -> Option<Outcome> {
         self.state.lock().log.as_mut().map(work)
+    }
+
+    /// Returns true if the partition cannot be locked within `timeout`. The lock is fair over time,
+    /// so a partition that is only busy does not count.
+    pub(crate) fn is_stalled(&self, timeout: Duration) -> bool {
+        self.state.try_lock_until((ottla_world::worker::now() + timeout).into_std()).is_none()
     }
 
     /// Acquires the compaction lock. Returns `None` if it is already held or the log has been

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_wire::TopicPartition;
 use ottla_world::worker;
 
 use super::ReplicaManager;
@@ -23,6 +24,23 @@ impl ReplicaManager {
         for deadline in [now, now + BUSY_TIMEOUT] {
             partitions.retain(|partition| !partition.maybe_shrink_isr(deadline));
         }
+    }
+
+    /// Returns a partition that stays locked for `timeout`. Blocks the thread.
+    #[must_use]
+    pub fn find_stalled(&self, timeout: Duration) -> Option<TopicPartition> {
+        let mut partitions = self.all().into_iter();
+        partitions.find(|partition| partition.is_stalled(timeout)).map(|stalled| stalled.name())
+    }
+
+    /// Returns true if every partition that this broker leads has another in-sync replica. Locks
+    /// no partition.
+    #[must_use]
+    pub fn is_replaceable(&self) -> bool {
+        let image = self.cluster.image();
+        let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
+        partitions
+            .all(|partition| partition.leader != self.cluster.broker_id || partition.isr.len() > 1)
     }
 
     /// Waits until an ISR change is proposed.

@@ -49,7 +49,7 @@ struct UnacknowledgedAppend {
 }
 
 /// How long a former leader waits for the new leader to commit its copy of the records. An error
-/// would make the producer retry, which creates duplicates unless the producer is idempotent.
+/// would make a producer without idempotence write them again.
 const HANDOVER_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl UnacknowledgedAppend {
@@ -57,7 +57,7 @@ impl UnacknowledgedAppend {
     fn is_acknowledged(&mut self, acks: i16) -> Result<bool, ErrorCode> {
         let outcome = self.partition.is_acknowledged(&self.appended, acks);
         if outcome != Err(ErrorCode::NotLeaderOrFollower)
-            || !self.partition.may_still_commit(&self.appended)
+            || !self.partition.awaits_next_leader(&self.appended)
         {
             return outcome;
         }
