@@ -2,10 +2,7 @@
 
 import contextlib
 import json
-import os
-import socket
 import subprocess
-import time
 import urllib.error
 import urllib.request
 from collections.abc import Iterator
@@ -16,6 +13,7 @@ from typing import Any
 import pytest
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+from harness import BINARY, OttlaProcess, attempts, free_ports
 from jsonschema import Draft202012Validator
 from ocsf_json_schema import OcsfJsonSchemaEmbedded, get_ocsf_schema
 
@@ -56,28 +54,16 @@ class Ports:
     registry: int
 
 
-def free_ports() -> Ports:
-    with contextlib.ExitStack() as stack:
-        servers = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(4)]
-        return Ports(*(server.getsockname()[1] for server in servers))
-
-
 @contextlib.contextmanager
 def running(directory: Path, subcommand: str, settings: str) -> Iterator[None]:
     file = directory / f"{subcommand}.properties"
     file.write_text(settings)
-    log = directory / f"{subcommand}.log"
-    with log.open("w") as output:
-        process = subprocess.Popen([os.environ["OTTLA_BINARY"], subcommand, file], stdout=output, stderr=output, cwd=directory)
+    server = OttlaProcess(directory, subcommand, file, name=subcommand)
+    server.start()
     try:
-        deadline = time.monotonic() + TIMEOUT_SECONDS
-        while "stop with" not in log.read_text():
-            assert process.poll() is None and time.monotonic() < deadline, log.read_text()
-            time.sleep(0.05)
         yield
     finally:
-        process.terminate()
-        process.wait(TIMEOUT_SECONDS)
+        server.stop()
 
 
 def node_settings(directory: Path, ports: Ports) -> str:
@@ -131,7 +117,7 @@ def use_token(directory: Path, ports: Ports) -> None:
         file = directory / "client.properties"
         file.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.mechanism={mechanism}\nsasl.jaas.config={module};\n")
         connection = ["--bootstrap-server", f"127.0.0.1:{ports.sasl}", "--command-config", str(file)]
-        return subprocess.check_output([os.environ["OTTLA_BINARY"], *arguments, *connection], text=True, timeout=TIMEOUT_SECONDS)
+        return subprocess.check_output([BINARY, *arguments, *connection], text=True, timeout=TIMEOUT_SECONDS)
 
     alice = f'{PLAIN_MODULE} username="alice" password="secret"'
     created = run("PLAIN", alice, "delegation-tokens", "--create", "--max-life-time-period", "-1")
@@ -157,7 +143,7 @@ def kind(event: Event) -> tuple[str, int]:
 @pytest.fixture(scope="module")
 def events(tmp_path_factory: pytest.TempPathFactory) -> list[Event]:
     directory = tmp_path_factory.mktemp("audit")
-    ports = free_ports()
+    ports = Ports(*free_ports(4))
     settings = node_settings(directory, ports)
     with running(directory, "start", settings):
         use_kafka(ports)
@@ -167,12 +153,12 @@ def events(tmp_path_factory: pytest.TempPathFactory) -> list[Event]:
     with running(directory, "start", settings), running(directory, "registry", registry):
         call_registry(ports.registry, "DELETE", "/subjects/missing")
         found: list[Event] = []
-        deadline = time.monotonic() + TIMEOUT_SECONDS
         with contextlib.closing(consumer_for(ports, TOPIC)) as consumer:
-            while missing := EXPECTED - {kind(event) for event in found}:
-                assert time.monotonic() < deadline, f"no events of these kinds: {missing}"
+            for _ in attempts(TIMEOUT_SECONDS):
                 found += [json.loads(record.value()) for record in consumer.consume(1000, 0.2)]
-        return found
+                if not (missing := EXPECTED - {kind(event) for event in found}):
+                    return found
+        pytest.fail(f"no events of these kinds: {missing}")
 
 
 def validator(class_uid: int) -> Draft202012Validator:

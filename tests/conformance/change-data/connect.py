@@ -5,7 +5,8 @@ from pathlib import Path
 from typing import ClassVar
 
 import requests
-from servers import BINARY, PATIENCE, Node, Process, free_ports, until
+from harness import BINARY, Process, eventually, free_ports, properties
+from servers import PATIENCE, Node
 
 
 @dataclass(frozen=True)
@@ -60,7 +61,7 @@ class Worker(Process):
         for part in ("key", "value"):
             settings[f"{part}.converter"] = converter.class_name
             settings |= {f"{part}.converter.{name}": value for name, value in (converter.settings | registry).items()}
-        (folder / "worker.properties").write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+        (folder / "worker.properties").write_text(properties(settings))
         super().__init__(folder, port, [*self.program(), "worker.properties"])
 
     def program(self) -> list[str]:
@@ -69,7 +70,7 @@ class Worker(Process):
     def wait(self) -> None:
         """A standalone worker forgets its connectors when it stops, so they are created again."""
         super().wait()
-        until(lambda: requests.get(f"{self.url}/connectors", timeout=PATIENCE).ok)
+        eventually(lambda: requests.get(f"{self.url}/connectors", timeout=PATIENCE).ok)
         for name, config in self.configs.items():
             self.create(name, config)
 
@@ -85,7 +86,7 @@ class Worker(Process):
 
     def stop_connector(self, name: str) -> None:
         self.request("PUT", f"{name}/stop")
-        until(lambda: not self.request("GET", f"{name}/status")["tasks"])
+        eventually(lambda: not self.request("GET", f"{name}/status")["tasks"])
 
     def request(self, method: str, path: str, body: dict | None = None) -> dict:
         response = requests.request(method, f"{self.url}/connectors/{path}", json=body, timeout=PATIENCE)

@@ -5,7 +5,6 @@ import os
 import re
 import shutil
 import signal
-import subprocess
 from abc import ABC, abstractmethod
 from decimal import Decimal
 from pathlib import Path
@@ -15,11 +14,12 @@ import mysql_tables
 import postgres_tables
 import psycopg
 import pymysql
+from harness import Process, eventually, free_ports, run
 from psycopg.adapt import Loader
 from psycopg.types import TypeInfo
 from psycopg.types.hstore import register_hstore
 from psycopg.types.string import TextLoader
-from servers import PATIENCE, SERVERS_PATH, Process, free_ports, until
+from servers import PATIENCE, SERVERS_PATH
 from tables import Table
 
 
@@ -29,9 +29,8 @@ def program(name: str, *directories: str) -> str:
     return path
 
 
-def run(command: list[str]) -> None:
-    done = subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE, check=False, cwd="/")
-    assert done.returncode == 0, done.stdout + done.stderr
+def run_tool(command: list[str]) -> None:
+    run(*command, timeout=PATIENCE, cwd="/")
 
 
 class Session:
@@ -131,9 +130,9 @@ class Postgres(Database):
             shutil.chown(folder, "nobody")
         if primary:
             source = ["-h", "127.0.0.1", "-p", str(primary.port), "-U", "postgres"]
-            run([*self.tool("pg_basebackup"), *source, "-D", data, "-R", "--no-sync", "--checkpoint=fast"])
+            run_tool([*self.tool("pg_basebackup"), *source, "-D", data, "-R", "--no-sync", "--checkpoint=fast"])
         else:
-            run([*self.tool("initdb"), "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "-N"])
+            run_tool([*self.tool("initdb"), "-D", data, "-U", "postgres", "-A", "trust", "-E", "UTF8", "--locale=C", "-N"])
         settings = ["wal_level=logical", "fsync=off", "max_prepared_transactions=4", "timezone=America/New_York"]
         options = ["-D", data, "-k", "", "-h", "127.0.0.1", "-p", str(port), *(f"--{line}" for line in settings)]
         super().__init__(folder, port, [*self.tool("postgres"), *options])
@@ -146,7 +145,7 @@ class Postgres(Database):
 
     def wait(self) -> None:
         super().wait()
-        until(lambda: self.connect("postgres").close())
+        eventually(lambda: self.connect("postgres").close())
 
     def kill(self) -> None:
         # An immediate shutdown is a crash that also ends the server's child processes.
@@ -187,7 +186,7 @@ class Postgres(Database):
     def catch_up(self, primary: Database) -> None:
         with primary.session() as source, self.session() as session:
             (position,) = source.values("SELECT pg_current_wal_flush_lsn()")
-            until(lambda: session.values(f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == [True])
+            eventually(lambda: session.values(f"SELECT pg_last_wal_replay_lsn() >= '{position}'") == [True])
 
     def promote(self) -> None:
         with self.session() as session:
@@ -247,7 +246,7 @@ class MySqlFamily(Database):
 
     def wait(self) -> None:
         super().wait()
-        with until(lambda: self.session("mysql")) as session:
+        with eventually(lambda: self.session("mysql")) as session:
             if self.primary:
                 session.execute(self.follow.format(self.primary.port), "START REPLICA")
 
@@ -306,7 +305,7 @@ class MySql(MySqlFamily):
         # MariaDB installs a link that is named mysqld, but only MySQL has mysql_config_editor beside it.
         server = str(Path(program("mysql_config_editor")).with_name("mysqld"))
         options = [*options, "--innodb-redo-log-capacity=16M", "--innodb-doublewrite=OFF"]
-        run([server, *options, "--initialize-insecure"])
+        run_tool([server, *options, "--initialize-insecure"])
         return [server, *options, "--mysqlx=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency=ON"]
 
     def tables(self, has_null_arrays: bool) -> list[Table]:
@@ -324,7 +323,7 @@ class MariaDb(MySqlFamily):
 
     def initialize(self, options: list[str]) -> list[str]:
         options = [*options, "--innodb-log-file-size=16M"]
-        run([program("mariadb-install-db"), *options, "--auth-root-authentication-method=normal", "--skip-test-db"])
+        run_tool([program("mariadb-install-db"), *options, "--auth-root-authentication-method=normal", "--skip-test-db"])
         return [program("mariadbd", "/usr/sbin"), *options, "--binlog-format=ROW", "--log-slave-updates"]
 
     def tables(self, has_null_arrays: bool) -> list[Table]:

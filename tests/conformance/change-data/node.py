@@ -2,7 +2,8 @@
 
 from pathlib import Path
 
-from servers import Node, free_ports
+from harness import free_ports
+from servers import Node
 
 
 class SqlNode(Node):

@@ -1,6 +1,5 @@
 """One database, one converter and all targets, and the check that the targets equal the database."""
 
-import time
 from collections.abc import Callable
 from functools import partial
 from random import Random
@@ -12,11 +11,12 @@ import pymysql
 import requests
 from connect import JSON, JSON_SCHEMA, PROTOBUF, Converter, Worker
 from databases import Database
+from harness import attempts, eventually
 from node import SqlNode
 from proxy import Proxy
 from pyiceberg.exceptions import NoSuchTableError
 from readers import catalog
-from servers import PATIENCE, until
+from servers import PATIENCE
 from spark import Spark
 from tables import Table
 from targets import IcebergTable, JdbcSink, SqlTable, Target, TargetError
@@ -74,7 +74,7 @@ class Pipeline:
         if self.converter is JSON_SCHEMA:
             # A new property of an open JSON Schema is not backward compatible, as in Confluent's registry.
             url = f"{self.node.registry}/config"
-            until(lambda: requests.put(url, json={"compatibility": "NONE"}, timeout=PATIENCE).ok)
+            eventually(lambda: requests.put(url, json={"compatibility": "NONE"}, timeout=PATIENCE).ok)
 
     def start_source(self) -> None:
         gate = f"{self.primary.namespace}.{GATE}"
@@ -92,7 +92,7 @@ class Pipeline:
 
     def wait_for(self, condition: Callable[[], object]) -> None:
         """Waits for a condition that depends on the source connector, unless the connector fails."""
-        until(lambda: bool(self.worker.failure("source") or condition()))
+        eventually(lambda: bool(self.worker.failure("source") or condition()))
         self.check_source()
 
     def check_source(self) -> None:
@@ -157,9 +157,8 @@ class Pipeline:
         self, last: int, target: Target, table: Table, expected: list[dict]
     ) -> tuple[list[dict], list[tuple[str, str]]]:
         """Returns the rows of a target that has caught up, and their differences from the source."""
-        deadline = time.monotonic() + PATIENCE
         problem = None
-        while time.monotonic() < deadline:
+        for _ in attempts(PATIENCE):
             try:
                 rows = target.rows(table)
                 if any(row["id"] == last for row in rows):
@@ -174,7 +173,6 @@ class Pipeline:
             except NOT_READY as error:
                 problem = error
             self.check_source()
-            time.sleep(0.1)
         raise TargetError(f"timed out: {problem}")
 
     def fail(self, target: Target, table: Table, event: str, error: TargetError) -> None:

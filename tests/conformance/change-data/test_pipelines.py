@@ -20,7 +20,6 @@ CONVERTERS = {"avro": AVRO, "protobuf": PROTOBUF, "json_schema": JSON_SCHEMA, "j
 @pytest.mark.parametrize("converter", CONVERTERS)
 @pytest.mark.parametrize("database", DATABASES)
 def test_targets_equal_the_source(database, converter, request, seed, seconds, start, duck, spark):
-    print(f"repeat with OTTLA_TEST_SEED={seed}")
     deadline = time.monotonic() + seconds
     random = Random(f"{seed} {database} {converter}")
     by_name = {event.__name__: event for event in EVENTS}

@@ -5,28 +5,23 @@ import uuid
 
 import pytest
 from emulators import Azure, Google
+from harness import Processes
 from servers import Node
 
 # The readers link SDKs that would otherwise look for a metadata service.
 os.environ |= {"AWS_EC2_METADATA_DISABLED": "true", "NO_GCE_CHECK": "true"}
 
 
-def running(emulator):
-    try:
-        emulator.start()
-        yield emulator
-    finally:
-        emulator.kill()
-
-
 @pytest.fixture(scope="session")
 def azure(tmp_path_factory):
-    yield from running(Azure(tmp_path_factory.mktemp("azure")))
+    with Processes(tmp_path_factory.mktemp("azure")) as processes:
+        yield processes.start(Azure)
 
 
 @pytest.fixture(scope="session")
 def google(tmp_path_factory):
-    yield from running(Google(tmp_path_factory.mktemp("google")))
+    with Processes(tmp_path_factory.mktemp("google")) as processes:
+        yield processes.start(Google)
 
 
 @pytest.fixture(params=["azure", "google"])
@@ -37,23 +32,17 @@ def cloud(request):
 @pytest.fixture
 def new_node(tmp_path):
     """Makes nodes that share a prefix. Their logs are shown if the test fails."""
-    nodes = []
     prefix = uuid.uuid4().hex
 
     def make(cloud, settings=()):
-        folder = tmp_path / str(len(nodes))
-        folder.mkdir()
         settings = {"ottla.remote.storage.url": f"{cloud.root}/{prefix}"} | cloud.settings | dict(settings)
-        node = Node(folder, cloud, prefix, settings)
+        node = processes.create(Node, cloud, prefix, settings)
         node.url = settings["ottla.remote.storage.url"]
         node.environment |= cloud.variables
-        nodes.append(node)
         return node
 
-    yield make
-    for node in nodes:
-        node.kill()
-        print(f"--- {node.folder}\n{node.log()[-8000:] if node.process else ''}")
+    with Processes(tmp_path) as processes:
+        yield make
 
 
 def pytest_terminal_summary(terminalreporter):

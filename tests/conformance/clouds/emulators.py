@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 
 import requests
 from gcs_front import Front
-from servers import Process, free_ports
+from harness import Process, free_ports
 
 ACCOUNT = "account"
 KEY = base64.b64encode(b"a key for tests only").decode()

@@ -11,8 +11,8 @@ import readers
 from confluent_kafka.admin import AdminClient, NewTopic
 from duckdb_extensions import import_extension
 from emulators import KEY, sas_token
+from harness import BINARY, eventually
 from pyiceberg.catalog import load_catalog
-from servers import BINARY, until
 
 TIMEOUT = 120
 TIERING = {
@@ -69,11 +69,11 @@ def test_tiered_and_diskless_records_are_read_and_restored_after_the_disk_is_los
         listed = ottla(node, "get-offsets", "--bootstrap-server", node.bootstrap, "--topic", "tiered", "--time", "earliest-local")
         return int(listed.stdout.rsplit(":", 1)[1])
 
-    until(lambda: local_start() > 0)
+    eventually(lambda: local_start() > 0)
     assert values_of(node, "tiered") == large
 
     restored = new_node(cloud, TIERING)
-    until(lambda: bool(re.search(r"remote +[1-9]", restore(restored, "--dry-run").stdout)))
+    eventually(lambda: bool(re.search(r"remote +[1-9]", restore(restored, "--dry-run").stdout)))
     small = [str(index).encode() for index in range(100)]
     produce(node, "diskless", small)
     node.kill()

@@ -5,7 +5,7 @@ from typing import ClassVar
 import postgres_tables
 from cases import MARKERS, USER, Case, Mode, SourceTable, edge, unreadable
 from databases import Database, Postgres, Session
-from servers import until
+from harness import eventually
 from tables import Column
 
 MATRIX = "integer[][]"
@@ -103,7 +103,7 @@ class PostgresCase(Case):
     def teardown(self, database: Database) -> None:
         with database.session("postgres") as session:
             # The database cannot be dropped until the server has noticed that its slots are no longer in use.
-            until(lambda: session.execute("DROP DATABASE shop WITH (FORCE)"))
+            eventually(lambda: session.execute("DROP DATABASE shop WITH (FORCE)"))
             session.execute(f"DROP USER IF EXISTS {USER}")
 
     def reader_config(self, side: int) -> dict[str, str]:

@@ -8,10 +8,11 @@ from cases import Case, SourceTable, unreadable
 from confluent_kafka import Consumer, TopicPartition
 from connect import Worker
 from databases import Database, Postgres
+from harness import eventually
 from mysql_case import MySqlCase
 from postgres_case import PostgresCase
 from records import Event
-from servers import PATIENCE, until
+from servers import PATIENCE
 from tables import Column
 from workers import DebeziumWorker, check_task
 
@@ -74,7 +75,7 @@ def run_until(worker: Worker, name: str, config: dict[str, str], end_offset: int
     partitions = [TopicPartition(config["topics"], 0)]
     worker.create(name, config)
     try:
-        until(lambda: bool(worker.failure(name)) or group.committed(partitions, PATIENCE)[0].offset == end_offset)
+        eventually(lambda: bool(worker.failure(name)) or group.committed(partitions, PATIENCE)[0].offset == end_offset)
         check_task(worker, name)
     finally:
         group.close()

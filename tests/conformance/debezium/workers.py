@@ -9,8 +9,9 @@ from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 from connect import Worker
 from differences import Difference
+from harness import eventually
 from records import Event
-from servers import PATIENCE, until
+from servers import PATIENCE
 
 
 class DebeziumWorker(Worker):
@@ -65,7 +66,7 @@ class Capture:
                     return True
             return bool(self.worker.failure(self.name))
 
-        until(has_ended)
+        eventually(has_ended)
         self.check()
 
     def check(self) -> None:
@@ -73,7 +74,7 @@ class Capture:
 
     def wait_for_streaming_offset(self) -> None:
         """Waits until a restart can no longer repeat the snapshot."""
-        until(lambda: "snapshot" not in self.worker.request("GET", f"{self.name}/offsets")["offsets"][0]["offset"])
+        eventually(lambda: "snapshot" not in self.worker.request("GET", f"{self.name}/offsets")["offsets"][0]["offset"])
 
     def topics(self) -> list[str]:
         return sorted(topic for topic in self.admin.list_topics(timeout=PATIENCE).topics if self.name in topic.split("."))

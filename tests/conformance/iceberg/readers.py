@@ -6,7 +6,8 @@ import duckdb
 from duckdb_extensions import import_extension
 from pyiceberg.catalog import load_catalog
 
-from servers import KEY_ID, SECRET, until
+from harness import eventually
+from servers import KEY_ID, SECRET
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 
@@ -63,7 +64,7 @@ def expect(load, rows):
         assert places[0] == places[1]
         return found
 
-    assert until(read) == rows
+    assert eventually(read) == rows
 
 
 def expect_of_duckdb(connection, source, rows):

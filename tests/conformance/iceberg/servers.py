@@ -4,10 +4,7 @@ import io
 import json
 import os
 import shutil
-import socket
 import struct
-import subprocess
-import time
 from pathlib import Path
 
 import fastavro
@@ -15,67 +12,13 @@ import requests
 from confluent_kafka import Consumer, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from harness import OttlaProcess, Process, eventually, free_ports, properties
+
 HERE = Path(__file__).resolve().parent
-BINARY = os.environ.get("OTTLA_BINARY", str(HERE.parents[2] / "target/debug/ottla"))
 SERVERS_PATH = os.pathsep.join([os.environ.get("OTTLA_TEST_SERVERS", ""), os.environ["PATH"]])
 MINIO = shutil.which("minio", path=SERVERS_PATH)
 KEY_ID, SECRET = "test", "test-secret"
 PATIENCE = 120
-
-
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in sockets]
-    for one in sockets:
-        one.close()
-    return ports
-
-
-def until(check):
-    """Repeats a check until it neither raises nor returns False, and returns its result."""
-    deadline = time.monotonic() + PATIENCE
-    while True:
-        try:
-            result = check()
-            assert result is not False
-            return result
-        except Exception:
-            if time.monotonic() > deadline:
-                raise
-            time.sleep(0.1)
-
-
-class Process:
-    """A server that keeps its port and its files when it is killed and started again."""
-
-    def __init__(self, folder, port, command, environment=()):
-        self.folder, self.port, self.command = folder, port, command
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(folder), **dict(environment)}
-        self.process = None
-
-    def launch(self):
-        with open(self.folder / "log", "ab") as log:
-            self.process = subprocess.Popen(self.command, cwd=self.folder, env=self.environment, stdout=log, stderr=log)
-
-    def wait(self):
-        def listens():
-            if self.process.poll() is None:
-                socket.create_connection(("127.0.0.1", self.port)).close()
-
-        until(listens)
-        assert self.process.poll() is None, self.log()
-
-    def start(self):
-        self.launch()
-        self.wait()
-
-    def kill(self):
-        if self.process:
-            self.process.kill()
-            self.process.wait()
-
-    def log(self):
-        return (self.folder / "log").read_text(errors="replace")
 
 
 class Store(Process):
@@ -90,7 +33,7 @@ class Store(Process):
 
     def wait(self):
         super().wait()
-        until(lambda: requests.get(f"{self.endpoint}/minio/health/cluster", timeout=10).ok)
+        eventually(lambda: requests.get(f"{self.endpoint}/minio/health/cluster", timeout=10).ok)
 
 
 class Catalog(Process):
@@ -101,7 +44,7 @@ class Catalog(Process):
         self.uri = f"http://127.0.0.1:{port}"
 
 
-class Node(Process):
+class Node(OttlaProcess):
     """A node with a store, a catalog and a registry, and the ways of a client to it. Without a store it uses a directory."""
 
     def __init__(self, folder, store, prefix, settings):
@@ -121,17 +64,12 @@ class Node(Process):
         }
         if store:
             own["ottla.remote.storage.endpoint"] = store.endpoint
-        lines = "".join(f"{key}={value}\n" for key, value in (own | settings).items())
+        lines = properties(own | settings)
         (folder / "server.properties").write_text(lines.replace("{own}", self.bootstrap))
         login = {"AWS_ACCESS_KEY_ID": KEY_ID, "AWS_SECRET_ACCESS_KEY": SECRET}
-        super().__init__(folder, port, [BINARY, "start", "server.properties"], login)
+        super().__init__(folder, "start", "server.properties", environment=login)
         self.client = {"bootstrap.servers": self.bootstrap, "log_level": 0}
-        self.starts, self.schemas = 0, {}
-
-    def wait(self):
-        self.starts += 1
-        until(lambda: self.process.poll() is not None or self.log().count("stop with") == self.starts)
-        assert self.process.poll() is None, self.log()
+        self.schemas = {}
 
     def create(self, topic, mode, partitions=3, replicas=1, **more):
         config = {"ottla.iceberg.mode": mode, "ottla.iceberg.commit.interval.ms": "200"}
@@ -146,7 +84,7 @@ class Node(Process):
         """Registers a schema in Avro, and returns the function that writes its values."""
         url = f"{self.registry}/subjects/{topic}-value/versions"
         body = {"schema": json.dumps(schema)}
-        number = until(lambda: requests.post(url, json=body, timeout=30).json()["id"])
+        number = eventually(lambda: requests.post(url, json=body, timeout=30).json()["id"])
         parsed = self.schemas[number] = fastavro.parse_schema(schema)
 
         def write(value):

@@ -7,8 +7,9 @@ import subprocess
 import requests
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource, NewPartitions, NewTopic
+from harness import BINARY, eventually, free_ports
 from readers import catalog, expect, expect_of_duckdb, row
-from servers import BINARY, PATIENCE, free_ports, until
+from servers import PATIENCE
 
 EAGER_CLEANUP = {"log.cleaner.backoff.ms": 100, "log.retention.check.interval.ms": 100, "log.initial.task.delay.ms": 0}
 RAW = {"ottla.iceberg.mode": "raw", "ottla.iceberg.commit.interval.ms": 200}
@@ -91,7 +92,7 @@ def test_retention_and_compaction_wait_for_a_writer_that_is_away(new_node):
     create(node, "expiring", RAW | EXPIRING)
     create(node, "compacted", RAW | UPSERT | COMPACTED)
     send(node, "compacted", ("ann", "erase me"))
-    until(lambda: values(node, "compacted") == [b"erase me"])
+    eventually(lambda: values(node, "compacted") == [b"erase me"])
 
     restart(node, is_writer=False)
     send(node, "expiring", (None, "1"), (None, "2"))
@@ -101,16 +102,16 @@ def test_retention_and_compaction_wait_for_a_writer_that_is_away(new_node):
     create(node, "plain-compacted", COMPACTED)
     send(node, "plain-expiring", (None, "1"))
     send(node, "plain-compacted", ("ann", None))
-    until(lambda: log_start(node, "plain-expiring") == 1)
-    until(lambda: is_compacted_away(node, "plain-compacted", b"ann"))
+    eventually(lambda: log_start(node, "plain-expiring") == 1)
+    eventually(lambda: is_compacted_away(node, "plain-compacted", b"ann"))
     assert log_start(node, "expiring") == 0
-    until(lambda: metric("lag_offsets", "expiring") == 2)
+    eventually(lambda: metric("lag_offsets", "expiring") == 2)
 
     restart(node, is_writer=True)
-    until(lambda: values(node, "expiring") == [b"1", b"2"])
-    until(lambda: values(node, "compacted") == [b"2"])
-    until(lambda: log_start(node, "expiring") == 2)
-    until(lambda: is_compacted_away(node, "compacted", b"ann"))
+    eventually(lambda: values(node, "expiring") == [b"1", b"2"])
+    eventually(lambda: values(node, "compacted") == [b"2"])
+    eventually(lambda: log_start(node, "expiring") == 2)
+    eventually(lambda: is_compacted_away(node, "compacted", b"ann"))
     assert "has a gap" not in node.log()
 
 
@@ -120,20 +121,20 @@ def test_gaps_after_the_limit_or_while_the_mode_is_off_are_reported(new_node):
     create(node, "compacted", RAW | UPSERT | COMPACTED)
     for topic in ["expiring", "compacted"]:
         send(node, topic, ("ann", "first"))
-        until(lambda topic=topic: values(node, topic) == [b"first"])
+        eventually(lambda topic=topic: values(node, topic) == [b"first"])
 
     restart(node, is_writer=False)
     alter(node, "expiring", "ottla.iceberg.hold.max.ms", "500")
     alter(node, "compacted", "ottla.iceberg.mode", "off")
     send(node, "expiring", (None, "lost"))
     send(node, "compacted", ("ann", None))
-    until(lambda: log_start(node, "expiring") == 2)
-    until(lambda: is_compacted_away(node, "compacted", b"ann"))
+    eventually(lambda: log_start(node, "expiring") == 2)
+    eventually(lambda: is_compacted_away(node, "compacted", b"ann"))
     assert "retention no longer waits for the Iceberg table" in node.log()
 
     alter(node, "compacted", "ottla.iceberg.mode", "raw")
     restart(node, is_writer=True)
-    until(lambda: metric("gaps", "expiring") == 1 and metric("gaps", "compacted") == 1)
+    eventually(lambda: metric("gaps", "expiring") == 1 and metric("gaps", "compacted") == 1)
     assert "offsets 1 to 1 were deleted before they were written" in node.log()
     assert "compaction has removed records from offset 1 on" in node.log()
     assert "iceberg-gap" in status(node)
@@ -143,12 +144,12 @@ def test_records_that_a_new_partition_loses_before_the_writer_reads_it_are_a_gap
     node, metric = monitored_node(new_node)
     create(node, "t", RAW)
     send(node, "t", (None, "first"))
-    until(lambda: values(node, "t") == [b"first"])
+    eventually(lambda: values(node, "t") == [b"first"])
 
     restart(node, is_writer=False)
     admin = AdminClient(node.client)
     admin.create_partitions([NewPartitions("t", 2)])["t"].result(PATIENCE)
-    until(lambda: len(admin.list_topics("t", PATIENCE).topics["t"].partitions) == 2)
+    eventually(lambda: len(admin.list_topics("t", PATIENCE).topics["t"].partitions) == 2)
     producer = node.producer()
     producer.produce("t", "lost", partition=1)
     assert producer.flush(PATIENCE) == 0
@@ -157,20 +158,20 @@ def test_records_that_a_new_partition_loses_before_the_writer_reads_it_are_a_gap
     producer.produce("t", "kept", partition=1)
     assert producer.flush(PATIENCE) == 0
     restart(node, is_writer=True)
-    until(lambda: values(node, "t") == [b"first", b"kept"])
-    until(lambda: metric("gaps", "t") == 1)
+    eventually(lambda: values(node, "t") == [b"first", b"kept"])
+    eventually(lambda: metric("gaps", "t") == 1)
 
 
 def test_records_are_added_after_a_truncated_log_has_grown_past_the_table(node):
     create(node, "t", RAW)
     data, backup = node.folder / "data", node.folder / "backup"
     send(node, "t", (None, "kept"))
-    until(lambda: values(node, "t") == [b"kept"])
+    eventually(lambda: values(node, "t") == [b"kept"])
     node.kill()
     shutil.copytree(data, backup)
     node.start()
     send(node, "t", (None, "lost 1"), (None, "lost 2"))
-    until(lambda: len(values(node, "t")) == 3)
+    eventually(lambda: len(values(node, "t")) == 3)
 
     node.kill()
     shutil.rmtree(data)
@@ -178,7 +179,7 @@ def test_records_are_added_after_a_truncated_log_has_grown_past_the_table(node):
     restart(node, is_writer=False)
     send(node, "t", (None, "new 1"), (None, "new 2"), (None, "new 3"))
     restart(node, is_writer=True)
-    until(lambda: b"new 3" in values(node, "t"))
+    eventually(lambda: b"new 3" in values(node, "t"))
     assert values(node, "t") == [b"kept", b"lost 1", b"lost 2", b"new 1", b"new 2", b"new 3"]
     assert "truncated to offset 1" in node.log()
 
@@ -197,15 +198,15 @@ def test_lag_reaches_zero_after_transactions_and_bad_records_are_reported(new_no
             end(PATIENCE)
 
     transactions()
-    until(lambda: load(node, "t").properties["ottla.next-offsets"] == '{"0":8}')
-    until(lambda: metric("bad_records", "t") == 2 and metric("lag_offsets", "t") == 0)
+    eventually(lambda: load(node, "t").properties["ottla.next-offsets"] == '{"0":8}')
+    eventually(lambda: metric("bad_records", "t") == 2 and metric("lag_offsets", "t") == 0)
     assert "iceberg-bad-records" in status(node)
 
     # Markers and aborted records in a backlog are not a gap.
     restart(node, is_writer=False)
     transactions()
     restart(node, is_writer=True)
-    until(lambda: metric("bad_records", "t") == 4 and metric("lag_offsets", "t") == 0)
+    eventually(lambda: metric("bad_records", "t") == 4 and metric("lag_offsets", "t") == 0)
     assert metric("gaps", "t") == 0
 
 
@@ -222,7 +223,7 @@ def test_tables_by_hour_and_day_are_pruned_and_keep_snapshots_as_configured(node
         assert producer.flush(PATIENCE) == 0
         return all(load(node, topic).metadata.last_sequence_number > 20 for topic in ["hour", "day"])
 
-    until(commit_to_both)
+    eventually(commit_to_both)
     for topic, partitions in [("hour", {1, 2, 49}), ("day", {0, 2})]:
         rows = [row(record, {"value": record.value()}) for record in node.records(topic)]
         expect(lambda topic=topic: load(node, topic), rows)
@@ -261,8 +262,8 @@ def test_partitioned_changes_keep_unchanged_values_through_merges_and_a_restart(
         return load(node, "t").metadata.last_sequence_number
 
     def change_until(sequence_number):
-        while (current := until(change)) < sequence_number:
-            until(lambda current=current: change() > current)
+        while (current := eventually(change)) < sequence_number:
+            eventually(lambda current=current: change() > current)
 
     change_until(2)
     alter(node, "t", "ottla.iceberg.partition.by", "identity(region)")
@@ -302,19 +303,19 @@ def test_every_replica_waits_although_only_one_node_writes_tables(new_node):
     for node in nodes:
         node.wait()
     writer, other, _ = nodes
-    until(lambda: create(other, "t", RAW | EXPIRING, replicas=3))
-    until(lambda: create(other, "plain", EXPIRING, replicas=3))
+    eventually(lambda: create(other, "t", RAW | EXPIRING, replicas=3))
+    eventually(lambda: create(other, "plain", EXPIRING, replicas=3))
 
     def have_first_segment(topic):
         return [(node.folder / f"data/{topic}-0/{0:020}.log").exists() for node in nodes[1:]]
 
-    until(lambda: all(have_first_segment("t") + have_first_segment("plain")))
+    eventually(lambda: all(have_first_segment("t") + have_first_segment("plain")))
     writer.kill()
     send(other, "t", (None, "1"), (None, "2"))
     send(other, "plain", (None, "1"), (None, "2"))
-    until(lambda: not any(have_first_segment("plain")))
+    eventually(lambda: not any(have_first_segment("plain")))
     assert all(have_first_segment("t"))
 
     writer.start()
-    until(lambda: values(writer, "t") == [b"1", b"2"])
-    until(lambda: not any(have_first_segment("t")))
+    eventually(lambda: values(writer, "t") == [b"1", b"2"])
+    eventually(lambda: not any(have_first_segment("t")))

@@ -14,8 +14,9 @@ import time
 import pytest
 from pyiceberg.exceptions import ForbiddenError, NoSuchTableError, OAuthError, UnauthorizedError
 
+from harness import BINARY, eventually, free_ports
 from readers import catalog, expect, expect_of_duckdb, row
-from servers import BINARY, PATIENCE, Catalog, free_ports, until
+from servers import PATIENCE, Catalog
 
 # The first schema, one with a new field and a wider type, and one that has lost a field and nests another.
 ID, ITEM = {"name": "id", "type": "long"}, {"name": "item", "type": "string", "default": ""}
@@ -73,8 +74,8 @@ class Feed:
 
 
 def more_commits(load, count):
-    first = until(lambda: commits(load))
-    until(lambda: commits(load) >= first + count)
+    first = eventually(lambda: commits(load))
+    eventually(lambda: commits(load) >= first + count)
 
 
 def crash(node):
@@ -100,7 +101,7 @@ def test_table_equals_topic_after_kills_and_two_changes_of_schema(node, duck):
             crash(node)
         more_commits(load, 2)
         crash(node)
-        until(lambda: any(snapshot.summary.operation.value == "replace" for snapshot in load().snapshots()))
+        eventually(lambda: any(snapshot.summary.operation.value == "replace" for snapshot in load().snapshots()))
 
     records = node.records("orders")
     rows = [row(record, node.decode(record.value()) or bad(record)) for record in records]
@@ -128,14 +129,14 @@ def test_raw_table_has_committed_records_after_an_outage_of_the_store(node, stor
 
     transaction(b"first", producer.commit_transaction)
     transaction(b"aborted", producer.abort_transaction)
-    until(lambda: commits(load) > 0)
+    eventually(lambda: commits(load) > 0)
     store.kill()
     try:
         transaction(b"while away", producer.commit_transaction)
-        until(lambda: "the Iceberg table is held up" in node.log())
+        eventually(lambda: "the Iceberg table is held up" in node.log())
     finally:
         store.start()
-    rows = until(lambda: len(found := raw_rows(node, "app.events")) == 8 and found)
+    rows = eventually(lambda: len(found := raw_rows(node, "app.events")) == 8 and found)
     expect(load, rows)
     expect_of_duckdb(duck, f"iceberg_scan('{load().metadata_location}')", rows)
 
@@ -191,7 +192,7 @@ def test_records_are_added_that_take_the_offsets_of_a_lost_end(node):
         for value in values:
             producer.produce("short", value)
         assert producer.flush(PATIENCE) == 0
-        until(lambda: values[-1] in load().scan().to_arrow()["value"].to_pylist())
+        eventually(lambda: values[-1] in load().scan().to_arrow()["value"].to_pylist())
 
     write(b"kept")
     node.kill()
@@ -202,7 +203,7 @@ def test_records_are_added_that_take_the_offsets_of_a_lost_end(node):
     shutil.rmtree(data)
     backup.rename(data)
     node.start()
-    until(lambda: "ends at offset 1, and its Iceberg table at 3" in node.log())
+    eventually(lambda: "ends at offset 1, and its Iceberg table at 3" in node.log())
     write(b"new")
     found = sorted((one["kafka"]["offset"], one["value"]) for one in load().scan().to_arrow().to_pylist())
     assert found == [(0, b"kept"), (1, b"lost 1"), (1, b"new"), (2, b"lost 2")]
@@ -226,14 +227,14 @@ def test_another_node_takes_over_from_a_killed_writer(new_node):
     for node in nodes:
         node.wait()
         node.client["bootstrap.servers"] = ",".join(one.bootstrap for one in nodes)
-    until(lambda: nodes[0].create("shared", "raw", replicas=3))
+    eventually(lambda: nodes[0].create("shared", "raw", replicas=3))
 
     def writes(node):
         return node.log().count("this node writes the topic's") > node.log().count("no longer")
 
     with Feed(nodes[0], "shared", str):
         more_commits(loader(nodes[0], "shared"), 3)
-        until(lambda: sum(map(writes, nodes)) == 1)
+        eventually(lambda: sum(map(writes, nodes)) == 1)
         next(filter(writes, nodes)).kill()
         other = next(node for node in nodes if node.process.poll() is None)
         more_commits(loader(other, "shared"), 3)
@@ -244,7 +245,7 @@ def test_node_with_a_store_alone_says_that_it_writes_no_table(new_node):
     node = new_node({"ottla.iceberg.listener": ""})
     node.start()
     node.create("idle", "raw")
-    until(lambda: "has an Iceberg table enabled, but this node does not write tables" in node.log())
+    eventually(lambda: "has an Iceberg table enabled, but this node does not write tables" in node.log())
 
 
 def test_clients_log_in_by_their_credential(new_node):
@@ -261,7 +262,7 @@ def test_clients_log_in_by_their_credential(new_node):
     basic = {"type": "basic", "basic": {"username": "ann", "password": "a b&c"}}
     for login in [{"credential": "ann:a b&c"}, {"auth": basic}]:
         rest = catalog(node.catalog, **login)
-        until(lambda: rest.load_table("topics.guarded"))
+        eventually(lambda: rest.load_table("topics.guarded"))
     with pytest.raises(UnauthorizedError):
         catalog(node.catalog)
     with pytest.raises(OAuthError):
@@ -287,7 +288,7 @@ def test_catalog_of_others_gets_each_row_once_though_its_answers_are_lost(own, n
         more_commits(load, 2)
         writers.append(node.register("orders", SCHEMAS[2]))
         crash(node)
-        until(lambda: any(snapshot.summary.operation.value == "replace" for snapshot in load().snapshots()))
+        eventually(lambda: any(snapshot.summary.operation.value == "replace" for snapshot in load().snapshots()))
     expect(load, [row(record, node.decode(record.value())) for record in node.records("orders")])
     assert [field.name for field in load().spec().fields] == ["kafka.partition"]
     assert "its secret" not in node.log()

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from processes import run
+from harness import run
 
 
 class Authority:

@@ -24,11 +24,9 @@ def network(tmp_path_factory: pytest.TempPathFactory) -> Network:
 def control_plane(network: Network, tmp_path_factory: pytest.TempPathFactory) -> Iterator[ControlPlane]:
     directory = tmp_path_factory.mktemp("control-plane")
     control_plane = ControlPlane(directory, Authority(directory))
-    try:
+    with control_plane.processes:
         control_plane.start()
         yield control_plane
-    finally:
-        control_plane.stop()
 
 
 @pytest.fixture

@@ -11,6 +11,7 @@ import shlex
 from pathlib import Path
 
 from control_plane import PORT, ApiError, ControlPlane, Object
+from harness import BINARY
 from network import HOST_IP
 
 # Without root, the suite runs in a user namespace with a single user, who owns all files. Only a run as root checks
@@ -43,7 +44,7 @@ class Sandbox:
         script = [f"mkdir -p {root}", f"mount -t tmpfs -o mode=755 root {root}", f"cd {root}", "mkdir etc opt"]
         script += [f"ln -s usr/{name} {name}" for name in ["bin", "lib", "lib64"]]
         script += ["printf 'hosts: files\\n' > etc/nsswitch.conf", "touch etc/hosts opt/ottla"]
-        script += ["mount --bind /etc/hosts etc/hosts", f"mount --bind {shlex.quote(os.environ['OTTLA_BINARY'])} opt/ottla"]
+        script += ["mount --bind /etc/hosts etc/hosts", f"mount --bind {shlex.quote(BINARY)} opt/ottla"]
         for path in ["/usr", "/dev", "/proc"]:
             script += [f"mkdir .{path}", f"mount --rbind {path} .{path}"]
         for mount in container.get("volumeMounts", []):

@@ -3,14 +3,13 @@
 import http.client
 import json
 import ssl
-import subprocess
 import threading
 from pathlib import Path
 from typing import Any
 
 from certificates import Authority
+from harness import TIMEOUT_SECONDS, Process, Processes, until
 from network import HOST_IP
-from processes import until
 
 Object = dict[str, Any]
 
@@ -30,7 +29,7 @@ class ControlPlane:
         self.directory = directory
         self.authority = authority
         self.kubeconfig = directory / "kubeconfig"
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.processes = Processes(directory)
         self.connection = http.client.HTTPSConnection(HOST_IP, PORT, context=ssl.create_default_context(cafile=authority.certificate))
         self.lock = threading.Lock()
 
@@ -55,14 +54,9 @@ class ControlPlane:
             f"--service-account-key-file={key}",
             f"--service-account-signing-key-file={key}",
         )
-        until("the API server is ready", self.is_ready)
+        until(self.is_ready, "the API server is ready", TIMEOUT_SECONDS)
         options = [f"--kubeconfig={self.kubeconfig}", "--secure-port=0", "--leader-elect=false", f"--controllers={CONTROLLERS}"]
         self.spawn("kube-controller-manager", *options)
-
-    def stop(self) -> None:
-        for process in reversed(self.processes):
-            process.kill()
-            process.wait()
 
     def request(self, method: str, path: str, body: Object | None = None) -> Object:
         content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
@@ -80,7 +74,8 @@ class ControlPlane:
         return dict(json.loads(text)) if text.startswith("{") else {}
 
     def is_ready(self) -> bool:
-        assert all(process.poll() is None for process in self.processes), f"a server exited; see the logs in {self.directory}"
+        for process in self.processes.members:
+            process.assert_running()
         try:
             self.request("GET", "/readyz")
         except (OSError, ApiError):
@@ -88,8 +83,7 @@ class ControlPlane:
         return True
 
     def spawn(self, *command: str) -> None:
-        with (self.directory / f"{command[0]}.log").open("w") as log:
-            self.processes.append(subprocess.Popen(command, cwd=self.directory, stdout=log, stderr=log))
+        self.processes.add(Process(self.directory, None, command, name=command[0])).launch()
 
     def write_kubeconfig(self) -> None:
         cluster = {"server": f"https://{HOST_IP}:{PORT}", "certificate-authority": str(self.authority.certificate)}

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from processes import run
+from harness import run
 
 SUBNET = ipaddress.ip_network("192.0.2.0/24")
 HOST_IP = "192.0.2.1"

@@ -5,9 +5,9 @@ from pathlib import Path
 from typing import Any
 
 from control_plane import Object
+from harness import TIMEOUT_SECONDS, run, until
 from kubelet import Kubelet
 from pod import Pod
-from processes import run, until
 
 CHART = Path(__file__).parents[3] / "packaging/helm/ottla"
 
@@ -45,7 +45,7 @@ class Release:
             counts = {status.get(field) for field in ["replicas", "readyReplicas", "updatedReplicas"]}
             return status.get("observedGeneration") == found["metadata"]["generation"] and counts == {found["spec"]["replicas"]}
 
-        until("the rollout is complete", is_complete)
+        until(is_complete, "the rollout is complete", TIMEOUT_SECONDS)
 
     def nodes(self) -> dict[int, Pod]:
         label = "apps.kubernetes.io/pod-index"

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 import pytest
 from confluent_kafka import KafkaException, Producer
 from control_plane import ApiError
+from harness import TIMEOUT_SECONDS, CommandError, run, until
 from network import HOST_IP
-from processes import CommandError, run, until
 from release import CHART, CONFIG, Release
 from traffic import traffic
 
@@ -29,7 +29,7 @@ def scale_up_to_four(release: Release) -> None:
     release.apply(replicas=4)
     release.wait()
     assert before.items() <= release.nodes().items(), "the existing pods were replaced"
-    until("the new node has its share", lambda: sorted(release.replicas("orders")) == sorted([0, 1, 2, 3] * 6))
+    until(lambda: sorted(release.replicas("orders")) == sorted([0, 1, 2, 3] * 6), "the new node has its share", TIMEOUT_SECONDS)
 
 
 def assert_three_nodes_remain(release: Release) -> None:
@@ -47,17 +47,17 @@ def upgrade_one_node_at_a_time(release: Release) -> None:
         assert len(ready) >= len(before) - 1
         return len(ready - before) == len(before)
 
-    until("all pods are replaced", is_replaced)
+    until(is_replaced, "all pods are replaced", TIMEOUT_SECONDS)
     release.wait()
     assert "log.retention.bytes=10000000000 " in release.tool("configs", "--describe --broker 0 --all")
 
 
 def evict_only_one_node(release: Release) -> None:
-    until("the budget allows a disruption", lambda: release.allowed_disruptions() == 1)
+    until(lambda: release.allowed_disruptions() == 1, "the budget allows a disruption", TIMEOUT_SECONDS)
     release.tool("cluster safe-to-stop", "--id 2 --wait 60")
     release.kubelet.unschedulable.add("ottla-2")
     release.evict(2)
-    until("the evicted node has stopped", lambda: 2 not in release.nodes())
+    until(lambda: 2 not in release.nodes(), "the evicted node has stopped", TIMEOUT_SECONDS)
     with pytest.raises(ApiError, match="disruption budget"):
         release.evict(1)
     with pytest.raises(CommandError, match="is not safe to stop"):
@@ -118,7 +118,7 @@ def test_secured_cluster_serves_clients_through_node_ports(release: Release) -> 
 
     errors: list[KafkaException] = []
     stranger = Producer({**settings, "sasl.password": "wrong", "error_cb": errors.append, "log_level": 0})
-    until("the wrong password is rejected", lambda: stranger.poll(0) >= 0 and "Authentication failed" in str(errors))
+    until(lambda: stranger.poll(0) >= 0 and "Authentication failed" in str(errors), "the wrong password is rejected", TIMEOUT_SECONDS)
     with pytest.raises(CommandError, match="cannot change the security protocol"):
         release.apply(tls={"secretName": ""})
 
@@ -136,7 +136,7 @@ def test_single_node_grows_behind_load_balancers(release: Release) -> None:
     with traffic(settings, "orders"):
         notes = release.apply(replicas=3)
         release.wait()
-        until("the new nodes have replicas", lambda: set(release.replicas("orders")) == {0, 1, 2})
+        until(lambda: set(release.replicas("orders")) == {0, 1, 2}, "the new nodes have replicas", TIMEOUT_SECONDS)
         brokers = Producer(settings).list_topics(timeout=30).brokers
         assert {node: broker.host for node, broker in brokers.items()} == {node: address(node) for node in range(3)}
         assert release.voters() == [0]
@@ -145,15 +145,15 @@ def test_single_node_grows_behind_load_balancers(release: Release) -> None:
         key, seeds = notes.strip().splitlines()[-1].strip().split(": ")
         assert "cannot\ntolerate" not in release.apply(config=CONFIG | {key: seeds})
         release.wait()
-        until("all seeds are voters", lambda: release.voters() == [0, 1, 2])
+        until(lambda: release.voters() == [0, 1, 2], "all seeds are voters", TIMEOUT_SECONDS)
 
 
 @pytest.mark.long
 def test_two_nodes_wait_for_each_other_and_keep_their_replicas(release: Release) -> None:
     release.kubelet.unschedulable.add("ottla-1")
     release.apply(replicas=2)
-    first = until("the first pod runs", lambda: release.nodes().get(0))
-    until("the node waits for the other seed", lambda: first.log.exists() and release.host(1) in first.log.read_text())
+    first = until(lambda: release.nodes().get(0), "the first pod runs", TIMEOUT_SECONDS)
+    until(lambda: first.log.exists() and release.host(1) in first.log.read_text(), "the node waits for the other seed", TIMEOUT_SECONDS)
     assert first.passes(first.spec["containers"][0]["livenessProbe"])
     assert not first.is_ready
     release.kubelet.unschedulable.clear()
@@ -172,7 +172,7 @@ def test_rollback_repairs_a_cluster_that_does_not_start(release: Release) -> Non
     release.apply(replicas=1)
     release.wait()
     release.apply(config={"num.partitions": "many"})
-    until("the node keeps failing", lambda: any(pod.restarts > 1 for pod in release.nodes().values()))
+    until(lambda: any(pod.restarts > 1 for pod in release.nodes().values()), "the node keeps failing", TIMEOUT_SECONDS)
     release.helm("rollback", "ottla", "1", "--timeout=2m")
     release.wait()
     assert release.brokers() == [0]
@@ -193,9 +193,9 @@ def test_rollback_cancels_an_unfinished_scale_down(release: Release) -> None:
 
     with pytest.raises(CommandError, match="pre-upgrade"):
         release.helm("upgrade", "ottla", CHART, "--reuse-values", "--set=replicas=3", "--timeout=2s")
-    until("the node is being drained", is_draining)
+    until(is_draining, "the node is being drained", TIMEOUT_SECONDS)
     release.helm("rollback", "ottla", "--timeout=2m")
-    until("the decommission is canceled", lambda: not is_draining())
+    until(lambda: not is_draining(), "the decommission is canceled", TIMEOUT_SECONDS)
     assert release.brokers() == [0, 1, 2, 3]
 
 
@@ -214,17 +214,17 @@ def test_stuck_rollout_is_rolled_back_with_one_node_down(release: Release) -> No
     release.wait()
     release.kubelet.unschedulable.add("ottla-1")
     release.apply(config=CONFIG | {"num.partitions": 7})
-    until("the rollout is stuck", lambda: "Pending" in release.kubectl("get", "pod", "ottla-1", "--ignore-not-found"))
+    until(lambda: "Pending" in release.kubectl("get", "pod", "ottla-1", "--ignore-not-found"), "the rollout is stuck", TIMEOUT_SECONDS)
 
     set_partition(2)
     release.kubectl("delete", "pod", "ottla-1")
     release.kubelet.unschedulable.clear()
-    until("the pod is ready", lambda: ready() == {0, 1, 2})
+    until(lambda: ready() == {0, 1, 2}, "the pod is ready", TIMEOUT_SECONDS)
     assert "num.partitions=7" not in release.nodes()[1].spec["containers"][0]["args"]
     updated = release.nodes()[2]
     release.helm("rollback", "ottla", "--timeout=2m")
     set_partition(0)
-    until("the updated pod is replaced", lambda: ready() == {0, 1, 2} and updated.has_finished)
+    until(lambda: ready() == {0, 1, 2} and updated.has_finished, "the updated pod is replaced", TIMEOUT_SECONDS)
     release.wait()
 
 
@@ -235,10 +235,10 @@ def test_node_that_is_decommissioned_by_hand_stays_out_until_its_pod_is_deleted(
     create_orders(release)
     with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
         release.tool("cluster decommission", "--id 1")
-        until("the container has been restarted", lambda: release.nodes()[1].restarts > 1)
+        until(lambda: release.nodes()[1].restarts > 1, "the container has been restarted", TIMEOUT_SECONDS)
         assert release.brokers() == release.voters() == [0, 2, 3]
         release.kubectl("delete", "pod", "ottla-1")
-        until("the node has its share again", lambda: release.replicas("orders").count(1) == 6)
+        until(lambda: release.replicas("orders").count(1) == 6, "the node has its share again", TIMEOUT_SECONDS)
         # Node 3 is now a voter, and hands its vote back.
         release.apply(replicas=3)
         assert_three_nodes_remain(release)
@@ -253,9 +253,9 @@ def test_node_with_a_lost_volume_is_rebuilt(release: Release) -> None:
         lost = release.nodes()[0]
         release.kubectl("delete", "persistentvolumeclaim", "data-ottla-0", "--wait=false")
         release.kubectl("delete", "pod", "ottla-0")
-        new = until("the pod is replaced", lambda: release.nodes().get(0))
+        new = until(lambda: release.nodes().get(0), "the pod is replaced", TIMEOUT_SECONDS)
         assert new.sandbox.volumes["data"] != lost.sandbox.volumes["data"]
-        until("the node has caught up", lambda: new.is_ready)
+        until(lambda: new.is_ready, "the node has caught up", TIMEOUT_SECONDS)
         assert release.tool("topics", "--describe --under-replicated-partitions") == ""
         # This succeeds only when the new directory is a voter.
         release.tool("cluster safe-to-stop", "--id 1 --wait 60")
@@ -291,7 +291,7 @@ def test_volumes_outlast_a_change_of_security_and_a_new_installation(release: Re
     assert topic_id in release.tool("topics", "--describe --topic orders")
 
     release.helm("uninstall", "ottla")
-    until("the nodes have stopped", lambda: not release.nodes())
+    until(lambda: not release.nodes(), "the nodes have stopped", TIMEOUT_SECONDS)
     create_tls_secret(release)
     release.apply(auth={"secretName": ""}, tls={"secretName": "tls"})
     release.wait()

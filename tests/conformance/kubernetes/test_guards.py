@@ -1,7 +1,7 @@
 """Changes that the chart must reject or warn about. Only the hook runs here, and the nodes stay pending."""
 
 import pytest
-from processes import CommandError, until
+from harness import TIMEOUT_SECONDS, CommandError, until
 from release import CHART, Release
 
 
@@ -44,7 +44,7 @@ def test_rollback_cannot_change_the_security_protocol(release: Release) -> None:
 
 def test_new_installation_must_include_all_nodes_with_data(release: Release) -> None:
     release.apply(replicas=5)
-    until("the claims exist", lambda: "data-ottla-4" in release.kubectl("get", "persistentvolumeclaims"))
+    until(lambda: "data-ottla-4" in release.kubectl("get", "persistentvolumeclaims"), "the claims exist", TIMEOUT_SECONDS)
     release.kubectl("patch", "persistentvolumeclaim", "data-ottla-4", "--subresource=status", '--patch={"status": {"phase": "Bound"}}')
     release.helm("uninstall", "ottla")
     with pytest.raises(CommandError, match="data-ottla-4 would be left out; set replicas to 5"):

@@ -7,7 +7,7 @@ import pytest
 import yaml
 from container import expand
 from control_plane import Object
-from processes import CommandError, run
+from harness import CommandError, run
 from release import CHART
 
 EVERYTHING = {"tls": {"secretName": "a"}, "auth": {"secretName": "b"}, "external": {"type": "LoadBalancer"}}

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaError, Message, Producer, TopicPartition
-from processes import until
+from harness import TIMEOUT_SECONDS, until
 
 
 @contextmanager
@@ -32,7 +32,7 @@ def traffic(settings: dict[str, str], topic: str) -> Iterator[None]:
     thread = threading.Thread(target=produce)
     thread.start()
     try:
-        until("the first records are acknowledged", lambda: len(acknowledged) >= 20)
+        until(lambda: len(acknowledged) >= 20, "the first records are acknowledged", TIMEOUT_SECONDS)
         yield
     finally:
         stopped.set()
@@ -53,6 +53,6 @@ def read_until_found(settings: dict[str, str], topic: str, expected: set[bytes |
     try:
         partitions = consumer.list_topics(topic, timeout=30).topics[topic].partitions
         consumer.assign([TopicPartition(topic, partition, OFFSET_BEGINNING) for partition in partitions])
-        until(f"all {len(expected)} acknowledged records are read", has_found_all)
+        until(has_found_all, f"all {len(expected)} acknowledged records are read", TIMEOUT_SECONDS)
     finally:
         consumer.close()

@@ -1,4 +1,4 @@
-"""What every Python suite needs: the cluster's address, fresh names, the records to send, and bounded waits.
+"""What every Python suite needs: the cluster's address, fresh names, and the records to send.
 
 Nothing here names a client, so that each suite shows a client's own idiom and nothing else.
 """
@@ -29,17 +29,6 @@ RECORDS = [
 def unique(prefix):
     """A name no other run uses, so that suites share a cluster."""
     return f"{prefix}-{uuid.uuid4().hex[:12]}"
-
-
-def until(probe, what, seconds=30):
-    """The first true value of `probe`; fails with what was expected and what was last seen."""
-    deadline = time.monotonic() + seconds
-    while True:
-        seen = probe()
-        if seen:
-            return seen
-        assert time.monotonic() < deadline, f"expected within {seconds} s: {what}; last seen: {seen!r}"
-        time.sleep(0.02)
 
 
 def payloads(count, size=100):

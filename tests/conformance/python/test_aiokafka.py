@@ -11,6 +11,7 @@ from aiokafka.admin.config_resource import ConfigResource, ConfigResourceType
 import pytest_asyncio
 
 from expect import ACKS, BOOTSTRAP, CODECS, RECORDS, now_ms, payloads, unique
+from harness import until_async
 
 CREATE_TIME, LOG_APPEND_TIME = 0, 1
 
@@ -23,17 +24,6 @@ async def admin():
     await client.close()
 
 
-async def until(probe, what, seconds=30):
-    """The first true answer of `await probe()`."""
-    deadline = time.monotonic() + seconds
-    while True:
-        seen = await probe()
-        if seen:
-            return seen
-        assert time.monotonic() < deadline, f"expected within {seconds} s: {what}; last seen: {seen!r}"
-        await asyncio.sleep(0.02)
-
-
 def codes(answer):
     """The error codes of an answer about topics, whatever else it tells."""
     rows = getattr(answer, "topic_errors", None) or getattr(answer, "topic_error_codes", None)
@@ -44,7 +34,7 @@ async def create(admin, topic, partitions=1, **config):
     configs = {key.replace("_", "."): str(value) for key, value in config.items()}
     answer = await admin.create_topics([NewTopic(topic, partitions, 1, topic_configs=configs)])
     assert codes(answer) == [0], answer
-    await until(lambda: has_partitions(admin, topic, partitions), f"metadata shows {topic} with {partitions} partitions")
+    await until_async(lambda: has_partitions(admin, topic, partitions), f"metadata shows {topic} with {partitions} partitions")
     return topic
 
 
@@ -147,13 +137,13 @@ async def test_configs_are_altered_and_read_back(admin, name):
     async def altered():
         return await config_of(admin, name, "retention.ms") == "777"
 
-    await until(altered, "retention.ms 777")
+    await until_async(altered, "retention.ms 777")
 
 
 async def test_partitions_are_added(admin, name):
     await create(admin, name)
     await admin.create_partitions({name: NewPartitions(3)})
-    await until(lambda: has_partitions(admin, name, 3), "3 partitions")
+    await until_async(lambda: has_partitions(admin, name, 3), "3 partitions")
     await send(name, [b"in the new one"], partition=2)
     assert (await read_all(name, 1, partition=2))[0].value == b"in the new one"
 
@@ -165,7 +155,7 @@ async def test_topic_is_deleted(admin, name):
     async def gone():
         return name not in await admin.list_topics()
 
-    await until(gone, f"{name} gone from the list")
+    await until_async(gone, f"{name} gone from the list")
     assert codes(await admin.delete_topics([name])) == [errors.UnknownTopicOrPartitionError.errno]
 
 
@@ -352,7 +342,7 @@ async def spread(members, partitions):
         owned = [one.owned() for one in members]
         return owned if sorted(sum(owned, [])) == list(range(partitions)) and all(owned) else None
 
-    return await until(settled, f"{partitions} partitions spread over {len(members)} members", 40)
+    return await until_async(settled, f"{partitions} partitions spread over {len(members)} members", 40)
 
 
 async def test_group_join_and_leave(admin, name, member):
@@ -423,10 +413,10 @@ async def test_topic_deletion_under_load(admin, name):
             tasks[0].result()
         return len(acked) > count
 
-    await until(lambda: acknowledged(100), "100 acknowledged records")
+    await until_async(lambda: acknowledged(100), "100 acknowledged records")
     assert codes(await admin.delete_topics([doomed])) == [0]
     mark = len(acked)
-    await until(lambda: acknowledged(mark + 100), "the neighbour to go on", 60)
+    await until_async(lambda: acknowledged(mark + 100), "the neighbour to go on", 60)
     for task in tasks:
         task.cancel()
     await asyncio.wait(tasks, timeout=30)

@@ -28,7 +28,8 @@ from confluent_kafka.admin import (
     ResourceType,
 )
 
-from expect import ACKS, BOOTSTRAP, CODECS, RECORDS, now_ms, payloads, unique, until
+from expect import ACKS, BOOTSTRAP, CODECS, RECORDS, now_ms, payloads, unique
+from harness import until
 
 COMMON = {"bootstrap.servers": BOOTSTRAP}
 

@@ -5,15 +5,13 @@ Lines of files go through topics into one file. None may be lost, whoever leads 
 
 import json
 import os
-import signal
-import socket
-import subprocess
 import urllib.error
 import urllib.request
 
 import pytest
 
-from expect import BOOTSTRAP, until
+from expect import BOOTSTRAP
+from harness import BINARY, Process, free_ports, until
 
 SOURCES = 4
 pytestmark = pytest.mark.timeout(400)
@@ -41,27 +39,25 @@ offset.flush.interval.ms=200
 """
 
 
-class Worker:
+class Worker(Process):
     """A worker of either kind, `apache` or `ottla`, as a process with its log in a file."""
 
     def __init__(self, kind, group, folder):
-        with socket.create_server(("127.0.0.1", 0)) as free:
-            port = free.getsockname()[1]
+        (port,) = free_ports(1)
         self.kind, self.address = kind, f"127.0.0.1:{port}"
-        self.log = folder / f"{kind}-{port}.log"
         settings = folder / f"{kind}-{port}.properties"
         settings.write_text(SETTINGS.format(bootstrap=BOOTSTRAP, address=self.address, port=port, group=group))
-        line = [os.environ["OTTLA_BINARY"], "connect-distributed"]
+        line = [BINARY, "connect-distributed"]
         if kind == "apache":
             line = ["java", "-Xmx256m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", os.environ["OTTLA_KAFKA_CLASSPATH"]]
             line += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=info", "org.apache.kafka.connect.cli.ConnectDistributed"]
-        with self.log.open("w") as log:
-            self.process = subprocess.Popen(line + [str(settings)], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        super().__init__(folder, port, [*line, settings], os.environ, name=f"{kind}-{port}")
+        self.launch()
         until(lambda: self.ask("GET", "/health"), f"{self} to be healthy", 90)
 
     def ask(self, method, path, body=None):
         """Body of an answer; none while the worker does not answer, or asks to be asked again."""
-        assert self.process.poll() is None, f"{self} ended:\n{self.tail()}"
+        self.assert_running()
         request = urllib.request.Request(f"http://{self.address}{path}", method=method)
         request.add_header("Content-Type", "application/json")
         data = None if body is None else json.dumps(body).encode()
@@ -89,17 +85,6 @@ class Worker:
                 return None
             tasks[name] = {part["worker_id"] for part in parts[1:]}
         return tasks
-
-    def tail(self):
-        return "\n".join(self.log.read_text(errors="replace").splitlines()[-40:])
-
-    def kill(self):
-        self.process.kill()
-        self.process.wait()
-
-    def stop(self):
-        self.process.send_signal(signal.SIGTERM)
-        self.process.wait(60)
 
     def __repr__(self):
         return f"the {self.kind} worker at {self.address}"

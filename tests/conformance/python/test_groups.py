@@ -6,7 +6,8 @@ All the while a producer sends to every partition; in the end everything it sent
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from expect import BOOTSTRAP, until
+from expect import BOOTSTRAP
+from harness import until
 from members import AiokafkaMember, ConfluentMember, Feed, JavaMember
 
 PARTITIONS = 6

@@ -10,7 +10,8 @@ from kafka import errors
 from kafka.admin import ConfigResource
 from kafka.coordinator.assignors.cooperative_sticky import CooperativeStickyAssignor
 
-from expect import ACKS, BOOTSTRAP, CODECS, RECORDS, now_ms, payloads, unique, until
+from expect import ACKS, BOOTSTRAP, CODECS, RECORDS, now_ms, payloads, unique
+from harness import until
 
 LOG_APPEND_TIME = 1
 

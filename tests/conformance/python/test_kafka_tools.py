@@ -8,7 +8,8 @@ import threading
 
 import pytest
 
-from expect import BOOTSTRAP, until
+from expect import BOOTSTRAP
+from harness import until
 
 JAVA = ["java", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"]
 # Each test starts several virtual machines, beside other suites.

@@ -10,7 +10,8 @@ import time
 import pytest
 from confluent_kafka.admin import AdminClient, NewTopic
 
-from expect import ACKS, BOOTSTRAP, CODECS, now_ms, payloads, unique, until
+from expect import ACKS, BOOTSTRAP, CODECS, now_ms, payloads, unique
+from harness import until
 
 
 @pytest.fixture(scope="module")

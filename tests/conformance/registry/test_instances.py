@@ -6,6 +6,7 @@ import time
 
 from confluent_kafka.schema_registry import Schema, SchemaRegistryClient
 
+from harness import until
 from instance import Instance
 
 WORKERS = 4
@@ -33,10 +34,10 @@ def test_no_id_is_given_twice_when_the_writer_is_killed(topic):
     workers = [threading.Thread(target=register, args=(worker,)) for worker in range(WORKERS)]
     for worker in workers:
         worker.start()
-    wait_until(lambda: len(given) > 40)
+    until(lambda: len(given) > 40, "40 registered schemas", 40)
     first.kill()
     before = len(given)
-    wait_until(lambda: len(given) > before + 40)
+    until(lambda: len(given) > before + 40, "40 more schemas after the failover", 40)
     stopping.set()
     for worker in workers:
         worker.join()
@@ -45,10 +46,3 @@ def test_no_id_is_given_twice_when_the_writer_is_killed(topic):
     for name, id in given.items():
         assert json.loads(client.get_schema(id).schema_str)["name"] == name
     second.stop()
-
-
-def wait_until(condition):
-    deadline = time.monotonic() + 40
-    while not condition():
-        assert time.monotonic() < deadline
-        time.sleep(0.01)

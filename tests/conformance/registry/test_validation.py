@@ -1,10 +1,7 @@
 """Schema validation on produce, with the serializers of confluent-kafka and Python's jsonschema."""
 
 import json
-import os
 import random
-import subprocess
-import tempfile
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -27,6 +24,7 @@ from confluent_kafka.schema_registry.json_schema import JSONSerializer
 from confluent_kafka.schema_registry.protobuf import ProtobufSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 from google.protobuf import type_pb2
+from harness import read_seed, temporary_cluster
 
 STRATEGIES = {
     "TopicNameStrategy": topic_subject_name_strategy,
@@ -67,17 +65,10 @@ class Cluster:
 
 @pytest.fixture(scope="module")
 def cluster() -> Iterator[Cluster]:
-    command = [os.environ["OTTLA_BINARY"], "test-cluster", "--with", "registry"]
-    with (
-        tempfile.TemporaryDirectory() as directory,
-        subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "TMPDIR": directory}) as process,
-    ):
-        assert process.stdout is not None
-        addresses = json.loads(process.stdout.readline())
+    with temporary_cluster("--with", "registry") as addresses:
         servers = {"bootstrap.servers": addresses["bootstrap_servers"]}
         producer = Producer({**servers, "linger.ms": 0, "compression.type": "lz4"})
         yield Cluster(AdminClient(servers), producer, SchemaRegistryClient({"url": addresses["schema_registry"]}))
-        # The cluster stops when its standard input is closed.
 
 
 def serialize(kind: str, registry: SchemaRegistryClient, settings: dict[str, Any], context: SerializationContext) -> bytes:
@@ -151,9 +142,7 @@ def generate_schema(choices: random.Random, depth: int = 0) -> Any:
 
 
 def test_json_content_is_judged_like_pythons_jsonschema(cluster: Cluster, topic: str) -> None:
-    seed = int(os.environ.get("OTTLA_TEST_SEED", "0"))
-    print(f"seed {seed}")
-    choices = random.Random(seed)
+    choices = random.Random(read_seed())
     cluster.create(topic, CONTENT)
     schemas = {f"case{number}": generate_schema(choices) for number in range(150)}
     root = {"$schema": "https://json-schema.org/draft/2020-12/schema", "properties": schemas}

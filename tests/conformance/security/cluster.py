@@ -1,7 +1,6 @@
 """The secured node, and what its users may do. Rights are set by kafka-python, before any test."""
 
 import os
-import time
 import uuid
 
 from kafka import KafkaAdminClient
@@ -42,17 +41,6 @@ QUOTA = 200_000
 def unique(prefix):
     """A name no other run uses."""
     return f"{prefix}-{uuid.uuid4().hex[:12]}"
-
-
-def until(probe, what, seconds=30):
-    """The first true value of `probe`; fails with what was expected and what was last seen."""
-    deadline = time.monotonic() + seconds
-    while True:
-        seen = probe()
-        if seen:
-            return seen
-        assert time.monotonic() < deadline, f"expected within {seconds} s: {what}; last seen: {seen!r}"
-        time.sleep(0.02)
 
 
 class Cluster:

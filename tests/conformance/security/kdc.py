@@ -1,12 +1,9 @@
 """MIT's KDC for one realm, on a loopback port and in a temporary directory."""
 
 import os
-import socket
-import subprocess
 from pathlib import Path
 
-from cluster import until
-from node import free_ports
+from harness import Process, free_ports, run
 
 REALM = "OTTLA.TEST"
 ENCRYPTION_TYPES = [
@@ -18,16 +15,10 @@ ENCRYPTION_TYPES = [
 ]
 
 
-def accepts(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
-class Kdc:
+class Kdc(Process):
     """A KDC that is running once this is constructed."""
 
     def __init__(self, directory: Path) -> None:
-        self.directory = directory
         self.config = directory / "krb5.conf"
         [port] = free_ports(1)
         address = f"127.0.0.1:{port}"
@@ -37,31 +28,23 @@ class Kdc:
             f"[realms]\n{REALM} = {{\nkdc = {address}\nkdc_listen = {address}\nkdc_tcp_listen = {address}\n"
             f"database_name = {directory}/principals\nkey_stash_file = {directory}/master-key\n}}\n"
         )
-        self.environment = os.environ | {
+        environment = os.environ | {
             "KRB5_CONFIG": str(self.config),
             "KRB5_KDC_PROFILE": str(self.config),
             "PATH": os.environ["PATH"] + ":/usr/sbin",
         }
-        self._run("kdb5_util", "create", "-s", "-P", "master")
-        self.process = subprocess.Popen(["krb5kdc", "-n"], env=self.environment, stderr=subprocess.DEVNULL)
-        until(lambda: accepts(port), "the KDC accepts connections")
+        super().__init__(directory, port, ["krb5kdc", "-n"], environment, name="kdc")
+        run("kdb5_util", "create", "-s", "-P", "master", env=self.environment)
+        self.start()
 
     def admin(self, command: str) -> None:
-        self._run("kadmin.local", *command.split())
+        run("kadmin.local", *command.split(), env=self.environment)
 
     def add(self, principal: str) -> str:
         """Creates a principal with keys of every type, and returns a login module that uses its keytab."""
-        keytab = self.directory / f"{principal.replace('/', '-')}.keytab"
+        keytab = self.folder / f"{principal.replace('/', '-')}.keytab"
         types = ",".join(f"{name}:normal" for name in ENCRYPTION_TYPES)
         self.admin(f"addprinc -randkey +requires_preauth {principal}")
         self.admin(f"ktadd -k {keytab} -e {types} {principal}")
         options = f'useKeyTab=true storeKey=true keyTab="{keytab}" principal="{principal}@{REALM}"'
         return f"com.sun.security.auth.module.Krb5LoginModule required {options};"
-
-    def stop(self) -> None:
-        self.process.terminate()
-        self.process.wait(20)
-
-    def _run(self, *command: str) -> None:
-        done = subprocess.run(command, env=self.environment, capture_output=True, text=True, check=False)
-        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"

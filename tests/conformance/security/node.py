@@ -1,12 +1,9 @@
 """One node with a listener for each way in, of Ottla or of Apache Kafka, by the same `server.properties`."""
 
 import os
-import shutil
-import socket
-import subprocess
-import time
 
 from certificates import AUDIENCE, ISSUER, PASSWORD
+from harness import BINARY, Process, accepts, free_ports, properties, run
 
 CLUSTER_ID = "Zm9ydHktdHdvLWNsdXN0ZQ"
 
@@ -30,14 +27,6 @@ USERS = ["admin", "alice", "bob", "brisk", "greedy", "busy", *MATRIX]
 
 def password(user):
     return f"{user}-secret"
-
-
-def free_ports(count):
-    sockets = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [each.getsockname()[1] for each in sockets]
-    for each in sockets:
-        each.close()
-    return ports
 
 
 def in_one_line(pem):
@@ -112,14 +101,13 @@ def settings(certificates, ports, folder):
     for name in ("trusted", "controller"):
         lines[f"listener.name.{name}.ssl.client.auth"] = "required"
         lines[f"listener.name.{name}.ssl.principal.mapping.rules"] = "RULE:^CN=([^,]+),.*$/$1/L,DEFAULT"
-    return "".join(f"{key}={value}\n" for key, value in lines.items())
+    return properties(lines)
 
 
-class Node:
+class Node(Process):
     """A node that serves its listeners once this is constructed."""
 
     def __init__(self, kind, certificates, folder):
-        self.kind, self.folder = kind, folder
         self.ports = dict(zip(LISTENERS, free_ports(len(LISTENERS))))
         self.properties = folder / "server.properties"
         self.properties.write_text(settings(certificates, self.ports, folder))
@@ -128,34 +116,16 @@ class Node:
                 "-cp", os.environ.get("OTTLA_KAFKA_CLASSPATH", "")]
         format, start = {
             "kafka": ([*java, "kafka.tools.StorageTool", "format"], [*java, "kafka.Kafka"]),
-            "ottla": ([os.environ.get("OTTLA_BINARY"), "storage", "format"], [os.environ.get("OTTLA_BINARY"), "start"]),
+            "ottla": ([BINARY, "storage", "format"], [BINARY, "start"]),
         }[kind]
         # The first super user may come with the storage, as Kafka's guide has it.
         scram = ["--add-scram", f"SCRAM-SHA-512=[name=admin,password={password('admin')}]"]
-        formatted = subprocess.run([*format, "--cluster-id", CLUSTER_ID, "--config", self.properties, *scram], capture_output=True, text=True)
-        assert formatted.returncode == 0, f"cannot format: {formatted.stdout}{formatted.stderr}"
-        with (folder / "server.log").open("w") as log:
-            self.process = subprocess.Popen([*start, self.properties], stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=folder)
-        deadline = time.monotonic() + 180
-        while not all(self._accepts(port) for port in self.ports.values()):
-            assert self.process.poll() is None and time.monotonic() < deadline, f"the node did not start:\n{self.log()}"
-            time.sleep(0.05)
+        run(*format, "--cluster-id", CLUSTER_ID, "--config", self.properties, *scram)
+        super().__init__(folder, None, [*start, self.properties], os.environ)
+        self.start()
 
-    def _accepts(self, port):
-        try:
-            socket.create_connection(("localhost", port), timeout=1).close()
-            return True
-        except OSError:
-            return False
+    def is_ready(self):
+        return all(map(accepts, self.ports.values()))
 
     def address(self, listener):
         return f"localhost:{self.ports[listener]}"
-
-    def log(self):
-        return "\n".join((self.folder / "server.log").read_text(errors="replace").splitlines()[-60:])
-
-    def stop(self):
-        assert self.process.poll() is None, f"the node ended by itself:\n{self.log()}"
-        self.process.terminate()
-        self.process.wait(60)
-        shutil.rmtree(self.folder)

@@ -11,7 +11,8 @@ from kafka import KafkaAdminClient
 from kafka.admin import ScramMechanism, UserScramCredentialUpsertion
 from kafka.errors import KafkaError
 
-from cluster import unique, until
+from cluster import unique
+from harness import until
 from node import password
 
 STORE = "listener.name.secure.ssl.keystore.location"

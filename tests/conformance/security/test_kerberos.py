@@ -5,15 +5,12 @@ replicated unless each node authenticates to the other.
 """
 
 import os
-import subprocess
 from collections.abc import Iterator
-from contextlib import ExitStack
-from pathlib import Path
 
 import pytest
-from cluster import until
-from kdc import ENCRYPTION_TYPES, Kdc, accepts
-from node import CLUSTER_ID, free_ports
+from harness import BINARY, Process, Processes, free_ports, properties, run, until
+from kdc import ENCRYPTION_TYPES, Kdc
+from node import CLUSTER_ID
 from test_tools import Apache, Ottla
 
 KAFKA, OTTLA = 1, 2
@@ -26,16 +23,16 @@ class MixedCluster:
     def __init__(self, kdc: Kdc) -> None:
         self.kdc = kdc
         self.java_option = f"-Djava.security.krb5.conf={kdc.config}"
-        self.processes: dict[int, subprocess.Popen[bytes]] = {}
         ports = free_ports(4)
         self.ports = {KAFKA: ports[0], OTTLA: ports[1]}
         self.controller_ports = {KAFKA: ports[2], OTTLA: ports[3]}
-        self.jaas_file = kdc.directory / "jaas.conf"
+        self.jaas_file = kdc.folder / "jaas.conf"
         self.jaas_file.write_text(f"KafkaServer {{ {kdc.add(SERVICE)} }};")
         self.clients = {user: self._write_client(user) for user in ("admin/OPERATIONS", "bob")}
+        self.nodes = {node: self._format(node) for node in self.ports}
 
     def _write_client(self, user: str) -> str:
-        path = self.kdc.directory / f"{user.split('/')[0]}.properties"
+        path = self.kdc.folder / f"{user.split('/')[0]}.properties"
         path.write_text(f"security.protocol=SASL_PLAINTEXT\nsasl.kerberos.service.name=kafka\nsasl.jaas.config={self.kdc.add(user)}\n")
         return str(path)
 
@@ -48,7 +45,7 @@ class MixedCluster:
             "listener.security.protocol.map": "BROKER:SASL_PLAINTEXT,CONTROLLER:SASL_PLAINTEXT",
             "controller.listener.names": "CONTROLLER",
             "inter.broker.listener.name": "BROKER",
-            "log.dirs": self.kdc.directory / f"data-{node}",
+            "log.dirs": self.kdc.folder / f"data-{node}",
             "min.insync.replicas": 2,
             "sasl.kerberos.service.name": "kafka",
             "sasl.kerberos.principal.to.local.rules": "RULE:[2:$2@$0](OPERATIONS@OTTLA.TEST)s/@.*///L,DEFAULT",
@@ -57,33 +54,16 @@ class MixedCluster:
             "super.users": "User:kafka;User:operations",
         }
 
-    def start(self, node: int) -> None:
-        """Formats the node unless it is formatted, and starts it without waiting."""
-        config = self.kdc.directory / f"server-{node}.properties"
+    def _format(self, node: int) -> Process:
+        """Formats the node's storage, and returns its process without starting it."""
+        config = self.kdc.folder / f"server-{node}.properties"
         options = [self.java_option, f"-Djava.security.auth.login.config={self.jaas_file}"]
         java = ["java", "-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", *options, "-cp", os.environ["OTTLA_KAFKA_CLASSPATH"]]
-        ottla = os.environ["OTTLA_BINARY"]
-        if not config.exists():
-            config.write_text("".join(f"{key}={value}\n" for key, value in self._settings(node).items()))
-            command = [ottla, "storage", "format", "--cluster-id", CLUSTER_ID, "--config", str(config)]
-            subprocess.run(command, capture_output=True, check=True)
-        start = [*java, "kafka.Kafka"] if node == KAFKA else [ottla, "start"]
+        config.write_text(properties(self._settings(node)))
+        run(BINARY, "storage", "format", "--cluster-id", CLUSTER_ID, "--config", config)
+        start = [*java, "kafka.Kafka"] if node == KAFKA else [BINARY, "start"]
         environment = os.environ | {"KAFKA_OPTS": " ".join(options)}
-        with self._log(node).open("a") as log:
-            self.processes[node] = subprocess.Popen([*start, config], env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
-
-    def kill(self, node: int) -> None:
-        process = self.processes.pop(node)
-        process.kill()
-        process.wait(60)
-
-    def stop(self) -> None:
-        for node in list(self.processes):
-            self.kill(node)
-            print(f"node {node} logged:\n{self._log(node).read_text(errors='replace')[-4000:]}")
-
-    def _log(self, node: int) -> Path:
-        return self.kdc.directory / f"server-{node}.log"
+        return Process(self.kdc.folder, self.ports[node], [*start, config], environment, name=f"server-{node}")
 
     def run(self, tools: Apache | Ottla, node: int, command: str, stdin: str = "", user: str = "admin/OPERATIONS") -> tuple[int, str]:
         """Runs a tool with `node` as its bootstrap server, and returns its exit code and output."""
@@ -99,15 +79,13 @@ class MixedCluster:
 
 @pytest.fixture(scope="module")
 def mixed(tmp_path_factory: pytest.TempPathFactory) -> Iterator[MixedCluster]:
-    with ExitStack() as stack:
-        kdc = Kdc(tmp_path_factory.mktemp("kerberos"))
-        stack.callback(kdc.stop)
-        cluster = MixedCluster(kdc)
-        stack.callback(cluster.stop)
-        stack.enter_context(pytest.MonkeyPatch.context()).setenv("KAFKA_OPTS", cluster.java_option)
-        for node in cluster.ports:
-            cluster.start(node)
-        until(lambda: all(map(accepts, cluster.ports.values())), "both brokers accept connections", 180)
+    with Processes(tmp_path_factory.mktemp("kerberos")) as processes, pytest.MonkeyPatch.context() as patch:
+        cluster = MixedCluster(processes.create(Kdc))
+        patch.setenv("KAFKA_OPTS", cluster.java_option)
+        for node in cluster.nodes.values():
+            processes.add(node).launch()
+        for node in cluster.nodes.values():
+            node.wait()
         until(lambda: cluster.run(Ottla(), KAFKA, "broker-api-versions")[1].count("isFenced: false") == 2, "both brokers are active", 120)
         yield cluster
 
@@ -143,9 +121,8 @@ def test_records_are_replicated_in_both_directions_across_a_restart(mixed: Mixed
     for topic, replicas in topics.items():
         mixed.succeed(java, OTTLA, f"topics --create --topic {topic} --replica-assignment {replicas}")
         mixed.succeed(java, OTTLA, f"{produce} {topic}", "from Java\n")
-    mixed.kill(OTTLA)
-    mixed.start(OTTLA)
-    until(lambda: accepts(mixed.ports[OTTLA]), "the restarted broker accepts connections", 120)
+    mixed.nodes[OTTLA].kill()
+    mixed.nodes[OTTLA].start()
     for topic in topics:
         mixed.succeed(Ottla(), KAFKA, f"{produce} {topic}", "from Ottla\n")
         output = mixed.succeed(java, OTTLA, f"console-consumer --topic {topic} --partition 0 --offset earliest --max-messages 2")

@@ -5,7 +5,8 @@ import struct
 
 import pytest
 
-from cluster import QUOTA, until
+from cluster import QUOTA
+from harness import until
 
 API_VERSIONS = struct.pack(">ihhih", 10, 18, 0, 1, 0)
 

@@ -11,7 +11,8 @@ import subprocess
 import pytest
 
 from certificates import PASSWORD
-from cluster import judged, unique, until
+from cluster import judged, unique
+from harness import BINARY, until
 from node import password
 
 TOOLS = "org.apache.kafka.tools."
@@ -59,7 +60,7 @@ class Ottla:
     """Ottla's own, a process each, with Java's words as the scripts in `bin` have them."""
 
     def run(self, verb, arguments, stdin):
-        command = [os.environ["OTTLA_BINARY"], verb, *arguments]
+        command = [BINARY, verb, *arguments]
         environment = {**os.environ, "OTTLA_TOOLS": "apache"}
         done = subprocess.run(command, env=environment, input=stdin, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=60)
         return done.returncode, done.stdout

@@ -4,8 +4,9 @@ import os
 import re
 import subprocess
 import textwrap
-import time
 from pathlib import Path
+
+from harness import attempts
 
 SUITE = Path(__file__).parent
 ROOT = SUITE.parents[2]
@@ -65,8 +66,7 @@ class Project:
         )
         assert (result.returncode == 0) == succeeds, f"exit status {result.returncode} from:\n{script}\n{result.stdout[-12000:]}"
         # A cluster that was not stopped explicitly removes its data just after its parent exits.
-        deadline = time.monotonic() + 30
-        while remains := list(self.temporary.glob("ottla*")):
-            assert time.monotonic() < deadline, f"{remains} remain after:\n{script}"
-            time.sleep(0.05)
-        return result.stdout
+        for _ in attempts(30):
+            if not (remains := list(self.temporary.glob("ottla*"))):
+                return result.stdout
+        raise AssertionError(f"{remains} remain after:\n{script}")
