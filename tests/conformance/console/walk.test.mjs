@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { after, before, test } from "node:test";
 import kafkajs from "kafkajs";
 import { check, go, launch, open, tabTo, type } from "./browser.mjs";
-import { folder, host, ottla, properties, start, stopAll, until } from "./servers.mjs";
+import { folder, host, ottla, properties, start, stopAll, until } from "../harness/harness.mjs";
 
 const BOOTSTRAP = process.env.OTTLA_BOOTSTRAP;
 const skipsKafka = { skip: process.env.OTTLA_JUDGED === "kafka" };

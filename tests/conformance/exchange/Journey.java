@@ -64,7 +64,7 @@ final class Journey {
         judge.test(name + ": nobody complained", () -> {
             journey.work.close();
             // A batch out of order was sent on purpose.
-            List<String> said = node.complaints("ERROR");
+            List<String> said = node.logLines("ERROR");
             said.removeIf(line -> line.contains("Error processing append operation on partition"));
             node.close(journey.failed || !said.isEmpty());
             Judge.equal(List.of(), said, "errors in the servers' logs");

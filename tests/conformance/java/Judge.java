@@ -3,6 +3,7 @@ import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Callable;
 import java.util.concurrent.ExecutionException;
+import ottla.ServerProcess;
 
 /** A tiny test runner: prints a line a test, `ok` or `not ok`, and what was expected. */
 final class Judge {
@@ -66,10 +67,6 @@ final class Judge {
     }
 
     static void until(int seconds, String what, Callable<Boolean> probe) throws Exception {
-        long deadline = System.nanoTime() + seconds * 1_000_000_000L;
-        while (!probe.call()) {
-            if (System.nanoTime() > deadline) throw new AssertionError("expected within " + seconds + " s: " + what);
-            Thread.sleep(10);
-        }
+        ServerProcess.until(seconds, what, probe::call);
     }
 }

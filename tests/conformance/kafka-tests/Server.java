@@ -1,11 +1,7 @@
 package ottla;
 
 import java.io.IOException;
-import java.net.ServerSocket;
-import java.net.Socket;
 import java.nio.file.Files;
-import java.nio.file.Path;
-import java.util.Comparator;
 import java.util.List;
 import java.util.Map;
 import java.util.Properties;
@@ -16,25 +12,17 @@ import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.common.errors.TopicExistsException;
 
 /** A node of Ottla, as a process with a folder of its own. */
-public final class Server {
+public final class Server extends ServerProcess {
     /** Id of a node that is by itself, and of the first broker of a cluster. */
     public static final int ID = 0;
     private static final int CONTROLLER_ID = 3000;
     private static final String CLUSTER_ID = "anVkZ2VkLWJ5LWthZmthIQ";
-    private static final long PATIENCE_NS = 40_000_000_000L;
+    private static final int TIMEOUT_SECONDS = 40;
 
-    private final Path folder;
-    private final int port;
     private final Properties settings = new Properties();
-    private Process process;
 
     private Server(int id, String roles, String listener) {
-        try (ServerSocket free = new ServerSocket(0)) {
-            folder = Files.createTempDirectory("ottla-judged-");
-            port = free.getLocalPort();
-        } catch (IOException failure) {
-            throw new IllegalStateException(failure);
-        }
+        super("ottla-judged", TIMEOUT_SECONDS, TIMEOUT_SECONDS);
         settings.put("process.roles", roles);
         settings.put("node.id", String.valueOf(id));
         settings.put("listeners", listener + "://" + bootstrap());
@@ -71,13 +59,11 @@ public final class Server {
         settings.put("listener.security.protocol.map", "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT");
         settings.putAll(given);
         store();
-        run("storage", "format", "--cluster-id", CLUSTER_ID, "--config");
-        until("the node is formatted", this::isDown);
-        if (process.exitValue() != 0) throw new IllegalStateException("cannot format a node: " + log());
+        formatWithOttla(CLUSTER_ID);
     }
 
     private void store() {
-        try (var file = Files.newBufferedWriter(folder.resolve("server.properties"))) {
+        try (var file = Files.newBufferedWriter(properties)) {
             settings.store(file, null);
         } catch (IOException failure) {
             throw new IllegalStateException(failure);
@@ -101,52 +87,14 @@ public final class Server {
         return "127.0.0.1:" + port;
     }
 
-    /** Starts the binary with these words, and the file of settings behind them. */
-    private void run(String... words) {
-        var command = new ProcessBuilder(System.getenv("OTTLA_BINARY"));
-        command.command().addAll(List.of(words));
-        command.command().add(folder.resolve("server.properties").toString());
-        command.redirectErrorStream(true);
-        command.redirectOutput(ProcessBuilder.Redirect.appendTo(folder.resolve("log").toFile()));
-        try {
-            process = command.start();
-        } catch (IOException failure) {
-            throw new IllegalStateException(failure);
-        }
-    }
-
     /** Returns when it listens. */
     public void start() {
-        run("start");
-        until("the node listens", () -> {
-            if (isDown()) throw new IllegalStateException("the node ended: " + log());
-            try (Socket socket = new Socket("127.0.0.1", port)) {
-                return socket.isConnected();
-            } catch (IOException refused) {
-                return false;
-            }
-        });
-    }
-
-    /** Stops it in order; it can start again. */
-    public void stop() {
-        process.destroy();
-        until("the node has ended", this::isDown);
+        start(Kind.OTTLA);
     }
 
     /** Kills it, and removes what it has left. */
     public void remove() {
-        if (process != null) process.destroyForcibly();
-        until("the node is gone", this::isDown);
-        try (var files = Files.walk(folder)) {
-            files.sorted(Comparator.reverseOrder()).forEach(file -> file.toFile().delete());
-        } catch (IOException left) {
-            // What cannot be removed lies in a temporary folder and harms nobody.
-        }
-    }
-
-    public boolean isDown() {
-        return process == null || !process.isAlive();
+        close(false);
     }
 
     /** Creates a topic of one replica. Some tests ask for one that they or their clients have had created before. */
@@ -160,26 +108,8 @@ public final class Server {
         }
     }
 
-    /** The end of what it has printed. */
-    public String log() {
-        try {
-            String text = Files.readString(folder.resolve("log"));
-            return text.substring(Math.max(0, text.length() - 2000));
-        } catch (IOException missing) {
-            return "";
-        }
-    }
-
     /** Waits for a condition. */
     public static void until(String what, BooleanSupplier condition) {
-        long deadline = System.nanoTime() + PATIENCE_NS;
-        while (!condition.getAsBoolean()) {
-            if (System.nanoTime() > deadline) throw new AssertionError("expected within 40 s: " + what);
-            try {
-                Thread.sleep(10);
-            } catch (InterruptedException interrupted) {
-                throw new IllegalStateException(interrupted);
-            }
-        }
+        until(TIMEOUT_SECONDS, what, condition::getAsBoolean);
     }
 }

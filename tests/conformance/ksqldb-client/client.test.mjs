@@ -2,32 +2,28 @@
 // and parses each frame of a streamed response as one JSON value.
 
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
-import { createInterface } from "node:readline";
 import { after, before, test } from "node:test";
 
 import KsqldbClient from "ksqldb-client";
 
+import { start, stopAll } from "../harness/harness.mjs";
+
 const TIMEOUT = { timeout: 120_000 };
 const EARLIEST = { properties: { "auto.offset.reset": "earliest" } };
 
-let cluster;
 let client;
 
 before(async () => {
-  const stdio = ["pipe", "pipe", "inherit"];
-  cluster = spawn(process.env.OTTLA_BINARY, ["test-cluster", "--with", "sql"], { stdio });
-  const [line] = await once(createInterface(cluster.stdout), "line");
-  const { hostname, port } = new URL(JSON.parse(line).sql);
+  const { firstLine } = await start(["test-cluster", "--with", "sql"]);
+  const { hostname, port } = new URL(JSON.parse(firstLine).sql);
   client = new KsqldbClient({ host: `http://${hostname}`, port: Number(port) });
   await client.connect();
 }, TIMEOUT);
 
 after(async () => {
   // The end of the cluster also ends any query that a failed test has left open.
-  cluster.stdin.end();
-  await Promise.all([client?.disconnect(), once(cluster, "exit")]);
+  await Promise.all([stopAll((cluster) => cluster.stdin.end()), client?.disconnect()]);
 });
 
 async function execute(statement) {

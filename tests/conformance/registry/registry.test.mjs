@@ -2,18 +2,14 @@
 // topic.
 
 import assert from 'node:assert/strict'
-import { spawn } from 'node:child_process'
 import { randomUUID } from 'node:crypto'
-import { once } from 'node:events'
-import { writeFileSync, rmSync } from 'node:fs'
-import { createServer } from 'node:net'
-import { tmpdir } from 'node:os'
-import { join } from 'node:path'
 import { after, test } from 'node:test'
 
 import confluent from '@confluentinc/schemaregistry'
 import kafkajsRegistry from '@kafkajs/confluent-schema-registry'
 import kafkajs from 'kafkajs'
+
+import { host, properties, start, stopAll } from '../harness/harness.mjs'
 
 const { AvroDeserializer, AvroSerializer, JsonDeserializer, JsonSerializer, SchemaRegistryClient, SerdeType } = confluent
 const { SchemaRegistry, SchemaType } = kafkajsRegistry
@@ -33,17 +29,11 @@ const order = { id: 7, note: 'späti' }
 
 // Starts a registry for this file, and returns its address.
 async function startRegistry() {
-  const free = createServer().listen(0, '127.0.0.1')
-  await once(free, 'listening')
-  const address = `http://127.0.0.1:${free.address().port}`
-  free.close()
-  const file = join(tmpdir(), `registry-${randomUUID()}.properties`)
-  writeFileSync(file, `listeners=${address}\nkafkastore.bootstrap.servers=${process.env.OTTLA_BOOTSTRAP}\n`)
-  const registry = spawn(process.env.OTTLA_BINARY, ['registry', file], { stdio: ['ignore', 'pipe', 'inherit'] })
-  after(() => registry.kill())
-  const [greeting] = await once(registry.stdout, 'data')
-  rmSync(file)
-  assert.match(String(greeting), /serves schemas/)
+  const address = `http://${host}:8081`
+  const file = properties('registry', { listeners: address, 'kafkastore.bootstrap.servers': process.env.OTTLA_BOOTSTRAP })
+  after(() => stopAll((registry) => registry.kill()))
+  const { firstLine } = await start(['registry', file])
+  assert.match(firstLine, /serves schemas/)
   return address
 }
 

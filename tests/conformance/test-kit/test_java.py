@@ -57,7 +57,7 @@ def test_spring_boot_3_1(project):
 
 
 def test_lint(tmp_path):
-    """Runs Checkstyle. The POMs compile all sources with -Xlint:all -Werror."""
+    """Runs Checkstyle. The POMs compile all sources except the harness with -Xlint:all -Werror."""
     project = Project(tmp_path)
     project.copy(SUITE / "java/checkstyle/pom.xml", "pom.xml")
     shutil.copytree(SOURCES / "java/src/main/java", project.directory / "src/main/java")
@@ -65,4 +65,6 @@ def test_lint(tmp_path):
         project.copy(source, f"src/main/java/orders/{source.name}")
     project.write("src/main/java/orders/OrdersTest.java", PLAIN_TEST)
     project.write("src/main/java/orders/SpringOrdersTest.java", SPRING_TEST)
+    shutil.copytree(SUITE.parent / "harness", project.directory / "src/main/java/harness")
+    project.run("javac -Xlint:all -Werror -d classes src/main/java/harness/*.java")
     assert "You have 0 Checkstyle violations" in project.run("mvn -B -ntp checkstyle:check")

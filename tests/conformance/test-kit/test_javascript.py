@@ -51,5 +51,6 @@ def test_lint(tmp_path):
     project = Project(tmp_path)
     shutil.copytree(SUITE / "javascript", project.directory, dirs_exist_ok=True)
     shutil.copytree(SOURCES / "javascript", project.directory / "ottla")
+    shutil.copytree(SUITE.parent / "harness", project.directory / "harness")
     project.write("orders.test.mjs", code_blocks(README, "js")[0])
     project.run("npm ci; ln -s ../ottla node_modules/ottla; npx eslint --max-warnings 0; npx tsc")
