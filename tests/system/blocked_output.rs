@@ -1,24 +1,15 @@
 //! `ottla console-consumer` writing to a pipe that is not being read, as with `| less`.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
+use crate::harness::child::ChildProcess;
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 
-/// A consumer that is killed on drop.
-struct Running(Child);
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
-fn consumer(setup: &Setup, group: &str, session_ms: u32) -> Running {
+fn consumer(setup: &Setup, group: &str, session_ms: u32) -> ChildProcess {
     let mut command = setup.command();
     command.args(["console-consumer", "--bootstrap-server", &setup.address().to_string()]);
     command.args(["--topic", "lines", "--from-beginning", "--group", group]);
@@ -26,7 +17,7 @@ fn consumer(setup: &Setup, group: &str, session_ms: u32) -> Running {
     for property in ["group.protocol=classic", "heartbeat.interval.ms=200", &session] {
         command.args(["--command-property", property]);
     }
-    Running(command.stdout(Stdio::piped()).spawn().expect("the tool starts"))
+    ChildProcess::spawn_unlogged(command.stdout(Stdio::piped())).expect("the tool starts")
 }
 
 #[test]
@@ -49,7 +40,7 @@ fn a_consumer_whose_output_is_blocked_stays_in_its_group() {
             .is_ok_and(|output| output.contains(state))
     };
     let mut blocked = consumer(&setup, "blocked", 3000);
-    let mut lines = BufReader::new(blocked.0.stdout.take().expect("a pipe")).lines();
+    let mut lines = BufReader::new(blocked.take_stdout()).lines();
     assert!(lines.next().is_some());
 
     // Once a longer session that started later has expired, the first session timeout must have

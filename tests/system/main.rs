@@ -1,11 +1,12 @@
 //! System tests with real processes: hostile clients, disk faults and crashes.
 //!
-//! Each test starts its own node on a dedicated loopback address, with its data in a temporary
-//! directory, and stops it by process ID. Tests wait for conditions instead of sleeping: see
-//! [`harness::wait`].
+//! Each test starts its own node on a dedicated loopback address or port, with its data in a
+//! temporary directory, and stops it by process ID. Tests wait for conditions instead of sleeping:
+//! see [`harness::wait`].
 //!
 //! # Layout
 //! - `harness`: node processes, clients, load generators and wait helpers
+//! - `clients`: the Rust client, Streams, the tools, the services and the connectors
 //! - `hostile`: malformed requests; `mutations`: randomly corrupted requests; `slow`: stalled
 //!   clients
 //! - `decoding`: small input that expands when it is decompressed or parsed
@@ -34,7 +35,7 @@
 //! - `joining`: the Rust consumer's first join of a classic group
 //! - `new_topics`: programs that read a topic immediately after creating it
 //! - `moves`: logs that move to another directory
-//! - `tiered`: old segments in object storage; `bucket`, `server`: the MinIO server for these tests
+//! - `tiered`: old segments in object storage
 //! - `restore`: restoring a lost cluster from its bucket
 //! - `diskless`: diskless topics while brokers crash, hang and lose their disks
 //! - `kept`: state written by the last release
@@ -67,9 +68,8 @@ mod avro_bytes;
 mod background_jobs;
 mod balancing;
 mod blocked_output;
-#[path = "../../crates/cli/tests/clients/bucket.rs"]
-mod bucket;
 mod client_metrics;
+mod clients;
 mod cluster;
 mod commands;
 mod completion;
@@ -115,8 +115,6 @@ mod schema_validation;
 mod schemas;
 mod secured;
 mod security_page;
-#[path = "../../crates/cli/tests/clients/server.rs"]
-mod server;
 mod shutdown;
 mod signals;
 mod slow;

@@ -218,7 +218,7 @@ impl Registrations {
                     Err(error) => assert!(error.is_outage(), "{name}: {error}"),
                 }
                 // Leave CPU time for the servers.
-                thread::park_timeout(Duration::from_millis(20));
+                thread::sleep(Duration::from_millis(20));
             }
             ids
         });
@@ -305,9 +305,7 @@ fn schemas_stay_whatever_happens_to_registries_and_brokers() {
     // A client's pending write is waiting for the brokers, which must not delay the shutdown.
     registries.parts[0].process.stop();
     assert!(started_at.elapsed() < OUTAGE / 2, "stopped after {:?}", started_at.elapsed());
-    while let Some(left) = OUTAGE.checked_sub(started_at.elapsed()) {
-        thread::park_timeout(left);
-    }
+    thread::sleep(OUTAGE.saturating_sub(started_at.elapsed()));
     registries.node = Some(registries.setup.start());
     registries.parts[0].start();
     check(&registries, "an outage of the cluster");

@@ -2,32 +2,22 @@
 
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::mpsc;
 use std::thread;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use ottla_streams::{KStream, KafkaStreams, StreamsBuilder, StreamsConfig, TimeWindows};
 
+use crate::harness::child::ChildProcess;
 use crate::harness::node::Setup;
+use crate::harness::wait::WAIT_TIMEOUT;
 
 const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
 /// The command as it appears in tutorials.
 const COMMAND: &str = r"bin/kafka-console-consumer.sh --bootstrap-server localhost:9092 --topic os-check --from-beginning --property value.deserializer=org.apache.kafka.common.serialization.LongDeserializer --property print.key=true --property key.deserializer=org.apache.kafka.streams.kstream.TimeWindowedDeserializer --property key.deserializer.default.windowed.key.serde.inner=org.apache.kafka.common.serialization.Serdes\$StringSerde";
 const WINDOW_MS: i64 = 2_000;
-const WAIT_TIMEOUT: Duration = Duration::from_secs(60);
-
-/// Killed when dropped.
-struct Consumer(Child);
-
-impl Drop for Consumer {
-    fn drop(&mut self) {
-        // The process may already have exited.
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
 
 #[test]
 fn console_consumer_prints_windowed_counts() {
@@ -54,18 +44,17 @@ fn console_consumer_prints_windowed_counts() {
 
     let command = COMMAND.replace("localhost:9092", &address);
     assert_ne!(command, COMMAND);
-    let mut consumer = Consumer(
+    let mut consumer = ChildProcess::spawn_unlogged(
         Command::new("sh")
             .args(["-c", &format!("exec {command}")])
             .current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../.."))
             .env("OTTLA_BINARY", OTTLA)
             .env_remove("OTTLA_TOOLS")
             .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .spawn()
-            .expect("sh can be started"),
-    );
-    let output = BufReader::new(consumer.0.stdout.take().expect("stdio is piped"));
+            .stdout(Stdio::piped()),
+    )
+    .expect("sh can be started");
+    let output = BufReader::new(consumer.take_stdout());
     let (printed, lines) = mpsc::channel();
     // The receiver is gone once the test has seen enough.
     thread::spawn(move || {

@@ -6,9 +6,10 @@ use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite};
 use super::usage::{cpu_seconds, peak_mb};
 use anyhow::{Context, Result};
+use harness::child::ChildProcess;
 use std::fmt;
 use std::io::{BufRead, BufReader, Lines};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::time::Instant;
 
 const PARTITIONS: u64 = 4;
@@ -135,16 +136,15 @@ impl Load {
 
 /// A running client process, which is killed on drop.
 struct Client {
-    child: Child,
+    child: ChildProcess,
     lines: Lines<BufReader<ChildStdout>>,
 }
 
 impl Client {
     fn start(mut command: Command) -> Result<Client> {
         command.stdin(Stdio::null()).stdout(Stdio::piped());
-        let mut child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
-        let lines =
-            BufReader::new(child.stdout.take().context("cannot read the client's output")?).lines();
+        let mut child = ChildProcess::spawn_unlogged(&mut command)?;
+        let lines = BufReader::new(child.take_stdout()).lines();
         Ok(Client { child, lines })
     }
 
@@ -153,13 +153,5 @@ impl Client {
     fn wait_for_progress(&mut self) -> Result<(Instant, f64)> {
         self.lines.next().context("the client exited early")??;
         Ok((Instant::now(), cpu_seconds(self.child.id())?))
-    }
-}
-
-impl Drop for Client {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

@@ -6,13 +6,13 @@ pub mod metadata;
 use super::produce::{GIGABYTE, PRODUCERS, records_per_second};
 use super::server::{Ports, Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite, number};
-use super::tools::{ChildProcess, Tools};
+use super::tools::{RunningTool, Tools};
 use anyhow::{Context, Result};
+use harness::child::Signal;
 use serde_json::Value;
 use std::path::Path;
 use std::thread;
 use std::time::{Duration, Instant};
-use tooling::free_port;
 
 const NODES: usize = 3;
 /// Number of partitions in the failover benchmark.
@@ -38,8 +38,7 @@ struct ThreeNodeCluster {
 
 impl ThreeNodeCluster {
     fn start(tools: &Tools, side: Side) -> Result<ThreeNodeCluster> {
-        let ports = |_| Ok(Ports { clients: free_port()?, controller: free_port()? });
-        let ports: Vec<Ports> = (0..NODES).map(ports).collect::<Result<_>>()?;
+        let ports: Vec<Ports> = (0..NODES).map(|_| Ports::free()).collect();
         let voters: Vec<String> = (1..)
             .zip(&ports)
             .map(|(id, ports)| format!("{id}@127.0.0.1:{}", ports.controller))
@@ -175,15 +174,15 @@ fn measure_downtime(
     let process = cluster.process(node)?;
     match end {
         Fault::Killed => {
-            process.kill()?;
+            process.kill();
             let downtime = longest_ms(load)?;
             cluster.restart(node)?;
             Ok(downtime)
         }
         Fault::Stopped => {
-            process.signal("STOP")?;
+            process.signal(Signal::STOP)?;
             let downtime = longest_ms(load)?;
-            process.signal("CONT")?;
+            process.signal(Signal::CONT)?;
             cluster.processes[node] = Some(process);
             Ok(downtime)
         }
@@ -195,7 +194,7 @@ fn measure_downtime(
     }
 }
 
-fn failover_load(suite: &Suite, cluster: &ThreeNodeCluster, seconds: u64) -> Result<ChildProcess> {
+fn failover_load(suite: &Suite, cluster: &ThreeNodeCluster, seconds: u64) -> Result<RunningTool> {
     let nodes = cluster.bootstrap(None);
     let partitions = PARTITIONS.to_string();
     let topic = ["--topic", "silence", "--partitions", &partitions];
@@ -204,7 +203,7 @@ fn failover_load(suite: &Suite, cluster: &ThreeNodeCluster, seconds: u64) -> Res
     suite.tools.spawn_load(&[&arguments[..], &topic].concat())
 }
 
-fn longest_ms(load: ChildProcess) -> Result<f64> {
+fn longest_ms(load: RunningTool) -> Result<f64> {
     number(&load.report()?, "longest_ms")
 }
 
@@ -242,7 +241,7 @@ fn load_replicated(suite: &Suite, cluster: &ThreeNodeCluster, topic: &str) -> Re
     .concat();
     let before = cluster.cpu_seconds()?;
     let class = "org.apache.kafka.tools.ProducerPerformance";
-    let producers: Vec<ChildProcess> = (0..PRODUCERS)
+    let producers: Vec<RunningTool> = (0..PRODUCERS)
         .map(|_| suite.tools.spawn_kafka_tool(class, &arguments))
         .collect::<Result<_>>()?;
     let mut records_per_s = 0.0;
@@ -287,7 +286,7 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
         cluster.await_replicas(tools, "many", partitions)?;
         let restarted = started_at.elapsed().as_secs_f64();
         let started_at = Instant::now();
-        cluster.process(1)?.kill()?;
+        cluster.process(1)?.kill();
         cluster.await_leaders(tools, "many", partitions, Some(1), &["--without", "2"])?;
         let lost = started_at.elapsed().as_secs_f64();
         Ok(vec![("create_s", created), ("restart_s", restarted), ("lost_s", lost)])

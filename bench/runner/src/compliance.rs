@@ -8,8 +8,8 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
+use harness::address::free_port;
 use serde_json::json;
-use tooling::free_port;
 
 use super::http::Connection;
 use super::produce::{
@@ -80,7 +80,7 @@ struct Node {
 
 impl Node {
     fn start(suite: &Suite, feature: Feature) -> Result<Self> {
-        let registry = format!("127.0.0.1:{}", free_port()?);
+        let registry = format!("127.0.0.1:{}", free_port());
         let settings = format!(
             "{PROMPT_DELETION}ottla.registry.listener={registry}\nottla.audit.enable={}\n",
             feature == Feature::AuditLog

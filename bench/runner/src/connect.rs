@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 
 use super::server::{Process, ServerDirectory, Side, now_ns};
 use super::suite::Suite;
@@ -105,17 +105,9 @@ impl PipelineFiles {
     }
 
     fn await_lines(&self, lines: u64, worker: &Process) -> Result<()> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while self.lines_out()? < lines {
-            worker.resident_mb()?;
-            ensure!(
-                Instant::now() < deadline,
-                "only {} of {lines} lines arrived",
-                self.lines_out()?
-            );
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
+        worker.poll(&format!("{lines} lines"), WAIT_TIMEOUT, POLL_INTERVAL, || {
+            Ok((self.lines_out()? >= lines).then_some(()))
+        })
     }
 
     /// Starts a standalone worker with both connectors. Returns the milliseconds until it was healthy.

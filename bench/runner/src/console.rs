@@ -4,7 +4,7 @@ use std::fs;
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use tooling::free_port;
+use harness::address::free_port;
 
 use super::http::{Connection, median_us};
 use super::server::{Process, ServerPair, Side, now_ns};
@@ -35,7 +35,7 @@ pub fn topic_list(suite: &mut Suite) -> Result<()> {
         ])?;
     }
     suite.pairs("5,000 topics", |suite, side| {
-        let address = format!("127.0.0.1:{}", free_port()?);
+        let address = format!("127.0.0.1:{}", free_port());
         let directory = suite.tools.directory.join(format!("console-{}", now_ns()));
         fs::create_dir_all(&directory)?;
         let mut command = Command::new(&suite.tools.binary);

@@ -3,7 +3,7 @@
 use super::produce::{fresh_topic, warm_servers};
 use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Metrics, Suite, number};
-use super::tools::{ChildProcess, Tools};
+use super::tools::{RunningTool, Tools};
 use anyhow::{Context, Result};
 use std::fs;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -122,7 +122,7 @@ pub fn loading(suite: &mut Suite) -> Result<()> {
         let sizes = ["--partitions", &partitions, "--groups", &groups];
         let names = suite.tools.load(&[&arguments[..], &sizes].concat())?;
         process.stop()?;
-        let awaited = |name: &str| -> Result<ChildProcess> {
+        let awaited = |name: &str| -> Result<RunningTool> {
             let group = names[name].as_str().context("the report has no group name")?;
             await_offsets(&suite.tools, server_dir.bootstrap(), &topic, group)
         };
@@ -143,7 +143,7 @@ pub fn loading(suite: &mut Suite) -> Result<()> {
 }
 
 /// Starts a process that polls until the group's offsets are loaded.
-fn await_offsets(tools: &Tools, bootstrap: &str, topic: &str, group: &str) -> Result<ChildProcess> {
+fn await_offsets(tools: &Tools, bootstrap: &str, topic: &str, group: &str) -> Result<RunningTool> {
     let arguments = ["await-offsets", "--bootstrap", bootstrap, "--topic", topic];
     tools.spawn_load(&[&arguments[..], &["--group", group]].concat())
 }

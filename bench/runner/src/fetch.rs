@@ -4,7 +4,7 @@ use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_servers};
 use super::server::{Process, Side};
 use super::suite::{Metrics, Suite, number, wait_until};
 use super::tailing;
-use super::tools::ChildProcess;
+use super::tools::RunningTool;
 use anyhow::Result;
 
 const PARTITIONS: u64 = 16;
@@ -65,7 +65,7 @@ pub fn read_all(suite: &Suite, process: &Process, topic: &str, bytes: u64) -> Re
 /// A running instance of Kafka's consumer performance tool.
 pub struct TopicReader<'a> {
     server: &'a Process,
-    tool: ChildProcess,
+    tool: RunningTool,
     cpu_before: f64,
 }
 

@@ -2,7 +2,6 @@
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -33,16 +32,8 @@ pub struct Connection {
 impl Connection {
     /// Connects to a server as soon as it is listening.
     pub fn wait_for(server: &Process) -> Result<Connection> {
-        let deadline = Instant::now() + TIMEOUT;
-        loop {
-            if let Ok(connection) = Connection::open(server.bootstrap()) {
-                return Ok(connection);
-            }
-            ensure!(Instant::now() < deadline, "the server did not start:\n{}", server.log());
-            // This fails if the process has exited.
-            server.resident_mb()?;
-            thread::sleep(POLL_INTERVAL);
-        }
+        let connect = || Ok(Connection::open(server.bootstrap()).ok());
+        server.poll("the server to listen", TIMEOUT, POLL_INTERVAL, connect)
     }
 
     pub fn open(address: &str) -> Result<Connection> {

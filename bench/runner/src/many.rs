@@ -114,7 +114,7 @@ pub fn killed(suite: &mut Suite) -> Result<()> {
                 "100",
             ])?;
         }
-        process.kill()?;
+        process.kill();
         let process = server_dir.spawn()?;
         let back = on_topic(&suite.tools, &process, "ack-all", partitions)?;
         let seconds = (number(&back, "acked_at_ns")? - process.started_ns as f64) / 1e9;

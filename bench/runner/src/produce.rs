@@ -2,7 +2,7 @@
 
 use super::server::{Process, ServerPair, Side};
 use super::suite::{Metrics, Suite, metric_value, number};
-use super::tools::ChildProcess;
+use super::tools::RunningTool;
 use anyhow::{Context, Result};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -185,7 +185,7 @@ pub struct BatchLoad<'a> {
 pub struct RunningBatches<'a> {
     process: &'a Process,
     topic: String,
-    producers: Vec<ChildProcess>,
+    producers: Vec<RunningTool>,
     records_per_producer: u64,
     cpu_seconds_before: f64,
 }
@@ -309,7 +309,7 @@ pub fn run_load(suite: &Suite, process: &Process, load_settings: &LoadSettings) 
 
 impl LoadSettings {
     /// Starts producing to an existing topic.
-    pub fn spawn(&self, suite: &Suite, process: &Process, topic: &str) -> Result<ChildProcess> {
+    pub fn spawn(&self, suite: &Suite, process: &Process, topic: &str) -> Result<RunningTool> {
         let arguments = self.arguments(process, topic);
         suite.tools.spawn_load(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
     }
@@ -320,7 +320,7 @@ impl LoadSettings {
         suite: &Suite,
         process: &Process,
         topic: &str,
-    ) -> Result<ChildProcess> {
+    ) -> Result<RunningTool> {
         let arguments = self.arguments(process, topic);
         let mut arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         arguments.push("--until-eof");

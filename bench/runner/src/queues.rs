@@ -9,7 +9,7 @@ use super::produce::{LoadSettings, delete_topic, fresh_topic, warm_servers};
 use super::server::Process;
 use super::suite::{Metrics, Suite, number};
 use super::tailing::Trickle;
-use super::tools::ChildProcess;
+use super::tools::RunningTool;
 use anyhow::{Context, Result};
 
 const PARTITIONS: u64 = 4;
@@ -161,7 +161,7 @@ fn consume(
     topic: &str,
     joined: &str,
     extra: &[&str],
-) -> Result<ChildProcess> {
+) -> Result<RunningTool> {
     let group = ["share-consume", "--bootstrap", process.bootstrap(), "--group", topic];
     let run = ["--joined", joined, "--seconds", &suite.seconds(SECONDS).to_string()];
     suite.tools.spawn_load(&[&group[..], &run, extra].concat())

@@ -12,7 +12,7 @@ use anyhow::{Context as _, Result, ensure};
 use super::http::{Connection, median_us};
 use super::server::{Process, ServerPair, Side, now_ns};
 use super::suite::Suite;
-use tooling::free_port;
+use harness::address::free_port;
 
 const SCHEMAS: u64 = 10_000;
 const LOOKUPS: u64 = 5_000;
@@ -25,7 +25,7 @@ pub fn ten_thousand_schemas(suite: &mut Suite) -> Result<()> {
         fill(&binary, brokers.get(side).bootstrap())?;
     }
     suite.pairs("10,000 schemas", |suite, side| {
-        let address = format!("127.0.0.1:{}", free_port()?);
+        let address = format!("127.0.0.1:{}", free_port());
         let directory = suite.tools.directory.join(format!("registry-{}", now_ns()));
         fs::create_dir_all(&directory)?;
         let file = directory.join("schema-registry.properties");

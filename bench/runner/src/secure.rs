@@ -5,10 +5,10 @@ use super::produce::{Acks, delete_topic, load_batches_through, warm_up};
 use super::server::{Ports, ServerPair, Side};
 use super::suite::Suite;
 use anyhow::{Context, Result, ensure};
+use harness::address::free_port;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use tooling::free_port;
 
 /// The file that contains only the certificate.
 const CERTIFICATE: &str = "certificate.pem";
@@ -16,8 +16,8 @@ const CERTIFICATE: &str = "certificate.pem";
 /// Runs benchmark F3.
 pub fn encrypted(suite: &mut Suite) -> Result<()> {
     let certificate = certificate(&suite.tools.directory)?;
-    let ottla = free_port()?;
-    let kafka = free_port()?;
+    let ottla = free_port();
+    let kafka = free_port();
     let port = |side: Side| if side == Side::Ottla { ottla } else { kafka };
     let servers = ServerPair::start_with(&suite.tools, |side, ports| {
         listeners(side, ports, port(side), &certificate)

@@ -3,23 +3,18 @@
 
 use super::tools::Tools;
 use super::usage;
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result};
+use harness::address::free_port;
+use harness::child::{ChildProcess, PROCESS_TIMEOUT, Signal};
+use harness::launch::{self, CONFIG_FILE, LOG_FILE, single_node_kafka_settings};
+use harness::wait;
 use rustix::fs::{Advice, fadvise};
 use std::fmt;
 use std::fs::{self, File};
 use std::io;
-use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
-use tooling::{CLUSTER_ID, free_port, last_lines, single_node_kafka_settings};
-
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(180);
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(180);
-
-/// Number of log lines to include in an error.
-const LOG_LINES: usize = 30;
+use std::process::Command;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// The server being measured.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -48,6 +43,12 @@ pub struct Ports {
     pub controller: u16,
 }
 
+impl Ports {
+    pub fn free() -> Ports {
+        Ports { clients: free_port(), controller: free_port() }
+    }
+}
+
 /// A server's directory, and the command that starts a server on it. Dropping it removes the directory.
 pub struct ServerDirectory {
     directory: PathBuf,
@@ -68,32 +69,16 @@ impl ServerDirectory {
         side: Side,
         extra: impl Fn(Ports) -> String,
     ) -> Result<ServerDirectory> {
-        let port = free_port()?;
-        let controller_port = free_port()?;
-        let extra = extra(Ports { clients: port, controller: controller_port });
-        let directory = tools.directory.join(format!("{side}-{port}"));
-        fs::create_dir_all(&directory)?;
-        let properties = directory.join("server.properties");
-        let command = match side {
-            Side::Ottla => {
-                fs::write(&properties, ottla_settings(&directory, port) + &extra)?;
-                let mut command = Command::new(&tools.binary);
-                command.arg("start").arg(properties).current_dir(&directory);
-                command
-            }
-            Side::Kafka => {
-                let settings =
-                    single_node_kafka_settings(&directory, port, controller_port) + &extra;
-                fs::write(&properties, settings)?;
-                let mut format = tools.server_java();
-                format.arg("kafka.tools.StorageTool");
-                format_storage(format, &properties)?;
-                let mut command = tools.server_java();
-                command.arg("kafka.Kafka").arg(&properties);
-                command
-            }
-        };
-        Ok(ServerDirectory { directory, command, bootstrap: format!("127.0.0.1:{port}") })
+        let ports = Ports::free();
+        ServerDirectory::create(tools, side, ports, |directory| {
+            let settings = match side {
+                Side::Ottla => ottla_settings(directory, ports.clients),
+                Side::Kafka => {
+                    single_node_kafka_settings(directory, ports.clients, ports.controller)
+                }
+            };
+            settings + &extra(ports)
+        })
     }
 
     /// Creates a directory for a cluster node, formatted with that server's storage tool.
@@ -104,38 +89,39 @@ impl ServerDirectory {
         ports: Ports,
         settings: impl Fn(&Path) -> String,
     ) -> Result<ServerDirectory> {
+        let created = ServerDirectory::create(tools, side, ports, |directory| {
+            settings(&directory.join("data"))
+        })?;
+        if side == Side::Ottla {
+            launch::format_storage(
+                Command::new(&tools.binary).arg("storage"),
+                &created.directory,
+                &[],
+            )?;
+        }
+        Ok(created)
+    }
+
+    fn create(
+        tools: &Tools,
+        side: Side,
+        ports: Ports,
+        settings: impl Fn(&Path) -> String,
+    ) -> Result<ServerDirectory> {
         let directory = tools.directory.join(format!("{side}-{}", ports.clients));
         fs::create_dir_all(&directory)?;
-        let properties = directory.join("server.properties");
-        fs::write(&properties, settings(&directory.join("data")))?;
+        fs::write(directory.join(CONFIG_FILE), settings(&directory))?;
         let command = match side {
-            Side::Ottla => {
-                let mut format = Command::new(&tools.binary);
-                format.arg("storage");
-                format_storage(format, &properties)?;
-                let mut command = Command::new(&tools.binary);
-                command.arg("start").arg(properties).current_dir(&directory);
-                command
-            }
-            Side::Kafka => {
-                let mut format = tools.server_java();
-                format.arg("kafka.tools.StorageTool");
-                format_storage(format, &properties)?;
-                let mut command = tools.server_java();
-                command.arg("kafka.Kafka").arg(&properties);
-                command
-            }
+            Side::Ottla => launch::ottla_command(Command::new(&tools.binary), &directory),
+            Side::Kafka => launch::prepare_kafka(|| tools.server_java(), &directory)?,
         };
-        Ok(ServerDirectory {
-            directory,
-            command,
-            bootstrap: format!("127.0.0.1:{}", ports.clients),
-        })
+        let bootstrap = format!("127.0.0.1:{}", ports.clients);
+        Ok(ServerDirectory { directory, command, bootstrap })
     }
 
     /// Creates a directory for the minimal server in `bench/baseline`.
     pub fn baseline(tools: &Tools, partitions: u64, options: &[&str]) -> Result<ServerDirectory> {
-        let port = free_port()?;
+        let port = free_port();
         let bootstrap = format!("127.0.0.1:{port}");
         let directory = tools.directory.join(format!("baseline-{port}"));
         fs::create_dir_all(&directory)?;
@@ -162,13 +148,7 @@ impl ServerDirectory {
     /// Starts the server and waits until it accepts connections.
     pub fn start(&mut self) -> Result<Process> {
         let mut process = self.spawn()?;
-        let deadline = Instant::now() + STARTUP_TIMEOUT;
-        while TcpStream::connect(&process.bootstrap).is_err() {
-            if process.child.try_wait()?.is_some() || Instant::now() > deadline {
-                bail!("the server did not start:\n{}", fs::read_to_string(&process.log)?);
-            }
-            thread::sleep(Duration::from_millis(5));
-        }
+        process.child.wait_for_listener(&self.bootstrap)?;
         Ok(process)
     }
 }
@@ -182,9 +162,9 @@ impl Drop for ServerDirectory {
 
 /// A running server, which is killed on drop.
 pub struct Process {
-    child: Child,
+    child: ChildProcess,
     bootstrap: String,
-    log: PathBuf,
+    data: PathBuf,
     /// Start time, in nanoseconds since the Unix epoch.
     pub started_ns: u64,
 }
@@ -192,12 +172,10 @@ pub struct Process {
 impl Process {
     /// Starts a command that listens on `address`, with its log in `directory`.
     pub fn spawn(command: &mut Command, directory: &Path, address: &str) -> Result<Process> {
-        let path = directory.join("server.log");
-        let log = File::create(&path)?;
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        let started_ns = now_ns();
-        let child = command.spawn().context("cannot start the server")?;
-        Ok(Process { child, bootstrap: address.to_owned(), log: path, started_ns })
+        let child = ChildProcess::spawn_logged(command, &directory.join(LOG_FILE))?;
+        let started_ns = child.started_at.duration_since(UNIX_EPOCH)?.as_nanos().try_into()?;
+        let data = directory.join("data");
+        Ok(Process { child, bootstrap: address.to_owned(), data, started_ns })
     }
 
     pub fn bootstrap(&self) -> &str {
@@ -237,7 +215,7 @@ impl Process {
 
     /// Returns the last lines of the server's log.
     pub fn log(&self) -> String {
-        last_lines(&self.log, LOG_LINES)
+        self.child.tail()
     }
 
     /// Returns the number of open file descriptors.
@@ -274,7 +252,7 @@ impl Process {
     fn files(&self, topic: &str) -> Result<Vec<PathBuf>> {
         let prefix = format!("{topic}-");
         let mut files = Vec::new();
-        for directory in fs::read_dir(self.log.with_file_name("data"))? {
+        for directory in fs::read_dir(&self.data)? {
             let directory = directory?;
             if directory.file_name().to_string_lossy().starts_with(&prefix) {
                 for file in fs::read_dir(directory.path())? {
@@ -291,38 +269,36 @@ impl Process {
         metric.with_context(|| format!("the server exited:\n{}", self.log()))
     }
 
-    /// Sends the named signal to the server.
-    pub fn signal(&self, name: &str) -> Result<()> {
-        let process = self.child.id().to_string();
-        let sent = Command::new("kill").args(["-s", name, &process]).status()?;
-        ensure!(sent.success(), "cannot send {name} to the server");
-        Ok(())
+    /// Polls until `check` returns a value, and fails if the server exits first.
+    pub fn poll<T>(
+        &self,
+        what: &str,
+        timeout: Duration,
+        interval: Duration,
+        mut check: impl FnMut() -> Result<Option<T>>,
+    ) -> Result<T> {
+        let outcome = wait::poll(what, timeout, interval, || {
+            let value = check()?;
+            if value.is_none() {
+                usage::resident_mb(self.child.id()).context("the server exited")?;
+            }
+            Ok(value)
+        });
+        outcome.with_context(|| self.log())
+    }
+
+    pub fn signal(&self, signal: Signal) -> Result<()> {
+        self.child.signal(signal)
     }
 
     /// Sends SIGTERM and waits for the server to exit.
     pub fn stop(mut self) -> Result<()> {
-        self.signal("TERM")?;
-        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
-        while self.child.try_wait()?.is_none() {
-            ensure!(Instant::now() < deadline, "the server did not shut down:\n{}", self.log());
-            thread::sleep(Duration::from_millis(10));
-        }
-        Ok(())
+        self.child.stop_with(Signal::TERM, PROCESS_TIMEOUT)
     }
 
     /// Kills the server with SIGKILL. Unlike in a power failure, the page cache survives.
-    pub fn kill(mut self) -> Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
-        Ok(())
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+    pub fn kill(mut self) {
+        self.child.kill();
     }
 }
 
@@ -357,18 +333,6 @@ impl ServerPair {
 fn ottla_settings(directory: &Path, port: u16) -> String {
     let data = directory.join("data");
     format!("listeners=PLAINTEXT://127.0.0.1:{port}\nlog.dirs={}\n", data.display())
-}
-
-/// Formats the log directory with the server's own storage tool.
-fn format_storage(mut tool: Command, properties: &Path) -> Result<()> {
-    tool.args(["format", "--cluster-id", CLUSTER_ID, "--config"]);
-    let output = tool.arg(properties).output().with_context(|| format!("cannot start {tool:?}"))?;
-    ensure!(
-        output.status.success(),
-        "cannot format the log directory: {}",
-        String::from_utf8_lossy(&output.stderr)
-    );
-    Ok(())
 }
 
 /// Returns the time in nanoseconds since the Unix epoch.

@@ -5,11 +5,11 @@ use super::streams::{Application, Testbed, output};
 use super::suite::{Metrics, Suite, metric_value};
 use super::usage::cpu_seconds;
 use anyhow::Result;
+use harness::address::free_port;
 use std::fmt;
 use std::fs;
 use std::net::TcpStream;
 use std::process::Command;
-use tooling::free_port;
 
 const KEYS: u64 = 100_000;
 /// Size of an input record: the key and a 100-byte value.
@@ -118,7 +118,7 @@ fn serve(
     values: &str,
     statements: &str,
 ) -> Result<(Application, String)> {
-    let address = format!("127.0.0.1:{}", free_port()?);
+    let address = format!("127.0.0.1:{}", free_port());
     let file = |kind: &str| suite.tools.directory.join(format!("{id}.{kind}"));
     let sources = SOURCES.replace("$values", values);
     fs::write(file("sql"), format!("{sources}{statements}\n"))?;

@@ -6,9 +6,10 @@ use super::produce::{LoadSettings, delete_topic, run_load, select_metrics};
 use super::server::{Process, ServerDirectory, Side};
 use super::suite::{Suite, number, wait_until};
 use anyhow::{Context, Result};
+use harness::address::free_port;
+use harness::minio;
 use std::fs;
 use std::process::Command;
-use tooling::{free_port, minio};
 
 const SEGMENTS: &str = "segment.bytes=67108864";
 /// Settings for a topic that moves all of its records to object storage.
@@ -27,7 +28,7 @@ struct Testbed {
 
 impl Testbed {
     fn start(suite: &Suite) -> Result<Testbed> {
-        let port = free_port()?;
+        let port = free_port();
         let directory = suite.tools.directory.join(format!("minio-{port}"));
         fs::create_dir_all(&directory)?;
         let mut command = Command::new("env");

@@ -5,11 +5,12 @@ use super::suite::{Metrics, Suite, wait_until};
 use super::tools::Tools;
 use super::usage::{cpu_seconds, peak_mb};
 use anyhow::{Context, Result, ensure};
+use harness::child::{ChildProcess, Signal};
+use harness::wait::poll;
 use std::cell::{Cell, RefCell};
-use std::fs::{self, File};
+use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::thread;
+use std::process::Command;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 const PARTITIONS: &str = "4";
@@ -149,7 +150,7 @@ impl Testbed {
         fs::remove_dir_all(self.state(&id))?;
         let started_at = Instant::now();
         let mut running = Application::start(self, side, "restore", &id)?;
-        running.wait(|running| Ok(running.log()?.lines().any(|line| line == "RUNNING")))?;
+        running.wait(|running| Ok(running.child.output().lines().any(|line| line == "RUNNING")))?;
         let seconds = started_at.elapsed().as_secs_f64();
         let cpu = cpu_seconds(running.child.id())?;
         let metrics = vec![
@@ -204,8 +205,7 @@ pub(super) struct Application {
     id: String,
     /// Its consumer group.
     group: String,
-    pub(super) child: Child,
-    log: PathBuf,
+    pub(super) child: ChildProcess,
 }
 
 impl Application {
@@ -231,14 +231,8 @@ impl Application {
     /// Starts a command as the application `id`.
     pub(super) fn spawn(testbed: &Testbed, mut command: Command, id: &str) -> Result<Application> {
         let log = testbed.directory.join("instance.log");
-        let file = File::create(&log)?;
-        let child = command
-            .stdin(Stdio::null())
-            .stdout(file.try_clone()?)
-            .stderr(file)
-            .spawn()
-            .with_context(|| format!("cannot start {command:?}"))?;
-        Ok(Application { id: id.to_owned(), group: id.to_owned(), child, log })
+        let child = ChildProcess::spawn_logged(&mut command, &log)?;
+        Ok(Application { id: id.to_owned(), group: id.to_owned(), child })
     }
 
     /// Waits for a consumer group whose name starts with `prefix`, and tracks that group.
@@ -271,32 +265,18 @@ impl Application {
     }
 
     pub(super) fn wait(&mut self, condition: impl Fn(&Application) -> Result<bool>) -> Result<()> {
-        let deadline = Instant::now() + TIMEOUT;
-        while !condition(self)? {
-            let runs = self.child.try_wait()?.is_none();
-            ensure!(runs && Instant::now() < deadline, "{} has stopped:\n{}", self.id, self.log()?);
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
-    }
-
-    fn log(&self) -> Result<String> {
-        Ok(fs::read_to_string(&self.log)?)
+        let outcome = poll("the application", TIMEOUT, POLL_INTERVAL, || {
+            if condition(self)? {
+                return Ok(Some(()));
+            }
+            ensure!(self.child.exit_status().is_none(), "the application exited");
+            Ok(None)
+        });
+        outcome.with_context(|| format!("{} has stopped:\n{}", self.id, self.child.output()))
     }
 
     pub(super) fn stop(mut self) -> Result<()> {
-        let status = Command::new("kill").arg(self.child.id().to_string()).status()?;
-        ensure!(status.success(), "cannot stop {}", self.id);
-        self.child.wait()?;
-        Ok(())
-    }
-}
-
-impl Drop for Application {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.stop_with(Signal::TERM, TIMEOUT)
     }
 }
 

@@ -4,12 +4,12 @@ use super::results::{Measurement, Results};
 use super::server::{ServerPair, Side};
 use super::tools::Tools;
 use super::{Options, Workload, report, usage};
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use harness::wait::poll;
 use serde_json::Value;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
-use std::thread;
 use std::time::{Duration, Instant};
 
 /// The machine is idle if fewer than `IDLE_CORES` are busy on average during `IDLE_PERIOD`.
@@ -190,12 +190,7 @@ impl Suite {
 
 /// Polls until `condition` holds. `what` describes the condition in the timeout error.
 pub fn wait_until(what: &str, condition: impl Fn() -> Result<bool>) -> Result<()> {
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while !condition()? {
-        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        thread::sleep(POLL_INTERVAL);
-    }
-    Ok(())
+    poll(what, WAIT_TIMEOUT, POLL_INTERVAL, || Ok(condition()?.then_some(())))
 }
 
 /// Returns the named metric, or NaN if it is missing.

@@ -126,10 +126,10 @@ impl Tools {
     }
 
     /// Starts `ottla-load`.
-    pub fn spawn_load(&self, arguments: &[&str]) -> Result<ChildProcess> {
+    pub fn spawn_load(&self, arguments: &[&str]) -> Result<RunningTool> {
         let mut command = Command::new(self.directory.join(LOAD));
         command.args(arguments);
-        ChildProcess::spawn(command)
+        RunningTool::spawn(command)
     }
 
     /// Runs `ottla-load` and returns its report.
@@ -141,17 +141,17 @@ impl Tools {
     pub fn load_with(&self, arguments: &[&str], variables: &[(&str, String)]) -> Result<Value> {
         let mut command = Command::new(self.directory.join(LOAD));
         command.args(arguments).envs(variables.iter().cloned());
-        ChildProcess::spawn(command)?.report()
+        RunningTool::spawn(command)?.report()
     }
 
     /// Starts the group members, using Kafka's own consumers.
-    pub fn spawn_members(&self, arguments: &[&str]) -> Result<ChildProcess> {
+    pub fn spawn_members(&self, arguments: &[&str]) -> Result<RunningTool> {
         let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         let classpath = clients.compiled(&[self.root.join("bench/members")])?;
         let mut command = Command::new("java");
         command.args(["-Xmx1g", "-Dorg.slf4j.simpleLogger.defaultLogLevel=off", "-cp"]);
         command.arg(classpath).arg("Members").args(arguments);
-        ChildProcess::spawn(command)
+        RunningTool::spawn(command)
     }
 
     /// Builds the `ottla-streams` program. Returns its path and the class path of its Kafka Streams
@@ -169,11 +169,11 @@ impl Tools {
     }
 
     /// Starts one of Kafka's tools.
-    pub fn spawn_kafka_tool(&self, class: &str, arguments: &[&str]) -> Result<ChildProcess> {
+    pub fn spawn_kafka_tool(&self, class: &str, arguments: &[&str]) -> Result<RunningTool> {
         let mut command = Command::new("java");
         command.args(["-Xmx512M", "-Dorg.slf4j.simpleLogger.defaultLogLevel=error", "-cp"]);
         command.arg(&self.jars).arg(class).args(arguments);
-        ChildProcess::spawn(command)
+        RunningTool::spawn(command)
     }
 }
 
@@ -200,13 +200,13 @@ impl Drop for Tools {
 }
 
 /// A running tool, which is killed on drop.
-pub struct ChildProcess {
+pub struct RunningTool {
     child: Option<Child>,
     command_line: String,
 }
 
-impl ChildProcess {
-    fn spawn(mut command: Command) -> Result<ChildProcess> {
+impl RunningTool {
+    fn spawn(mut command: Command) -> Result<RunningTool> {
         let command_line = format!("{command:?}");
         let child = command
             .stdin(Stdio::piped())
@@ -214,7 +214,7 @@ impl ChildProcess {
             .stderr(Stdio::piped())
             .spawn()
             .with_context(|| format!("cannot start {command_line}"))?;
-        Ok(ChildProcess { child: Some(child), command_line })
+        Ok(RunningTool { child: Some(child), command_line })
     }
 
     /// Closes the tool's standard input, waits for it to exit and returns its standard output.
@@ -235,7 +235,7 @@ impl ChildProcess {
     }
 }
 
-impl Drop for ChildProcess {
+impl Drop for RunningTool {
     fn drop(&mut self) {
         if let Some(child) = &mut self.child {
             // Both calls fail only if the process has already exited.

@@ -1,16 +1,17 @@
 //! Runs a node as a separate process.
 
-use std::fs::{self, File};
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::fs;
+use std::net::{SocketAddr, SocketAddrV4};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::atomic::{AtomicU8, Ordering};
+use std::process::{Command, ExitStatus};
 use std::time::Duration;
 
-use rustix::process::{Pid, Signal, kill_process};
+use rustix::process::Signal;
 use tempfile::TempDir;
 
-use crate::logs;
+pub use crate::address::unique_host;
+use crate::child::{ChildProcess, READY};
+use crate::launch::CONFIG_FILE;
 use crate::wait::{until, until_true};
 
 /// A node's startup options. The data, host and port stay the same across restarts.
@@ -19,6 +20,8 @@ pub struct Setup {
     /// Data directory.
     pub data: PathBuf,
     settings: Vec<(String, String)>,
+    has_test_defaults: bool,
+    environment: Vec<(&'static str, String)>,
     file: Option<PathBuf>,
     shell: Option<String>,
     /// The binary to run, which defaults to the program under test.
@@ -28,8 +31,7 @@ pub struct Setup {
 
 /// A running node; killed when dropped.
 pub struct Node {
-    child: Child,
-    output: PathBuf,
+    child: ChildProcess,
     pub address: SocketAddr,
 }
 
@@ -38,15 +40,6 @@ pub struct ProcessExit {
     pub status: ExitStatus,
     /// The process's output, including its log.
     pub output: String,
-}
-
-static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
-
-/// Returns a loopback address that is unique across tests and test runs, so that no other process
-/// takes a port while a node is down.
-pub fn unique_host() -> Ipv4Addr {
-    let [_, _, high, low] = std::process::id().to_be_bytes();
-    Ipv4Addr::new(127, high.max(1), low, NEXT_HOST.fetch_add(1, Ordering::Relaxed))
 }
 
 /// Returns the durability for this run: `OTTLA_TEST_DURABILITY`, or the default.
@@ -77,12 +70,22 @@ impl Setup {
         Setup::at(SocketAddrV4::new(unique_host(), 9092))
     }
 
-    /// Like [`Setup::new`], for a node that shares a host from [`unique_host`] with other nodes.
+    /// Like [`Setup::new`], for a node that shares its host with other nodes.
     pub fn at(address: SocketAddrV4) -> Setup {
         let directory = tempfile::tempdir().expect("temp dir is created");
         let data = directory.path().join("data");
         let program = program();
-        Setup { directory, data, settings: Vec::new(), file: None, shell: None, program, address }
+        Setup {
+            directory,
+            data,
+            settings: Vec::new(),
+            has_test_defaults: true,
+            environment: Vec::new(),
+            file: None,
+            shell: None,
+            program,
+            address,
+        }
     }
 
     /// Adds a setting.
@@ -103,9 +106,21 @@ impl Setup {
 
     /// Gives the node a configuration file with this content.
     pub fn file(mut self, text: &str) -> Setup {
-        let path = self.directory.path().join("server.properties");
+        let path = self.directory.path().join(CONFIG_FILE);
         fs::write(&path, text).expect("the directory is writable");
         self.file = Some(path);
+        self.without_test_defaults()
+    }
+
+    /// Passes only the test's settings to the node, which must include its listeners and directories.
+    pub fn without_test_defaults(mut self) -> Setup {
+        self.has_test_defaults = false;
+        self
+    }
+
+    /// Sets an environment variable.
+    pub fn env(mut self, name: &'static str, value: &str) -> Setup {
+        self.environment.push((name, value.to_owned()));
         self
     }
 
@@ -133,12 +148,9 @@ impl Setup {
     #[track_caller]
     pub fn start(&self) -> Node {
         let mut node = self.spawn();
-        let output = node.output.clone();
-        until("the node serves", || {
-            if let Some(status) = node.exit_status() {
-                panic!("the node exited with {status}:\n{}", node.output());
-            }
-            fs::read_to_string(&output).ok()?.contains("  stop with ").then_some(())
+        until_true("the node serves", || {
+            node.child.check_running().expect("the node starts");
+            node.output().contains(READY)
         });
         node
     }
@@ -157,6 +169,7 @@ impl Setup {
         let mut command = Command::new("sh");
         let script = format!("{}\nexec \"$@\"", self.shell.as_deref().unwrap_or_default());
         command.args(["-c", &script, "sh"]).arg(&self.program);
+        command.envs(self.environment.iter().cloned());
         command
     }
 
@@ -169,29 +182,24 @@ impl Setup {
             ("listeners", format!("PLAINTEXT://{}", self.address)),
             ("log.dirs", self.data.display().to_string()),
             ("offsets.topic.num.partitions", "3".to_owned()),
+            ("ottla.durability", durability()),
         ];
-        let own: Vec<_> = own.into_iter().chain([("ottla.durability", durability())]).collect();
         let is_set = |key: &str| self.settings.iter().any(|(name, _)| name == key);
-        for (key, value) in own.iter().filter(|(key, _)| !is_set(key) && self.file.is_none()) {
+        for (key, value) in own.iter().filter(|(key, _)| !is_set(key) && self.has_test_defaults) {
             command.arg("--override").arg(format!("{key}={value}"));
         }
         for (key, value) in &self.settings {
             command.arg("--override").arg(format!("{key}={value}"));
         }
         let output = self.directory.path().join("output");
-        let file = File::create(&output).expect("the directory is writable");
         command.current_dir(self.directory.path());
-        command.stdin(Stdio::null()).stdout(file.try_clone().expect("a descriptor")).stderr(file);
-        let child = command.spawn().expect("sh can be started");
-        Node { child, output, address: self.address.into() }
+        let mut child = ChildProcess::spawn_logged(&mut command, &output).expect("sh starts");
+        child.name = format!("node-{}-{}", self.address.ip(), self.address.port());
+        Node { child, address: self.address.into() }
     }
 }
 
 impl Node {
-    fn pid(&self) -> Pid {
-        Pid::from_child(&self.child)
-    }
-
     /// Returns the process ID.
     pub fn id(&self) -> u32 {
         self.child.id()
@@ -199,13 +207,12 @@ impl Node {
 
     /// Kills the process with SIGKILL to simulate a crash.
     pub fn kill(mut self) {
-        self.child.kill().expect("killing the child process succeeds");
-        self.child.wait().expect("waiting for the child process succeeds");
+        self.child.kill();
     }
 
     /// Sends a signal to the process.
     pub fn signal(&self, signal: Signal) {
-        kill_process(self.pid(), signal).expect("signaling the child process succeeds");
+        self.child.signal(signal).expect("the node is running");
     }
 
     /// Sends SIGTERM without waiting; see [`Node::wait`].
@@ -215,7 +222,7 @@ impl Node {
 
     /// Returns the exit status if the process has exited.
     pub fn exit_status(&mut self) -> Option<ExitStatus> {
-        self.child.try_wait().expect("waiting for the child process succeeds")
+        self.child.exit_status()
     }
 
     /// Waits until the process has exited.
@@ -236,7 +243,7 @@ impl Node {
 
     /// Returns the output so far.
     pub fn output(&self) -> String {
-        fs::read_to_string(&self.output).unwrap_or_default()
+        self.child.output()
     }
 
     /// Waits until the node has printed `text`.
@@ -286,19 +293,5 @@ impl Node {
     /// in as more code runs.
     pub fn written_memory(&self) -> u64 {
         self.status_kilobytes("RssAnon") * 1024
-    }
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        logs::keep(&format!("node-{}", self.address.ip()), &self.output);
-        if std::thread::panicking() {
-            let output = self.output();
-            let lines: Vec<&str> = output.lines().collect();
-            println!("the node at {} said:", self.address);
-            println!("{}", lines[lines.len().saturating_sub(40)..].join("\n"));
-        }
     }
 }

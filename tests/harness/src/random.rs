@@ -7,6 +7,7 @@ pub struct Random {
     state: u64,
 }
 
+#[cfg(feature = "full")]
 impl Default for Random {
     fn default() -> Random {
         Random::new()
@@ -16,6 +17,7 @@ impl Default for Random {
 impl Random {
     /// Creates a generator from `OTTLA_TEST_SEED` or the fixed default. The seed is printed, so a
     /// failing test shows it.
+    #[cfg(feature = "full")]
     pub fn new() -> Random {
         let seed = ottla_sim::seed();
         println!("repeat with OTTLA_TEST_SEED={seed}");

@@ -14,7 +14,7 @@ use crate::service::request;
 pub struct TestCluster {
     pub process: Process,
     /// The line that the cluster printed when it was ready.
-    addresses: Value,
+    pub addresses: Value,
     directory: TempDir,
 }
 

@@ -5,7 +5,7 @@ use std::fs;
 
 use super::fixture::{DISKLESS, PRODUCE_VERSION, SETTINGS, TOPIC, stray_record};
 use super::writer::Writer;
-use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
 use crate::harness::tools::Tools;

@@ -5,7 +5,6 @@ mod seeds;
 use std::fs;
 use std::net::SocketAddr;
 use std::path::Path;
-use std::time::Instant;
 
 use ottla_wire::messages::describe_quorum_request::{PartitionData, TopicData};
 use ottla_wire::messages::describe_quorum_response::PartitionData as QuorumDescription;
@@ -16,7 +15,7 @@ use rustix::process::Signal;
 
 use crate::harness::client::Client;
 use crate::harness::node::{Node, Setup};
-use crate::harness::wait::{WAIT_TIMEOUT, until};
+use crate::harness::wait::{WAIT_TIMEOUT, retry, until};
 
 /// A running cluster. Node IDs start at 1.
 pub struct Cluster {
@@ -136,10 +135,10 @@ impl Cluster {
     /// timeout.
     #[track_caller]
     pub fn retry_tool(&self, id: i32, subcommand: &str, arguments: &[&str]) {
-        let started_at = Instant::now();
-        while let Err(output) = self.try_tool_at(id, subcommand, arguments) {
-            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{subcommand} {arguments:?}: {output}");
-        }
+        retry(WAIT_TIMEOUT, || {
+            self.try_tool_at(id, subcommand, arguments)
+                .map_err(|output| format!("{subcommand} {arguments:?}: {output}"))
+        });
     }
 
     /// Runs a tool and returns its output.

@@ -12,4 +12,6 @@ pub mod separate_roles;
 pub mod suspended_thread;
 pub mod tools;
 
-pub use harness::{node, process, random, service, wait};
+pub use harness::{
+    address, bucket, child, node, process, random, server, service, test_cluster, wait,
+};

@@ -124,7 +124,7 @@ impl Shared {
             {
                 client = None;
             }
-            thread::park_timeout(POLL_INTERVAL);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
@@ -161,12 +161,12 @@ impl Shared {
             match written {
                 Some(Ok(Ok(_))) => {
                     self.acknowledged.lock().expect("no thread panicked").push(Instant::now());
-                    thread::park_timeout(SEND_INTERVAL);
+                    thread::sleep(SEND_INTERVAL);
                 }
-                Some(Ok(Err(_))) => thread::park_timeout(RETRY),
+                Some(Ok(Err(_))) => thread::sleep(RETRY),
                 Some(Err(_)) | None => {
                     client = None;
-                    thread::park_timeout(RETRY);
+                    thread::sleep(RETRY);
                 }
             }
         }

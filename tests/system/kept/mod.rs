@@ -21,18 +21,15 @@ pub mod shop;
 mod statements;
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use crate::harness::differences::Differences;
+use crate::harness::wait::{WAIT_TIMEOUT, within};
 use shop::Shop;
 
 /// Returns the directory with the stored state.
 fn golden() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../../tests/golden/state")
 }
-
-/// Timeout for the final results. All remaining mismatches are then reported together.
-const SETTLED: Duration = Duration::from_secs(15);
 
 #[test]
 fn state_from_the_last_release_resumes() {
@@ -47,10 +44,8 @@ pub fn check_resumes(mut shop: Shop, inventory: &str) {
     let expected: Vec<&str> = inventory.lines().collect();
     differences.compare("ids and names after the start", &inventory::collect(&shop), &expected);
     shop.sell_more();
-    let started_at = Instant::now();
-    while !shop.differences().0.is_empty() && started_at.elapsed() < SETTLED {
-        std::thread::park_timeout(Duration::from_millis(50));
-    }
+    // After a timeout, all remaining mismatches are reported together below.
+    let _ = within(WAIT_TIMEOUT, || shop.differences().0.is_empty().then_some(()).ok_or(()));
     differences.compare("ids and names after more work", &inventory::collect(&shop), &expected);
     let rows = shop.sql.run_until_ok("SELECT total FROM sums WHERE customer = 'ann';");
     differences.compare("a pull query", &[rows], &["TOTAL\n22\n"]);

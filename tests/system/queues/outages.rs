@@ -1,6 +1,6 @@
 //! Dead-letter records and their redrive while the only replica of a required topic is down.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_client::{AcknowledgeType, ProducerRecord, ShareConsumer};
 
@@ -45,8 +45,7 @@ async fn dead_letter_is_written_after_an_outage_of_its_topic() {
     let mut cluster = cluster_with(DEAD_LETTERS).await;
     cluster.stop(3);
     let _member = reject_the_job(&cluster).await;
-    let started_at = Instant::now();
-    until_true("the outage is over", || started_at.elapsed() >= OUTAGE);
+    std::thread::sleep(OUTAGE);
     cluster.restart(3);
     until_true("a dead-letter record", || cluster.client(3).end_offset(DEAD_LETTERS) > 0);
 }

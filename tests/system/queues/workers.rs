@@ -1,6 +1,6 @@
 //! A worker that needs most of the lock duration for each job, with jobs on several brokers.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_client::{AcknowledgeType, ProducerRecord};
 
@@ -8,7 +8,7 @@ use super::single::{EARLIEST, commit};
 use super::{GROUP, SETTINGS, TOPIC, member};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::records::{self, at};
-use crate::harness::wait::{WAIT_TIMEOUT, until_true};
+use crate::harness::wait::WAIT_TIMEOUT;
 
 const LOCK: Duration = Duration::from_secs(8);
 const WORK: Duration = Duration::from_millis(4_500);
@@ -26,8 +26,7 @@ async fn records_that_wait_in_the_consumer_keep_their_locks() {
     for _ in 0..3 {
         let records = member.poll(WAIT_TIMEOUT).await.expect("the poll succeeds");
         assert_eq!(records.iter().map(|record| record.delivery_count).collect::<Vec<_>>(), [1]);
-        let started_at = Instant::now();
-        until_true("the job is done", || started_at.elapsed() >= WORK);
+        std::thread::sleep(WORK);
         commit(&mut member, &records, AcknowledgeType::Accept).await;
     }
 }

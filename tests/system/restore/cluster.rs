@@ -8,7 +8,7 @@ use super::fixture::{
     DISKLESS, FREQUENT_SNAPSHOTS, append, assert_contains_all, commit, committed, run, store, tool,
     url, values, wait_until_uploaded,
 };
-use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
 use crate::harness::node::Setup;

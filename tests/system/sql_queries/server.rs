@@ -27,8 +27,6 @@ pub const START_MS: i64 = 1_600_002_000_000;
 pub const SQL_PORT: u16 = 8088;
 const REGISTRY_PORT: u16 = 8081;
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
-/// Maximum time to wait for the next result row.
-const ROW_TIMEOUT: Duration = Duration::from_secs(20);
 
 const SETTINGS: &str = "\
 ksql.streams.state.dir=state
@@ -349,9 +347,9 @@ impl ResultStream {
                 let line = self.buffer.drain(..=end).collect();
                 return String::from_utf8(line).map(Some).map_err(text);
             }
-            let bytes = tokio::time::timeout(ROW_TIMEOUT, self.body.next())
+            let bytes = tokio::time::timeout(WAIT_TIMEOUT, self.body.next())
                 .await
-                .map_err(|_| format!("no further row in {ROW_TIMEOUT:?}"))?;
+                .map_err(|_| format!("no further row in {WAIT_TIMEOUT:?}"))?;
             match bytes.map_err(text)? {
                 Some(bytes) => self.buffer.extend_from_slice(&bytes),
                 None => return Ok(None),

@@ -40,14 +40,14 @@ fn new_producer_id(cluster: &TestCluster) -> i64 {
 #[test]
 fn cluster_is_usable_when_the_line_is_printed() {
     let cluster = TestCluster::start("--nodes 3 --topic a --topic b:4 --override num.partitions=7");
-    let mut keys: Vec<_> = cluster.line.as_object().expect("an object").keys().collect();
+    let mut keys: Vec<_> = cluster.0.addresses.as_object().expect("an object").keys().collect();
     keys.sort();
     assert_eq!(keys, ["bootstrap_servers", "cluster_id", "control"]);
     assert_eq!(user_topics(&cluster), [("a".to_owned(), 1), ("b".to_owned(), 4)]);
     for node in 1..=3 {
         let metadata = cluster.metadata(node);
         assert_eq!(metadata.brokers.len(), 3);
-        assert_eq!(metadata.cluster_id.as_deref(), cluster.line["cluster_id"].as_str());
+        assert_eq!(metadata.cluster_id.as_deref(), cluster.0.addresses["cluster_id"].as_str());
         for key_type in [0, 1] {
             let request =
                 FindCoordinatorRequest { key: "k".into(), key_type, ..Default::default() };
@@ -67,17 +67,19 @@ fn cluster_is_usable_when_the_line_is_printed() {
 #[test]
 fn closed_input_and_signals_end_the_cluster_and_remove_its_data() {
     for signal in [None, Some(Signal::TERM), Some(Signal::INT)] {
-        let mut cluster = TestCluster::start("--topic a");
-        assert!(!is_empty(cluster.directory.path()));
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut child = command("--topic a", directory.path()).spawn().expect("the command starts");
+        read_line(&mut child);
+        assert!(!is_empty(directory.path()));
         match signal {
-            Some(signal) => kill_process(Pid::from_child(&cluster.child), signal).expect("sent"),
-            None => drop(cluster.child.stdin.take()),
+            Some(signal) => kill_process(Pid::from_child(&child), signal).expect("sent"),
+            None => drop(child.stdin.take()),
         }
-        let status = until("the process exits", || cluster.child.try_wait().expect("a status"));
+        let status = until("the process exits", || child.try_wait().expect("a status"));
         assert!(status.success(), "{signal:?}: {status}");
-        assert!(is_empty(cluster.directory.path()), "{signal:?}");
+        assert!(is_empty(directory.path()), "{signal:?}");
         let mut rest = String::new();
-        cluster.child.stdout.take().expect("a pipe").read_to_string(&mut rest).expect("text");
+        child.stdout.take().expect("a pipe").read_to_string(&mut rest).expect("text");
         assert_eq!(rest, "");
     }
 }
@@ -167,7 +169,10 @@ fn reset_empties_the_cluster_and_keeps_its_addresses() {
     cluster.post("/reset");
 
     assert_eq!(user_topics(&cluster), []);
-    assert_eq!(cluster.metadata(2).cluster_id.as_deref(), cluster.line["cluster_id"].as_str());
+    assert_eq!(
+        cluster.metadata(2).cluster_id.as_deref(),
+        cluster.0.addresses["cluster_id"].as_str()
+    );
     assert_eq!(cluster.request("control", "GET", &fault, "").0, 404);
     assert_eq!(cluster.request("schema_registry", "GET", "/subjects", ""), (200, json!([])));
     assert_eq!(statement("SHOW QUERIES;").1[0]["queries"], json!([]));
@@ -188,7 +193,7 @@ fn producer_ids_are_not_reused_after_a_reset() {
 fn resets_and_kills_release_threads_and_descriptors() {
     let cluster = TestCluster::start("--nodes 2");
     let count = |name: &str| {
-        std::fs::read_dir(format!("/proc/{}/{name}", cluster.child.id()))
+        std::fs::read_dir(format!("/proc/{}/{name}", cluster.0.process.child().id()))
             .expect("a process")
             .count()
     };

@@ -19,31 +19,22 @@ use ottla_wire::Uuid;
 use ottla_wire::messages::metadata_response::{MetadataResponsePartition, MetadataResponseTopic};
 use ottla_wire::messages::{MetadataRequest, MetadataResponse};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 
 use crate::harness::client::Client;
 use crate::harness::node::program;
 use crate::harness::service::request;
+use crate::harness::test_cluster;
 
-/// A running `ottla test-cluster`.
-struct TestCluster {
-    child: Child,
-    /// The line that the command printed.
-    line: Value,
-    /// The command's `TMPDIR`.
-    directory: TempDir,
-}
+/// A running `ottla test-cluster`, with helpers for JSON and Kafka requests.
+struct TestCluster(test_cluster::TestCluster);
 
 impl TestCluster {
     fn start(arguments: &str) -> Self {
-        let directory = tempfile::tempdir().expect("a temporary directory");
-        let mut child = command(arguments, directory.path()).spawn().expect("the command starts");
-        let line = read_line(&mut child);
-        Self { child, line, directory }
+        Self(test_cluster::TestCluster::start(&arguments.split_whitespace().collect::<Vec<_>>()))
     }
 
     fn address(&self, node: i32) -> SocketAddr {
-        let mut servers = self.line["bootstrap_servers"].as_str().expect("a string").split(',');
+        let mut servers = self.0.bootstrap_servers().split(',');
         servers.nth(node as usize - 1).expect("the node exists").parse().expect("an address")
     }
 
@@ -59,8 +50,7 @@ impl TestCluster {
     }
 
     fn http_address(&self, key: &str) -> SocketAddrV4 {
-        let url = self.line[key].as_str().expect("a URL");
-        url.trim_start_matches("http://").parse().expect("an address")
+        self.0.http_address(key)
     }
 
     /// Sends a control request that must succeed.
@@ -103,13 +93,6 @@ impl TestCluster {
     /// Returns a topic's first partition as `node` describes it.
     fn partition(&self, node: i32, topic: &str) -> MetadataResponsePartition {
         self.topic(node, topic).partitions.remove(0)
-    }
-}
-
-impl Drop for TestCluster {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

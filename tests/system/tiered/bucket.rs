@@ -5,7 +5,7 @@ use ottla_object_store::list_all;
 use super::fixture::{
     EARLIEST_LOCAL, TIERED, TOPIC, node_with, offset_at, read, wait_until_offloaded, write,
 };
-use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::bucket::{Bucket, KEY_ID, NAME, SECRET};
 use crate::harness::client::Client;
 use crate::harness::tools::Tools;
 use crate::harness::wait::{until, until_true};

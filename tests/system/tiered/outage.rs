@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
@@ -14,7 +14,8 @@ use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use tooling::{Clients, cache_directory};
 
 use super::fixture::{QUICK, TOPIC, VALUE_BYTES, files, log_directory, value};
-use crate::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::bucket::{Bucket, KEY_ID, NAME, SECRET};
+use crate::harness::child::ChildProcess;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::records;
@@ -179,7 +180,7 @@ impl Writer {
 /// A consumer that prints a line for each record. It advances only as fast as its output is read.
 struct Reader {
     name: &'static str,
-    process: Child,
+    process: ChildProcess,
     errors: std::path::PathBuf,
     allowed: Arc<AtomicI64>,
     read: Arc<AtomicI64>,
@@ -227,8 +228,8 @@ impl Reader {
         let errors = directory.join(name);
         command.stdin(Stdio::null()).stdout(Stdio::piped());
         command.stderr(File::create(&errors).expect("the directory is writable"));
-        let mut process = command.spawn().unwrap_or_else(|error| panic!("{name}: {error}"));
-        let lines = BufReader::new(process.stdout.take().expect("stdio is piped")).lines();
+        let mut process = ChildProcess::spawn_unlogged(&mut command).expect("the reader starts");
+        let lines = BufReader::new(process.take_stdout()).lines();
         let allowed = Arc::new(AtomicI64::new(0));
         let read = Arc::new(AtomicI64::new(0));
         let limit = Arc::clone(&allowed);
@@ -236,7 +237,7 @@ impl Reader {
         let thread = thread::spawn(move || {
             for (offset, line) in (0..).zip(lines.map_while(Result::ok)) {
                 while offset >= limit.load(SeqCst) {
-                    thread::park_timeout(SEND_INTERVAL);
+                    thread::sleep(SEND_INTERVAL);
                 }
                 assert!(line == value(offset), "{name} read {line:.200} at offset {offset}");
                 count.store(offset + 1, SeqCst);
@@ -260,8 +261,7 @@ impl Reader {
 
 impl Drop for Reader {
     fn drop(&mut self) {
-        let _ = self.process.kill();
-        let _ = self.process.wait();
+        self.process.kill();
         if thread::panicking() {
             let output = fs::read_to_string(&self.errors).unwrap_or_default();
             let last: Vec<&str> = output.lines().rev().take(20).collect();

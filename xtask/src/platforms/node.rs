@@ -4,11 +4,12 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use harness::address::free_port;
+use harness::child::ChildProcess;
+use harness::launch::{CONFIG_FILE, spawn_ottla};
 use tempfile::TempDir;
-use tooling::free_port;
 
 use crate::cross::Runner;
-use crate::node_process::{CONFIG_FILE, NodeProcess};
 
 pub struct Node<'a> {
     /// The value for `--bootstrap-server`.
@@ -16,7 +17,7 @@ pub struct Node<'a> {
     runner: &'a Runner,
     binary: PathBuf,
     /// Declared before the directory, so that the process is killed before its files are deleted.
-    process: Option<NodeProcess>,
+    process: Option<ChildProcess>,
     directory: TempDir,
 }
 
@@ -24,7 +25,7 @@ impl<'a> Node<'a> {
     /// Starts a node and waits until it is ready.
     pub fn start(runner: &'a Runner, binary: &Path) -> Result<Node<'a>> {
         let directory = tempfile::tempdir()?;
-        let address = format!("127.0.0.1:{}", free_port()?);
+        let address = format!("127.0.0.1:{}", free_port());
         let settings = format!(
             "process.roles=broker,controller\nnode.id=1\nlisteners=PLAINTEXT://{address}\nlog.dirs=./data\n\
              offsets.topic.replication.factor=1\ngroup.initial.rebalance.delay.ms=0\n"
@@ -39,7 +40,7 @@ impl<'a> Node<'a> {
     /// Kills the running process with SIGKILL, starts another on the same data, and waits until it is ready.
     pub fn restart(&mut self) -> Result<()> {
         self.process = None;
-        let process = NodeProcess::spawn(self.runner.command(&self.binary), self.directory.path())?;
+        let process = spawn_ottla(self.runner.command(&self.binary), self.directory.path())?;
         self.process.insert(process).wait_until_ready()
     }
 }

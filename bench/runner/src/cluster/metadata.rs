@@ -9,9 +9,9 @@ use super::{ThreeNodeCluster, settings};
 use crate::server::{Ports, Process, ServerDirectory, Side};
 use crate::suite::{Metrics, Suite, number};
 use anyhow::Result;
+use harness::launch::CLUSTER_ID;
 use std::fmt;
 use std::time::Instant;
-use tooling::{CLUSTER_ID, free_port};
 
 const TOPICS: u64 = 5;
 
@@ -74,7 +74,7 @@ fn on_disks(suite: &Suite, partitions: u64) -> Result<Metrics> {
     let created = started_at.elapsed().as_secs_f64();
     let grown = resident(&cluster)? - before;
     let started_at = Instant::now();
-    cluster.process(1)?.kill()?;
+    cluster.process(1)?.kill();
     tools.load(&["await-lost", "--bootstrap", &cluster.bootstrap(Some(1)), "--node", "2"])?;
     let lost = started_at.elapsed().as_secs_f64();
     let started_at = Instant::now();
@@ -90,7 +90,7 @@ fn on_disks(suite: &Suite, partitions: u64) -> Result<Metrics> {
 
 fn in_metadata(suite: &Suite, partitions: u64) -> Result<Metrics> {
     let tools = &suite.tools;
-    let ports = Ports { clients: free_port()?, controller: free_port()? };
+    let ports = Ports::free();
     let controller = format!("127.0.0.1:{}", ports.controller);
     let voter = format!("1@{controller}");
     let mut server_dir = ServerDirectory::formatted(tools, Side::Ottla, ports, |data| {

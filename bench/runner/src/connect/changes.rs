@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::process::Command;
-use std::thread;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
@@ -147,20 +146,9 @@ impl Testbed {
         requested: u64,
         worker: &Process,
     ) -> Result<()> {
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        loop {
-            let written = self.records(tools, topic)?;
-            if written >= requested {
-                return Ok(());
-            }
-            worker.resident_mb()?;
-            ensure!(
-                Instant::now() < deadline,
-                "only {written} of {requested} records arrived:\n{}",
-                worker.log()
-            );
-            thread::sleep(POLL_INTERVAL);
-        }
+        worker.poll(&format!("{requested} records"), WAIT_TIMEOUT, POLL_INTERVAL, || {
+            Ok((self.records(tools, topic)? >= requested).then_some(()))
+        })
     }
 
     fn records(&self, tools: &Tools, topic: &str) -> Result<u64> {

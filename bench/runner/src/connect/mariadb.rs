@@ -3,11 +3,10 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
-use tooling::free_port;
+use anyhow::{Context as _, Result};
+use harness::address::free_port;
 
 use super::WAIT_TIMEOUT;
 use crate::server::Process;
@@ -30,7 +29,7 @@ impl MariaDb {
     /// Starts an empty server and waits until it responds.
     pub fn start(tools: &Tools) -> Result<MariaDb> {
         let directory = tools.directory.join("mariadb");
-        let port = free_port()?;
+        let port = free_port();
         fs::create_dir_all(&directory)?;
         let socket = directory.join("socket");
         let program = |name: &str| {
@@ -48,12 +47,8 @@ impl MariaDb {
         server.arg("--socket").arg(&socket);
         let process = Process::spawn(&mut server, &directory, &format!("127.0.0.1:{port}"))?;
         let database = MariaDb { port, socket, process };
-        let deadline = Instant::now() + WAIT_TIMEOUT;
-        while database.run("DO 0").is_err() {
-            database.process.resident_mb()?;
-            ensure!(Instant::now() < deadline, "MariaDB did not respond");
-            thread::sleep(POLL_INTERVAL);
-        }
+        let respond = || Ok(database.run("DO 0").ok());
+        database.process.poll("MariaDB to respond", WAIT_TIMEOUT, POLL_INTERVAL, respond)?;
         Ok(database)
     }
 

@@ -5,11 +5,10 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use tooling::free_port;
+use harness::address::free_port;
 
 use super::{POLL_INTERVAL, WAIT_TIMEOUT};
 use crate::server::{Process, Side};
@@ -26,7 +25,7 @@ pub fn start(
     settings: &str,
     connectors: &[PathBuf],
 ) -> Result<Process> {
-    let address = format!("127.0.0.1:{}", free_port()?);
+    let address = format!("127.0.0.1:{}", free_port());
     let file = directory.join("worker.properties");
     let offsets = directory.join("offsets");
     let worker_settings =
@@ -45,12 +44,8 @@ pub fn start(
         }
     };
     let worker = Process::spawn(command.arg(file).args(connectors), directory, &address)?;
-    let deadline = Instant::now() + WAIT_TIMEOUT;
-    while request(&worker, "GET /health", "").is_err() {
-        worker.resident_mb()?;
-        ensure!(Instant::now() < deadline, "the worker never became healthy");
-        thread::sleep(POLL_INTERVAL);
-    }
+    let check_health = || Ok(request(&worker, "GET /health", "").ok());
+    worker.poll("a healthy worker", WAIT_TIMEOUT, POLL_INTERVAL, check_health)?;
     Ok(worker)
 }
 

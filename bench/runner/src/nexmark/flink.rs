@@ -7,15 +7,15 @@ use super::{CpuSeconds, PRODUCER_SETTINGS};
 use crate::tools::Tools;
 use crate::usage::cpu_seconds;
 use anyhow::{Context, Result, bail, ensure};
+use harness::logs;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use tooling::{Clients, cache_directory, last_lines};
+use tooling::{Clients, cache_directory};
 
-const LOG_LINES: usize = 100;
 const JVM_OPTIONS: [&str; 8] = [
     "-Xms3G",
     "-Xmx3G",
@@ -79,7 +79,7 @@ impl Flink {
                 return Ok(());
             }
         }
-        bail!("Flink exited:\n{}", last_lines(&self.log, LOG_LINES))
+        bail!("Flink exited:\n{}", logs::tail(&self.log))
     }
 
     /// Returns the JVM's CPU time without its JIT compiler threads. Each job generates new classes,
@@ -100,7 +100,7 @@ impl Flink {
         ensure!(
             compiler_ns > 0,
             "cannot find the JVM's compiler threads:\n{}",
-            last_lines(&self.log, LOG_LINES)
+            logs::tail(&self.log)
         );
         Ok(cpu_seconds(self.child.id())? - compiler_ns as f64 / 1e9)
     }

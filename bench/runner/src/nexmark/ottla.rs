@@ -6,12 +6,12 @@ use super::{CpuSeconds, PRODUCER_SETTINGS};
 use crate::server::Process;
 use crate::tools::Tools;
 use anyhow::{Result, ensure};
+use harness::address::free_port;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
-use tooling::free_port;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(1800);
@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(1800);
 /// Returns the CPU time from the start of the process until all results are committed.
 pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<CpuSeconds> {
     let directory = tools.directory.join(&run.id);
-    let address = format!("127.0.0.1:{}", free_port()?);
+    let address = format!("127.0.0.1:{}", free_port());
     let script = query.script(Engine::Ottla)?.replace("$run", &run.id);
     fs::create_dir_all(&directory)?;
     fs::write(directory.join("queries.sql"), &script)?;

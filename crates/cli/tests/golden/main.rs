@@ -5,12 +5,13 @@
 //! CONTROLLER. The node uses the certificates in `crates/tls/fixtures`.
 
 use std::fs::{self, File};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::LazyLock;
-use std::time::{Duration, Instant};
 
+use harness::address::free_address;
+use harness::launch::{CONFIG_FILE, format_storage};
+use harness::node::{self, Setup};
 use regex::{Regex, RegexBuilder};
 
 const OTTLA: &str = env!("CARGO_BIN_EXE_ottla");
@@ -153,7 +154,8 @@ fn without_own(tool: &str, lines: Vec<String>) -> Vec<String> {
 }
 
 struct Node {
-    child: Child,
+    _running: node::Node,
+    _setup: Setup,
     address: String,
     controller: String,
 }
@@ -164,12 +166,12 @@ impl Node {
     fn start(directory: &Path, mut settings: Vec<(String, String)>, has_controller: bool) -> Self {
         let at = settings.iter().position(|(key, _)| key == "protocol");
         let protocol = at.map_or("PLAINTEXT".to_owned(), |at| settings.remove(at).1);
-        let mut listeners = format!("{protocol}://127.0.0.1:0");
+        let address = free_address();
+        let mut listeners = format!("{protocol}://{address}");
         let mut add = |key: &str, value: String| settings.push((key.to_owned(), value));
         let mut controller = String::new();
         if has_controller {
-            let free = TcpListener::bind("127.0.0.1:0").expect("a free port");
-            controller = free.local_addr().expect("the socket is bound").to_string();
+            controller = free_address().to_string();
             listeners.push_str(&format!(",CONTROLLER://{controller}"));
             add("controller.listener.names", "CONTROLLER".to_owned());
             add("controller.quorum.voters", format!("1@{controller}"));
@@ -179,58 +181,28 @@ impl Node {
         }
         add("listeners", listeners);
         add("log.dirs", directory.join("data").display().to_string());
-        let settings = settings.iter().map(|(key, value)| format!("{key}={value}"));
         if has_controller {
-            format_as_captured(directory, settings.clone());
+            format_as_captured(
+                directory,
+                settings.iter().map(|(key, value)| format!("{key}={value}")),
+            );
         }
-        let output = directory.join("output");
-        let file = File::create(&output).expect("the directory is writable");
-        let child = Command::new(OTTLA)
-            .arg("start")
-            .args(settings.flat_map(|setting| ["--override".to_owned(), setting]))
-            .stdin(Stdio::null())
-            .stdout(file)
-            .stderr(Stdio::null())
-            .spawn()
-            .expect("ottla can be started");
-        let mut node = Self { child, address: String::new(), controller };
-        let deadline = Instant::now() + Duration::from_secs(60);
-        loop {
-            let printed = fs::read_to_string(&output).unwrap_or_default();
-            let address = printed
-                .split_once(&format!("listening on {protocol}://"))
-                .and_then(|(_, rest)| rest.split_once(['\n', ',']))
-                .map(|(address, _)| address.trim().to_owned());
-            if let Some(address) = address {
-                node.address = address;
-                return node;
-            }
-            assert!(Instant::now() < deadline, "the node did not start");
-            std::thread::yield_now();
-        }
+        let mut setup = Setup::at(address).without_test_defaults();
+        setup.program = OTTLA.into();
+        settings.iter().for_each(|(key, value)| setup.change(key, value));
+        Self { _running: setup.start(), _setup: setup, address: address.to_string(), controller }
     }
 }
 
 /// Formats the node's directory with the feature levels that `capture.py` gives Apache Kafka.
 fn format_as_captured(directory: &Path, settings: impl Iterator<Item = String>) {
-    let config = directory.join("format.properties");
+    let config = directory.join(CONFIG_FILE);
     let mut lines = vec!["process.roles=broker,controller".to_owned(), "node.id=1".to_owned()];
     lines.extend(settings);
     fs::write(&config, lines.join("\n")).expect("the directory is writable");
-    let formatted = Command::new(OTTLA)
-        .args(["storage", "format", "-t", "4L6g3nShT-eMCtK--X86sw"])
-        .args(["-f", "eligible.leader.replicas.version=0", "-c"])
-        .arg(config)
-        .output()
-        .expect("ottla can be started");
-    assert!(formatted.status.success(), "{formatted:?}");
-}
-
-impl Drop for Node {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
+    let options = ["-f", "eligible.leader.replicas.version=0"];
+    format_storage(Command::new(OTTLA).arg("storage"), directory, &options)
+        .expect("valid settings");
 }
 
 /// Runs every case in a file and reports all differences together.

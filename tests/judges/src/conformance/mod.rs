@@ -11,7 +11,8 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use tooling::{Clients, Report, ReportEntry, cache_directory, free_port};
+use harness::address::free_port;
+use tooling::{Clients, Report, ReportEntry, cache_directory};
 
 pub use server::{Server, Target};
 use suites::{Outcome, Suite};
@@ -128,7 +129,7 @@ fn verify(
     let mut settings = options.durability.setting(against).to_owned();
     if suite == Suite::Java && *against == Target::Ottla {
         // The suite's clients look for their own metrics on this listener.
-        settings.push_str(&format!("ottla.http.listener=127.0.0.1:{}\n", free_port()?));
+        settings.push_str(&format!("ottla.http.listener=127.0.0.1:{}\n", free_port()));
     }
     let server = Server::start(against, clients, &settings)?;
     println!("conformance: {suite} against {against} at {}", server.bootstrap());

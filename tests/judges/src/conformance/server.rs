@@ -1,23 +1,20 @@
 //! Runs a fresh server on free loopback ports in a separate directory, and stops it by process ID.
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
+use harness::address::free_port;
+use harness::child::{ChildProcess, Signal};
+use harness::launch::{self, CONFIG_FILE, LOG_FILE, single_node_kafka_settings};
+use harness::logs;
 use std::cell::RefCell;
 use std::fmt;
-use std::fs::{self, File};
-use std::net::TcpStream;
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::str::FromStr;
-use std::thread;
-use std::time::{Duration, Instant};
-use tooling::{
-    CLUSTER_ID, Clients, free_port, last_lines, ottla_binary, single_node_kafka_settings,
-};
+use std::time::Duration;
+use tooling::{Clients, ottla_binary};
 
-const START_SECONDS: u64 = 180;
-const STOP_SECONDS: u64 = 30;
-/// Number of log lines to include in an error.
-const LOG_LINES: usize = 60;
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Server under test.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,7 +61,7 @@ pub struct Server {
 struct Process {
     /// The command that started the server.
     command: Command,
-    child: RefCell<Child>,
+    child: RefCell<ChildProcess>,
 }
 
 impl Server {
@@ -103,36 +100,21 @@ impl Server {
 
     fn spawn(mut command: Command, layout: ServerLayout) -> Result<Server> {
         let ServerLayout { directory, port, controller_port } = layout;
-        let log = File::create(directory.join("server.log"))?;
-        command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
-        let server = Server {
-            bootstrap: format!("127.0.0.1:{port}"),
-            controller: format!("127.0.0.1:{controller_port}"),
-            directory,
-            process: Some(Process::start(command)?),
-        };
-        server.await_start()?;
-        Ok(server)
-    }
-
-    fn await_start(&self) -> Result<()> {
-        let deadline = Instant::now() + Duration::from_secs(START_SECONDS);
-        while TcpStream::connect(&self.bootstrap).is_err() {
-            if !self.is_alive() || Instant::now() > deadline {
-                bail!("the server did not start:\n{}", self.log());
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
-        Ok(())
+        let bootstrap = format!("127.0.0.1:{port}");
+        let controller = format!("127.0.0.1:{controller_port}");
+        let mut child = ChildProcess::spawn_logged(&mut command, &directory.join(LOG_FILE))?;
+        child.wait_for_listener(&bootstrap)?;
+        let process = Some(Process { command, child: RefCell::new(child) });
+        Ok(Server { bootstrap, controller, directory, process })
     }
 
     /// Shuts the server down cleanly and restarts it with the same address and data.
     pub fn restart(&mut self) -> Result<()> {
-        self.end()?;
-        if let Some(process) = self.process.take() {
-            self.process = Some(Process::start(process.command)?);
-        }
-        self.await_start()
+        let Some(Process { command, child }) = &mut self.process else { return Ok(()) };
+        let child = child.get_mut();
+        child.stop_with(Signal::TERM, SHUTDOWN_TIMEOUT)?;
+        *child = ChildProcess::spawn_appending(command, &self.directory.join(LOG_FILE))?;
+        child.wait_for_listener(&self.bootstrap)
     }
 
     /// Returns the host:port of the server's listener.
@@ -153,54 +135,22 @@ impl Server {
     /// Returns whether the process is still running. An external cluster is always considered
     /// alive.
     pub fn is_alive(&self) -> bool {
-        let runs = |process: &Process| matches!(process.child.borrow_mut().try_wait(), Ok(None));
+        let runs = |process: &Process| process.child.borrow_mut().exit_status().is_none();
         self.process.as_ref().is_none_or(runs)
     }
 
     /// Returns the last lines of the server's output.
     pub fn log(&self) -> String {
-        last_lines(&self.directory.join("server.log"), LOG_LINES)
+        logs::tail(&self.directory.join(LOG_FILE))
     }
 
     /// Shuts the server down cleanly and removes its directory.
     pub fn stop(self) -> Result<()> {
-        if self.process.is_some() {
-            self.end()?;
+        if let Some(process) = self.process {
+            process.child.into_inner().stop_with(Signal::TERM, SHUTDOWN_TIMEOUT)?;
             fs::remove_dir_all(&self.directory)?;
         }
         Ok(())
-    }
-
-    fn end(&self) -> Result<()> {
-        let Some(process) = &self.process else { return Ok(()) };
-        let pid = process.child.borrow().id().to_string();
-        Command::new("kill").arg(&pid).status()?;
-        let deadline = Instant::now() + Duration::from_secs(STOP_SECONDS);
-        while self.is_alive() {
-            if Instant::now() > deadline {
-                bail!("the server did not end within {STOP_SECONDS} s of SIGTERM:\n{}", self.log());
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
-        Ok(())
-    }
-}
-
-impl Process {
-    fn start(mut command: Command) -> Result<Process> {
-        let child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
-        Ok(Process { command, child: RefCell::new(child) })
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        if let Some(process) = &self.process {
-            let mut child = process.child.borrow_mut();
-            // Both calls fail only if the process has already exited.
-            let _ = child.kill();
-            let _ = child.wait();
-        }
     }
 }
 
@@ -213,8 +163,8 @@ struct ServerLayout {
 
 impl ServerLayout {
     fn new() -> Result<ServerLayout> {
-        let port = free_port()?;
-        let controller_port = free_port()?;
+        let port = free_port();
+        let controller_port = free_port();
         let directory =
             std::env::temp_dir().join(format!("ottla-judged-{}-{port}", std::process::id()));
         fs::create_dir_all(&directory)?;
@@ -242,29 +192,15 @@ fn ottla(binary: &Path, layout: &ServerLayout, settings: &str) -> Result<Command
     if !binary.exists() {
         bail!("{} is missing\nhint: run `cargo build --release`", binary.display());
     }
-    let properties = layout.directory.join("server.properties");
-    fs::write(&properties, settings)?;
-    let mut command = Command::new(fs::canonicalize(binary)?);
-    command.arg("start").arg(properties).current_dir(&layout.directory);
-    Ok(command)
+    fs::write(layout.directory.join(CONFIG_FILE), settings)?;
+    Ok(launch::ottla_command(Command::new(fs::canonicalize(binary)?), &layout.directory))
 }
 
 fn kafka(clients: &Clients, layout: &ServerLayout, settings: &str) -> Result<Command> {
     let has_reporter = settings.contains("metric.reporters=");
     let jars = if has_reporter { clients.classes(&["reporter"])? } else { clients.jars()? };
-    let properties = layout.directory.join("server.properties");
-    fs::write(&properties, settings)?;
-    let formatted = java(&jars)
-        .args(["kafka.tools.StorageTool", "format", "--cluster-id", CLUSTER_ID, "--config"])
-        .arg(&properties)
-        .output()
-        .context("cannot start java")?;
-    if !formatted.status.success() {
-        bail!("cannot format: {}", String::from_utf8_lossy(&formatted.stderr));
-    }
-    let mut command = java(&jars);
-    command.arg("kafka.Kafka").arg(&properties);
-    Ok(command)
+    fs::write(layout.directory.join(CONFIG_FILE), settings)?;
+    launch::prepare_kafka(|| java(&jars), &layout.directory)
 }
 
 fn java(classpath: &str) -> Command {

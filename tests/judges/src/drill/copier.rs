@@ -1,16 +1,14 @@
 //! The copier programs, and a worker that restarts a copier whenever it exits.
 
 use anyhow::Result;
+use harness::child::ChildProcess;
 use std::path::PathBuf;
-use std::process::{Child, Command, ExitStatus};
-use tooling::{last_lines, spawn_logged};
+use std::process::Command;
 
 use super::round::{GROUP, INPUT, OUTPUT, TestEnvironment};
 
 /// The copiers' transaction timeout.
 const TRANSACTION_TIMEOUT_MS: &str = "15000";
-/// Number of log lines to include in an error.
-pub const LOG_LINES: usize = 15;
 
 /// A program that copies a topic.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -71,7 +69,7 @@ pub struct Worker {
     copier: Copier,
     number: usize,
     log: PathBuf,
-    child: Child,
+    child: ChildProcess,
     /// Number of processes that exited with an error.
     pub failures: u64,
     /// Number of processes that exited successfully.
@@ -86,14 +84,15 @@ impl Worker {
         number: usize,
     ) -> Result<Worker> {
         let log = ground.directory.join(format!("copier-{number}.log"));
-        let child = spawn_logged(&mut copier.command(ground, bootstrap, number), &log)?;
-        ground.exit_watcher.watch(&child);
+        let child =
+            ChildProcess::spawn_appending(&mut copier.command(ground, bootstrap, number), &log)?;
+        ground.exit_watcher.watch(child.pid());
         Ok(Worker { copier, number, log, child, failures: 0, ends: 0 })
     }
 
     /// If the process has exited, counts the exit and restarts it.
     pub fn restart_if_exited(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
-        let Some(status) = self.ended()? else { return Ok(()) };
+        let Some(status) = self.child.exit_status() else { return Ok(()) };
         if status.success() {
             self.ends += 1;
         } else {
@@ -104,19 +103,14 @@ impl Worker {
 
     /// Kills the process with SIGKILL and restarts it.
     pub fn kill_and_start(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
+        self.child.kill();
         self.restart(ground, bootstrap)
-    }
-
-    fn ended(&mut self) -> Result<Option<ExitStatus>> {
-        Ok(self.child.try_wait()?)
     }
 
     fn restart(&mut self, ground: &TestEnvironment, bootstrap: &str) -> Result<()> {
         let mut command = self.copier.command(ground, bootstrap, self.number);
-        self.child = spawn_logged(&mut command, &self.log)?;
-        ground.exit_watcher.watch(&self.child);
+        self.child = ChildProcess::spawn_appending(&mut command, &self.log)?;
+        ground.exit_watcher.watch(self.child.pid());
         Ok(())
     }
 
@@ -126,14 +120,6 @@ impl Worker {
 
     /// Returns the last lines of the copier's output.
     pub fn tail(&self) -> String {
-        last_lines(&self.log, LOG_LINES)
-    }
-}
-
-impl Drop for Worker {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.tail()
     }
 }

@@ -1,6 +1,5 @@
 //! Waits for any of several processes to exit.
 
-use std::process::Child;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread;
 use std::time::Instant;
@@ -21,8 +20,7 @@ impl ExitWatcher {
     }
 
     /// Watches a process without reaping it, so its owner can still read the exit status.
-    pub fn watch(&self, child: &Child) {
-        let process = Pid::from_child(child);
+    pub fn watch(&self, process: Pid) {
         let sender = self.sender.clone();
         thread::spawn(move || {
             let ends = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT;
@@ -53,7 +51,7 @@ mod tests {
         let exit_watcher = ExitWatcher::new();
         let mut child =
             Command::new("cat").stdin(Stdio::piped()).spawn().expect("cat can be started");
-        exit_watcher.watch(&child);
+        exit_watcher.watch(Pid::from_child(&child));
         exit_watcher.wait(Instant::now());
         assert!(child.try_wait().expect("a child").is_none());
         drop(child.stdin.take());

@@ -1,15 +1,15 @@
 //! Generates the input with Kafka's VerifiableProducer in idempotent mode, and collects the
 //! acknowledged records.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
+use harness::child::{ChildProcess, Signal};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::fs::{self, File};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Stdio;
+use std::time::Duration;
 
-use super::exit_watcher::ExitWatcher;
 use super::round::{INPUT, TestEnvironment};
 
 /// Time allowed for flushing buffered records, which covers the delivery timeout.
@@ -20,7 +20,7 @@ pub type RecordPosition = (i32, i64);
 
 /// A running producer, which is killed on drop.
 pub struct InputProducer {
-    child: Child,
+    child: ChildProcess,
     output_path: PathBuf,
 }
 
@@ -32,43 +32,27 @@ impl InputProducer {
                      reconnect.backoff.max.ms=200\n";
         fs::write(&settings, lines)?;
         let output_path = ground.directory.join("feed.out");
-        let child = ground
-            .java("org.apache.kafka.tools.VerifiableProducer")
+        let mut command = ground.java("org.apache.kafka.tools.VerifiableProducer");
+        command
             .args(["--bootstrap-server", bootstrap, "--topic", INPUT, "--acks", "-1"])
             .args(["--throughput", &rate.to_string(), "--repeating-keys", "16"])
             .arg("--command-config")
             .arg(settings)
             .stdin(Stdio::null())
             .stdout(File::create(&output_path)?)
-            .stderr(File::create(ground.directory.join("feed.err"))?)
-            .spawn()
-            .context("cannot start VerifiableProducer")?;
-        ground.exit_watcher.watch(&child);
+            .stderr(File::create(ground.directory.join("feed.err"))?);
+        let child = ChildProcess::spawn_unlogged(&mut command)?;
         Ok(InputProducer { child, output_path })
     }
 
     /// Stops the producer with SIGTERM. Returns the acknowledged values by partition and offset.
-    pub fn end(mut self, exit_watcher: &ExitWatcher) -> Result<HashMap<RecordPosition, String>> {
-        let pid = self.child.id().to_string();
-        ensure!(Command::new("kill").arg(pid).status()?.success(), "cannot end the producer");
-        let deadline = Instant::now() + FLUSH_TIMEOUT;
-        while self.child.try_wait()?.is_none() {
-            ensure!(Instant::now() < deadline, "the producer did not end");
-            exit_watcher.wait(deadline);
-        }
+    pub fn end(mut self) -> Result<HashMap<RecordPosition, String>> {
+        self.child.stop_with(Signal::TERM, FLUSH_TIMEOUT)?;
         let text = fs::read_to_string(&self.output_path)?;
         let acked: HashMap<RecordPosition, String> =
             text.lines().filter_map(acknowledged).collect();
         ensure!(!acked.is_empty(), "nothing was acknowledged:\n{text}");
         Ok(acked)
-    }
-}
-
-impl Drop for InputProducer {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

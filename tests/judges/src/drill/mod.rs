@@ -9,7 +9,6 @@ mod copier;
 mod exit_watcher;
 mod feed;
 mod node;
-mod rng;
 mod round;
 mod verdict;
 

@@ -1,27 +1,18 @@
 //! A node that is killed and restarted with the same directory and address.
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::Result;
+use harness::address::unique_host;
+use harness::child::ChildProcess;
+use harness::launch::{CONFIG_FILE, LOG_FILE, format_storage, ottla_command};
 use std::fs;
-use std::net::TcpStream;
-use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
-use std::time::{Duration, Instant};
-use tooling::{CLUSTER_ID, last_lines, spawn_logged};
+use std::process::Command;
 
-use super::copier::LOG_LINES;
-use super::exit_watcher::ExitWatcher;
 use super::round::TestEnvironment;
 
-const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
-/// Polling interval while waiting for the node to listen, since there is no event for that.
-const CONNECT_INTERVAL: Duration = Duration::from_millis(10);
-
-/// A running server and its directory. The server is killed on drop.
+/// A running node, which is killed on drop.
 pub struct Node {
-    binary: PathBuf,
-    directory: PathBuf,
     address: String,
-    child: Child,
+    child: ChildProcess,
 }
 
 impl Node {
@@ -29,7 +20,8 @@ impl Node {
     pub fn start(ground: &TestEnvironment, transaction_version: u8) -> Result<Node> {
         let binary = &ground.binary;
         let directory = &ground.directory;
-        let address = address();
+        let host = unique_host();
+        let address = format!("{host}:9092");
         let settings = format!(
             "process.roles=broker,controller\nnode.id=1\ncontroller.listener.names=CONTROLLER\n\
              controller.quorum.bootstrap.servers={host}:9093\n\
@@ -37,25 +29,14 @@ impl Node {
              group.initial.rebalance.delay.ms=0\noffsets.topic.num.partitions=5\n\
              offsets.topic.replication.factor=1\ntransaction.state.log.num.partitions=5\n\
              transaction.state.log.replication.factor=1\ntransaction.state.log.min.isr=1\n",
-            host = address.trim_end_matches(":9092"),
             data = directory.join("data").display(),
         );
-        let properties = directory.join("server.properties");
-        fs::write(&properties, settings)?;
-        let formatted = Command::new(binary)
-            .args(["storage", "format", "--standalone", "--cluster-id", CLUSTER_ID])
-            .args(["--feature", &format!("transaction.version={transaction_version}")])
-            .arg("--config")
-            .arg(&properties)
-            .output()
-            .with_context(|| format!("cannot run {}", binary.display()))?;
-        let output = String::from_utf8_lossy(&formatted.stderr);
-        ensure!(formatted.status.success(), "cannot format: {output}");
-        let child = spawn(binary, directory)?;
-        ground.exit_watcher.watch(&child);
-        let mut node =
-            Node { binary: binary.to_owned(), directory: directory.to_owned(), address, child };
-        node.wait(&ground.exit_watcher)?;
+        fs::write(directory.join(CONFIG_FILE), settings)?;
+        let feature = format!("transaction.version={transaction_version}");
+        let options = ["--standalone", "--feature", &feature];
+        format_storage(Command::new(binary).arg("storage"), directory, &options)?;
+        let mut node = Node { address, child: spawn(ground)? };
+        node.wait()?;
         Ok(node)
     }
 
@@ -65,58 +46,27 @@ impl Node {
     }
 
     /// Kills the node with SIGKILL and restarts it immediately.
-    pub fn kill_and_start(&mut self, exit_watcher: &ExitWatcher) -> Result<()> {
-        if let Some(status) = self.child.try_wait()? {
-            bail!("the node had ended by itself, {status}:\n{}", self.log());
-        }
-        self.child.kill()?;
-        self.child.wait()?;
-        self.child = spawn(&self.binary, &self.directory)?;
-        exit_watcher.watch(&self.child);
+    pub fn kill_and_start(&mut self, ground: &TestEnvironment) -> Result<()> {
+        self.check()?;
+        self.child.kill();
+        self.child = spawn(ground)?;
         Ok(())
     }
 
     /// Returns an error if the node has exited.
     pub fn check(&mut self) -> Result<()> {
-        match self.child.try_wait()? {
-            None => Ok(()),
-            Some(status) => bail!("the node ended by itself, {status}:\n{}", self.log()),
-        }
+        self.child.check_running()
     }
 
     /// Waits until the node accepts connections.
-    pub fn wait(&mut self, exit_watcher: &ExitWatcher) -> Result<()> {
-        let deadline = Instant::now() + STARTUP_TIMEOUT;
-        while TcpStream::connect(&self.address).is_err() {
-            self.check()?;
-            ensure!(Instant::now() < deadline, "the node did not start:\n{}", self.log());
-            exit_watcher.wait(Instant::now() + CONNECT_INTERVAL);
-        }
-        Ok(())
-    }
-
-    fn log(&self) -> String {
-        last_lines(&self.directory.join("node.log"), LOG_LINES)
+    pub fn wait(&mut self) -> Result<()> {
+        self.child.wait_for_listener(&self.address)
     }
 }
 
-impl Drop for Node {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
-fn spawn(binary: &Path, directory: &Path) -> Result<Child> {
-    let mut command = Command::new(binary);
-    command.arg("start").arg(directory.join("server.properties")).current_dir(directory);
-    spawn_logged(&mut command, &directory.join("node.log"))
-}
-
-/// Returns a loopback address unique to this run, so that the port stays free while the node is
-/// down.
-fn address() -> String {
-    let [_, _, high, low] = std::process::id().to_be_bytes();
-    format!("127.{}.{low}.253:9092", high.max(1))
+fn spawn(ground: &TestEnvironment) -> Result<ChildProcess> {
+    let mut command = ottla_command(Command::new(&ground.binary), &ground.directory);
+    let child = ChildProcess::spawn_appending(&mut command, &ground.directory.join(LOG_FILE))?;
+    ground.exit_watcher.watch(child.pid());
+    Ok(child)
 }

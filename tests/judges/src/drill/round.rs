@@ -2,8 +2,10 @@
 //! everything is copied.
 
 use anyhow::{Context, Result, ensure};
+use harness::random::Random;
 use std::fmt;
 use std::fs;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -13,7 +15,6 @@ use super::copier::{Copier, Worker};
 use super::exit_watcher::ExitWatcher;
 use super::feed::InputProducer;
 use super::node::Node;
-use super::rng::Rng;
 use super::verdict::{self, Verdict};
 
 pub const INPUT: &str = "input";
@@ -22,9 +23,9 @@ pub const GROUP: &str = "copiers";
 /// The number of copiers, which is also the number of partitions.
 pub const COPIERS: usize = 2;
 /// Minimum and maximum interval between node kills.
-const KILL_MS: (u64, u64) = (1_500, 6_000);
+const KILL_MS: Range<usize> = 1_500..6_000;
 /// On average, one in this many node kills also kills a copier.
-const COPIER_ONCE_IN: u64 = 5;
+const COPIER_ONCE_IN: usize = 5;
 /// Timeout for copying the remaining records after the last kill.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(240);
 
@@ -148,7 +149,7 @@ pub fn run(ground: &TestEnvironment, plan: &Plan) -> Result<Verdict> {
         workers.push(Worker::start(plan.copier, ground, &address, number)?);
     }
     let kills = inject_crashes(ground, plan, &mut node, &mut workers)?;
-    let acked = feed.end(&ground.exit_watcher).context("VerifiableProducer")?;
+    let acked = feed.end().context("VerifiableProducer")?;
     finish(ground, &mut node, &mut workers)?;
     let failures = workers.iter().map(|worker| worker.failures).sum();
     drop(workers);
@@ -165,7 +166,7 @@ fn inject_crashes(
     node: &mut Node,
     workers: &mut [Worker],
 ) -> Result<u64> {
-    let mut rng = Rng::new(plan.seed);
+    let mut random = Random::from_seed(plan.seed);
     let end = Instant::now() + plan.duration;
     let mut kills = 0;
     let mut next = Instant::now() + Duration::from_secs(5);
@@ -175,17 +176,18 @@ fn inject_crashes(
             worker.restart_if_exited(ground, node.address())?;
         }
         if Instant::now() >= next {
-            node.kill_and_start(&ground.exit_watcher)?;
+            node.kill_and_start(ground)?;
             kills += 1;
-            if rng.one_in(COPIER_ONCE_IN) {
-                let unlucky = usize::try_from(rng.between(0, workers.len() as u64 - 1))?;
+            if random.one_in(COPIER_ONCE_IN) {
+                let unlucky = random.below(workers.len());
                 workers[unlucky].kill_and_start(ground, node.address())?;
             }
-            next = Instant::now() + Duration::from_millis(rng.between(KILL_MS.0, KILL_MS.1));
+            let delay_ms = KILL_MS.start + random.below(KILL_MS.len());
+            next = Instant::now() + Duration::from_millis(delay_ms as u64);
         }
         ground.exit_watcher.wait(next.min(end));
     }
-    node.wait(&ground.exit_watcher)?;
+    node.wait()?;
     Ok(kills)
 }
 

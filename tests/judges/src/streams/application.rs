@@ -2,12 +2,13 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail, ensure};
-use tooling::{last_lines, spawn_logged};
+use anyhow::{Context as _, Result, bail, ensure};
+use harness::child::{ChildProcess, Signal};
+use harness::wait::poll;
 
 use super::environment::Environment;
 use super::results::OUTPUTS;
@@ -71,26 +72,17 @@ impl<'a> Application<'a> {
     /// Kills each instance once with SIGKILL during processing, and restarts it immediately.
     /// Returns the percentage of the input processed at the time of each kill.
     pub fn kill_in_turn(&mut self) -> Result<Vec<i64>> {
-        let deadline = Instant::now() + TIMEOUT;
         let parts = i64::try_from(self.instances.len())? + 1;
         let mut kills = Vec::new();
         for at in 0..self.instances.len() {
             let due = 100 * (i64::try_from(at)? + 1) / parts;
-            let done = loop {
+            let done = poll("progress", TIMEOUT, POLL_INTERVAL, || {
                 self.check()?;
                 let (committed, records) = self.environment.progress(self.id)?;
                 let done = 100 * committed / records.max(1);
-                if done >= due {
-                    break done;
-                }
-                ensure!(
-                    Instant::now() < deadline,
-                    "{} is not half done:\n{}",
-                    self.id,
-                    self.tail()
-                );
-                thread::sleep(POLL_INTERVAL);
-            };
+                Ok((done >= due).then_some(done))
+            })
+            .with_context(|| format!("{} is not {due}% done:\n{}", self.id, self.tail()))?;
             self.instances[at].kill_and_start()?;
             kills.push(done);
         }
@@ -153,27 +145,18 @@ impl<'a> Application<'a> {
     /// not leave the group.
     pub fn stop(mut self) -> Result<()> {
         for instance in &self.instances {
-            let pid = instance.child.id().to_string();
-            ensure!(Command::new("kill").arg(pid).status()?.success(), "cannot end {}", self.id);
+            instance.child.signal(Signal::TERM)?;
         }
         let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
         for instance in &mut self.instances {
-            while instance.child.try_wait()?.is_none() {
-                ensure!(Instant::now() < deadline, "{} did not end:\n{}", self.id, instance.tail());
-                thread::sleep(POLL_INTERVAL);
-            }
+            instance.child.wait_for_exit(deadline.saturating_duration_since(Instant::now()))?;
         }
         Ok(())
     }
 
     /// Returns an error if an instance has exited unexpectedly.
     fn check(&mut self) -> Result<()> {
-        for instance in &mut self.instances {
-            if let Some(status) = instance.child.try_wait()? {
-                bail!("an instance of {} ended, {status}:\n{}", self.id, instance.tail());
-            }
-        }
-        Ok(())
+        self.instances.iter_mut().try_for_each(|instance| instance.child.check_running())
     }
 
     fn tail(&self) -> String {
@@ -186,7 +169,7 @@ impl<'a> Application<'a> {
 pub struct Instance {
     command: Command,
     log: PathBuf,
-    child: Child,
+    child: ChildProcess,
 }
 
 impl Instance {
@@ -205,46 +188,31 @@ impl Instance {
         command.arg(format!("state.dir={}", directory.join("state").display()));
         command.args(SETTINGS).args(extra);
         let log = directory.join("log");
-        let child = spawn_logged(&mut command, &log)?;
+        let child = ChildProcess::spawn_appending(&mut command, &log)?;
         Ok(Instance { command, log, child })
     }
 
     fn kill_and_start(&mut self) -> Result<()> {
-        self.child.kill()?;
-        self.child.wait()?;
-        self.child = spawn_logged(&mut self.command, &self.log)?;
+        self.child.kill();
+        self.child = ChildProcess::spawn_appending(&mut self.command, &self.log)?;
         Ok(())
     }
 
     /// Returns whether the last state that the instance printed is `RUNNING`.
     fn is_running(&self) -> bool {
-        let log = fs::read_to_string(&self.log).unwrap_or_default();
+        let log = self.child.output();
         let states = ["REBALANCING", "RUNNING", "PENDING_ERROR", "PENDING_SHUTDOWN", "ERROR"];
         log.lines().rfind(|line| states.contains(line)) == Some("RUNNING")
     }
 
     /// Waits for the instance to exit. Returns `None` on timeout.
     pub fn failure(mut self) -> Result<Option<String>> {
-        let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
-        while Instant::now() < deadline {
-            if let Some(status) = self.child.try_wait()? {
-                ensure!(!status.success(), "it ended without an error:\n{}", self.tail());
-                return Ok(Some(self.tail()));
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(None)
+        let Ok(status) = self.child.wait_for_exit(SHUTDOWN_TIMEOUT) else { return Ok(None) };
+        ensure!(!status.success(), "it ended without an error:\n{}", self.tail());
+        Ok(Some(self.tail()))
     }
 
     fn tail(&self) -> String {
-        last_lines(&self.log, 30)
-    }
-}
-
-impl Drop for Instance {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        self.child.tail()
     }
 }

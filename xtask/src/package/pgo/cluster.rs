@@ -1,16 +1,14 @@
 //! A cluster of instrumented nodes on loopback ports, with its data in a temporary directory.
 
 use std::fs;
-use std::net::TcpListener;
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
+use harness::address::{free_address, free_port};
+use harness::child::{ChildProcess, PROCESS_TIMEOUT, Signal};
+use harness::launch::{CONFIG_FILE, format_storage, spawn_ottla};
 use tempfile::TempDir;
-use tooling::CLUSTER_ID;
-
-use crate::commands::capture;
-use crate::node_process::{CONFIG_FILE, NodeProcess};
 
 /// The file with the client settings for TLS, in the cluster's directory.
 const TLS_CLIENT_FILE: &str = "tls.properties";
@@ -42,7 +40,7 @@ struct Ports {
 
 pub struct Cluster<'a> {
     ottla: Instrumented<'a>,
-    nodes: Vec<NodeProcess>,
+    nodes: Vec<ChildProcess>,
     /// The ports of the first node.
     bootstrap: Ports,
     /// The URL of the SQL server, which runs on the first node.
@@ -60,24 +58,11 @@ impl<'a> Cluster<'a> {
             certificates.join("root.pem").display()
         );
         fs::write(directory.path().join(TLS_CLIENT_FILE), tls_client)?;
-        // The listeners stay open until all ports are chosen, so that no port is chosen twice.
-        let mut listeners = Vec::new();
-        let mut free_port = || -> Result<u16> {
-            let listener = TcpListener::bind("127.0.0.1:0")?;
-            let port = listener.local_addr()?.port();
-            listeners.push(listener);
-            Ok(port)
-        };
         let mut ports = Vec::new();
         for _ in 0..size {
-            ports.push(Ports {
-                plaintext: free_port()?,
-                tls: free_port()?,
-                controller: free_port()?,
-            });
+            ports.push(Ports { plaintext: free_port(), tls: free_port(), controller: free_port() });
         }
-        let sql_address = format!("127.0.0.1:{}", free_port()?);
-        drop(listeners);
+        let sql_address = free_address();
         let mut nodes = Vec::new();
         for id in 0..size {
             let mut settings = node_settings(id, &ports, &certificates);
@@ -87,12 +72,10 @@ impl<'a> Cluster<'a> {
             let home = directory.path().join(id.to_string());
             fs::create_dir(&home)?;
             fs::write(home.join(CONFIG_FILE), settings.join("\n"))?;
-            let mut format = ottla.command();
-            format.args(["storage", "format", "--config", CONFIG_FILE, "--cluster-id", CLUSTER_ID]);
-            capture(format.current_dir(&home), "")?.success()?;
-            nodes.push(NodeProcess::spawn(ottla.command(), &home)?);
+            format_storage(ottla.command().arg("storage").current_dir(&home), &home, &[])?;
+            nodes.push(spawn_ottla(ottla.command(), &home)?);
         }
-        nodes.iter_mut().try_for_each(NodeProcess::wait_until_ready)?;
+        nodes.iter_mut().try_for_each(ChildProcess::wait_until_ready)?;
         let bootstrap = ports.swap_remove(0);
         let sql_url = format!("http://{sql_address}");
         Ok(Cluster { ottla, nodes, bootstrap, sql_url, directory })
@@ -125,8 +108,8 @@ impl<'a> Cluster<'a> {
 
     /// Shuts the nodes down cleanly, so that they record their profiles.
     pub fn stop(self) -> Result<()> {
-        self.nodes.iter().try_for_each(NodeProcess::terminate)?;
-        self.nodes.into_iter().try_for_each(NodeProcess::wait_for_exit)
+        self.nodes.iter().try_for_each(|node| node.signal(Signal::TERM))?;
+        self.nodes.into_iter().try_for_each(|mut node| node.wait_for_success(PROCESS_TIMEOUT))
     }
 }
 

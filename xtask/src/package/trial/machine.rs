@@ -3,14 +3,14 @@
 use std::fs;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use rustix::process::{Pid, Signal, kill_process};
-use tooling::{last_lines, spawn_logged};
+use harness::address::unique_host;
+use harness::child::{ChildProcess, PROCESS_TIMEOUT};
 
-use crate::commands::{stdout_of, wait_until};
+use crate::commands::stdout_of;
 
 const SCRIPT_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -20,13 +20,7 @@ pub struct Machine {
     pub programs: PathBuf,
     host: String,
     readme: String,
-    node: Option<Process>,
-}
-
-/// A process that is killed on drop.
-struct Process {
-    child: Child,
-    output: PathBuf,
+    node: Option<ChildProcess>,
 }
 
 impl Machine {
@@ -34,8 +28,7 @@ impl Machine {
     pub fn new(scratch: &Path, number: u8, tree: &Path) -> Result<Machine> {
         let root = scratch.join(number.to_string());
         fs::create_dir_all(&root)?;
-        let [_, _, high, low] = std::process::id().to_be_bytes();
-        let host = format!("127.{}.{low}.{number}", high.max(1));
+        let host = unique_host().to_string();
         let readme = fs::read_to_string(tree.join("README.md"))?;
         Ok(Machine { programs: root.clone(), root, host, readme, node: None })
     }
@@ -61,8 +54,10 @@ impl Machine {
     pub fn start(&mut self, command: &mut Command) -> Result<()> {
         // Otherwise the console would contact a Connect worker on the real localhost.
         command.args(["--override", "ottla.console.connect.url="]);
-        let mut node = Process::spawn(command, self.root.join("node.log"))?;
-        node.wait_for_output("  stop with ")?;
+        // A launcher would prefer `OTTLA_BINARY` to the packaged binary.
+        command.env_remove("OTTLA_BINARY");
+        let mut node = ChildProcess::spawn_logged(command, &self.root.join("node.log"))?;
+        node.wait_until_ready()?;
         self.node = Some(node);
         Ok(())
     }
@@ -85,15 +80,7 @@ impl Machine {
 
     /// Stops the node as a service manager does.
     pub fn stop(&mut self) -> Result<()> {
-        let mut node = self.node.take().context("the node is not running")?;
-        kill_process(Pid::from_child(&node.child), Signal::TERM)?;
-        let status = wait_until("the node to exit", || Ok(node.child.try_wait()?))?;
-        ensure!(
-            status.success(),
-            "the node exited with {status}:\n{}",
-            last_lines(&node.output, 20)
-        );
-        Ok(())
+        self.node.take().context("the node is not running")?.stop(PROCESS_TIMEOUT)
     }
 
     /// Runs a shell script that must succeed, and returns its output.
@@ -126,7 +113,7 @@ impl Machine {
         self.run(&lines.join("\n"))?;
         let mut reader = self.command("sh");
         reader.args(["-c", &self.adapt(&last)]);
-        Process::spawn(&mut reader, self.root.join("reader.log"))?.wait_for_output("hello")
+        ChildProcess::spawn(&mut reader)?.wait_for_output("hello")
     }
 
     /// Adapts a README command to this package's command names, and adds `--bootstrap-server` if it
@@ -147,33 +134,5 @@ impl Machine {
         let page = self.run("curl --silent --show-error --fail http://localhost:9021/topics")?;
         ensure!(page.contains(topic), "the console does not show {topic}:\n{page}");
         Ok(())
-    }
-}
-
-impl Process {
-    fn spawn(command: &mut Command, output: PathBuf) -> Result<Process> {
-        fs::write(&output, "")?;
-        // A launcher would prefer `OTTLA_BINARY` to the packaged binary.
-        let child = spawn_logged(command.env_remove("OTTLA_BINARY"), &output)?;
-        Ok(Process { child, output })
-    }
-
-    /// Waits until the process has printed `text`.
-    fn wait_for_output(&mut self, text: &str) -> Result<()> {
-        let seen = wait_until(text, || {
-            let has_exited = self.child.try_wait()?.is_some();
-            let exists = fs::read_to_string(&self.output)?.contains(text);
-            ensure!(exists || !has_exited, "the process exited");
-            Ok(exists.then_some(()))
-        });
-        seen.with_context(|| last_lines(&self.output, 20))
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        // Both calls fail only if the process has already exited.
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }

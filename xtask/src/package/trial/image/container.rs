@@ -3,11 +3,11 @@
 use std::fs;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus};
+use std::process::{Command, ExitStatus};
 
 use anyhow::{Context as _, Result, bail, ensure};
+use harness::child::{ChildProcess, PROCESS_TIMEOUT};
 use rustix::process::{Pid, Signal, kill_process};
-use tooling::spawn_logged;
 
 use super::network::Network;
 use crate::commands::{capture, wait_until};
@@ -92,7 +92,7 @@ pub struct Container {
     output: PathBuf,
     /// The container's first process.
     process: Pid,
-    child: Child,
+    child: ChildProcess,
 }
 
 impl Container {
@@ -146,14 +146,11 @@ impl Container {
         command.env("host_number", network.host_number(&options.host_name)?.to_string());
         command.env("host_name", options.host_name);
         command.env("is_read_only", options.is_read_only.to_string());
-        let mut child = spawn_logged(&mut command, &output)?;
+        let mut child = ChildProcess::spawn_logged(&mut command, &output)?;
 
-        let process = wait_until("the container's setup", || {
-            let has_exited = child.try_wait()?.is_some();
-            let id = fs::read_to_string(&id_file).ok().and_then(|id| id.trim().parse().ok());
-            ensure!(id.is_some() || !has_exited, "{}", fs::read_to_string(&output)?);
-            Ok(id.and_then(Pid::from_raw))
-        })?;
+        let read_id = || Pid::from_raw(fs::read_to_string(&id_file).ok()?.trim().parse().ok()?);
+        child.wait_until("the container's setup", |_| read_id().is_some())?;
+        let process = read_id().context("the container has no process ID")?;
         Ok(Self { root, enter, output, process, child })
     }
 
@@ -177,7 +174,7 @@ impl Container {
     /// Waits until a port accepts connections, with the probe of Testcontainers for Node.
     pub fn wait_for_port(&mut self, port: u16) -> Result<()> {
         let opened = wait_until(&format!("port {port}"), || {
-            ensure!(self.child.try_wait()?.is_none(), "the container exited");
+            ensure!(self.child.exit_status().is_none(), "the container exited");
             Ok(self.exec(&format!("bash -c '</dev/tcp/localhost/{port}'")).ok())
         });
         opened.map(drop).with_context(|| self.output().unwrap_or_default())
@@ -188,13 +185,7 @@ impl Container {
     }
 
     pub fn wait_for_output(&mut self, text: &str) -> Result<()> {
-        let seen = wait_until(text, || {
-            let has_exited = self.child.try_wait()?.is_some();
-            let is_seen = self.output()?.contains(text);
-            ensure!(is_seen || !has_exited, "the container exited without printing {text:?}");
-            Ok(is_seen.then_some(()))
-        });
-        seen.with_context(|| self.output().unwrap_or_default())
+        self.child.wait_for_output(text)
     }
 
     /// Runs a script that must succeed, as `docker exec` does, and returns its output.
@@ -250,17 +241,16 @@ impl Container {
     }
 
     fn wait(&mut self) -> Result<ExitStatus> {
-        let status = wait_until("the container to exit", || Ok(self.child.try_wait()?));
-        status.with_context(|| self.output().unwrap_or_default())
+        self.child.wait_for_exit(PROCESS_TIMEOUT)
     }
 }
 
 impl Drop for Container {
     fn drop(&mut self) {
-        if let Ok(None) = self.child.try_wait() {
-            // Both calls fail only if the process has exited in the meantime.
+        if self.child.exit_status().is_none() {
+            // The signal fails only if the process has exited in the meantime.
             let _ = kill_process(self.process, Signal::KILL);
-            let _ = self.child.wait();
+            let _ = self.wait();
         }
     }
 }
