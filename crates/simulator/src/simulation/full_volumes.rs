@@ -12,6 +12,9 @@ use crate::{Violation, coverage, trace};
 /// With less space than this, a log may refuse records, or may be about to.
 const LOW_SPACE_BYTES: u64 = 200_000;
 
+/// Longer than the delivery timeout of any producer.
+const DELIVERY_TIME: Duration = Duration::from_secs(16);
+
 impl Simulation {
     pub(super) fn limit_volumes(&self, free_bytes: Option<u64>) {
         self.cluster.machines.iter().for_each(|machine| machine.limit_volumes(free_bytes));
@@ -26,13 +29,16 @@ impl Simulation {
         self.wait_for("full directory affects only its replicas", Self::unaffected_replicas_serve)?;
 
         trace::event("the operator frees the volumes");
-        self.clients.workloads().pause_writes(RECOVERY_TIMEOUT);
+        self.clients.workloads().pause_writes(DELIVERY_TIME + RECOVERY_TIMEOUT);
         let topic = self.scenario.bulk_topic().expect("the bulk topic fills the volumes");
-        self.clients.execute(if self.seeds.below(2) == 0 {
+        let operation = if self.seeds.below(2) == 0 {
             AdminOperation::LowerRetention { topic }
         } else {
+            // The records in the producer's buffer could fill a volume with the new topic.
+            self.run_until(trace::now() + DELIVERY_TIME)?;
             AdminOperation::RecreateTopic { topic }
-        });
+        };
+        self.clients.execute(operation);
         self.wait_for("full volume can be freed", Self::has_no_full_log)?;
         self.limit_volumes(None);
         for machine in &mut self.cluster.machines {
