@@ -154,6 +154,17 @@ impl Exemption {
     }
 }
 
+impl From<history::Exemption> for Exemption {
+    fn from(exemption: history::Exemption) -> Self {
+        match exemption {
+            history::Exemption::DuplicateAfterDeletion => Self::DuplicateAfterDeletion,
+            history::Exemption::WriteAfterProducerClosed => Self::WriteAfterProducerClosed,
+            history::Exemption::OffsetsOfRecreatedTopic => Self::OffsetsOfRecreatedTopic,
+            history::Exemption::CoordinatorsAfterLoss => Self::CoordinatorsAfterLoss,
+        }
+    }
+}
+
 /// Returns the names of the exemptions that the run on this thread has used.
 pub(crate) fn used() -> Vec<String> {
     USED.with_borrow(|used| used.iter().map(|exemption| exemption.name()).collect())

@@ -26,8 +26,7 @@ pub mod runner;
 pub mod scenario;
 mod simulation;
 pub mod trace;
-mod violation;
 pub mod workloads;
 mod world;
 
-pub use violation::Violation;
+pub use ::history::Violation;

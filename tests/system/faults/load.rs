@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use ottla_client::{Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord};
+use history::{Expect, Guarantee, check_records};
+use ottla_client::{Bytes, Consumer, ConsumerConfig, Producer, ProducerConfig, ProducerRecord};
 use ottla_streams::{ExceptionResponse, KStream, KafkaStreams, StreamsBuilder, StreamsConfig};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -26,7 +27,7 @@ const SEND_INTERVAL: Duration = Duration::from_millis(4);
 pub struct Load {
     should_stop: Arc<AtomicBool>,
     written: JoinHandle<usize>,
-    read: JoinHandle<()>,
+    read: JoinHandle<Vec<Bytes>>,
     copier: Copier,
 }
 
@@ -48,19 +49,16 @@ impl Load {
     pub fn finish(self, runtime: &Runtime, cluster: &Cluster) {
         self.should_stop.store(true, Ordering::Relaxed);
         let written = runtime.block_on(self.written).expect("every record was written");
-        runtime.block_on(self.read).expect("every record was read");
-        let leader = cluster.leader(TOPIC, 0);
-        let values = cluster.client(leader).read_all(TOPIC);
-        for (number, value) in values.iter().enumerate() {
-            assert!(value[..] == *number.to_string().as_bytes(), "record {number} is {value:?}");
-        }
-        assert_eq!(
-            values.len(),
-            written,
-            "the number of records found should match the number written"
-        );
+        let read = runtime.block_on(self.read).expect("the group reads to the end");
+        let check = |name, found: Vec<Bytes>| {
+            let sent = (0..written).map(|number| (number.to_string().into(), Expect::Present));
+            check_records(name, Guarantee::InOrder, sent, (0..).zip(found))
+                .expect("the records match the writes");
+        };
+        check(TOPIC, cluster.client(cluster.leader(TOPIC, 0)).read_all(TOPIC));
+        check("the group", read);
         println!("{written} records, none lost, doubled or out of order");
-        runtime.block_on(in_order(&cluster.bootstrap(), written));
+        check(COPY, runtime.block_on(read_copy(&cluster.bootstrap(), written)));
         runtime.block_on(self.copier.streams.close(WAIT_TIMEOUT));
         println!("{written} records copied in transactions, each once");
     }
@@ -97,8 +95,8 @@ impl Copier {
     }
 }
 
-/// Checks that the copy's committed records are the numbers up to `count`, each once and in order.
-async fn in_order(servers: &str, count: usize) {
+/// Reads the copy's committed values until there are `count` of them or the time is up.
+async fn read_copy(servers: &str, count: usize) -> Vec<Bytes> {
     let config = ConsumerConfig::from_pairs([
         ("bootstrap.servers", servers),
         ("isolation.level", "read_committed"),
@@ -107,18 +105,16 @@ async fn in_order(servers: &str, count: usize) {
     ]);
     let mut consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
     consumer.subscribe([COPY]).await.expect("subscribed");
-    let mut next = 0;
+    let mut values = Vec::new();
     let started_at = tokio::time::Instant::now();
-    while next < count {
-        for record in consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
-            let value = record.value.expect("a value");
-            assert!(value[..] == *next.to_string().as_bytes(), "copy {next} is {value:?}");
-            next += 1;
-        }
-        assert!(started_at.elapsed() < 2 * WAIT_TIMEOUT, "{next} of {count} records were copied");
+    while values.len() < count && started_at.elapsed() < 2 * WAIT_TIMEOUT {
+        let records = consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds");
+        values.extend(records.into_iter().map(|record| record.value.expect("a value")));
     }
     consumer.close(WAIT_TIMEOUT).await.expect("close succeeds");
+    values
 }
+
 /// Writes numbers until `should_stop` is set, and returns the count.
 async fn write(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> usize {
     let properties = [
@@ -150,9 +146,9 @@ async fn write(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUs
     count
 }
 
-/// Consumes in a group until all written records are read. Records may be redelivered after a
-/// fault, but none may be missing.
-async fn read(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsize>) {
+/// Consumes in a group up to the last written record. Returns the values, except for those that
+/// were redelivered after a fault.
+async fn read(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsize>) -> Vec<Bytes> {
     let config = ConsumerConfig::from_pairs([
         ("bootstrap.servers", servers.as_str()),
         ("group.id", "readers"),
@@ -162,11 +158,14 @@ async fn read(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsi
     ]);
     let mut consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
     consumer.subscribe([TOPIC]).await.expect("subscribed");
+    let mut values = Vec::new();
     let mut next = 0;
     loop {
         for record in consumer.poll(Duration::from_millis(100)).await.expect("the poll succeeds") {
-            assert!(record.offset <= next, "records from {next} to {} are missing", record.offset);
-            next = next.max(record.offset + 1);
+            if record.offset >= next {
+                next = record.offset + 1;
+                values.push(record.value.expect("a value"));
+            }
         }
         let written = sent.load(Ordering::Acquire);
         if should_stop.load(Ordering::Relaxed) && written > 0 && next >= written as i64 {
@@ -174,4 +173,5 @@ async fn read(servers: String, should_stop: Arc<AtomicBool>, sent: Arc<AtomicUsi
         }
     }
     consumer.close(Duration::from_secs(30)).await.expect("close succeeds");
+    values
 }

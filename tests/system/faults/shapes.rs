@@ -8,7 +8,7 @@
 //! | Variable | `cargo xtask faults` | Meaning |
 //! |---|---|---|
 //! | `OTTLA_TEST_SEED` | `--seed` | the first seed |
-//! | `OTTLA_TEST_SEEDS` | `--seeds` | the number of consecutive seeds |
+//! | `OTTLA_TEST_ROUNDS` | `--seeds` | the number of consecutive seeds |
 //! | `OTTLA_TEST_JOBS` | `--jobs` | the number of seeds that run at the same time |
 //! | `OTTLA_TEST_LOGS` | | a directory that receives the operations and node output of all seeds, and the data of failed seeds |
 
@@ -49,7 +49,7 @@ const DEFAULT_JOBS: u64 = 3;
 #[test]
 fn clusters_of_any_shape_keep_what_they_acknowledged() {
     let first_seed = variable("OTTLA_TEST_SEED").unwrap_or(1);
-    let seeds = variable("OTTLA_TEST_SEEDS").unwrap_or(DEFAULT_SEEDS);
+    let seeds = variable("OTTLA_TEST_ROUNDS").unwrap_or(DEFAULT_SEEDS);
     let jobs = variable("OTTLA_TEST_JOBS").unwrap_or(DEFAULT_JOBS);
     assert!(seeds > 0 && jobs > 0, "the seed and job counts must be positive");
     let started = AtomicU64::new(0);

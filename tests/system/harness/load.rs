@@ -3,6 +3,7 @@
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use history::{Expect, Guarantee, check_records};
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
 };
@@ -16,25 +17,23 @@ use crate::harness::wait::until;
 /// Each topic has its own producer and group.
 const TOPICS: [&str; 3] = ["load-a", "load-b", "load-c"];
 
-/// A topic's acknowledged records.
-struct AcknowledgedWrites {
-    /// Values by offset.
-    values: Vec<(i64, String)>,
-    sent: usize,
+/// The writes of one topic's producer.
+struct Writes {
+    sent: Vec<(String, Expect)>,
     committed: i64,
     created: Vec<String>,
 }
 
-impl Default for AcknowledgedWrites {
+impl Default for Writes {
     fn default() -> Self {
-        AcknowledgedWrites { values: Vec::new(), sent: 0, committed: -1, created: Vec::new() }
+        Writes { sent: Vec::new(), committed: -1, created: Vec::new() }
     }
 }
 
 /// The load generator, with every write that has been acknowledged so far.
 #[derive(Default)]
 pub struct Load {
-    topics: [Mutex<AcknowledgedWrites>; TOPICS.len()],
+    topics: [Mutex<Writes>; TOPICS.len()],
     acknowledged: AtomicUsize,
 }
 
@@ -70,30 +69,17 @@ impl Load {
     }
 
     /// Checks that every acknowledged record is at its offset, and that every stored record was
-    /// actually sent.
+    /// sent, and is stored once and in order.
     #[track_caller]
     pub fn verify(&self, node: &Node) {
         let mut client = Client::connect(node.address);
         for (topic, writes) in TOPICS.iter().zip(&self.topics) {
             let writes = writes.lock().expect("no thread panicked");
             let values = client.read_all(topic);
-            for (offset, value) in &writes.values {
-                let found = usize::try_from(*offset).ok().and_then(|offset| values.get(offset));
-                assert_eq!(
-                    found.map(|value| &value[..]),
-                    Some(value.as_bytes()),
-                    "{topic} {offset}"
-                );
-            }
-            let mut last = None;
-            for value in &values {
-                let text = std::str::from_utf8(value).expect("valid text");
-                let number: usize =
-                    text.split('.').next().expect("a number").parse().expect("the entry exists");
-                assert!(number < writes.sent, "{topic} holds {number}, which was never sent");
-                assert!(last.is_none_or(|last| last < number), "{topic}: {number} after {last:?}");
-                last = Some(number);
-            }
+            let sent = writes.sent.iter().map(|(value, expect)| (value.as_str(), *expect));
+            let found = values.iter().map(|value| str::from_utf8(value).expect("valid text"));
+            check_records(topic, Guarantee::InOrder, sent, (0..).zip(found))
+                .expect("the log matches the writes");
             let committed = committed(&mut client, topic);
             assert!(
                 committed >= writes.committed,
@@ -107,14 +93,14 @@ impl Load {
 }
 
 /// Performs one round of writes. Returns `None` if the connection is closed.
-fn write(client: &mut Client, topic: &str, writes: &mut AcknowledgedWrites) -> Option<()> {
+fn write(client: &mut Client, topic: &str, writes: &mut Writes) -> Option<()> {
     // The values vary in length, and are long enough to fill many segments.
-    let number = writes.sent;
+    let number = writes.sent.len();
     let value = format!("{number}.{}", "x".repeat(2_000 + number % 5_000));
-    writes.sent += 1;
+    writes.sent.push((value.clone(), Expect::Optional));
     let written = client.produce(topic, &[value.as_bytes()]).ok()?;
     match written {
-        Ok(offset) => writes.values.push((offset, value)),
+        Ok(offset) => writes.sent[number] = (value, Expect::At(offset)),
         // NOT_LEADER_OR_FOLLOWER: the node is shutting down and has given up its partitions.
         Err(6) => return None,
         Err(code) => panic!("{topic} rejected a record with error code {code}"),

@@ -5,6 +5,7 @@ use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use history::{check_distinct, check_exactly_once};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -306,18 +307,19 @@ impl Company {
     fn differences(&mut self, writer: &Writer, expected: &Expected) -> Vec<String> {
         self.results.iter_mut().for_each(|results| results.read_more(&self.runtime));
         let [named, closed, visited, sums, lines] = &self.results;
-        let all = [
-            difference("orders with names", &named.each, &expected.named),
-            difference("closed windows", &closed.each, &expected.closed),
-            difference("visits", &visited.latest, &expected.visited),
-            difference("sums in SQL", &sums.latest, &expected.sums),
-            difference("lines", &lines.each, &expected.lines),
+        let checks = [
+            check_exactly_once(named.topic, &expected.named, &named.records),
+            check_exactly_once(closed.topic, &expected.closed, &closed.records),
+            check_exactly_once(lines.topic, &expected.lines, &lines.records),
+            // Every count update is a distinct record, so none may repeat.
+            check_distinct(visited.topic, &visited.records),
+            check_distinct(sums.topic, &sums.records),
         ];
-        // Every count update is a distinct record, so none may repeat.
-        let changes = [visited, sums].into_iter().filter_map(Results::repeated);
-        let missing = self.readers.iter().filter_map(|reader| reader.missing(writer.clicks));
-        let mut all: Vec<String> =
-            all.into_iter().flatten().chain(changes).chain(missing).collect();
+        let groups = self.readers.iter().map(|reader| reader.check(writer.clicks));
+        let violations = checks.into_iter().chain(groups).filter_map(Result::err);
+        let mut all: Vec<String> = violations.map(|violation| violation.to_string()).collect();
+        all.extend(difference("visits", &visited.latest, &expected.visited));
+        all.extend(difference("sums in SQL", &sums.latest, &expected.sums));
         if all.is_empty() {
             all.extend(self.difference_of_table(&expected.sums));
         }

@@ -9,15 +9,15 @@ use crate::life::writer::{Order, Writer, name_of};
 /// The expected contents of all result topics.
 pub struct Expected {
     /// Each order once, with its customer's name.
-    pub named: BTreeMap<String, u64>,
+    pub named: Vec<String>,
     /// One count per customer and window.
-    pub closed: BTreeMap<String, u64>,
+    pub closed: Vec<String>,
     /// Visit count per customer.
     pub visited: BTreeMap<String, String>,
     /// Order count and total per customer.
     pub sums: BTreeMap<String, String>,
     /// Each line of the file once.
-    pub lines: BTreeMap<String, u64>,
+    pub lines: Vec<String>,
 }
 
 impl Expected {
@@ -30,19 +30,19 @@ impl Expected {
                 .map(|(customer, count)| (customer.clone(), count.to_string()))
                 .collect(),
             sums: sums(&writer.orders),
-            lines: (0..writer.lines).map(|number| (format!("null line-{number}"), 1)).collect(),
+            lines: (0..writer.lines).map(|number| format!("null line-{number}")).collect(),
         }
     }
 }
 
-fn named(orders: &[Order]) -> BTreeMap<String, u64> {
+fn named(orders: &[Order]) -> Vec<String> {
     let line =
         |order: &Order| format!("{0} {1} {2}", order.customer, order.id, name_of(&order.customer));
-    orders.iter().map(|order| (line(order), 1)).collect()
+    orders.iter().map(line).collect()
 }
 
 /// Returns the counts for windows closed by later orders in the same partition.
-fn closed(orders: &[Order]) -> BTreeMap<String, u64> {
+fn closed(orders: &[Order]) -> Vec<String> {
     let mut times: BTreeMap<i32, i64> = BTreeMap::new();
     let mut counts: BTreeMap<(i32, &str, i64), u64> = BTreeMap::new();
     for order in orders {
@@ -54,9 +54,7 @@ fn closed(orders: &[Order]) -> BTreeMap<String, u64> {
     let is_closed = |partition: i32, window: i64| window + WINDOW_MS <= times[&partition];
     let closed =
         counts.into_iter().filter(|((partition, _, window), _)| is_closed(*partition, *window));
-    closed
-        .map(|((_, customer, window), count)| (format!("{customer}@{window} {count}"), 1))
-        .collect()
+    closed.map(|((_, customer, window), count)| format!("{customer}@{window} {count}")).collect()
 }
 
 fn sums(orders: &[Order]) -> BTreeMap<String, String> {

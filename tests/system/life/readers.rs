@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use history::{Expect, Guarantee, Violation, check_records};
 use ottla_client::{Consumer, ConsumerConfig};
 use tokio::runtime::Runtime;
 use tokio::task::JoinHandle;
@@ -45,16 +46,13 @@ impl Reader {
         Reader { protocol, settings, seen, member }
     }
 
-    /// Describes which of the first `clicks` clicks the group has not seen, if any.
-    pub fn missing(&self, clicks: usize) -> Option<String> {
+    /// Checks that the group has seen the first `clicks` clicks.
+    pub fn check(&self, clicks: usize) -> Result<(), Violation> {
         assert!(!self.member.task.is_finished(), "the {} reader has stopped", self.protocol);
-        let seen = self.seen.lock().expect("no thread panicked");
-        let missing: Vec<String> = (0..clicks)
-            .map(|number| number.to_string())
-            .filter(|number| !seen.contains(number))
-            .collect();
-        let first = missing.first()?;
-        Some(format!("{} clicks from {first} on, by {}", missing.len(), self.protocol))
+        let seen = self.seen.lock().expect("no thread panicked").clone();
+        let sent = (0..clicks).map(|number| (number.to_string(), Expect::Present));
+        let name = format!("clicks of the {} group", self.protocol);
+        check_records(&name, Guarantee::AtLeastOnce, sent, (0..).zip(seen))
     }
 
     /// Replaces the member, which leaves the group cleanly.

@@ -12,8 +12,8 @@ use crate::harness::records::{Settings, text};
 pub struct Results {
     pub topic: &'static str,
     consumer: Consumer,
-    /// The number of occurrences of each key-value pair.
-    pub each: BTreeMap<String, u64>,
+    /// The key and value of each record.
+    pub records: Vec<String>,
     /// The latest value for each key.
     pub latest: BTreeMap<String, String>,
 }
@@ -25,7 +25,7 @@ impl Results {
         let own = own.map(|(key, value)| (key.to_owned(), value.to_owned()));
         let config = ConsumerConfig::from_pairs(settings.iter().cloned().chain(own));
         let consumer = Consumer::new(config.expect("the config is valid")).expect("a consumer");
-        Results { topic, consumer, each: BTreeMap::new(), latest: BTreeMap::new() }
+        Results { topic, consumer, records: Vec::new(), latest: BTreeMap::new() }
     }
 
     /// Reads up to the current end offsets.
@@ -33,17 +33,9 @@ impl Results {
         for record in runtime.block_on(read_more(&mut self.consumer, self.topic)) {
             let key = text(record.key.as_ref());
             let value = text(record.value.as_ref());
-            *self.each.entry(format!("{key} {value}")).or_default() += 1;
+            self.records.push(format!("{key} {value}"));
             self.latest.insert(key, value);
         }
-    }
-
-    /// Describes any duplicates, for topics whose records must all be distinct.
-    pub fn repeated(&self) -> Option<String> {
-        let mut repeated = self.each.iter().filter(|(_, count)| **count > 1);
-        let (first, count) = repeated.next()?;
-        let extra = repeated.count();
-        Some(format!("{}: {first} came {count} times, and {extra} more came again", self.topic))
     }
 }
 
@@ -71,10 +63,10 @@ async fn read_more(consumer: &mut Consumer, topic: &str) -> Vec<ConsumerRecord> 
 }
 
 /// Describes the differences with a few examples, or returns `None` if there are none.
-pub fn difference<T: PartialEq + std::fmt::Debug>(
+pub fn difference(
     what: &str,
-    found: &BTreeMap<String, T>,
-    expected: &BTreeMap<String, T>,
+    found: &BTreeMap<String, String>,
+    expected: &BTreeMap<String, String>,
 ) -> Option<String> {
     let wrong = expected
         .iter()

@@ -1,7 +1,8 @@
 //! Runs the producer and consumer against a simulated cluster, in memory and in virtual time.
 //!
 //! Everything above the network is the real client code. A seed determines all settings and faults.
-//! Set `CLIENT_SEEDS=1..100000` to run a range of seeds. A failure prints its seed.
+//! `OTTLA_TEST_SEED` sets the first seed, and `OTTLA_TEST_ROUNDS` the number of seeds. A failure
+//! prints its seed.
 //!
 //! # Layout
 //! - `network`: in-memory connections
@@ -49,8 +50,7 @@ mod transaction;
 use std::ops::Range;
 use std::time::Duration;
 
-/// The seeds that run by default.
-const SEEDS: Range<u64> = 1..201;
+const DEFAULT_SEED_COUNT: u64 = 200;
 /// Wall-clock limit for one seed. A seed that takes longer is assumed to be in an infinite loop.
 const SEED_TIME_MAX: Duration = Duration::from_secs(20);
 const FAILURES_MAX: usize = 5;
@@ -86,7 +86,7 @@ fn run_seeds(simulate: fn(u64) -> Vec<String>) {
         if !violations.is_empty() {
             violations.truncate(FAILURES_MAX);
             let shown = violations.join("\n  ");
-            failures.push(format!("CLIENT_SEEDS={seed}..{}\n  {shown}", seed + 1));
+            failures.push(format!("OTTLA_TEST_SEED={seed}\n  {shown}"));
         }
         if failures.len() == FAILURES_MAX {
             break;
@@ -95,10 +95,8 @@ fn run_seeds(simulate: fn(u64) -> Vec<String>) {
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
+/// Returns the seeds to run, which start at 1 by default.
 fn seeds() -> Range<u64> {
-    let Ok(requested) = std::env::var("CLIENT_SEEDS") else { return SEEDS };
-    let bounds = requested
-        .split_once("..")
-        .and_then(|(first, end)| Some(first.parse::<u64>().ok()?..end.parse::<u64>().ok()?));
-    bounds.expect("CLIENT_SEEDS is a range like 1..100")
+    let seeds = ottla_sim::seeds(DEFAULT_SEED_COUNT);
+    if std::env::var_os("OTTLA_TEST_SEED").is_some() { seeds } else { 1..seeds.end + 1 }
 }

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use history::{Expect, Guarantee, check_records};
 use ottla_client::Error;
 use ottla_client::producer::{Acks, Producer, ProducerConfig, ProducerRecord, RecordMetadata};
 use tokio::task::JoinSet;
@@ -19,6 +20,8 @@ const TIMER_TOLERANCE: Duration = Duration::from_millis(20);
 /// Virtual time allowed for an acknowledgement after the last fault. Connections must time out
 /// first.
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(30);
+/// The numbers of the records that are sent after the recovery.
+const LAST_NUMBERS: [usize; 2] = [usize::MAX - 1, usize::MAX];
 
 /// Result of sending one record.
 struct SendResult {
@@ -139,6 +142,7 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     while let Some(one) = run.watchers.join_next().await {
         results.push(one.expect("watchers do not panic"));
     }
+    results.sort_by_key(|result| result.number);
     violations.extend(check(&simulated, &run.scenario, &results));
     violations.append(&mut simulated.state.lock().violations);
     violations
@@ -204,10 +208,10 @@ impl ProducerRun {
                     Err(error) => Ok(Err(error)),
                 }
             };
-            let mut sent = send(usize::MAX - 1).await;
+            let mut sent = send(LAST_NUMBERS[0]).await;
             // A record that joins a batch from before the recovery expires with it.
             if let Ok(Err(Error::Expired { .. })) = sent {
-                sent = send(usize::MAX).await;
+                sent = send(LAST_NUMBERS[1]).await;
             }
             let elapsed = started_at.elapsed();
             match sent {
@@ -245,29 +249,20 @@ fn check(
     }
     let state = simulated.state.lock();
     for (index, partition) in state.partitions.iter().enumerate() {
-        let values: Vec<&String> = partition.log.iter().flat_map(|one| &one.values).collect();
-        let numbers: Vec<usize> = values
-            .iter()
-            .map(|value| value.rsplit('-').next().and_then(|n| n.parse().ok()).expect("a number"))
-            .collect();
-        if let Some(at) = numbers.windows(2).position(|pair| pair[0] >= pair[1]) {
-            let around = &values[at.saturating_sub(2)..(at + 3).min(values.len())];
-            violations.push(format!("out of order or twice: {around:?}"));
-        }
-        for one in results.iter().filter(|one| one.partition == index) {
-            let value = format!("{index}-{}", one.number);
-            let Ok(metadata) = &one.outcome else { continue };
-            if partition.lost.contains(&value) {
-                continue;
-            }
-            let found = values.iter().position(|known| **known == value);
-            match found {
-                None => violations.push(format!("{value} was acknowledged and is missing")),
-                Some(at) if metadata.offset >= 0 && metadata.offset != at as i64 => {
-                    violations.push(format!("{value} is at {at}, not at {}", metadata.offset));
-                }
-                Some(_) => {}
-            }
+        let sent = results.iter().filter(|result| result.partition == index).map(|result| {
+            let value = format!("{index}-{}", result.number);
+            let expect = match &result.outcome {
+                Ok(_) if partition.lost.contains(&value) => Expect::Optional,
+                Ok(metadata) if metadata.offset >= 0 => Expect::At(metadata.offset),
+                Ok(_) => Expect::Present,
+                Err(_) => Expect::Optional,
+            };
+            (value, expect)
+        });
+        let last = LAST_NUMBERS.map(|number| (format!("{index}-{number}"), Expect::Optional));
+        let found = (0..).zip(partition.log.iter().flat_map(|batch| batch.values.clone()));
+        if let Err(violation) = check_records(TOPIC, Guarantee::InOrder, sent.chain(last), found) {
+            violations.push(violation.to_string());
         }
     }
     violations

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use history::{Expect, Guarantee, check_records};
 use ottla_client::Error;
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use tokio::time::{Instant, timeout};
@@ -57,7 +58,7 @@ async fn simulate(rng: SimRng) -> Vec<String> {
             async move { simulated.inject_faults(fault_interval, DataLoss::Retention).await },
         )
     };
-    let mut run = Run { producer, rng, partitions, next: 0, expected: Vec::new() };
+    let mut run = Run { producer, rng, partitions, next: 0, sent: Vec::new() };
     let mut result = run.init().await;
     for round in 0..12 {
         if round == 10 {
@@ -73,11 +74,9 @@ async fn simulate(rng: SimRng) -> Vec<String> {
         violations.push("close does not end".to_owned());
     }
     let mut state = simulated.state.lock();
-    let mut committed = std::mem::take(&mut state.transaction.committed);
-    committed.sort();
-    run.expected.sort();
-    if committed != run.expected {
-        violations.push(format!("committed {committed:?}, expected {:?}", run.expected));
+    let found = (0..).zip(std::mem::take(&mut state.transaction.committed));
+    if let Err(violation) = check_records(TOPIC, Guarantee::ExactlyOnce, run.sent, found) {
+        violations.push(violation.to_string());
     }
     violations.append(&mut state.violations);
     violations
@@ -88,8 +87,7 @@ struct Run {
     rng: SimRng,
     partitions: usize,
     next: usize,
-    /// Values from successfully committed transactions.
-    expected: Vec<String>,
+    sent: Vec<(String, Expect)>,
 }
 
 /// Retries a call that timed out.
@@ -118,7 +116,7 @@ impl Run {
 
     async fn transaction(&mut self) -> Result<(), String> {
         self.producer.begin_transaction().map_err(|error| format!("begin: {error}"))?;
-        let mut values = Vec::new();
+        let first = self.sent.len();
         for _ in 0..self.rng.below(20) {
             self.next += 1;
             let value = format!("{:05}", self.next);
@@ -128,7 +126,7 @@ impl Run {
                 Ok(delivery) => drop(delivery),
                 Err(_) => break,
             }
-            values.push(value);
+            self.sent.push((value, Expect::Absent("not committed")));
             if self.rng.chance_per_mille(200) {
                 advance_time(self.rng.millis(0, 60)).await;
             }
@@ -136,7 +134,7 @@ impl Run {
         if self.rng.chance_per_mille(700) {
             match until_known!("commit", self.producer.commit_transaction()) {
                 Ok(()) => {
-                    self.expected.append(&mut values);
+                    self.sent[first..].iter_mut().for_each(|(_, expect)| *expect = Expect::Present);
                     return Ok(());
                 }
                 Err(Error::TransactionFailed { .. }) => {}

@@ -1,7 +1,9 @@
 //! Reads the input and the output with kcat, and compares them.
 
 use anyhow::{Context, Result, bail, ensure};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use history::{Expect, Guarantee, check_distinct, check_records};
+use rustix::process::Pid;
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::fmt;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -13,7 +15,6 @@ use super::round::{INPUT, OUTPUT, TestEnvironment};
 /// Markers are written after the commit response, so the last output records may become visible
 /// slightly later.
 const MARKER_TIMEOUT: Duration = Duration::from_secs(10);
-const SHOWN: usize = 8;
 
 /// Statistics from a successful crash test.
 #[derive(Debug, Default)]
@@ -80,7 +81,7 @@ fn await_records(ground: &TestEnvironment, address: &str, records: usize) -> Res
         .stderr(Stdio::null())
         .spawn()
         .context("cannot run kcat")?;
-    ground.exit_watcher.watch(&reader);
+    ground.exit_watcher.watch(Pid::from_child(&reader));
     while reader.try_wait()?.is_none() && Instant::now() < deadline {
         ground.exit_watcher.wait(deadline);
     }
@@ -96,21 +97,20 @@ fn count(topic: &Topic) -> usize {
 
 /// Checks that each acknowledged record is at its offset, and that no record is duplicated.
 fn check_acknowledged(input: &Topic, acked: &HashMap<RecordPosition, String>) -> Result<()> {
-    let mut positions: HashMap<RecordPosition, &str> = HashMap::new();
-    let mut values = HashSet::new();
-    for (partition, records) in input {
-        for record in records {
-            positions.insert((*partition, record.offset), &record.value);
-            ensure!(values.insert(&record.value), "the input holds {} twice", record.value);
-        }
+    let partitions: BTreeSet<i32> = acked.keys().map(|(partition, _)| *partition).collect();
+    for partition in partitions {
+        let records = input.get(&partition).into_iter().flatten();
+        let found = records.map(|record| (record.offset, &record.value));
+        let sent = acked
+            .iter()
+            .filter(|((index, _), _)| *index == partition)
+            .map(|((_, offset), value)| (value, Expect::At(*offset)))
+            // Only the acknowledged sends are known, so any other record may have been sent.
+            .chain(found.clone().map(|(_, value)| (value, Expect::Optional)));
+        check_records(&format!("{INPUT}-{partition}"), Guarantee::ExactlyOnce, sent, found)?;
     }
-    let lost: Vec<_> = acked
-        .iter()
-        .filter(|(position, value)| positions.get(position).copied() != Some(value.as_str()))
-        .take(SHOWN)
-        .collect();
-    ensure!(lost.is_empty(), "acknowledged and not there: {lost:?}");
-    Ok(())
+    let values: Vec<_> = input.values().flatten().map(|record| &record.value).collect();
+    Ok(check_distinct(INPUT, &values)?)
 }
 
 /// Checks that a partition's output matches its input, in order.
@@ -120,31 +120,10 @@ fn check_equal(
     input: &[ReadRecord],
     output: &[ReadRecord],
 ) -> Result<()> {
-    let expected: Vec<(String, String)> = input
-        .iter()
-        .map(|record| (record.key.clone(), copier.transformed(&record.value)))
-        .collect();
-    let found: Vec<(String, String)> =
-        output.iter().map(|record| (record.key.clone(), record.value.clone())).collect();
-    if expected == found {
-        return Ok(());
-    }
-    let known: HashSet<&(String, String)> = found.iter().collect();
-    let lost: Vec<&(String, String)> =
-        expected.iter().filter(|record| !known.contains(record)).collect();
-    let mut seen = HashSet::new();
-    let double: Vec<(&ReadRecord, _)> =
-        output.iter().zip(&found).filter(|(_, record)| !seen.insert(*record)).collect();
-    let moved = expected.iter().zip(&found).position(|(one, other)| one != other);
-    bail!(
-        "partition {partition}: {} in, {} out; {} lost: {:?}; {} double: {:?}; they part at {moved:?}",
-        expected.len(),
-        found.len(),
-        lost.len(),
-        lost.iter().take(SHOWN).collect::<Vec<_>>(),
-        double.len(),
-        double.iter().take(SHOWN).collect::<Vec<_>>(),
-    )
+    let copies = input.iter().map(|record| (&record.key, copier.transformed(&record.value)));
+    let sent = copies.map(|copy| (copy, Expect::Present));
+    let found = output.iter().map(|record| (record.offset, (&record.key, record.value.clone())));
+    Ok(check_records(&format!("{OUTPUT}-{partition}"), Guarantee::InOrder, sent, found)?)
 }
 
 fn read(address: &str, topic: &str, isolation: &str) -> Result<Topic> {

@@ -6,12 +6,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use history::{Expect, Guarantee};
 use ottla_wire::messages::DescribeLogDirsRequest;
 use ottla_wire::messages::metadata_response::MetadataResponsePartition;
 
 use super::client::ClusterClient;
 use super::model::{Model, Outcome, PartitionId, RecordId};
-use super::problem::{Attempt, Problem, always, check_code, eventually};
+use super::problem::{Attempt, Problem, check_code, eventually};
 use super::reader::{self, Replica};
 
 /// The partitions of all topics, by topic name and partition index.
@@ -117,66 +118,38 @@ pub fn check_replicas(
     let positions = hosted.map(|(partition, state)| (*partition, state.max_start_offset)).collect();
     for (partition, replica) in reader::read(client, broker, positions)? {
         let is_leader = placement(&partition).leader_id == broker;
-        check_present_records(model, partition, &replica)
-            .and_then(|()| check_acknowledged_records(model, partition, &replica))
+        check_records(model, partition, &replica)
             .and_then(|()| check_offsets(model, partition, &replica, is_leader))
             .map_err(|problem| problem.about(format!("{partition} on broker {broker}")))?;
     }
     Ok(())
 }
 
-/// Every visible record was sent to this partition, is committed, is unchanged and appears once.
-fn check_present_records(model: &Model, partition: PartitionId, replica: &Replica) -> Attempt<()> {
-    let mut seen = BTreeSet::new();
-    for (offset, record) in &replica.records {
-        let id = record.key.as_deref().and_then(RecordId::from_key);
-        let Some(id) = id.filter(|id| id.batch < model.batches.len()) else {
-            return Err(Problem::Violation(format!("nobody sent {record:?}")));
-        };
-        let batch = &model.batches[id.batch];
-        let outcome = model.outcome(batch.transaction);
-        always!(
-            batch.partition == partition,
-            "offset {offset} has a record of {}",
-            batch.partition
-        );
-        always!(
-            outcome == Outcome::Committed,
-            "offset {offset} is visible, but its transaction is {outcome:?}"
-        );
-        always!(record.value.as_deref() == Some(id.value().as_bytes()), "{record:?} was changed");
-        always!(seen.insert(id), "offset {offset} has a duplicate of a record of {batch:?}");
-        always!(
-            batch.base_offset.is_none_or(|base| base + i64::from(id.position) == *offset),
-            "offset {offset} has record {} of {batch:?}",
-            id.position
-        );
-    }
-    Ok(())
-}
-
-/// Every acknowledged and committed record in the range that was read is at its offset.
-fn check_acknowledged_records(
-    model: &Model,
-    partition: PartitionId,
-    replica: &Replica,
-) -> Attempt<()> {
+/// Checks the visible records against the batches that were sent to the partition.
+fn check_records(model: &Model, partition: PartitionId, replica: &Replica) -> Attempt<()> {
     let range = model.partitions[&partition].max_start_offset..replica.last_stable_offset;
-    for (index, batch) in model.batches.iter().enumerate() {
-        if batch.partition != partition || model.outcome(batch.transaction) != Outcome::Committed {
-            continue;
-        }
-        let Some(base_offset) = batch.base_offset else { continue };
-        for (position, offset) in (0..batch.records).zip(base_offset..) {
-            let key = replica.records.get(&offset).and_then(|record| record.key.as_deref());
-            let found = key.and_then(RecordId::from_key);
-            always!(
-                !range.contains(&offset) || found == Some(RecordId { batch: index, position }),
-                "the acknowledged record at offset {offset} is lost: found {found:?}, expected {batch:?}"
-            );
+    // The last stable offset can advance while the replica is read.
+    let was_read = |offset| range.contains(&offset) || replica.records.contains_key(&offset);
+    let mut sent = Vec::new();
+    let batches = model.batches.iter().enumerate();
+    for (index, batch) in batches.filter(|(_, batch)| batch.partition == partition) {
+        for position in 0..batch.records {
+            let offset = batch.base_offset.map(|base| base + i64::from(position));
+            let expect = match (model.outcome(batch.transaction), offset) {
+                (Outcome::Open, _) => Expect::Absent("its transaction is open"),
+                (Outcome::Aborted, _) => Expect::Absent("its transaction was aborted"),
+                (Outcome::Committed, None) => Expect::Optional,
+                (Outcome::Committed, Some(offset)) if was_read(offset) => Expect::At(offset),
+                (Outcome::Committed, Some(_)) => Expect::Absent("acknowledged at another offset"),
+            };
+            let id = RecordId { batch: index, position };
+            sent.push(((Some(id.key().into()), Some(id.value().into())), expect));
         }
     }
-    Ok(())
+    let records = replica.records.values();
+    let found = records.map(|record| (record.offset, (record.key.clone(), record.value.clone())));
+    history::check_records(partition.topic, Guarantee::ExactlyOnce, sent, found)
+        .map_err(|violation| Problem::Violation(violation.to_string()))
 }
 
 fn check_offsets(

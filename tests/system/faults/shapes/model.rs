@@ -160,7 +160,7 @@ impl Model {
 }
 
 /// A record's identity, stored in its key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy)]
 pub struct RecordId {
     pub batch: usize,
     /// The position of the record in its batch.
@@ -174,10 +174,5 @@ impl RecordId {
 
     pub fn value(self) -> String {
         format!("{:.<48}", self.key())
-    }
-
-    pub fn from_key(key: &[u8]) -> Option<RecordId> {
-        let (batch, position) = str::from_utf8(key).ok()?.split_once('/')?;
-        Some(RecordId { batch: batch.parse().ok()?, position: position.parse().ok()? })
     }
 }

@@ -1,26 +1,17 @@
-//! The clients' operations and their results, and the properties that they must satisfy.
-//!
-//! Workloads report [`Event`]s, `model` indexes them, and `properties` checks the index. Both are
-//! pure and know nothing about the nodes. Every record has a unique [`Value`], so each read can be
-//! traced to one send, as in Jepsen's Kafka workload.
-
-mod event;
-mod model;
-mod properties;
-#[cfg(test)]
-mod tests;
+//! Sends the workloads' events to the `history` crate's checker and to the trace of the run.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use history::{Model, properties};
 use ottla_client::TopicPartition;
 use parking_lot::Mutex;
 
-pub use event::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Source, Value, Write};
+pub use history::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Source, Value, Write};
 
+use crate::exemptions::Exemption;
 use crate::scenario::Scenario;
 use crate::{Violation, trace};
-use model::Model;
 
 /// The history of a run. All clones share it.
 #[derive(Clone)]
@@ -35,7 +26,11 @@ struct State {
 
 impl History {
     pub fn new(scenario: &Scenario) -> Self {
-        let mut model = Model::new(&scenario.topics);
+        let mut model = Model::default();
+        model.on_exemption = Some(|exemption| Exemption::from(exemption).record());
+        for topic in &scenario.topics {
+            model.add_topic(&topic.name).may_expire = topic.has_retention;
+        }
         for topic in scenario.always_diskless_topics() {
             model.topic_mut(&topic.name).is_always_diskless = true;
         }
@@ -89,13 +84,12 @@ impl History {
 
     /// Returns whether each offset of the topic has referred to one record throughout the run.
     pub fn has_stable_offsets(&self, topic: &str) -> bool {
-        let model = &self.state.lock().model;
-        !model.is_loss_permitted && !model.topics[topic].is_recreated
+        self.state.lock().model.has_stable_offsets(topic)
     }
 
     /// Returns whether a copier sent the value.
     pub fn is_copy(&self, value: Value) -> bool {
-        self.state.lock().model.writes.get(&value).is_some_and(|write| write.source.is_some())
+        self.state.lock().model.is_copy(value)
     }
 
     /// Checks all safety properties. [`Self::violation`] returns the result.

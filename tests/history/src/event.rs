@@ -1,10 +1,10 @@
-//! The entries of a history. All times are simulated times since the start of the run.
+//! The entries of a history. All times are measured from the start of the run.
 
 use std::fmt;
 use std::ops::Range;
 use std::time::Duration;
 
-use ottla_client::TopicPartition;
+use ottla_wire::TopicPartition;
 
 /// Identifies a record. Values increase in the order of the sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -107,6 +107,8 @@ pub enum Event {
         value: Value,
         offset: i64,
     },
+    /// The record was written, but the client does not know its offset.
+    Confirmed(Value),
     /// The record was definitely not written.
     SendFailed(Value),
     CommitRequested {
@@ -170,7 +172,7 @@ pub enum Event {
 
 impl Event {
     /// Returns whether the event can hide a violation among the earlier events.
-    pub(super) fn discards_evidence(&self) -> bool {
+    pub fn discards_evidence(&self) -> bool {
         matches!(
             self,
             Self::DeletionRequested { .. }

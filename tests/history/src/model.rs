@@ -8,43 +8,49 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use ottla_client::TopicPartition;
+use ottla_wire::TopicPartition;
 
-use super::{Commit, Event, GroupId, Outcome, Read, Scan, Session, Value, Write};
-use crate::scenario::TopicSpec;
+use crate::{Commit, Event, Exemption, GroupId, Outcome, Read, Scan, Session, Value, Write};
 
+/// The events of a run so far.
 #[derive(Default)]
-pub(super) struct Model {
-    pub topics: BTreeMap<String, Topic>,
-    pub logs: BTreeMap<TopicPartition, Log>,
-    pub writes: BTreeMap<Value, Write>,
-    pub failed_sends: BTreeSet<Value>,
-    pub transactions: BTreeMap<u64, Transaction>,
-    pub reads: Vec<(Duration, Read)>,
+pub struct Model {
+    pub(crate) topics: BTreeMap<String, Topic>,
+    pub(crate) logs: BTreeMap<TopicPartition, Log>,
+    pub(crate) writes: BTreeMap<Value, Write>,
+    pub(crate) failed_sends: BTreeSet<Value>,
+    pub(crate) transactions: BTreeMap<u64, Transaction>,
+    pub(crate) reads: Vec<(Duration, Read)>,
     /// By session ID.
-    pub deletions: BTreeMap<u64, Deletion>,
+    pub(crate) deletions: BTreeMap<u64, Deletion>,
     /// The offset below which records may have expired. Without an entry, any record may have.
     pub expiry_limits: BTreeMap<TopicPartition, i64>,
     pub is_loss_permitted: bool,
+    /// Called when a property holds only because of an exemption.
+    pub on_exemption: Option<fn(Exemption)>,
 }
 
-pub(super) struct Topic {
+/// The settings that determine which records a topic may lose.
+#[derive(Default)]
+pub struct Topic {
     /// Whether the topic is compacted at any time.
     pub is_compacted: bool,
-    pub is_recreated: bool,
+    pub(crate) is_recreated: bool,
     pub is_always_diskless: bool,
     has_expiring_tombstones: bool,
-    may_expire: bool,
+    pub may_expire: bool,
     /// Since when every broker has known the current incarnation.
     known_since: Option<Duration>,
 }
 
 /// The observations of one partition in its topic's current incarnation.
 #[derive(Default)]
-pub(super) struct Log {
+pub(crate) struct Log {
     /// Every offset and value that was acknowledged or read.
     pub records: BTreeSet<(i64, Value)>,
     pub acknowledged: BTreeMap<Value, i64>,
+    /// The values that were acknowledged without an offset.
+    pub confirmed: Vec<Value>,
     pub reads: Vec<Read>,
     pub scan: Option<Scan>,
     pub highest_start_offset: i64,
@@ -58,39 +64,30 @@ pub(super) struct Log {
 }
 
 #[derive(Default)]
-pub(super) struct Transaction {
+pub(crate) struct Transaction {
     pub commit_requested_at: Option<Duration>,
     pub outcome: Outcome,
     /// Whether a `read_committed` consumer has received one of the records.
     pub was_read: bool,
 }
 
-pub(super) struct Deletion {
+pub(crate) struct Deletion {
     partition: TopicPartition,
     offset: i64,
     is_in_flight: bool,
 }
 
-pub(super) struct Accept {
+pub(crate) struct Accept {
     pub read: Read,
     pub acquired_after: Duration,
     pub confirmed_at: Duration,
 }
 
 impl Model {
-    pub fn new(topics: &[TopicSpec]) -> Self {
-        let topics = topics.iter().map(|spec| {
-            let topic = Topic {
-                is_compacted: spec.is_compacted,
-                is_recreated: false,
-                is_always_diskless: false,
-                has_expiring_tombstones: false,
-                may_expire: spec.has_retention,
-                known_since: Some(Duration::ZERO),
-            };
-            (spec.name.clone(), topic)
-        });
-        Self { topics: topics.collect(), ..Self::default() }
+    /// Adds a topic that keeps all of its records. Events may refer only to topics that were added.
+    pub fn add_topic(&mut self, name: &str) -> &mut Topic {
+        let topic = Topic { known_since: Some(Duration::ZERO), ..Topic::default() };
+        self.topics.entry(name.to_owned()).or_insert(topic)
     }
 
     pub fn apply(&mut self, now: Duration, event: Event) {
@@ -102,6 +99,12 @@ impl Model {
                 self.writes.insert(value, write);
             }
             Event::Acknowledged { value, offset } => self.acknowledge(value, offset),
+            Event::Confirmed(value) => {
+                let Write { session, partition, .. } = self.writes[&value].clone();
+                if let Some(log) = self.log_seen_by(session, &partition) {
+                    log.confirmed.push(value);
+                }
+            }
             Event::SendFailed(value) => {
                 self.failed_sends.insert(value);
             }
@@ -148,16 +151,34 @@ impl Model {
         }
     }
 
-    pub fn topic(&self, partition: &TopicPartition) -> &Topic {
+    /// Returns whether each offset of the topic has referred to one record throughout the run.
+    pub fn has_stable_offsets(&self, topic: &str) -> bool {
+        !self.is_loss_permitted && !self.topics[topic].is_recreated
+    }
+
+    /// Returns whether a copier sent the value.
+    pub fn is_copy(&self, value: Value) -> bool {
+        self.writes.get(&value).is_some_and(|write| write.source.is_some())
+    }
+
+    /// Returns `condition`, and reports a use of the exemption if it is true.
+    pub(crate) fn exempts(&self, exemption: Exemption, condition: bool) -> bool {
+        if condition && let Some(report) = self.on_exemption {
+            report(exemption);
+        }
+        condition
+    }
+
+    pub(crate) fn topic(&self, partition: &TopicPartition) -> &Topic {
         &self.topics[&*partition.topic]
     }
 
-    pub fn may_lose_records(&self, partition: &TopicPartition) -> bool {
+    pub(crate) fn may_lose_records(&self, partition: &TopicPartition) -> bool {
         self.is_loss_permitted && !self.topic(partition).is_always_diskless
     }
 
     /// Returns the highest log start offset that the partition may have.
-    pub fn deletable_before(&self, partition: &TopicPartition) -> i64 {
+    pub(crate) fn deletable_before(&self, partition: &TopicPartition) -> i64 {
         let expired = if self.topic(partition).may_expire {
             self.expiry_limits.get(partition).copied().unwrap_or(i64::MAX)
         } else {
@@ -169,16 +190,24 @@ impl Model {
 
     /// Returns a predicate for the records that compaction may remove, because the latest scan
     /// found a later record with the same key.
-    pub fn superseded_in_scan(&self, partition: &TopicPartition) -> impl Fn(i64, Value) -> bool {
+    pub(crate) fn superseded_in_scan(
+        &self,
+        partition: &TopicPartition,
+    ) -> impl Fn(i64, Value) -> bool {
         let is_compacted = self.topic(partition).is_compacted;
-        let latest: BTreeMap<_, _> =
-            self.logs[partition].scanned().map(|read| (read.value.key(), read.offset)).collect();
-        move |offset, value| is_compacted && latest.get(&value.key()) > Some(&offset)
+        let reads = self.logs[partition].scanned().take_while(|_| is_compacted);
+        let latest: BTreeMap<_, _> = reads.map(|read| (read.value.key(), read.offset)).collect();
+        move |offset, value| latest.get(&value.key()) > Some(&offset)
     }
 
     /// Returns true if compaction may remove the record together with a tombstone of its key, which
     /// may be the record itself. No client need ever have seen that tombstone.
-    pub fn may_be_deleted(&self, partition: &TopicPartition, offset: i64, value: Value) -> bool {
+    pub(crate) fn may_be_deleted(
+        &self,
+        partition: &TopicPartition,
+        offset: i64,
+        value: Value,
+    ) -> bool {
         let may_delete = |(other, write): (&Value, &Write)| {
             let acknowledged = || self.logs[partition].acknowledged.get(other);
             other.is_tombstone()
@@ -192,12 +221,12 @@ impl Model {
         self.topic(partition).has_expiring_tombstones && self.writes.iter().any(may_delete)
     }
 
-    pub fn transaction_of(&self, value: Value) -> Option<&Transaction> {
+    pub(crate) fn transaction_of(&self, value: Value) -> Option<&Transaction> {
         self.transactions.get(&self.writes.get(&value)?.transaction?)
     }
 
     /// Returns whether `read_committed` consumers must receive the value if it is in the log.
-    pub fn is_committed(&self, value: Value) -> bool {
+    pub(crate) fn is_committed(&self, value: Value) -> bool {
         self.transaction_of(value)
             .is_none_or(|transaction| transaction.outcome == Outcome::Ok || transaction.was_read)
     }
@@ -261,7 +290,7 @@ impl Model {
     }
 
     pub fn topic_mut(&mut self, name: &str) -> &mut Topic {
-        self.topics.get_mut(name).expect("workloads use only the scenario's topics")
+        self.topics.get_mut(name).expect("the topic was added")
     }
 
     /// Returns the partition's log, unless the session may have seen an earlier incarnation.
@@ -273,7 +302,7 @@ impl Model {
 
 impl Topic {
     /// Returns false if the session may have seen an earlier incarnation.
-    pub fn is_current_for(&self, session: Session) -> bool {
+    pub(crate) fn is_current_for(&self, session: Session) -> bool {
         self.known_since.is_some_and(|since| since <= session.started_at)
     }
 }

@@ -1,8 +1,7 @@
 //! Which values a consumer may receive, regardless of their offsets.
 
-use crate::Violation;
-use crate::history::Outcome;
-use crate::history::model::Model;
+use crate::model::Model;
+use crate::{Outcome, Violation};
 
 pub(super) fn only_sent_values(model: &Model) -> Result<(), Violation> {
     for (_, read) in &model.reads {

@@ -6,18 +6,18 @@ mod groups;
 mod logs;
 mod values;
 
-pub(super) use groups::{all_copied, all_delivered};
-pub(super) use logs::{justified_epoch_bump, no_lost_deletion};
+pub use groups::{all_copied, all_delivered};
+pub use logs::{justified_epoch_bump, no_lost_deletion};
 
-use super::model::Model;
-use crate::Violation;
-use crate::exemptions::Exemption;
+use crate::{Exemption, Model, Violation};
 
 /// Checks the properties that hold for every prefix of a history.
-pub(super) fn check(model: &Model) -> Result<(), Violation> {
+pub fn check(model: &Model) -> Result<(), Violation> {
     values::only_sent_values(model)?;
     let unless_lost = |result: Result<(), Violation>| match result {
-        Err(_) if Exemption::CoordinatorsAfterLoss.applies_if(model.is_loss_permitted) => Ok(()),
+        Err(_) if model.exempts(Exemption::CoordinatorsAfterLoss, model.is_loss_permitted) => {
+            Ok(())
+        }
         result => result,
     };
     unless_lost(values::isolation(model))?;
@@ -32,6 +32,7 @@ pub(super) fn check(model: &Model) -> Result<(), Violation> {
         logs::producer_order(model, partition, log)?;
         logs::consecutive_polls(model, partition, log)?;
         logs::complete_scan(model, partition, log)?;
+        logs::confirmed_in_scan(model, partition, log)?;
         unless_lost(groups::no_lost_commit(model, partition, log))?;
         unless_lost(groups::no_redelivery(model, partition, log))?;
     }

@@ -2,10 +2,9 @@
 
 use std::time::Duration;
 
-use ottla_client::TopicPartition;
+use ottla_wire::TopicPartition;
 
 use super::*;
-use crate::scenario::TopicSpec;
 
 const TOPIC: &str = "t";
 const GROUP: GroupId = GroupId(0);
@@ -20,16 +19,9 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let topic = TopicSpec {
-            name: TOPIC.into(),
-            partitions: 1,
-            replication_factor: 1,
-            min_insync_replicas: 1,
-            is_compacted: false,
-            has_retention: false,
-            configs: Vec::new(),
-        };
-        Self { model: Model::new(&[topic]), now: Duration::ZERO }
+        let mut model = Model::default();
+        model.add_topic(TOPIC);
+        Self { model, now: Duration::ZERO }
     }
 
     fn apply(&mut self, event: Event) -> &mut Self {

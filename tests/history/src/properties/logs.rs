@@ -2,11 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::TopicPartition;
+use ottla_wire::TopicPartition;
 
-use crate::Violation;
-use crate::exemptions::Exemption;
-use crate::history::model::{Log, Model};
+use crate::model::{Log, Model};
+use crate::{Exemption, Violation};
 
 pub(super) fn one_value_per_offset(partition: &TopicPartition, log: &Log) -> Result<(), Violation> {
     for ((offset, value), (next_offset, other)) in
@@ -71,8 +70,10 @@ pub(super) fn no_duplicate(
     for (offset, value) in log.records_from(deletable_before) {
         if let Some(first) = offsets.insert(value, offset)
             && model.writes[&value].is_idempotent
-            && !Exemption::DuplicateAfterDeletion
-                .applies_if(may_be_forgotten(value) && follows_repeated_send(first, value))
+            && !model.exempts(
+                Exemption::DuplicateAfterDeletion,
+                may_be_forgotten(value) && follows_repeated_send(first, value),
+            )
         {
             let detail = format!("{partition} has {value:?} at offsets {first} and {offset}");
             return Err(Violation::new("no duplicate", detail));
@@ -147,6 +148,24 @@ pub(super) fn consecutive_polls(
     Ok(())
 }
 
+/// A scan finds every committed record whose offset is unknown, unless records may have been removed.
+pub(super) fn confirmed_in_scan(
+    model: &Model,
+    partition: &TopicPartition,
+    log: &Log,
+) -> Result<(), Violation> {
+    let is_complete = log.scan.as_ref().is_some_and(|scan| scan.offsets.start == 0);
+    if log.confirmed.is_empty() || !is_complete || model.topic(partition).is_compacted {
+        return Ok(());
+    }
+    let found: BTreeSet<_> = log.scanned().map(|read| read.value).collect();
+    let mut missing =
+        log.confirmed.iter().filter(|value| !found.contains(value) && model.is_committed(**value));
+    let Some(first) = missing.next() else { return Ok(()) };
+    let detail = format!("{partition} lacks {first:?} and {} more", missing.count());
+    Err(Violation::new("no unseen write", detail))
+}
+
 /// A scan finds every committed record, or in a compacted topic a later record with the same key.
 /// Once a tombstone has expired, the scan finds no earlier record with its key.
 pub(super) fn complete_scan(
@@ -170,7 +189,7 @@ pub(super) fn complete_scan(
         let may_be_late = offset >= scan.offsets.end
             && !log.acknowledged.contains_key(&value)
             && reads.all(|read| read.session.started_at > scan.session.started_at);
-        if Exemption::WriteAfterProducerClosed.applies_if(may_be_late) {
+        if model.exempts(Exemption::WriteAfterProducerClosed, may_be_late) {
             continue;
         }
         let property = match model.transaction_of(value) {

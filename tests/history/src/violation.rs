@@ -1,4 +1,4 @@
-//! The result of a failed check.
+//! The result of a failed check, and the behaviors that the checks excuse.
 
 use std::fmt;
 
@@ -24,3 +24,12 @@ impl fmt::Display for Violation {
 }
 
 impl std::error::Error for Violation {}
+
+/// A behavior that a property excuses. The simulator's `exemptions` module gives the reasons.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Exemption {
+    DuplicateAfterDeletion,
+    WriteAfterProducerClosed,
+    OffsetsOfRecreatedTopic,
+    CoordinatorsAfterLoss,
+}

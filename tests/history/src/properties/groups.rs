@@ -2,12 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::TopicPartition;
+use ottla_wire::TopicPartition;
 
-use crate::Violation;
-use crate::exemptions::Exemption;
-use crate::history::model::{Log, Model};
-use crate::history::{Commit, GroupId, Outcome, Read, Source, Value};
+use crate::model::{Log, Model};
+use crate::{Commit, Exemption, GroupId, Outcome, Read, Source, Value, Violation};
 
 /// A fetched offset comes from a commit that no acknowledged commit has definitely replaced.
 pub(super) fn no_lost_commit(
@@ -33,7 +31,7 @@ pub(super) fn no_lost_commit(
             }
             None => latest.is_none(),
         };
-        if !is_valid && !Exemption::OffsetsOfRecreatedTopic.applies_if(is_recreated) {
+        if !is_valid && !model.exempts(Exemption::OffsetsOfRecreatedTopic, is_recreated) {
             let detail = format!("{group} has offset {offset:?} for {partition} after {latest:?}");
             return Err(Violation::new("no lost commit", detail));
         }
@@ -77,6 +75,7 @@ pub(super) fn no_repeated_copy(model: &Model) -> Result<(), Violation> {
     Ok(())
 }
 
+/// The group has received every record that the scan of the topic found.
 pub fn all_delivered(model: &Model, group: GroupId, topic: &str) -> Result<(), Violation> {
     let reads = model.reads.iter().filter(|(_, read)| read.group == Some(group));
     let delivered: BTreeSet<_> = reads.map(|(_, read)| read.value).collect();
