@@ -53,7 +53,7 @@ fn differences_and_verdicts_are_those_of_confluent() {
             }
         }
     }
-    println!("{passed} passed, {failed} failed");
+    println!("cases: {passed} passed, {failed} failed");
     assert_eq!(failed, 0, "see the output");
 }
 

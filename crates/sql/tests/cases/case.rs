@@ -4,14 +4,10 @@ use std::path::Path;
 
 use ottla_sql::json::Json;
 
-use crate::steps;
-
 /// A test case with one combination of format and settings.
 pub struct Case {
-    /// File, name, format and setting.
+    /// Directory, file, name, format and setting.
     pub id: String,
-    /// Difficulty step, starting at 1.
-    pub step: usize,
     /// The case's JSON definition.
     pub json: Json,
     /// Statements with the format substituted.
@@ -73,7 +69,8 @@ pub fn read_all(directory: &Path) -> Vec<Case> {
     files.sort();
     let mut cases = Vec::new();
     for file in files {
-        let stem = file.file_stem().expect("a name").to_string_lossy().into_owned();
+        let kind = directory.file_name().expect("a name").display();
+        let stem = format!("{kind}/{}", file.file_stem().expect("a name").display());
         let content = std::fs::read_to_string(&file).expect("a readable case file");
         let document = Json::parse_exact(without_comments(&content)).expect("JSON");
         for case in document.get("tests").expect("tests").elements() {
@@ -119,8 +116,7 @@ fn expand(file: &str, case: &Json, cases: &mut Vec<Case>) {
                 .iter()
                 .map(substitute)
                 .collect();
-            let step = steps::step(file, case, &statements, &properties);
-            cases.push(Case { id, step, json: case.clone(), statements, properties });
+            cases.push(Case { id, json: case.clone(), statements, properties });
         }
     }
 }

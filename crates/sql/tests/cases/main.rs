@@ -1,8 +1,7 @@
-//! Runs ksqlDB's query tests and counts how many pass.
+//! Runs SQL cases in the format of ksqlDB's query tests: the project's own, and ksqlDB's.
 //!
-//! `SQL_CASES` sets their directory, relative to the project root. An argument after `--` selects
-//! the cases whose ID contains it. The test fails if any step passes fewer cases than `passed.txt`
-//! records.
+//! `SQL_CASES` sets the directory of ksqlDB's cases, relative to the project root. An argument after
+//! `--` selects the cases whose ID contains it. Exactly the cases in `known-failures.txt` must fail.
 
 mod case;
 mod compare;
@@ -13,7 +12,6 @@ mod partitions;
 mod records;
 mod rest;
 mod run;
-mod steps;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
@@ -24,101 +22,82 @@ use std::sync::{Mutex, PoisonError};
 use case::Case;
 
 const DEFAULT_DIRECTORY: &str = "../shared/sql-cases";
-/// Minimum pass counts, which may only increase.
-const PASSED: &str = include_str!("passed.txt");
-const THREADS: usize = 2;
+const KNOWN_FAILURES: &str = include_str!("known-failures.txt");
+const QUERY_THREADS: usize = 2;
 
 fn main() -> ExitCode {
-    let directory = std::env::var("SQL_CASES").unwrap_or_else(|_| DEFAULT_DIRECTORY.to_owned());
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory);
-    if !directory.is_dir() {
-        println!("skipped: there are no cases in {}", directory.display());
-        return ExitCode::SUCCESS;
-    }
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
-    let mut cases = case::read_all(&directory.join("query"));
-    cases.retain(|case| filter.as_ref().is_none_or(|filter| case.id.contains(filter)));
-    let results = run_all(&cases);
-    let mut passed = [0; steps::COUNT];
-    let mut failed = [0; steps::COUNT];
-    for (case, error) in cases.iter().zip(results) {
-        match error {
-            None => passed[case.step - 1] += 1,
-            Some(error) => {
-                failed[case.step - 1] += 1;
-                println!("{} {}: {error}", case.step, case.id);
-            }
+    let read = |directory: &Path| {
+        let mut cases = case::read_all(directory);
+        cases.retain(|case| filter.as_ref().is_none_or(|filter| case.id.contains(filter)));
+        cases
+    };
+    let package = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut queries = read(&package.join("tests/cases/ottla"));
+    let mut requests = Vec::new();
+    let ksqldb = std::env::var("SQL_CASES").unwrap_or_else(|_| DEFAULT_DIRECTORY.to_owned());
+    let ksqldb = package.join("../..").join(ksqldb);
+    if ksqldb.is_dir() {
+        queries.extend(read(&ksqldb.join("query")));
+        if ksqldb.join("rest").is_dir() {
+            requests = read(&ksqldb.join("rest"));
         }
+    } else {
+        println!("skipped: ksqlDB's cases are not in {}", ksqldb.display());
     }
-    for step in 0..steps::COUNT {
-        println!("step {}: {} passed, {} failed", step + 1, passed[step], failed[step]);
-    }
+
+    let mut errors = run_all(&queries, QUERY_THREADS, |case, _| run::run(case));
+    errors.extend(rest::run_all(&requests));
     println!(
         "four partitions: {} queries compared, {} left out",
         partitions::COMPARED.load(Ordering::Relaxed),
         partitions::SKIPPED.load(Ordering::Relaxed)
     );
-    let (rest_passed, rest_failed) = run_rest_cases(&directory, filter.as_deref());
-    println!("server: {rest_passed} passed, {rest_failed} failed");
-    let all = passed.iter().sum::<usize>() + rest_passed;
-    println!("{all} passed, {} failed", failed.iter().sum::<usize>() + rest_failed);
-    let passed: Vec<usize> = passed.into_iter().chain([rest_passed]).collect();
-    let has_regressed = filter.is_none() && is_below_baseline(&passed);
-    if has_regressed { ExitCode::FAILURE } else { ExitCode::SUCCESS }
+    report(queries.iter().chain(&requests).zip(errors))
 }
 
-/// Runs the REST API cases and returns how many passed and failed.
-fn run_rest_cases(directory: &Path, filter: Option<&str>) -> (usize, usize) {
-    let directory = directory.join("rest");
-    let mut cases = if directory.is_dir() { case::read_all(&directory) } else { Vec::new() };
-    cases.retain(|case| filter.is_none_or(|filter| case.id.contains(filter)));
-    let problems = rest::run_all(&cases);
-    for (case, error) in cases.iter().zip(&problems) {
-        if let Some(error) = error {
-            println!("server {}: {error}", case.id);
+fn report<'a>(results: impl Iterator<Item = (&'a Case, Option<String>)>) -> ExitCode {
+    let mut passed = 0;
+    let mut failed = 0;
+    for (Case { id, .. }, error) in results {
+        let is_known = KNOWN_FAILURES.lines().any(|line| line == id);
+        match error {
+            None if !is_known => passed += 1,
+            Some(_) if is_known => println!("known failure: {id}"),
+            error => {
+                let reason = error.as_deref().unwrap_or("it passes, but is in known-failures.txt");
+                println!("not ok {id}: {reason}");
+                failed += 1;
+            }
         }
     }
-    let failed = problems.iter().flatten().count();
-    (cases.len() - failed, failed)
+    println!("cases: {passed} passed, {failed} failed");
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-/// Returns each case's first error, or `None` if the case passed.
-fn run_all(cases: &[Case]) -> Vec<Option<String>> {
+/// Calls `run` with each case and its index. Returns each case's error, or `None` if it passed.
+fn run_all(
+    cases: &[Case],
+    threads: usize,
+    run: impl Fn(&Case, usize) -> Result<(), String> + Sync,
+) -> Vec<Option<String>> {
     let next = AtomicUsize::new(0);
     let results = Mutex::new(vec![None; cases.len()]);
+    let worker = || {
+        loop {
+            let index = next.fetch_add(1, Ordering::Relaxed);
+            let Some(case) = cases.get(index) else { return };
+            let outcome = catch_unwind(AssertUnwindSafe(|| run(case, index).err()));
+            let error = outcome.unwrap_or_else(|_| Some("panicked".to_owned()));
+            results.lock().unwrap_or_else(PoisonError::into_inner)[index] = error;
+        }
+    };
     std::thread::scope(|scope| {
-        for _ in 0..THREADS {
-            let worker = || {
-                while let Some((number, case)) = take(cases, &next) {
-                    let outcome = catch_unwind(AssertUnwindSafe(|| run::run(case).err()));
-                    let error = outcome.unwrap_or_else(|_| Some("panicked".to_owned()));
-                    results.lock().unwrap_or_else(PoisonError::into_inner)[number] = error;
-                }
-            };
+        for _ in 0..threads {
             // Expressions may be nested deeply.
-            std::thread::Builder::new()
-                .stack_size(16 << 20)
-                .spawn_scoped(scope, worker)
-                .expect("a thread");
+            let thread = std::thread::Builder::new().stack_size(16 << 20);
+            thread.spawn_scoped(scope, worker).expect("a thread");
         }
     });
     results.into_inner().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn take<'c>(cases: &'c [Case], next: &AtomicUsize) -> Option<(usize, &'c Case)> {
-    let number = next.fetch_add(1, Ordering::Relaxed);
-    cases.get(number).map(|case| (number, case))
-}
-
-fn is_below_baseline(passed: &[usize]) -> bool {
-    let mut has_regressed = false;
-    for (number, line) in PASSED.lines().filter(|line| !line.starts_with('#')).enumerate() {
-        let least: usize =
-            line.split_whitespace().nth(1).and_then(|least| least.parse().ok()).expect("a number");
-        if passed[number] < least {
-            println!("{line}: only {} pass", passed[number]);
-            has_regressed = true;
-        }
-    }
-    has_regressed
 }

@@ -1,6 +1,6 @@
 //! Runs the cases recorded from Kafka Streams and checks that the results match.
 //!
-//! `STREAMS_CASES` is the case directory, relative to the project root. An argument after `--`
+//! `STREAMS_CASES` names another directory, relative to the project root. An argument after `--`
 //! selects the cases whose path contains it. The test fails if any case differs. Cases that join or
 //! aggregate also run with four partitions.
 
@@ -18,15 +18,11 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-const DEFAULT_DIRECTORY: &str = "../shared/streams-cases";
+const DEFAULT_DIRECTORY: &str = "tests/golden/streams";
 
 fn main() -> ExitCode {
     let directory = std::env::var("STREAMS_CASES").unwrap_or_else(|_| DEFAULT_DIRECTORY.to_owned());
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory);
-    if !directory.is_dir() {
-        println!("skipped: there are no cases in {}", directory.display());
-        return ExitCode::SUCCESS;
-    }
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let mut files = Vec::new();
     find(&directory, &mut files);
@@ -46,17 +42,17 @@ fn main() -> ExitCode {
             None => passed += 1,
             Some(difference) => {
                 failed += 1;
-                println!("{name}: {difference}");
+                println!("not ok {name}: {difference}");
             }
         }
     }
     println!("four partitions: {compared} cases compared");
-    println!("{passed} passed, {failed} failed");
+    println!("cases: {passed} passed, {failed} failed");
     if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 fn find(directory: &Path, files: &mut Vec<PathBuf>) {
-    for entry in std::fs::read_dir(directory).expect("a temporary directory").flatten() {
+    for entry in std::fs::read_dir(directory).expect("the case directory exists").flatten() {
         let path = entry.path();
         if path.is_dir() {
             find(&path, files);

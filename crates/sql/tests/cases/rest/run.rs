@@ -315,7 +315,7 @@ impl<'c> Run<'c> {
                 Err(error) if Instant::now() >= deadline => {
                     return Err(format!("{query}: {error}"));
                 }
-                Err(_) => std::thread::park_timeout(POLL_INTERVAL),
+                Err(_) => std::thread::sleep(POLL_INTERVAL),
             }
         }
     }
@@ -339,7 +339,7 @@ impl<'c> Run<'c> {
             let is_ready =
                 || self.server.sql.client_query_count() > 0 && self.server.sql.is_running();
             while !request.is_finished() && !is_ready() {
-                std::thread::park_timeout(POLL_INTERVAL);
+                std::thread::sleep(POLL_INTERVAL);
             }
             if !request.is_finished() {
                 self.write_inputs()?;
@@ -418,7 +418,7 @@ impl<'c> Run<'c> {
                 let (_, queries) = self.cluster.post(self.server, "/ksql", OBJECTS, body);
                 return Err(format!("{query} has not read its inputs: {committed:?}\n{queries}"));
             }
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
