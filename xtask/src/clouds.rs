@@ -4,8 +4,10 @@
 use std::path::Path;
 use std::process::Command;
 
-use anyhow::{Context as _, Result, ensure};
-use tooling::{Clients, cache_directory, cargo_with_lints, target_directory};
+use anyhow::Result;
+use tooling::{Clients, cache_directory, cargo, target_directory};
+
+use crate::commands;
 
 const AZURITE: &str = "azurite@3.37.0";
 const FAKE_GCS_SERVER: &str = "github.com/fsouza/fake-gcs-server@v1.56.1";
@@ -17,18 +19,18 @@ const PYTHON_PACKAGES: [&str; 2] = ["adlfs==2026.8.0", "duckdb-extension-azure==
 pub fn run(root: &Path) -> Result<()> {
     let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
     let python = clients.iceberg_python()?;
-    run_checked(
+    commands::run(
         Command::new(&python).args(["-m", "pip", "install", "--quiet"]).args(PYTHON_PACKAGES),
     )?;
     let azurite = clients.cache.join("azurite");
     let npm_options = ["install", "--no-audit", "--no-fund", "--ignore-scripts", AZURITE];
-    run_checked(Command::new("npm").args(npm_options).arg("--prefix").arg(&azurite))?;
+    commands::run(Command::new("npm").args(npm_options).arg("--prefix").arg(&azurite))?;
     let gcs = clients.cache.join("fake-gcs-server/bin");
-    run_checked(
+    commands::run(
         Command::new(clients.go_tool()?).args(["install", FAKE_GCS_SERVER]).env("GOBIN", &gcs),
     )?;
     // The test build includes the examples and the node.
-    run_checked(&mut cargo_with_lints(root, &["test", "--quiet", "--workspace", "--no-run"])?)?;
+    commands::run(&mut cargo(root, &["test", "--quiet", "--workspace", "--no-run"]))?;
 
     let mut pytest = Command::new(python);
     pytest.args(["-m", "pytest", "--quiet"]).current_dir(clients.sources("clouds"));
@@ -36,11 +38,5 @@ pub fn run(root: &Path) -> Result<()> {
     pytest.env("OTTLA_AZURITE", azurite.join("node_modules/.bin/azurite-blob"));
     pytest.env("OTTLA_FAKE_GCS_SERVER", gcs.join("fake-gcs-server"));
     pytest.env("OTTLA_CHECK_STORE", target_directory(root).join("debug/examples/check_store"));
-    run_checked(&mut pytest)
-}
-
-fn run_checked(command: &mut Command) -> Result<()> {
-    let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
-    ensure!(status.success(), "{command:?} failed");
-    Ok(())
+    commands::run(&mut pytest)
 }

@@ -2,12 +2,10 @@
 
 use std::fs::{self, File};
 use std::process::{Command, ExitStatus};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-
-/// Time limit per step. It is generous because unoptimized builds may run under an emulator.
-const TIMEOUT: Duration = Duration::from_secs(180);
+use harness::child::PROCESS_TIMEOUT;
 
 /// Runs a command that must succeed, with its output on the terminal.
 pub fn run(command: &mut Command) -> Result<()> {
@@ -64,15 +62,8 @@ pub fn capture(command: &mut Command, input: &str) -> Result<Captured> {
 }
 
 /// Calls `poll` until it returns a value. The timeout error mentions `event`.
-pub fn wait_until<T>(event: &str, mut poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        if let Some(value) = poll()? {
-            return Ok(value);
-        }
-        ensure!(Instant::now() < deadline, "timed out after {TIMEOUT:?} waiting for {event}");
-        std::thread::sleep(Duration::from_millis(20));
-    }
+pub fn wait_until<T>(event: &str, poll: impl FnMut() -> Result<Option<T>>) -> Result<T> {
+    harness::wait::poll(event, PROCESS_TIMEOUT, Duration::from_millis(20), poll)
 }
 
 /// Formats a command without its environment.

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::cargo_with_lints;
+use tooling::cargo;
 
 use crate::tidy::generated;
 
@@ -21,13 +21,14 @@ const PAGES: [&str; 6] = [
 
 /// Writes every generated page.
 pub fn run(root: &Path) -> Result<()> {
+    generated::write_sections(root)?;
     let arguments =
         ["test", "--quiet", "--workspace", "--lib", "--bin", "ottla", "--test", "documentation"];
-    let mut command = cargo_with_lints(root, &arguments)?;
+    let mut command = cargo(root, &arguments);
     command.args(["--test", "system", "--"]).args(PAGES).env("OTTLA_WRITE_DOCS", "1");
     ensure!(
         command.status().context("cannot run cargo")?.success(),
         "cannot generate the documentation"
     );
-    generated::write_dependency_table(root)
+    Ok(())
 }

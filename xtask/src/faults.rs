@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use tooling::cargo_with_lints;
+use tooling::cargo;
 
 const BOTH_TESTS: &str = "faults::";
 const LOAD_TEST: &str = "faults::faults_of_one_node";
@@ -41,7 +41,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         BOTH_TESTS
     };
     let arguments = ["test", "--quiet", "--workspace", "--test", "system", filter];
-    let mut command = cargo_with_lints(root, &arguments)?;
+    let mut command = cargo(root, &arguments);
     // The load test measures failover times, so it must not share the CPUs with the other test.
     command.args(["--", "--nocapture", "--test-threads=1"]);
     command.env("OTTLA_TEST_MINUTES", options.minutes.to_string());
@@ -52,7 +52,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         command.env("OTTLA_TEST_FAULT", only);
     }
     if let Some(seeds) = options.seeds {
-        command.env("OTTLA_TEST_SEEDS", seeds.to_string());
+        command.env("OTTLA_TEST_ROUNDS", seeds.to_string());
     }
     if let Some(jobs) = options.jobs {
         command.env("OTTLA_TEST_JOBS", jobs.to_string());

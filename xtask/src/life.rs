@@ -5,8 +5,10 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::{Context as _, Result, bail, ensure};
-use tooling::{cargo_with_lints, target_directory};
+use anyhow::{Context as _, Result, bail};
+use tooling::{cargo, target_directory};
+
+use crate::commands;
 
 const TEST: &str = "life::results";
 
@@ -39,7 +41,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     // Select the whole workspace, as the test build does. Selecting one package would recompile
     // many crates.
     let arguments = ["test", "--quiet", "--workspace", "--test", "system", TEST];
-    let mut command = cargo_with_lints(root, &arguments)?;
+    let mut command = cargo(root, &arguments);
     command.args(["--", "--nocapture"]);
     command.env("OTTLA_TEST_MINUTES", options.minutes.to_string());
     if let Some(seed) = options.seed {
@@ -71,20 +73,14 @@ fn previous_release(root: &Path) -> Result<PathBuf> {
     let archive = directory.join("source.tar");
     let mut git = Command::new("git");
     git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(PREVIOUS_RELEASE);
-    run_checked(&mut git)?;
-    run_checked(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
+    commands::run(&mut git)?;
+    commands::run(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
     let mut cargo = Command::new("cargo");
     cargo.args(["build", "--quiet", "--package", "ottla-cli", "--bin", "ottla"]);
-    run_checked(cargo.current_dir(&source).env("CARGO_TARGET_DIR", &build))?;
+    commands::run(cargo.current_dir(&source).env("CARGO_TARGET_DIR", &build))?;
     fs::copy(build.join("debug/ottla"), &binary)?;
     fs::remove_dir_all(source)?;
     fs::remove_dir_all(build)?;
     fs::remove_file(archive)?;
     Ok(binary)
-}
-
-fn run_checked(command: &mut Command) -> Result<()> {
-    let status = command.status().with_context(|| format!("cannot run {command:?}"))?;
-    ensure!(status.success(), "{command:?} failed");
-    Ok(())
 }

@@ -25,7 +25,7 @@ mod install;
 #[cfg(unix)]
 mod life;
 #[cfg(unix)]
-mod node_process;
+mod lint;
 #[cfg(unix)]
 mod package;
 #[cfg(unix)]
@@ -68,61 +68,80 @@ enum Task {
     #[command(flatten)]
     Unix(UnixTask),
     /// Run the library and tool unit tests, and start the binary; works on macOS and Windows too
+    #[command(hide = cfg!(unix))]
     TestPortable,
 }
 
 #[cfg(unix)]
 #[derive(Debug, Subcommand)]
 enum UnixTask {
-    /// Generate the protocol's messages from Kafka's definitions
-    Gen(generate::Options),
-    /// Test a fresh server with real clients
-    Conformance(ForwardedArguments),
-    /// Send the same requests to Apache Kafka and Ottla, and compare the responses
-    Differ(ForwardedArguments),
-    /// Copy a topic exactly once with each of four clients while the node is repeatedly killed
-    Drill(ForwardedArguments),
-    /// Inject faults into a cluster under load, and into clusters whose shapes are generated from
-    /// seeds
-    Faults(faults::Options),
-    /// Inject failures and changes into a company's workload on three nodes, and verify the results
-    /// after each event
-    Life(life::Options),
-    /// Run nodes against Azure Blob Storage and Google Cloud Storage emulators
-    Clouds,
-    /// Run applications on ottla-streams and on Kafka Streams, and compare their results
-    Streams(ForwardedArguments),
-    /// Benchmark Ottla against Apache Kafka
-    Bench(ForwardedArguments),
+    /// Run every Rust test, or only those that a change can affect
+    Test(test::Options),
+    /// Run the suites with real clients and Apache Kafka, or any suite by name
+    Clients(clients::Options),
+    /// Run the long test suites with new seeds, least recently run first
+    Soak(soak::Options),
+    /// Run whole clusters and their clients under deterministic simulation
+    Simulate(ForwardedArguments),
+    /// Check the formatting, clippy's lints, crate dependencies and generated files
+    Lint,
     /// Regenerate the documentation derived from the code
     Docs,
-    /// Check crate dependencies, purity, generated files and forbidden patterns
-    Tidy,
-    /// Send an access log through Kafka's command-line tools, with kill -9 along the way
-    Nginx(ForwardedArguments),
-    /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
-    Pipeline(ForwardedArguments),
+    /// Generate the protocol's messages from Kafka's definitions
+    Gen(generate::Options),
+    /// Benchmark Ottla against Apache Kafka
+    Bench(ForwardedArguments),
     /// Write archives, Debian packages, container image files and the test kit, with checksums
     Package(package::Options),
     /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
     Platforms(platforms::Options),
     /// Check licenses, workflows, and the packaging, documentation and features of the public crates
     ReleaseCheck(release_check::Options),
+
+    // `lint` and the suites of `clients` run these subcommands.
+    /// Test a fresh server with real clients
+    #[command(hide = true)]
+    Conformance(ForwardedArguments),
+    /// Send the same requests to Apache Kafka and Ottla, and compare the responses
+    #[command(hide = true)]
+    Differ(ForwardedArguments),
+    /// Copy a topic exactly once with each of four clients while the node is repeatedly killed
+    #[command(hide = true)]
+    Drill(ForwardedArguments),
+    /// Inject faults into a cluster under load, and into clusters whose shapes are generated from
+    /// seeds
+    #[command(hide = true)]
+    Faults(faults::Options),
+    /// Inject failures and changes into a company's workload on three nodes, and verify the results
+    /// after each event
+    #[command(hide = true)]
+    Life(life::Options),
+    /// Run nodes against Azure Blob Storage and Google Cloud Storage emulators
+    #[command(hide = true)]
+    Clouds,
+    /// Run applications on ottla-streams and on Kafka Streams, and compare their results
+    #[command(hide = true)]
+    Streams(ForwardedArguments),
+    /// Check crate dependencies, purity, generated files and forbidden patterns
+    #[command(hide = true)]
+    Tidy,
+    /// Send an access log through Kafka's command-line tools, with kill -9 along the way
+    #[command(hide = true)]
+    Nginx(ForwardedArguments),
+    /// Send an access log through Kafka Connect and Kafka Streams, with kill -9 along the way
+    #[command(hide = true)]
+    Pipeline(ForwardedArguments),
     /// Run seeded crash tests of the log on a simulated disk
+    #[command(hide = true)]
     Sim(sim::Options),
-    /// Run whole clusters and their clients under deterministic simulation
-    Simulate(ForwardedArguments),
     /// Reintroduce fixed bugs one at a time, and check that the simulator finds them
+    #[command(hide = true)]
     SimulateBugs(simulate_bugs::Options),
-    /// Run the long test suites with new seeds, least recently run first
-    Soak(soak::Options),
-    /// Check formatting and lints, and run every Rust test or only those that a change can affect
-    Test(test::Options),
-    /// Test this build against real clients and Apache Kafka itself
-    Clients(clients::Options),
     /// Install the packages for Python, JavaScript, Java, Go and Rust in empty projects, and test them
+    #[command(hide = true)]
     TestKit(clients::test_kit::Options),
     /// Test the Helm chart against a real Kubernetes API server and controllers
+    #[command(hide = true)]
     Kubernetes(clients::kubernetes::Options),
 }
 
@@ -153,6 +172,7 @@ fn run_unix_task(
         UnixTask::Life(options) => life::run(root, &options),
         UnixTask::Clouds => clouds::run(root),
         UnixTask::Docs => docs::run(root),
+        UnixTask::Lint => lint::run(root),
         UnixTask::Tidy => tidy::run(root),
         UnixTask::Package(options) => package::run(root, &options),
         UnixTask::Platforms(options) => platforms::run(root, &options),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{cargo_with_lints, target_directory};
+use tooling::{cargo, target_directory};
 
 /// A program and an integration test in its package. Building the test also builds the program.
 #[derive(Clone, Copy, Debug)]
@@ -32,7 +32,7 @@ pub struct ForwardedArguments {
 pub fn build(root: &Path, program: Program) -> Result<PathBuf> {
     let Program { name, test } = program;
     let arguments = ["test", "--quiet", "--workspace", "--no-run", "--test", test];
-    let status = cargo_with_lints(root, &arguments)?.status().context("cannot run cargo")?;
+    let status = cargo(root, &arguments).status().context("cannot run cargo")?;
     ensure!(status.success(), "{name} does not compile");
     Ok(target_directory(root).join("debug").join(name))
 }

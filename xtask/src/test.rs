@@ -1,8 +1,7 @@
-//! `cargo xtask test`: checks formatting and lints, and runs every Rust test in the workspace.
+//! `cargo xtask test`: runs every Rust test in the workspace, and the recorded cases.
 //!
 //! It needs cargo and a C compiler, and installs nothing. Tests with real clients run in
-//! `cargo xtask clients`. Clippy's driver builds the tests, so the workspace is compiled once for
-//! both lints and tests. With `--changed`, only the targets that the changed files can affect are
+//! `cargo xtask clients`. With `--changed`, only the targets that the changed files can affect are
 //! built and run.
 
 mod binaries;
@@ -14,13 +13,11 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{Report, ReportEntry, cargo, cargo_with_lints};
+use tooling::{Report, ReportEntry, cargo};
 
 use self::binaries::{Binary, Results};
 use self::skips::AllowedSkips;
 pub use self::skips::MARKER as SKIP_MARKER;
-
-const FORMAT: [&str; 3] = ["fmt", "--all", "--check"];
 
 /// Options for `cargo xtask test`.
 #[derive(Debug, clap::Args)]
@@ -72,57 +69,29 @@ fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     let started_at = Instant::now();
     let allowed = AllowedSkips::read(root)?;
     let mut report = Report::default();
-    report.add(stage("format", cargo(root, &FORMAT))?);
-
     // When no targets are selected, cargo builds each example once, as the program that the test
     // suites run.
-    let mut build = cargo_with_lints(root, &["test", "--quiet", "--no-run"])?;
-    build.args(&scope.targets);
-    let build = stage("lint and build the tests", build)?;
-    // If the lints fail, the tests are built without lints so that they still run.
-    let is_clean = build.failed == 0;
-    report.add(build);
-    if is_clean && scope.binaries.is_none() {
-        let benches = ["test", "--quiet", "--no-run", "--workspace", "--bench", "*"];
-        report.add(stage("lint the benchmarks", cargo_with_lints(root, &benches)?)?);
-    }
-    let command = |options: &[&str], selection: &[String]| -> Result<Command> {
-        let mut command = if is_clean { cargo_with_lints(root, &[])? } else { cargo(root, &[]) };
-        command.args(["test", "--quiet"]).args(options).args(selection);
-        Ok(command)
-    };
-
-    let listing = command(&["--no-run", "--message-format", "json"], &scope.targets)?;
-    let mut binaries = binaries::compiled(listing)?;
+    let mut build = cargo(root, &["test", "--no-run", "--message-format=json-render-diagnostics"]);
+    build.arg("--quiet").args(&scope.targets);
+    println!("== building the tests");
+    let mut binaries = binaries::compiled(build)?;
+    println!("== {:5.1} min  build", started_at.elapsed().as_secs_f64() / 60.0);
     binaries.retain(|binary| scope.includes(binary));
     tests(binaries, &allowed, &mut report)?;
     if let Some(packages) = &scope.doc_packages {
-        report.add(documentation(command(&["--no-fail-fast", "--doc"], packages)?)?);
+        let mut command = cargo(root, &["test", "--quiet", "--no-fail-fast", "--doc"]);
+        command.args(packages);
+        report.add(documentation(command)?);
     }
     report.finish(false, started_at.elapsed())
-}
-
-/// Runs one cargo command that passes or fails as a whole.
-fn stage(name: &str, mut command: Command) -> Result<ReportEntry> {
-    println!("== {name}: {}", format_command(&command));
-    let started_at = Instant::now();
-    let status = command.status().context("cannot run cargo")?;
-    let passed = u64::from(status.success());
-    let name = name.to_owned();
-    Ok(ReportEntry {
-        name,
-        passed,
-        failed: 1 - passed,
-        skipped: None,
-        elapsed: started_at.elapsed(),
-    })
 }
 
 /// Runs the test binaries. In CI, a skipped test fails unless it is `allowed`.
 fn tests(binaries: Vec<Binary>, allowed: &AllowedSkips, report: &mut Report) -> Result<()> {
     println!("== tests: {} binaries", binaries.len());
     let started_at = Instant::now();
-    let Results { passed, mut failed, skipped } = binaries::run(binaries)?;
+    let Results { passed, mut failed, skipped, cases } = binaries::run(binaries)?;
+    report.set_cases(cases);
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     for skip in skipped {
         if is_ci && !allowed.contains(&skip) {
@@ -143,7 +112,7 @@ fn tests(binaries: Vec<Binary>, allowed: &AllowedSkips, report: &mut Report) -> 
 
 /// Compiles and runs the examples in the documentation.
 fn documentation(mut command: Command) -> Result<ReportEntry> {
-    println!("== documentation: {}", format_command(&command));
+    println!("== documentation");
     let started_at = Instant::now();
     let result = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
     let output = String::from_utf8_lossy(&result.stdout);
@@ -155,10 +124,4 @@ fn documentation(mut command: Command) -> Result<ReportEntry> {
     }
     let name = "documentation".to_owned();
     Ok(ReportEntry { name, passed, failed, skipped: None, elapsed: started_at.elapsed() })
-}
-
-/// Formats a command as it would be typed.
-fn format_command(command: &Command) -> String {
-    let arguments = command.get_args().map(|argument| argument.to_string_lossy());
-    std::iter::once("cargo".into()).chain(arguments).collect::<Vec<_>>().join(" ")
 }

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{cargo_with_lints, ottla_binary};
+use tooling::{cargo, ottla_binary};
 
 /// Options for `cargo xtask pipeline`.
 #[derive(Debug, clap::Args)]
@@ -47,7 +47,7 @@ fn os_check(root: &Path, binary: &Path) -> Result<PathBuf> {
         if directory.ends_with("release") {
             arguments.push("--release");
         }
-        let status = cargo_with_lints(root, &arguments)?.status().context("cannot run cargo")?;
+        let status = cargo(root, &arguments).status().context("cannot run cargo")?;
         ensure!(status.success(), "the example os-check does not compile");
     }
     ensure!(built.exists(), "{} is missing after its build", built.display());

@@ -60,13 +60,6 @@ pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
     command
 }
 
-/// Returns a cargo command that compiles with lints. All such commands share their build artifacts.
-pub fn cargo_with_lints(root: &Path, arguments: &[&str]) -> Result<Command> {
-    let mut command = cargo(root, arguments);
-    add_lints(&mut command, &sysroot(root)?)?;
-    Ok(command)
-}
-
 /// Makes a cargo command compile the workspace with the clippy driver in `sysroot`, and with warnings as errors.
 pub fn add_lints(command: &mut Command, sysroot: &Path) -> Result<()> {
     let driver = sysroot.join(format!("bin/clippy-driver{}", std::env::consts::EXE_SUFFIX));

@@ -114,7 +114,7 @@ impl Clients {
 
     /// Returns a directory with Playwright, axe-core and a copy of the console's browser tests.
     pub fn console(&self) -> Result<PathBuf> {
-        self.node_project("console", &["browser.mjs", "servers.mjs", "walk.test.mjs"])
+        self.node_project("console", &["browser.mjs", "walk.test.mjs"])
     }
 
     /// Returns a directory with a Node.js project's locked dependencies and copies of `files`.
@@ -126,6 +126,14 @@ impl Clients {
             fs::copy(sources.join(name), directory.join(name))
                 .with_context(|| (*name).to_owned())?;
         }
+        // The copied suites import `../harness/harness.mjs`.
+        let module = self.sources("harness").join("harness.mjs");
+        let harness = self.cache.join("harness");
+        self.install_once(&harness, &module, || {
+            fs::create_dir_all(&harness)?;
+            fs::copy(&module, harness.join("harness.mjs"))?;
+            Ok(())
+        })?;
         self.install_once(&directory, &sources.join("package-lock.json"), || {
             run(Command::new("npm").args(["ci", "--no-audit", "--no-fund"]).current_dir(&directory))
         })?;
@@ -228,9 +236,11 @@ impl Clients {
         self.compiled_with(&jars, &[self.sources("cluster"), self.sources("java")])
     }
 
-    /// Like `compile`, without warnings.
+    /// Like `compile`, with the Java harness and without warnings.
     fn compiled_with(&self, jars: &str, directories: &[PathBuf]) -> Result<String> {
-        self.compile(jars, directories, &["-nowarn"])
+        let mut directories = directories.to_vec();
+        directories.push(self.sources("harness"));
+        self.compile(jars, &directories, &["-nowarn"])
     }
 
     /// Compiles the sources into a separate build directory for each set of sources. The classes

@@ -23,6 +23,40 @@ pub struct Report {
     entries: Vec<ReportEntry>,
     /// Individual tests that were skipped, each with its reason.
     skipped_tests: Vec<String>,
+    cases: Option<CaseCounts>,
+}
+
+/// The results of recorded cases. A failed case also fails the test that runs it.
+#[derive(Debug, Default, PartialEq)]
+pub struct CaseCounts {
+    passed: u64,
+    failed: u64,
+    known_failures: Vec<String>,
+}
+
+impl CaseCounts {
+    /// Reads the lines `cases: N passed, N failed` and `known failure: NAME` in a test's output.
+    pub fn parse(output: &str) -> CaseCounts {
+        let mut counts = CaseCounts::default();
+        for line in output.lines() {
+            if let Some(name) = line.strip_prefix("known failure: ") {
+                counts.known_failures.push(name.to_owned());
+            }
+            if let Some((passed, failed)) =
+                line.strip_prefix("cases: ").and_then(parse_summary_line)
+            {
+                counts.passed += passed;
+                counts.failed += failed;
+            }
+        }
+        counts
+    }
+
+    pub fn add(&mut self, other: CaseCounts) {
+        self.passed += other.passed;
+        self.failed += other.failed;
+        self.known_failures.extend(other.known_failures);
+    }
 }
 
 impl fmt::Display for ReportEntry {
@@ -48,6 +82,11 @@ impl Report {
         self.skipped_tests.push(description);
     }
 
+    /// Sets the results of the recorded cases, which the summary line does not count.
+    pub fn set_cases(&mut self, cases: CaseCounts) {
+        self.cases = Some(cases);
+    }
+
     /// Prints the skipped tests, one line per entry, and the summary line `N passed, N failed`. If
     /// tests were skipped, that line ends with `, N skipped`.
     ///
@@ -62,6 +101,13 @@ impl Report {
             println!("{entry}");
         }
         println!("{:5.1} min  total", elapsed.as_secs_f64() / 60.0);
+        if let Some(CaseCounts { passed, failed, known_failures }) = &self.cases {
+            for name in known_failures {
+                println!("known failure: {name}");
+            }
+            let known = known_failures.len();
+            println!("cases: {passed} passed, {failed} failed, {known} known failures");
+        }
         let passed: u64 = self.entries.iter().map(|entry| entry.passed).sum();
         let mut failed: u64 = self.entries.iter().map(|entry| entry.failed).sum();
         if strict {
@@ -137,6 +183,14 @@ mod tests {
         ] {
             assert_eq!(parse_summary_line(line), expected, "{line}");
         }
+    }
+
+    #[test]
+    fn cases_are_counted_separately_from_tests() {
+        let output = "known failure: a - b\ncases: 7 passed, 1 failed\n2 passed, 0 failed\n";
+        let known_failures = vec!["a - b".to_owned()];
+        assert_eq!(CaseCounts::parse(output), CaseCounts { passed: 7, failed: 1, known_failures });
+        assert_eq!(output.lines().filter_map(parse_summary_line).collect::<Vec<_>>(), [(2, 0)]);
     }
 
     #[test]

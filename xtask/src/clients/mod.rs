@@ -12,6 +12,7 @@
 //! - `test_kit`: the suite for the packages that applications use in their tests
 //! - `kubernetes`: the suite for the Helm chart
 
+pub mod catalog;
 pub mod kubernetes;
 pub mod runner;
 pub mod suite;
@@ -22,7 +23,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use tooling::{Report, cargo_with_lints, target_directory};
+use tooling::{Report, cargo, target_directory};
 
 use crate::programs;
 use runner::Programs;
@@ -45,6 +46,9 @@ pub struct Options {
     /// Use this binary instead of the test build
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
+    /// Further arguments for the programs of the named suites, such as `--minutes 30`
+    #[arg(last = true, requires = "suites")]
+    arguments: Vec<String>,
 }
 
 /// Runs the selected suites and returns an error if any of them fails.
@@ -60,10 +64,11 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         }
         return Ok(());
     }
-    let suites = match options.seed {
-        Some(seed) => suites.into_iter().map(|suite| suite.with_seed(seed)).collect(),
-        None => suites,
-    };
+    let suites = suites.into_iter().map(|suite| match options.seed {
+        Some(seed) => suite.with_seed(seed),
+        None => suite,
+    });
+    let suites = suites.map(|suite| suite.with_arguments(&options.arguments)).collect();
     let started_at = Instant::now();
     let programs = build_programs(root, options.binary.as_deref())?;
     let mut report = Report::default();
@@ -92,7 +97,7 @@ pub fn build_programs(root: &Path, binary: Option<&Path>) -> Result<Programs> {
 /// the features enabled by test dependencies, and recompile many crates.
 fn build(root: &Path) -> Result<PathBuf> {
     let started_at = Instant::now();
-    let mut cargo = cargo_with_lints(root, &["test", "--quiet", "--workspace", "--no-run"])?;
+    let mut cargo = cargo(root, &["test", "--quiet", "--workspace", "--no-run"]);
     if !cargo.status().context("cannot run cargo")?.success() {
         bail!("the node does not compile");
     }

@@ -8,9 +8,7 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{
-    Report, ReportEntry, cargo_with_lints, log_directory, parse_summary_line, target_directory,
-};
+use tooling::{Report, ReportEntry, cargo, log_directory, parse_summary_line, target_directory};
 
 use super::suite::{Program, TestSuite};
 use crate::test::SKIP_MARKER;
@@ -73,7 +71,7 @@ pub fn run(
         // The test build has replaced the running executable, so the path from `current_exe` no
         // longer exists.
         Program::Xtask => Command::new(target_directory(root).join("debug/xtask")),
-        Program::Cargo => cargo_with_lints(root, &[])?,
+        Program::Cargo => cargo(root, &[]),
     };
     command.args(&suite.arguments).envs(suite.environment.iter().cloned());
     if suite.program == Program::Cargo {

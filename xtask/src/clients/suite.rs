@@ -2,9 +2,6 @@
 
 use anyhow::{Result, ensure};
 
-/// Number of seeds per run of the client simulation suite.
-const CLIENT_SEED_COUNT: u64 = 4000;
-
 /// A test suite: one command that starts its own nodes.
 #[derive(Clone, Debug)]
 pub struct TestSuite {
@@ -35,8 +32,6 @@ pub enum SeedInput {
     FromOption,
     /// The cluster simulator's `--seed` option.
     SeedOption,
-    /// The client simulation's `CLIENT_SEEDS` range.
-    ClientRange,
 }
 
 impl TestSuite {
@@ -65,9 +60,23 @@ impl TestSuite {
         TestSuite { program: Program::Cargo, ..TestSuite::new(name, minutes, &arguments) }
     }
 
-    /// Sets an environment variable to a number.
+    /// Sets an environment variable to a number, unless the user has set it.
     pub fn env(mut self, name: &'static str, value: u64) -> TestSuite {
-        self.environment.push((name, value.to_string()));
+        self.environment.push((name, std::env::var(name).unwrap_or_else(|_| value.to_string())));
+        self
+    }
+
+    /// Appends arguments. An option replaces the suite's own option of the same name.
+    pub fn with_arguments(mut self, extra: &[String]) -> TestSuite {
+        let mut is_replaced = false;
+        self.arguments.retain(|argument| {
+            if argument.starts_with("--") {
+                let is_same = |other: &String| other.split('=').next() == Some(argument.as_str());
+                is_replaced = argument != "--" && extra.iter().any(is_same);
+            }
+            !is_replaced
+        });
+        self.arguments.extend_from_slice(extra);
         self
     }
 
@@ -77,12 +86,9 @@ impl TestSuite {
             SeedInput::Variable => {}
             SeedInput::FromOption => self.arguments.extend(["--from".to_owned(), seed.to_string()]),
             SeedInput::SeedOption => self.arguments.extend(["--seed".to_owned(), seed.to_string()]),
-            SeedInput::ClientRange => {
-                let end = seed.saturating_add(CLIENT_SEED_COUNT);
-                self.environment.push(("CLIENT_SEEDS", format!("{seed}..{end}")));
-            }
         }
-        self.env("OTTLA_TEST_SEED", seed)
+        self.environment.push(("OTTLA_TEST_SEED", seed.to_string()));
+        self
     }
 }
 
@@ -131,7 +137,13 @@ mod tests {
         assert_eq!(seeded(SeedInput::Variable).environment, [("OTTLA_TEST_SEED", "7".to_owned())]);
         assert_eq!(seeded(SeedInput::FromOption).arguments, ["--from", "7"]);
         assert_eq!(seeded(SeedInput::SeedOption).arguments, ["--seed", "7"]);
-        let range = ("CLIENT_SEEDS", "7..4007".to_owned());
-        assert!(seeded(SeedInput::ClientRange).environment.contains(&range));
+    }
+
+    #[test]
+    fn extra_arguments_replace_options_of_the_same_name() {
+        let suite =
+            TestSuite::new("a", 1.0, &["drill", "--minutes", "1", "--short", "--only", "x"]);
+        let suite = suite.with_arguments(&["--minutes=9", "--short"].map(str::to_owned));
+        assert_eq!(suite.arguments, ["drill", "--only", "x", "--minutes=9", "--short"]);
     }
 }

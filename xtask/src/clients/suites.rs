@@ -114,15 +114,18 @@ pub fn soak(root: &Path) -> Result<Vec<TestSuite>> {
 /// Rust tests that start real processes.
 fn system_tests() -> Vec<TestSuite> {
     vec![
-        TestSuite::tests("postgres", 2.5, "--test clients postgres::life").env(MINUTES, 1),
-        TestSuite::tests("mariadb", 2.5, "--test clients mysql::life").env(MINUTES, 1),
-        TestSuite::tests("mirror-maker", 8.0, "--test clients mirror::comparison -- --ignored")
-            .env(ROUNDS, 1),
+        TestSuite::tests("postgres", 2.5, "--test system clients::postgres::life").env(MINUTES, 1),
+        TestSuite::tests("mariadb", 2.5, "--test system clients::mysql::life").env(MINUTES, 1),
+        TestSuite::tests(
+            "mirror-maker",
+            8.0,
+            "--test system clients::mirror::comparison -- --ignored",
+        )
+        .env(ROUNDS, 1),
         TestSuite::tests("tiered", 4.0, "--test system tiered::outage -- --ignored")
             .env("OTTLA_TEST_OUTAGE_SECONDS", 90),
         TestSuite::tests("faults", 4.0, "--test system faults::faults_of_one_node").env(MINUTES, 3),
-        TestSuite::tests("cluster-shapes", 4.0, "--test system faults::shapes")
-            .env("OTTLA_TEST_SEEDS", 12),
+        TestSuite::tests("cluster-shapes", 4.0, "--test system faults::shapes").env(ROUNDS, 12),
         TestSuite::tests("generated-sql", 3.0, "--test system sql_queries::generated")
             .env(ROUNDS, 200),
         TestSuite::tests("restart-scenarios", 7.0, "--test scenarios").env(MINUTES, 5),
@@ -140,8 +143,9 @@ fn simulations() -> Vec<TestSuite> {
         let suite = TestSuite::xtask(&format!("disk-seeds-{durability}"), 2.0, &arguments);
         TestSuite { seed_input: SeedInput::FromOption, ..suite }
     };
-    let client = TestSuite::tests("client-seeds", 2.0, "--test simulation");
-    let client = TestSuite { seed_input: SeedInput::ClientRange, ..client }.with_seed(1000);
+    // Two packages have a test target with this name.
+    let client = "--test simulation -- --skip every_record_is_delivered_until_it_is_done";
+    let share = "--test simulation every_record_is_delivered_until_it_is_done";
     let cluster = TestSuite::xtask("simulator-seeds", 15.0, &["simulate", "--seeds", "2000"]);
     let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
     let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed \
@@ -152,8 +156,8 @@ fn simulations() -> Vec<TestSuite> {
         TestSuite { seed_input: SeedInput::SeedOption, ..cluster },
         // This suite always starts at the same seed, so that it does not miss a rare bug by chance.
         TestSuite::xtask("simulator-bugs", 60.0, &["simulate-bugs"]),
-        // The share partition simulation has the same target name, so it runs in this suite too.
-        client.env(ROUNDS, 300),
+        TestSuite::tests("client-seeds", 2.0, client).with_seed(1000).env(ROUNDS, 4000),
+        TestSuite::tests("share-seeds", 0.5, share).with_seed(1000).env(ROUNDS, 300),
         TestSuite::tests("parser-seeds", 3.0, "--test mutations").env(ROUNDS, 300),
         TestSuite::tests("journal-seeds", 2.0, "--test stored").env(ROUNDS, 800),
         TestSuite::tests("coordinator-seeds", 3.0, "--lib simulation::").env(ROUNDS, 1000),
@@ -197,7 +201,7 @@ fn debezium(test: &str) -> TestSuite {
 /// Returns a suite that runs the connector tests for a server that only the soak test installs. As
 /// in every suite, a skipped test is a failure.
 fn connector_tests(server: &str) -> TestSuite {
-    TestSuite::tests(server, 3.0, &format!("--test clients {server}:: -- --test-threads 1"))
+    TestSuite::tests(server, 3.0, &format!("--test system clients::{server}:: -- --test-threads 1"))
 }
 
 /// Returns one suite for each Apache Kafka test class listed in `file`. Slow classes are split into

@@ -7,16 +7,19 @@ use std::sync::{Mutex, PoisonError, mpsc};
 
 use anyhow::{Context as _, Result, ensure};
 use serde::Deserialize;
-use tooling::parse_summary_line;
+use tooling::{CaseCounts, parse_summary_line};
 
 use super::skips::{self, Skip};
 
-/// Number of binaries to run in parallel: the two long ones, and a third that uses the CPU while
+/// Number of binaries to run in parallel: the system tests, and another that uses the CPU while
 /// they wait.
-const JOBS: usize = 3;
+const JOBS: usize = 2;
 
-/// The slowest targets. They start first, so that they do not end up running alone.
-const LONG: [&str; 2] = ["system", "clients"];
+/// The slowest target. It starts first, so that it does not end up running alone.
+const SYSTEM: &str = "system";
+
+/// The minimum number of system tests that run at once.
+const SYSTEM_THREADS_MIN: usize = 4;
 
 /// A test binary, as `cargo test` would run it.
 #[derive(Debug, PartialEq)]
@@ -35,6 +38,7 @@ pub struct Results {
     pub passed: u64,
     pub failed: u64,
     pub skipped: Vec<Skip>,
+    pub cases: CaseCounts,
 }
 
 /// Part of a line that cargo prints with `--message-format json`.
@@ -64,7 +68,7 @@ pub fn compiled(mut command: Command) -> Result<Vec<Binary>> {
     let output = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
     ensure!(output.status.success(), "the tests do not compile");
     let mut binaries = parse_binaries(&String::from_utf8_lossy(&output.stdout))?;
-    binaries.sort_by_key(|binary| !LONG.contains(&binary.name.as_str()));
+    binaries.sort_by_key(|binary| binary.name != SYSTEM);
     Ok(binaries)
 }
 
@@ -109,6 +113,7 @@ pub fn run(binaries: Vec<Binary>) -> Result<Results> {
             sum.passed += results.passed;
             sum.failed += results.failed;
             sum.skipped.extend(results.skipped);
+            sum.cases.add(results.cases);
         }
         sum.skipped.sort();
         Ok(sum)
@@ -118,6 +123,10 @@ pub fn run(binaries: Vec<Binary>) -> Result<Results> {
 fn run_one(binary: &Binary) -> Result<(String, Results)> {
     let mut command = Command::new(&binary.path);
     command.current_dir(&binary.directory).env("CARGO_MANIFEST_DIR", &binary.directory);
+    if binary.name == SYSTEM && std::env::var_os("RUST_TEST_THREADS").is_none() {
+        let cores = std::thread::available_parallelism().map_or(1, usize::from);
+        command.arg(format!("--test-threads={}", cores.max(SYSTEM_THREADS_MIN)));
+    }
     let package = binary.directory.file_name().unwrap_or_default().to_string_lossy();
     run_command(command, &format!("{package}/{}", binary.name))
 }
@@ -131,15 +140,16 @@ fn run_command(mut command: Command, name: &str) -> Result<(String, Results)> {
         .output()
         .with_context(|| format!("cannot run {}", command.get_program().display()))?;
     let mut output = format!("{name}, {:.1} s\n", started_at.elapsed().as_secs_f64());
-    let (stdout, skipped) = skips::extract(name, &String::from_utf8_lossy(&result.stdout));
+    let stdout = String::from_utf8_lossy(&result.stdout);
+    let cases = CaseCounts::parse(&stdout);
+    let (stdout, skipped) = skips::extract(name, &stdout);
     output.push_str(&stdout);
     output.push_str(&String::from_utf8_lossy(&result.stderr));
     let (passed, failed) = counts(&output);
-    // The exit status is authoritative: a binary that replays recorded cases may report known
-    // failures, and a binary that crashed prints no summary line.
+    // A binary that crashed, or that only runs cases, prints no test counts.
     let failed = if result.status.success() { 0 } else { failed.max(1) };
     let passed = passed.saturating_sub(skipped.len() as u64);
-    Ok((output, Results { passed, failed, skipped }))
+    Ok((output, Results { passed, failed, skipped, cases }))
 }
 
 /// Sums the passed and failed counts across all summary lines in `output`.

@@ -1,42 +1,63 @@
-//! Checks that generated content is up to date: the protocol messages, and the dependency table in
-//! `ARCHITECTURE.md`.
+//! Checks that generated content is up to date: the protocol messages, and sections of pages.
 
 use std::fs;
 use std::path::Path;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 
 use super::{Finding, arrows};
+use crate::clients::catalog;
 use crate::generate;
 
-const ARCHITECTURE: &str = "ARCHITECTURE.md";
-const BEGIN: &str = "<!-- arrows: written by cargo xtask docs -->\n```\n";
-const END: &str = "```\n<!-- /arrows -->\n";
+/// A generated part of a page, between two comments that contain its name.
+struct Section {
+    page: &'static str,
+    name: &'static str,
+    render: fn(&Path) -> Result<String>,
+}
+
+const SECTIONS: [Section; 2] = [
+    Section {
+        page: "ARCHITECTURE.md",
+        name: "arrows",
+        render: |_| Ok(format!("```\n{}```\n", arrows::table())),
+    },
+    Section { page: "docs/testing.md", name: "suites", render: catalog::table },
+];
+
+impl Section {
+    /// Returns the page with new content in this section, or `None` if it lacks the section.
+    fn replace(&self, page: &str, content: &str) -> Option<String> {
+        let begin = format!("<!-- {}: written by cargo xtask docs -->\n", self.name);
+        let end = format!("<!-- /{} -->\n", self.name);
+        let (head, rest) = page.split_once(&begin)?;
+        let (_, tail) = rest.split_once(&end)?;
+        Some(format!("{head}{begin}{content}{end}{tail}"))
+    }
+}
 
 pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
     let stale = |path: &str, hint: &str| Finding::new("generated", path, format!("run `{hint}`"));
     for path in generate::stale(root)? {
         findings.push(stale(&path, "cargo xtask gen --offline"));
     }
-    let page = fs::read_to_string(root.join(ARCHITECTURE)).unwrap_or_default();
-    if !page.is_empty() && with_dependency_table(&page).as_ref() != Some(&page) {
-        findings.push(stale(ARCHITECTURE, "cargo xtask docs"));
+    for section in SECTIONS {
+        let Ok(page) = fs::read_to_string(root.join(section.page)) else { continue };
+        if section.replace(&page, &(section.render)(root)?).as_ref() != Some(&page) {
+            findings.push(stale(section.page, "cargo xtask docs"));
+        }
     }
     Ok(())
 }
 
-/// Writes the dependency table into `ARCHITECTURE.md`.
-pub fn write_dependency_table(root: &Path) -> Result<()> {
-    let path = root.join(ARCHITECTURE);
-    let page = fs::read_to_string(&path)?;
-    if let Some(page) = with_dependency_table(&page) {
+/// Writes the generated sections into their pages.
+pub fn write_sections(root: &Path) -> Result<()> {
+    for section in SECTIONS {
+        let path = root.join(section.page);
+        let page = section
+            .replace(&fs::read_to_string(&path)?, &(section.render)(root)?)
+            .with_context(|| format!("{} has no section {}", section.page, section.name))?;
         fs::write(path, page)?;
     }
     Ok(())
-}
-
-fn with_dependency_table(page: &str) -> Option<String> {
-    let (head, rest) = page.split_once(BEGIN)?;
-    let (_, tail) = rest.split_once(END)?;
-    Some(format!("{head}{BEGIN}{}{END}{tail}", arrows::table()))
 }

@@ -1,12 +1,13 @@
 //! `cargo xtask tidy`: checks rules whose violations would otherwise go unnoticed.
 //!
-//! The rules cover crate dependencies, purity, generated files and forbidden patterns. Each finding
-//! is printed as one line with the rule, the location and the problem. Sizes and naming are left to
-//! code review.
+//! The rules cover crate dependencies, purity, generated files, documented paths and forbidden
+//! patterns. Each finding is printed as one line with the rule, the location and the problem. Sizes
+//! and naming are left to code review.
 
 mod arrows;
 pub mod generated;
 mod launchers;
+mod paths;
 mod purity;
 mod source;
 #[cfg(test)]
@@ -57,6 +58,7 @@ pub fn check(root: &Path) -> Result<Vec<Finding>> {
     let tree = Tree::read(root)?;
     let mut findings = Vec::new();
     arrows::check(&tree, &mut findings);
+    paths::check(&tree, &mut findings);
     purity::check(&tree, &mut findings);
     text::check(&tree, &mut findings);
     launchers::check(root, &mut findings)?;

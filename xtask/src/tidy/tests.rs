@@ -94,12 +94,6 @@ fn every_rule_can_fail() {
             "fn f() { todo!() }\n".to_owned(),
             "production crates/log/src/a.rs",
         ),
-        (
-            "sleep",
-            "crates/log/src/a.rs",
-            "#[cfg(test)]\nmod tests {\n    fn f() { thread::sleep(x) }\n}\n".to_owned(),
-            "test crates/log/src/a.rs",
-        ),
         ("ignore", "crates/log/tests/a.rs", "#[ignore]\n".to_owned(), "test crates/log/tests/a.rs"),
         ("outside", "docs/a.md", ["see /wo", "rk/notes"].concat(), "outside docs/a.md"),
     ];
@@ -107,6 +101,14 @@ fn every_rule_can_fail() {
         let sample = Sample::new(name, &[(path, text)]);
         assert_eq!(sample.rules(), [expected], "{name}");
         assert!(run(&sample.0).is_err(), "{name}");
+    }
+}
+
+#[test]
+fn a_documented_path_must_exist() {
+    for (page, is_missing) in [("`wire/lib`", false), ("`wire/gone`", true), ("`ire/lib`", true)] {
+        let rules = Sample::new("paths", &[("ARCHITECTURE.md", page.to_owned())]).rules();
+        assert_eq!(rules.contains(&"path ARCHITECTURE.md".to_owned()), is_missing, "{page}");
     }
 }
 

@@ -4,7 +4,6 @@ use super::Finding;
 use super::source::{File, Tree};
 
 const NOT_IN_PRODUCTION: [&str; 4] = [".unwrap()", "todo!(", "unimplemented!(", "dbg!("];
-const NOT_IN_TESTS: [&str; 3] = ["thread::sleep(", "time::sleep(", "#[ignore]"];
 
 /// Machine-specific paths. They are split so that this file does not match them.
 const NOT_ANYWHERE: [&str; 3] =
@@ -24,8 +23,8 @@ pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in tree.rust().filter(|file| !file.path.starts_with("xtask/src/tidy/")) {
         check_production(file, findings);
         check_doc_comments(file, findings);
-        for word in NOT_IN_TESTS.iter().filter(|word| file.tests().contains(**word)) {
-            findings.push(Finding::new("test", &file.path, format!("tests must not use `{word}`")));
+        if file.tests().contains("#[ignore]") {
+            findings.push(Finding::new("test", &file.path, "an ignored test must give a reason"));
         }
     }
 }

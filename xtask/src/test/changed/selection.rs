@@ -16,7 +16,7 @@ const TIDY: &str = "xtask";
 /// Paths outside the packages, with the names of the targets that read them through a computed
 /// path. [`Reference`]s cover the readers that spell the path out. An empty list means that there
 /// are no other readers.
-pub const READERS: [(&str, &[&str]); 21] = [
+pub const READERS: [(&str, &[&str]); 22] = [
     ("docs", &["system", "ottla-judges", "ottla-bench"]),
     ("README.md", &["system"]),
     ("ARCHITECTURE.md", &["system"]),
@@ -29,6 +29,7 @@ pub const READERS: [(&str, &[&str]); 21] = [
     ("packaging", &["system"]),
     ("bench", &["system", "ottla-bench", "bench"]),
     ("tests/conformance", &["tooling", "ottla-judges", "judges"]),
+    ("tests/golden/streams", &["cases"]),
     ("tests/skipped-in-ci.txt", &[]),
     ("fuzz", &[]),
     (".ci", &[]),
