@@ -3,7 +3,7 @@
 //!
 //! A seed chooses a deployment and a sequence of steps. The scenario runs twice against
 //! `ottla test-cluster`: straight through, and with a restart, a kill or a task move before each
-//! step. Both runs must equal a model, and a failing scenario is shrunk. `docs/testing.md` lists
+//! step. Both runs must equal a model, and a failing scenario is shrunk. `docs/test-methods.md` lists
 //! the environment variables.
 //!
 //! # Layout

@@ -1,5 +1,5 @@
 //! Runs real Ottla nodes and the real client in one thread, on simulated time, network, disks and
-//! object storage. A seed determines the whole run. See `docs/testing.md`.
+//! object storage. A seed determines the whole run. See `docs/simulation.md`.
 //!
 //! # Layout
 //! - [`scenario`]: what a seed decides: the cluster, the workloads and the steps

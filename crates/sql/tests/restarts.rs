@@ -93,7 +93,7 @@ impl<'c> TestServer<'c> {
                 return;
             }
             assert!(start.elapsed() < WAIT_TIMEOUT, "{query}: {response} instead of {expected}");
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 }
@@ -175,7 +175,7 @@ fn records_with_a_new_schema_wait_for_the_registry() {
             break cause;
         }
         assert!(start.elapsed() < WAIT_TIMEOUT, "the record was skipped");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     };
     assert!(cause.contains("The schema registry does not answer"), "{cause}");
     let registry = cluster.registry(3, &address);
@@ -256,7 +256,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let start = Instant::now();
     while servers.iter().any(|sql| sql.queries()[0].1.is_some()) {
         assert!(start.elapsed() < WAIT_TIMEOUT, "the query is still waiting");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     // Servers that make concurrent changes see each other's changes.
     std::thread::scope(|scope| {
@@ -271,7 +271,7 @@ fn commands_of_earlier_releases_are_decided_once_by_all_servers() {
     let start = Instant::now();
     while servers.iter().any(|sql| sql.ids().len() < 18) {
         assert!(start.elapsed() < WAIT_TIMEOUT, "a server is missing queries");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let ids = servers[0].ids();
     assert!(servers.iter().all(|sql| sql.ids() == ids), "{ids:?}");
@@ -498,7 +498,7 @@ fn commands_from_a_newer_release_are_not_interpreted() {
             let start = Instant::now();
             while sql.ids() != ["CSAS_B_1", "CSAS_D_4"] {
                 assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
-                std::thread::park_timeout(POLL_INTERVAL);
+                std::thread::sleep(POLL_INTERVAL);
             }
             let [(_, None), (_, Some(cause))] = &sql.queries()[..] else {
                 panic!("expected a failure cause")
@@ -536,7 +536,7 @@ fn query_waits_for_its_predecessor_with_the_same_id() {
         while !sql.server.as_ref().expect("a running server").is_running() {
             assert_eq!(sql.queries(), running(&["I"]));
             assert!(start.elapsed() < WAIT_TIMEOUT, "the query is not running");
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     };
     wait(&sql);
@@ -569,13 +569,13 @@ fn a_start_that_fails_leaves_no_query() {
     // An immediate request may still get the first attempt's error.
     while let Err(error) = cluster.runtime.block_on(server.load()) {
         assert!(start.elapsed() < WAIT_TIMEOUT, "{error}");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     let mut sql = TestServer { cluster: &cluster, config, server: Some(server) };
     while !sql.server.as_ref().expect("a running server").is_running() {
         assert_eq!(sql.queries(), running(&["CTAS_C_0"]));
         assert!(start.elapsed() < WAIT_TIMEOUT, "the query is not running");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     sql.stop();
     cluster.stop();
@@ -598,7 +598,7 @@ fn stores_of_queries_terminated_during_downtime_are_removed() {
         let start = Instant::now();
         while stores.exists() != exists {
             assert!(start.elapsed() < WAIT_TIMEOUT, "stores: {}", stores.display());
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     };
     wait(true);
@@ -627,7 +627,7 @@ fn delayed_drop_keeps_a_topic_that_is_now_in_use() {
         let start = Instant::now();
         while !sql.run("SHOW STREAMS;").to_string().contains(&format!("\"name\":\"{name}\"")) {
             assert!(start.elapsed() < WAIT_TIMEOUT, "there is no stream {name}");
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         }
     };
     let with_clause = "WITH (KAFKA_TOPIC='late_', VALUE_FORMAT='JSON')";
@@ -666,7 +666,7 @@ fn tables_have_what_was_written_while_their_server_was_down() {
     let start = Instant::now();
     while !sql.server.as_ref().expect("a running server").is_running() {
         assert!(start.elapsed() < WAIT_TIMEOUT, "the query is not running");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     sql.stop();
     cluster.runtime.block_on(async {

@@ -278,7 +278,7 @@ impl Company {
                 let differences = differences.join("\n");
                 panic!("results are still wrong {WAIT_TIMEOUT:?} after {event}:\n{differences}");
             }
-            std::thread::park_timeout(Duration::from_millis(100));
+            std::thread::sleep(Duration::from_millis(100));
         }
         self.writing = Some(WriterTask::start(&self.runtime, writer));
     }

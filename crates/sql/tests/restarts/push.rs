@@ -27,7 +27,7 @@ fn push_queries_are_listed_and_terminated_from_any_server() {
                 break id;
             }
             assert!(start.elapsed() < WAIT_TIMEOUT, "the push query is not listed");
-            std::thread::park_timeout(POLL_INTERVAL);
+            std::thread::sleep(POLL_INTERVAL);
         };
         let described = second.run(&format!("EXPLAIN {id};")).to_string();
         assert!(

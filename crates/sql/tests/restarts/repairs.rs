@@ -25,7 +25,7 @@ fn wait_for_rows(sql: &TestServer<'_>, source: &str, expected: usize) {
             return;
         }
         assert!(start.elapsed() < WAIT_TIMEOUT, "{source}: {response} instead of {expected} rows");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
@@ -83,7 +83,7 @@ fn joins_that_miss_matches_are_flagged_with_statements_that_repair_them() {
     let flagged = || sql.queries().into_iter().filter_map(|(_, cause)| cause);
     while flagged().filter(|cause| cause.contains("misses matches")).count() < 3 {
         assert!(start.elapsed() < WAIT_TIMEOUT, "{:?}", sql.queries());
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
     assert_eq!(sql.run("SHOW QUERIES;").to_string().matches(r#""state":"ERROR""#).count(), 3);
     for advice in ["dropped as late", "No repair is needed if the key schema of accounts"] {

@@ -51,7 +51,7 @@ fn wait_until(condition: impl Fn() -> bool, what: &str) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < WAIT_TIMEOUT, "{what}");
-        std::thread::park_timeout(POLL_INTERVAL);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

@@ -148,7 +148,7 @@ impl Nodes {
     pub fn start(&self, ids: &[i32], gap: Duration) {
         for (index, id) in ids.iter().enumerate() {
             if index > 0 {
-                thread::park_timeout(gap);
+                thread::sleep(gap);
             }
             let replaced = self.process(*id).running.replace(self.setup(*id).spawn());
             assert!(replaced.is_none(), "node {id} was already running");
@@ -265,9 +265,7 @@ fn retry<T>(timeout: Duration, mut attempt: impl FnMut() -> Attempt<T>) -> Attem
     let mut backoff = MIN_BACKOFF;
     loop {
         match attempt() {
-            Err(Problem::Transient(_)) if Instant::now() < deadline => {
-                thread::park_timeout(backoff)
-            }
+            Err(Problem::Transient(_)) if Instant::now() < deadline => thread::sleep(backoff),
             result => return result,
         }
         backoff = MAX_BACKOFF.min(backoff * 3 / 2);

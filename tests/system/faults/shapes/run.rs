@@ -54,7 +54,7 @@ impl<'a> Run<'a> {
             }
             Operation::CrashDuring { operation, nodes, after_ms } => thread::scope(|scope| {
                 let crash = scope.spawn(|| -> Attempt<()> {
-                    thread::park_timeout(Duration::from_millis(*after_ms));
+                    thread::sleep(Duration::from_millis(*after_ms));
                     cluster.end(nodes, Signal::KILL)?;
                     cluster.start(nodes, Duration::ZERO);
                     Ok(())

@@ -77,6 +77,6 @@ pub fn restart_sql_without_registry(company: &mut Company) {
 fn pass(time: Duration) {
     let end = Instant::now() + time;
     while let Some(left) = end.checked_duration_since(Instant::now()) {
-        std::thread::park_timeout(left);
+        std::thread::sleep(left);
     }
 }

@@ -2,14 +2,16 @@
 //! process.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command};
+use std::process::Command;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use harness::child::ChildProcess;
+use harness::wait::WAIT_TIMEOUT;
 use ottla_node::{Environment, LogLevels};
 use ottla_world::{Clock, SystemClock};
 use tempfile::TempDir;
@@ -79,19 +81,8 @@ fn run_node(directory: &Path) -> ! {
     std::process::exit(0);
 }
 
-fn wait_for<T>(what: &str, mut poll: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
-        if let Some(found) = poll() {
-            return found;
-        }
-        assert!(Instant::now() < deadline, "timed out waiting until {what}");
-        std::thread::park_timeout(Duration::from_millis(10));
-    }
-}
-
 struct NodeProcess {
-    child: Child,
+    child: ChildProcess,
     directory: TempDir,
 }
 
@@ -102,45 +93,29 @@ impl NodeProcess {
             run_node(Path::new(&directory));
         }
         let directory = tempfile::tempdir().expect("a directory");
-        let log = File::create(directory.path().join("log")).expect("a file");
-        let child = Command::new(std::env::current_exe().expect("the test binary"))
-            .args(["--exact", std::thread::current().name().expect("the test's name")])
-            .env(NODE_DIRECTORY, directory.path())
-            .stdout(log.try_clone().expect("a descriptor"))
-            .stderr(log)
-            .spawn()
-            .expect("a process");
-        let node = Self { child, directory };
-        wait_for("the node serves", || node.log().contains("stop with").then_some(()));
-        node
-    }
-
-    fn log(&self) -> String {
-        fs::read_to_string(self.directory.path().join("log")).expect("the log")
+        let mut command = Command::new(std::env::current_exe().expect("the test binary"));
+        command.args(["--exact", std::thread::current().name().expect("the test's name")]);
+        command.env(NODE_DIRECTORY, directory.path());
+        let mut child = ChildProcess::spawn(&mut command).expect("a process");
+        child.wait_until_ready().expect("the node serves");
+        Self { child, directory }
     }
 
     /// Connects to the address that follows `prefix` in the startup message.
     fn connect(&self, prefix: &str) -> TcpStream {
-        let log = self.log();
+        let log = self.child.output();
         let (_, rest) = log.split_once(prefix).expect("an address in the startup message");
         TcpStream::connect(rest.split([',', '/', '\n']).next().expect("an address"))
             .expect("a node")
     }
 }
 
-impl Drop for NodeProcess {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
-}
-
 fn panic_ends_the_process(thread: &str) {
     let mut node = NodeProcess::start();
     fs::write(node.directory.path().join("victim"), thread).expect("written");
-    let status = wait_for("the node exits", || node.child.try_wait().expect("a child"));
+    let status = node.child.wait_for_exit(WAIT_TIMEOUT).expect("the node exits");
 
-    let log = node.log();
+    let log = node.child.output();
     assert_eq!(status.code(), Some(EXIT_STATUS), "{log}");
     assert!(log.contains(&format!("thread '{thread}' panicked at")), "{log}");
     assert!(log.contains("FaultyClock::check"), "no backtrace in {log}");
@@ -161,7 +136,7 @@ fn panic_in_the_metadata_thread_ends_the_process_without_a_clean_shutdown() {
 
 #[test]
 fn panic_in_a_connection_ends_only_that_connection() {
-    let node = NodeProcess::start();
+    let mut node = NodeProcess::start();
     // DescribeConfigs v1 without a client ID, for all loggers (resource type 8) on broker "1".
     let request = b"\0\x20\0\x01\0\0\0\x01\xff\xff\0\0\0\x01\x08\0\x011\xff\xff\xff\xff\0";
     let mut client = node.connect("listening on PLAINTEXT://");
@@ -175,7 +150,5 @@ fn panic_in_a_connection_ends_only_that_connection() {
     let mut page = String::new();
     scraper.read_to_string(&mut page).expect("a page");
     assert!(page.contains("ottla_panics_total{scope=\"connection\"} 1\n"), "{page}");
-    wait_for("the panic is logged", || {
-        node.log().contains("the log levels have a bug").then_some(())
-    });
+    node.child.wait_for_output("the log levels have a bug").expect("the panic is logged");
 }
