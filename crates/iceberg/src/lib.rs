@@ -41,7 +41,7 @@ pub use error::Error;
 pub use files::FileIo;
 pub use memory::MemoryPool;
 pub use metadata::{AppliedCommit, Commit, CommitError, TableMetadata};
+pub use ottla_iceberg_progress::{History, Incidents, LastRecord, PartitionHistory, Progress};
 pub use partitioning::PartitionBy;
-pub use progress::{History, Incidents, LastRecord, PartitionHistory, Progress};
 pub use record::{Mode, Record, Source, WriteMode};
 pub use writer::{Writer, WriterOptions};

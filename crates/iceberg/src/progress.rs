@@ -1,11 +1,9 @@
-//! The topic offsets stored in a table. They are committed atomically with the rows, so a crash
+//! Stores the topic offsets in a table. They are committed atomically with the rows, so a crash
 //! cannot make the two disagree.
 
-use std::collections::BTreeMap;
-
+use ottla_iceberg_progress::{History, Progress};
 use serde::{Deserialize, Serialize};
 
-use crate::error::Error;
 use crate::metadata::{Properties, TableMetadata};
 
 const TOPIC_ID: &str = "ottla.topic-id";
@@ -15,70 +13,6 @@ const BATCH: &str = "ottla.batch";
 /// repeats all summaries.
 const HISTORY: &str = "ottla.history";
 
-/// How much of a topic has been written to its table.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Progress {
-    /// Differs from the topic's ID if the topic was deleted and recreated.
-    pub topic_id: String,
-    /// The next offset to write, by partition.
-    pub next_offsets: BTreeMap<i32, i64>,
-    /// The unique ID of the last batch of rows. It lets a writer detect that a commit succeeded
-    /// although the response was lost.
-    pub(crate) batch: String,
-    #[serde(default)]
-    pub history: History,
-}
-
-/// The events leading up to the stored next offsets. Empty if the table was rolled back or written
-/// by an older release.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct History {
-    /// Time of the first commit for this topic, or 0 if unknown.
-    pub since_ms: i64,
-    pub partitions: BTreeMap<i32, PartitionHistory>,
-}
-
-/// The history of a topic partition.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", default)]
-pub struct PartitionHistory {
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_record: Option<LastRecord>,
-    /// Records that could not be converted to complete rows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub bad_records: Option<Incidents>,
-    /// Points at which the table differs from the partition because the log lost records.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub gaps: Option<Incidents>,
-}
-
-/// The last record read from a partition. If the log still has it, the log has not been truncated
-/// before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct LastRecord {
-    pub offset: i64,
-    /// Negative if unknown.
-    pub leader_epoch: i32,
-    pub timestamp_ms: i64,
-    /// The offset after the last record of an earlier leader epoch, or else the first offset that was read.
-    pub epoch_start: i64,
-}
-
-/// How often a kind of event has occurred, and its most recent occurrence.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub struct Incidents {
-    pub count: u64,
-    /// A description of the last event. It must not contain record data, because it appears in
-    /// metrics and in `ottla status`.
-    pub last: String,
-    /// Time of the commit that recorded the last event; `None` before that commit.
-    pub last_ms: Option<i64>,
-}
-
 /// The value of [`HISTORY`]. It includes its batch ID, because an older release commits without
 /// updating the history.
 #[derive(Serialize, Deserialize)]
@@ -87,150 +21,47 @@ struct StoredHistory {
     history: History,
 }
 
-impl Progress {
+impl TableMetadata {
     /// Reads the progress from the newest snapshot in the current lineage that has it, so that a
     /// rolled-back table is refilled. Falls back to the table properties if other programs have
     /// expired all such snapshots. Returns `None` for a new table.
     #[must_use]
-    pub fn from_table(table: &TableMetadata) -> Option<Self> {
-        let summaries = table.ancestors().map(|snapshot| &snapshot.summary);
-        let mut progress = summaries.chain([&table.properties]).find_map(Self::read)?;
-        progress.history = progress.read_history(&table.properties).unwrap_or_default();
+    pub fn progress(&self) -> Option<Progress> {
+        let summaries = self.ancestors().map(|snapshot| &snapshot.summary);
+        let mut progress = summaries.chain([&self.properties]).find_map(read)?;
+        progress.history = read_history(&progress, &self.properties).unwrap_or_default();
         Some(progress)
     }
-
-    /// Returns the object key under which a writer publishes a copy of the progress. Brokers read
-    /// the copy to learn which records retention and compaction must keep, regardless of the
-    /// catalog.
-    #[must_use]
-    pub fn published_key(topic: &str) -> String {
-        format!("iceberg/progress/{topic}.json")
-    }
-
-    /// Serializes the published copy.
-    #[must_use]
-    pub fn to_bytes(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("all keys are strings or numbers")
-    }
-
-    /// Reads the published copy at `location`.
-    ///
-    /// # Errors
-    /// Fails if the bytes are invalid.
-    pub fn parse(location: &str, bytes: &[u8]) -> Result<Self, Error> {
-        serde_json::from_slice(bytes).map_err(|error| Error::invalid(location, error))
-    }
-
-    /// Returns the last record read from a partition, if known.
-    #[must_use]
-    pub fn last_record(&self, partition: i32) -> Option<LastRecord> {
-        self.history.partitions.get(&partition)?.last_record
-    }
-
-    /// Returns true if a partition's next offset was committed without a history. Such a commit
-    /// stopped right after the last record, so transaction markers and aborted records may follow.
-    #[must_use]
-    pub fn may_end_before_markers(&self, partition: i32) -> bool {
-        self.history.since_ms == 0
-            && self.next_offsets.contains_key(&partition)
-            && !self.history.partitions.contains_key(&partition)
-    }
-
-    fn read(properties: &Properties) -> Option<Self> {
-        Some(Self {
-            topic_id: properties.get(TOPIC_ID)?.clone(),
-            next_offsets: serde_json::from_str(properties.get(OFFSETS)?).ok()?,
-            batch: properties.get(BATCH)?.clone(),
-            history: History::default(),
-        })
-    }
-
-    fn read_history(&self, properties: &Properties) -> Option<History> {
-        let stored: StoredHistory = serde_json::from_str(properties.get(HISTORY)?).ok()?;
-        (stored.batch == self.batch).then_some(stored.history)
-    }
-
-    /// Returns the entries to store in a snapshot summary.
-    pub(crate) fn summary(&self) -> Properties {
-        let offsets = serde_json::to_string(&self.next_offsets).expect("offsets are serializable");
-        Properties::from([
-            (TOPIC_ID.to_owned(), self.topic_id.clone()),
-            (OFFSETS.to_owned(), offsets),
-            (BATCH.to_owned(), self.batch.clone()),
-        ])
-    }
-
-    /// Returns the entries to store in the table properties.
-    pub(crate) fn properties(&self) -> Properties {
-        let stored = StoredHistory { batch: self.batch.clone(), history: self.history.clone() };
-        let mut properties = self.summary();
-        properties.insert(HISTORY.to_owned(), serde_json::json!(stored).to_string());
-        properties
-    }
 }
 
-impl History {
-    /// The value of `since_ms` before the first commit.
-    pub(crate) const NOT_STARTED: i64 = i64::MAX;
-
-    /// Starts the history for a recreated topic, carrying over this history's counts. They move to
-    /// partition 0, because the new topic may have fewer partitions.
-    pub(crate) fn for_new_topic(&self) -> Self {
-        let partitions = || self.partitions.values();
-        let earlier = PartitionHistory {
-            last_record: None,
-            bad_records: Incidents::for_previous_topic(
-                partitions().filter_map(|one| one.bad_records.as_ref()),
-            ),
-            gaps: Incidents::for_previous_topic(partitions().filter_map(|one| one.gaps.as_ref())),
-        };
-        let mut history = Self { since_ms: Self::NOT_STARTED, ..Self::default() };
-        if earlier != PartitionHistory::default() {
-            history.partitions.insert(0, earlier);
-        }
-        history
-    }
-
-    /// Returns true if the history goes back to the first commit for this topic. In that case, a
-    /// partition without an offset was empty or did not exist.
-    #[must_use]
-    pub fn is_complete(&self) -> bool {
-        self.since_ms != 0 && self.since_ms != Self::NOT_STARTED
-    }
-
-    pub(crate) fn partition(&mut self, partition: i32) -> &mut PartitionHistory {
-        self.partitions.entry(partition).or_default()
-    }
-
-    /// Sets the commit time on the events that do not have a time yet.
-    pub(crate) fn stamp(&mut self, now_ms: i64) {
-        if self.since_ms == Self::NOT_STARTED {
-            self.since_ms = now_ms;
-        }
-        for partition in self.partitions.values_mut() {
-            for incidents in partition.bad_records.iter_mut().chain(&mut partition.gaps) {
-                incidents.last_ms.get_or_insert(now_ms);
-            }
-        }
-    }
+fn read(properties: &Properties) -> Option<Progress> {
+    Some(Progress {
+        topic_id: properties.get(TOPIC_ID)?.clone(),
+        next_offsets: serde_json::from_str(properties.get(OFFSETS)?).ok()?,
+        batch: properties.get(BATCH)?.clone(),
+        history: History::default(),
+    })
 }
 
-impl Incidents {
-    /// Adds up the incidents of a deleted topic's partitions.
-    fn for_previous_topic<'a>(all: impl Iterator<Item = &'a Self>) -> Option<Self> {
-        const PREFIX: &str = "in an earlier topic of this name, ";
-        let all: Vec<&Self> = all.collect();
-        let newest = all.iter().max_by_key(|incidents| incidents.last_ms)?;
-        Some(Self {
-            count: all.iter().map(|incidents| incidents.count).sum(),
-            last: format!("{PREFIX}{}", newest.last.trim_start_matches(PREFIX)),
-            last_ms: newest.last_ms,
-        })
-    }
+fn read_history(progress: &Progress, properties: &Properties) -> Option<History> {
+    let stored: StoredHistory = serde_json::from_str(properties.get(HISTORY)?).ok()?;
+    (stored.batch == progress.batch).then_some(stored.history)
+}
 
-    pub(crate) fn add(&mut self, description: String) {
-        self.count += 1;
-        self.last = description;
-        self.last_ms = None;
-    }
+/// Returns the entries to store in a snapshot summary.
+pub(crate) fn summary(progress: &Progress) -> Properties {
+    let offsets = serde_json::to_string(&progress.next_offsets).expect("offsets are serializable");
+    Properties::from([
+        (TOPIC_ID.to_owned(), progress.topic_id.clone()),
+        (OFFSETS.to_owned(), offsets),
+        (BATCH.to_owned(), progress.batch.clone()),
+    ])
+}
+
+/// Returns the entries to store in the table properties.
+pub(crate) fn properties(progress: &Progress) -> Properties {
+    let stored = StoredHistory { batch: progress.batch.clone(), history: progress.history.clone() };
+    let mut properties = summary(progress);
+    properties.insert(HISTORY.to_owned(), serde_json::json!(stored).to_string());
+    properties
 }

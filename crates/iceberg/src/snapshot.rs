@@ -8,6 +8,8 @@ mod summary;
 
 use std::collections::{BTreeMap, HashSet};
 
+use ottla_iceberg_progress::Progress;
+
 use self::summary::Totals;
 use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
@@ -18,7 +20,7 @@ use crate::metadata::{
     Commit, ExtraFields, MAIN, Requirement, Schema, Snapshot, SnapshotRef, TableMetadata, Update,
 };
 use crate::partitioning::{BoundSpec, PartitionField, PartitionValue};
-use crate::progress::Progress;
+use crate::progress;
 
 /// A snapshot under construction.
 pub struct SnapshotBuilder<'a> {
@@ -207,7 +209,7 @@ impl<'a> SnapshotBuilder<'a> {
         let mut summary = summary::counts(&self.manifests, self.snapshot_id);
         summary.extend(self.totals().await?.to_summary());
         summary.insert("operation".to_owned(), operation.to_owned());
-        summary.extend(progress.map(Progress::summary).unwrap_or_default());
+        summary.extend(progress.map(progress::summary).unwrap_or_default());
         let table = self.table;
         let snapshot_id = self.snapshot_id;
         let parent_snapshot_id = table.current_snapshot().map(|parent| parent.snapshot_id);

@@ -48,6 +48,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use ottla_file_formats::parquet::Value;
+use ottla_iceberg_progress::{LastRecord, Progress};
 use ottla_registry::framing::SchemaId;
 use ottla_registry::schema::ParsedSchema;
 
@@ -65,7 +66,7 @@ use crate::files::{FileIo, NameGenerator};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
 use crate::partitioning::{BoundSpec, PartitionBy, Specs};
-use crate::progress::{LastRecord, Progress};
+use crate::progress;
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::SnapshotBuilder;
 
@@ -143,7 +144,7 @@ impl BaseState {
     fn from_table(table: &TableMetadata) -> Self {
         Self {
             uuid: table.table_uuid.clone(),
-            progress: Progress::from_table(table),
+            progress: table.progress(),
             schema_id: table.current_schema_id,
             last_column_id: table.last_column_id,
             specs: Specs::from_table(table),
@@ -520,7 +521,7 @@ impl Writer {
             "overwrite"
         };
         let mut commit = builder.finish(operation, Some(&self.progress), now_ms).await?;
-        let mut properties = self.progress.properties();
+        let mut properties = progress::properties(&self.progress);
         properties.insert(LAST_LEGACY_ID.to_owned(), columns.last_legacy_id.to_string());
         let legacy_avro_bytes = self.rows.has_legacy_avro_bytes.to_string();
         properties.insert(LEGACY_AVRO_BYTES.to_owned(), legacy_avro_bytes);

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use ottla_iceberg::Progress;
+use ottla_iceberg_progress::Progress;
 use ottla_ids::LeaderEpoch;
 use ottla_log::TablePosition;
 use ottla_metadata::MetadataImage;

@@ -150,8 +150,8 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-client",
             "http-server",
             "supervision",
-            "iceberg",
             "schema-validation",
+            "iceberg-progress",
         ],
     ),
     (
@@ -351,7 +351,8 @@ const ARROWS: &[(&str, &[&str])] = &[
             "tls",
         ],
     ),
-    ("iceberg", &["java", "registry", "file-formats"]),
+    ("iceberg-progress", &[]),
+    ("iceberg", &["java", "registry", "file-formats", "iceberg-progress"]),
     (
         "iceberg-server",
         &[

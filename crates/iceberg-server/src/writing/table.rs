@@ -53,9 +53,7 @@ impl Table {
         let version = catalog.open(&name, source.mode).await?;
         let directory = TableDirectory::new(Arc::clone(&store), &version.table.location)?;
         let files = Arc::new(TableFiles { directory, topic: name.clone(), jobs: jobs.clone() });
-        if Progress::from_table(&version.table)
-            .is_some_and(|found| found.topic_id != source.topic_id)
-        {
+        if version.table.progress().is_some_and(|found| found.topic_id != source.topic_id) {
             tracing::warn!(
                 topic = name,
                 "the Iceberg table has rows of an earlier topic of this name: they stay, and all new records are added"

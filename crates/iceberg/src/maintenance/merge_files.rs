@@ -14,7 +14,6 @@ use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{DATA, DataFile, POSITION_DELETES};
 use crate::metadata::{Commit, Field, TableMetadata};
 use crate::partitioning::Partition;
-use crate::progress::Progress;
 use crate::snapshot::{LiveFile, SnapshotBuilder};
 
 /// Maximum number of input files per merged file.
@@ -82,7 +81,7 @@ pub async fn merge_files(
     builder.remove(&delete_files).await?;
     let left = deletes.write(files, builder.names()).await?;
     builder.add(&left).await?;
-    builder.finish("replace", Progress::from_table(table).as_ref(), now_ms).await.map(Some)
+    builder.finish("replace", table.progress().as_ref(), now_ms).await.map(Some)
 }
 
 /// Writes a group's surviving rows to a single file.

@@ -5,7 +5,6 @@ use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
 use crate::manifest::{DATA, Manifest, POSITION_DELETES};
 use crate::metadata::{Commit, TableMetadata};
-use crate::progress::Progress;
 use crate::snapshot::SnapshotBuilder;
 
 /// Manifests of at least this size are not merged. A merged manifest can be up to twice as large.
@@ -48,5 +47,5 @@ pub async fn merge_manifests(
             builder.rewrite(&group, &[]).await?;
         }
     }
-    builder.finish("replace", Progress::from_table(table).as_ref(), now_ms).await.map(Some)
+    builder.finish("replace", table.progress().as_ref(), now_ms).await.map(Some)
 }

@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::fixture::{Fixture, longs};
 use crate::metadata::{Commit, Update};
-use crate::{CommitError, Error, Mode, Progress, Record, TableMetadata, WriteMode, Writer};
+use crate::{CommitError, Error, Mode, Record, TableMetadata, WriteMode, Writer};
 
 fn fixture_with(values: &[&str]) -> Fixture {
     let mut fixture = Fixture::new(Mode::Raw, WriteMode::Append);
@@ -117,7 +117,7 @@ fn recreated_topic_is_read_from_its_beginning() {
     assert_eq!(fixture.writer.next_offset(0), None);
     fixture.send_parts(&[b"c"]);
     fixture.commit();
-    let progress = Progress::from_table(&fixture.table).unwrap();
+    let progress = fixture.table.progress().unwrap();
     assert_eq!((progress.topic_id.as_str(), progress.next_offsets[&0]), ("second", 1));
     assert_eq!(fixture.rows().len(), 3);
 }

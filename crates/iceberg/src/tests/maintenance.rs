@@ -6,7 +6,7 @@ use serde_json::json;
 use super::fixture::{Fixture, LOCATION, run};
 use crate::maintenance::MaintenanceLimits;
 use crate::manifest;
-use crate::{FileIo as _, Mode, Progress, WriteMode};
+use crate::{FileIo as _, Mode, WriteMode};
 
 fn commit_each(fixture: &mut Fixture, count: usize) {
     for _ in 0..count {
@@ -28,7 +28,7 @@ fn merges_leave_few_files_with_the_same_rows_and_offsets() {
     assert_eq!(fixture.table.snapshots.len(), 7);
     commit_each(&mut fixture, 13);
     let rows = fixture.rows();
-    let progress = Progress::from_table(&fixture.table);
+    let progress = fixture.table.progress();
     let manifests = |fixture: &Fixture| {
         run(manifest::read_list(&*fixture.store, fixture.table.current_snapshot().unwrap()))
             .unwrap()
@@ -39,7 +39,8 @@ fn merges_leave_few_files_with_the_same_rows_and_offsets() {
     assert_eq!((fixture.live().len(), fixture.rows()), (1, rows));
 
     let summary = &fixture.table.current_snapshot().unwrap().summary;
-    assert!(progress.unwrap().summary().iter().all(|(name, value)| summary[name] == *value));
+    let expected = crate::progress::summary(&progress.unwrap());
+    assert!(expected.iter().all(|(name, value)| summary[name] == *value));
     let entries = run(manifest::read_entries(&*fixture.store, &manifests(&fixture)[0])).unwrap();
     let offsets = (&entries[0].file.lower_bounds[&3][..], &entries[0].file.upper_bounds[&3][..]);
     assert_eq!(offsets, (&0_i64.to_le_bytes()[..], &19_i64.to_le_bytes()[..]));

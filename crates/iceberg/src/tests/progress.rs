@@ -13,7 +13,7 @@ fn offsets_without_records_are_committed() {
     assert!(!fixture.writer.has_pending());
     fixture.writer.skip_to(0, 8);
     fixture.commit();
-    assert_eq!(Progress::from_table(&fixture.table).unwrap().next_offsets, [(0, 8)].into());
+    assert_eq!(fixture.table.progress().unwrap().next_offsets, [(0, 8)].into());
     assert_eq!(fixture.rows().len(), 1);
 }
 
@@ -34,13 +34,13 @@ fn history_survives_a_restart_but_not_a_commit_of_an_older_version() {
     let history = &progress.history.partitions[&0];
     assert_eq!(history.bad_records.as_ref().unwrap().count, 3);
     assert_eq!(history.gaps.as_ref().unwrap().last_ms, Some(progress.history.since_ms));
-    assert_eq!(Progress::parse("", &progress.to_bytes()), Ok(progress));
+    assert_eq!(Progress::parse("", &progress.to_bytes()).unwrap(), progress);
 
     let stale = fixture.table.properties["ottla.history"].clone();
     fixture.send(None, Some(b"no schema"));
     fixture.commit();
     fixture.table.properties.insert("ottla.history".to_owned(), stale);
-    assert_eq!(Progress::from_table(&fixture.table).unwrap().last_record(0), None);
+    assert_eq!(fixture.table.progress().unwrap().last_record(0), None);
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn counts_of_bad_records_and_gaps_survive_a_recreated_topic() {
     assert_eq!(fixture.writer.progress().last_record(0), None);
     fixture.send(None, Some(b"no schema"));
     fixture.commit();
-    let history = Progress::from_table(&fixture.table).unwrap().history;
+    let history = fixture.table.progress().unwrap().history;
     assert_eq!(history.partitions.len(), 1);
     assert_eq!(history.partitions[&0].bad_records.as_ref().unwrap().count, 3);
     assert_eq!(history.partitions[&0].gaps.as_ref().unwrap().count, 1);

@@ -84,7 +84,7 @@ impl Simulation {
         while simulation.write().is_err() {
             simulation.fixture.restart();
         }
-        let progress = Progress::from_table(&simulation.fixture.table).unwrap();
+        let progress = simulation.fixture.table.progress().unwrap();
         let written: i64 = progress.next_offsets.values().sum();
         assert_eq!(written as usize, simulation.topic.iter().map(Vec::len).sum::<usize>());
         simulation
@@ -188,7 +188,7 @@ impl Simulation {
             [table.current_snapshot_id, table.snapshots.first().map(|oldest| oldest.snapshot_id)]
         {
             table.current_snapshot_id = snapshot;
-            let progress = Progress::from_table(&table).unwrap_or_default();
+            let progress = table.progress().unwrap_or_default();
             assert_eq!(fixture::rows(&self.fixture.store, &table), self.expected(&progress));
         }
     }

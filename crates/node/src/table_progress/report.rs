@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
-use ottla_iceberg::{Incidents, PartitionHistory};
+use ottla_iceberg_progress::{Incidents, PartitionHistory};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::MonotonicTime;
 
