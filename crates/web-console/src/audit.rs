@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 
 use axum::http::StatusCode;
 use ottla_audit::{Action, Caller, Outcome, Resource, Status};
-use ottla_cluster_view::services::sql::statements::{STATEMENTS_MAX, statement_heads};
 use ottla_cluster_view::text::visible;
+use ottla_cluster_view_sql::statements::{STATEMENTS_MAX, statement_heads};
 
 use crate::error::PageError;
 use crate::request_context::{PageRequest, PageResult, RequestContext};

@@ -3,9 +3,10 @@
 use super::Finding;
 use super::source::{File, Tree};
 
-const PURE: [&str; 24] = [
+const PURE: [&str; 25] = [
     "file-formats",
     "iceberg",
+    "iceberg-progress",
     "wire",
     "java",
     "re2",

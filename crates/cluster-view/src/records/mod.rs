@@ -16,19 +16,14 @@
 //! - `encode`, `json_schema`: text to bytes
 //! - `avro`: both directions for Avro
 //! - `masks`: hidden fields
-//! - `filter`: search terms or a condition
-//! - `condition`, `path`: SQL `WHERE` conditions on record fields
 
 mod avro;
-mod condition;
 mod decode;
 mod encode;
 pub mod export;
-mod filter;
 mod live;
 mod masks;
 mod partition_scan;
-mod path;
 mod position;
 mod reader;
 mod record;
@@ -39,7 +34,6 @@ mod timeline;
 
 pub use decode::{Format, is_ambiguous_json};
 pub use encode::{EncodeError, Encoder, has_schema_id};
-pub use filter::Filter;
 pub use live::{LiveReader, Sample};
 pub use masks::{MaskedFields, Masks};
 pub(crate) use position::epoch_ms;
@@ -48,7 +42,7 @@ pub(crate) use reader::RecordReader;
 pub use reader::Source;
 pub use record::{Content, Header, Payload, Record};
 pub use search::Search;
-pub use selector::{RecordCounts, Selector};
+pub use selector::{RecordCounts, RecordFilter, Selector};
 pub use timeline::{Timeline, timeline};
 
 pub use ottla_serializers::Field;

@@ -5,7 +5,6 @@ use ottla_serializers::avro::TopLevelBytes;
 use ottla_serializers::{Field, RegistryClientConfig};
 
 use super::decode::{Format, decode};
-use super::filter::Filter;
 use super::masks::MaskedFields;
 use super::record::{Content, Header, Record};
 use super::schemas::SchemaCache;
@@ -19,11 +18,24 @@ pub struct RecordCounts {
     pub undecoded: u64,
 }
 
+/// A record predicate.
+pub trait RecordFilter: Send + Sync {
+    /// Returns whether the filter matches all records.
+    fn is_empty(&self) -> bool;
+
+    /// Tests a record, which is already masked.
+    fn matches(&mut self, record: &Record) -> bool;
+
+    /// Returns warnings about parts of the filter that could not be evaluated for the `tested`
+    /// records so far.
+    fn warnings(&self, tested: u64) -> Vec<String>;
+}
+
 /// Converts consumed records to display records.
 pub struct Selector {
     /// Counts so far. A resumed search initializes them with its earlier counts.
     pub counts: RecordCounts,
-    filter: Filter,
+    filter: Box<dyn RecordFilter>,
     /// Records that this filter has seen.
     tested: u64,
     format: Format,
@@ -43,11 +55,11 @@ impl Selector {
         registry: Option<RegistryClientConfig>,
         format: Format,
         masked: MaskedFields,
-        filter: Filter,
+        filter: impl RecordFilter + 'static,
     ) -> Self {
         Self {
             counts: RecordCounts::default(),
-            filter,
+            filter: Box::new(filter),
             tested: 0,
             format: if masked.is_empty() { format } else { Format::Auto },
             masked,

@@ -2,20 +2,14 @@
 //!
 //! # Layout
 //! - `processing_log`: records that queries skipped
-//! - [`statements`]: runs a user's statements
-//! - `results`: converts responses to tables
 
 mod processing_log;
-mod results;
-pub mod statements;
 
 use futures_util::future::try_join;
 use ottla_http_client::Method;
-use ottla_sql::parser::quoted;
 use serde_json::{Value, json};
 
 pub use self::processing_log::{ENTRIES_MAX, SkippedRecord, skipped_records};
-pub use self::results::{StatementResult, Table};
 use super::{Service, ServiceError, elements, text};
 
 /// ksqlDB's state names.
@@ -63,14 +57,6 @@ pub struct Source {
     pub topic: String,
     pub key_format: String,
     pub value_format: String,
-}
-
-impl Source {
-    /// Returns a statement that previews a few rows.
-    #[must_use]
-    pub fn preview_statement(&self) -> String {
-        format!("SELECT * FROM {} EMIT CHANGES LIMIT 20;", quoted(&self.name))
-    }
 }
 
 impl Query {
@@ -170,12 +156,6 @@ pub async fn catalog(service: &Service) -> Result<Catalog, ServiceError> {
         "SHOW QUERIES; SHOW QUERIES EXTENDED; SHOW STREAMS; SHOW TABLES; SHOW PROPERTIES;";
     let (info, entities) = try_join(service.get("/info"), send(service, statements)).await?;
     Ok(Catalog::from_json(&entities, &text(&info["KsqlServerInfo"]["ksqlServiceId"])))
-}
-
-/// Builds a statement that controls a query. `keyword` is `PAUSE`, `RESUME` or `TERMINATE`.
-#[must_use]
-pub fn control_statement(keyword: &str, id: &str) -> String {
-    format!("{keyword} {};", quoted(id))
 }
 
 /// Sends statements other than `SELECT` and returns their results.

@@ -3,8 +3,9 @@
 use std::num::NonZeroU64;
 
 use ottla_client::admin::IsolationLevel;
-use ottla_cluster_view::records::{Filter, Format, MaskedFields, Selector, StartPosition};
+use ottla_cluster_view::records::{Format, MaskedFields, Selector, StartPosition};
 use ottla_cluster_view::text::visible;
+use ottla_cluster_view_sql::Filter;
 use ottla_serializers::RegistryClientConfig;
 use ottla_tool_options::connect::{self, Properties};
 use ottla_tool_options::options::{EarlyExit, Parser};

@@ -13,6 +13,7 @@ use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::ServiceKind;
 use ottla_cluster_view::services::sql::{self, Catalog, Source};
 use ottla_cluster_view::text::{visible, visible_lines};
+use ottla_cluster_view_sql::statements::preview_statement;
 
 use crate::parts::services::{lags, state};
 use crate::parts::table::{LIST, table};
@@ -135,7 +136,7 @@ fn sources(context: &RequestContext, all: &[Source]) -> Markup {
     let rows = html! {
         @for source in shown {
             tr {
-                td.name { (link(&editor::with_statement(context, &source.preview_statement()), &source.name)) }
+                td.name { (link(&editor::with_statement(context, &preview_statement(&source.name)), &source.name)) }
                 td { @if source.is_table { "table" } @else { "stream" } }
                 td.name { (link(&context.urls().topic(&source.topic), &source.topic)) }
                 td.wide { (visible(&source.key_format)) } td.wide { (visible(&source.value_format)) }

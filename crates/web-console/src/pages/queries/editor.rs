@@ -6,9 +6,9 @@ use std::time::Duration;
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
-use ottla_cluster_view::services::sql::statements::{self, Options};
-use ottla_cluster_view::services::sql::{StatementResult, Table};
 use ottla_cluster_view::text::{visible, visible_lines};
+use ottla_cluster_view_sql::statements::{self, Options};
+use ottla_cluster_view_sql::{StatementResult, Table};
 
 use crate::error::PageError;
 use crate::parts::address::PageUrl;

@@ -11,6 +11,7 @@ use ottla_cluster_view::services::sql::{
     self, Catalog, ENTRIES_MAX, PAUSED, Query, SkippedRecord, Source,
 };
 use ottla_cluster_view::text::{shell_quote, visible, visible_lines};
+use ottla_cluster_view_sql::statements::control_statement;
 
 use crate::error::PageError;
 use crate::parts::services::{backlog, state};
@@ -89,7 +90,7 @@ pub(super) async fn submit(context: &RequestContext, service: &Service, id: &str
     };
     // Check that the query exists, because an ID of `ALL` would affect every query.
     find(&sql::catalog(service).await?, id)?;
-    let statement = sql::control_statement(keyword, id);
+    let statement = control_statement(keyword, id);
     sql::send(service, &statement).await?;
     let urls = service.urls();
     let url = shell_quote(urls.split(',').next().unwrap_or_default());

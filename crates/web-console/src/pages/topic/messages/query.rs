@@ -2,9 +2,10 @@
 
 use ottla_client::admin::IsolationLevel;
 use ottla_cluster_view::records::{
-    Cursor, Filter, Format, RecordCounts, Search, Selector, Source, StartPosition,
+    Cursor, Format, RecordCounts, Search, Selector, Source, StartPosition,
 };
 use ottla_cluster_view::services::Service;
+use ottla_cluster_view_sql::Filter;
 
 use crate::error::PageError;
 use crate::pages::topic::Topic;

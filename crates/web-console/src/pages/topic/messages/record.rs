@@ -7,7 +7,8 @@ use maud::{Markup, html};
 use ottla_client::admin::{AclOperation, IsolationLevel};
 use ottla_client::{ConsumerRecord, Error};
 use ottla_cluster_view::format::{count, pluralize};
-use ottla_cluster_view::records::{Content, Filter, Record, Search, Source, is_ambiguous_json};
+use ottla_cluster_view::records::{Content, Record, Search, Source, is_ambiguous_json};
+use ottla_cluster_view_sql::Filter;
 
 use super::contents::{Extent, contents};
 use super::list::FORMATS;

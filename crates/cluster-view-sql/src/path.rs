@@ -1,11 +1,10 @@
 //! Field paths in a filter condition, and their SQL values. Performs no I/O.
 
+use ottla_cluster_view::records::{Content, Record};
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
 use ottla_sql::datum::Datum;
 use ottla_sql::types::SqlType;
-
-use super::record::{Content, Record};
 
 /// The single type used for all fractional numbers, which keeps the number of type combinations
 /// small.
@@ -15,7 +14,7 @@ const DIGITS_MAX: usize = 40;
 
 /// A top-level component of a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Root {
+pub(crate) enum Root {
     Value,
     Key,
     Headers,
@@ -26,9 +25,9 @@ pub(super) enum Root {
 
 /// A part of a record, or a field inside it: `value.items[1].price`.
 #[derive(Clone, Debug)]
-pub(super) struct Path {
+pub(crate) struct Path {
     /// The path as the user wrote it.
-    pub(super) text: String,
+    pub(crate) text: String,
     root: Root,
     /// Field names and 1-based array indexes.
     segments: Vec<String>,
@@ -50,7 +49,7 @@ impl Root {
 
 impl Path {
     /// Parses the path at the start of `text`.
-    pub(super) fn parse_prefix(text: &str) -> Option<Self> {
+    pub(crate) fn parse_prefix(text: &str) -> Option<Self> {
         let (name, mut rest) = split_identifier(text)?;
         let root = Root::from_name(name)?;
         let mut segments = Vec::new();
@@ -61,13 +60,13 @@ impl Path {
         Some(Self { text: text[..text.len() - rest.len()].to_owned(), root, segments })
     }
 
-    pub(super) fn has_segments(&self) -> bool {
+    pub(crate) fn has_segments(&self) -> bool {
         !self.segments.is_empty()
     }
 
     /// Returns the path's value in a record, or `None` if the field is absent. An object is
     /// returned as a JSON string.
-    pub(super) fn find(&self, record: &Record) -> Option<Datum> {
+    pub(crate) fn find(&self, record: &Record) -> Option<Datum> {
         match (self.root, &self.segments[..]) {
             (Root::Value, segments) => find_in_content(&record.value.content, segments),
             (Root::Key, segments) => find_in_content(&record.key.content, segments),
@@ -91,7 +90,7 @@ impl Path {
 }
 
 /// Returns the type of a value from [`Path::find`] or [`converted`], or `None` for null.
-pub(super) fn type_of(value: &Datum) -> Option<SqlType> {
+pub(crate) fn type_of(value: &Datum) -> Option<SqlType> {
     Some(match value {
         Datum::Null => return None,
         Datum::Boolean(_) => SqlType::Boolean,
@@ -109,7 +108,7 @@ pub(super) fn type_of(value: &Datum) -> Option<SqlType> {
 
 /// Converts a value to its alternative type. Keys and headers are strings even when they hold
 /// numbers, and JSON IDs can be either strings or numbers.
-pub(super) fn converted(value: &Datum) -> Datum {
+pub(crate) fn converted(value: &Datum) -> Datum {
     match value {
         Datum::String(text) => match &**text {
             "true" | "false" => Datum::Boolean(&**text == "true"),
@@ -124,7 +123,7 @@ pub(super) fn converted(value: &Datum) -> Datum {
 }
 
 /// Splits off a leading identifier.
-pub(super) fn split_identifier(text: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_identifier(text: &str) -> Option<(&str, &str)> {
     let length = text
         .find(|character: char| !character.is_alphanumeric() && !"_@".contains(character))
         .unwrap_or(text.len());
@@ -132,7 +131,7 @@ pub(super) fn split_identifier(text: &str) -> Option<(&str, &str)> {
 }
 
 /// Splits off a leading string in single quotes, double quotes or backticks.
-pub(super) fn split_quoted(text: &str) -> Option<(&str, &str)> {
+pub(crate) fn split_quoted(text: &str) -> Option<(&str, &str)> {
     let quote = text.chars().next().filter(|character| "'\"`".contains(*character))?;
     text[1..].split_once(quote)
 }

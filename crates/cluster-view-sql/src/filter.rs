@@ -3,10 +3,11 @@
 //! Input that looks like a condition is parsed as a condition, so that syntax errors are reported.
 //! Double quotes force a text search.
 
-use super::condition::Condition;
-use super::path::{self, Path};
-use super::record::{Content, Record};
-use crate::format::{count, pluralize};
+use ottla_cluster_view::format::{count, pluralize};
+use ottla_cluster_view::records::{Content, Record, RecordFilter};
+
+use crate::condition::Condition;
+use crate::path::{self, Path};
 
 /// Maximum length of a filter.
 const BYTES_MAX: usize = 4000;
@@ -40,14 +41,14 @@ impl Filter {
             .map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
     }
+}
 
-    /// Returns whether the filter matches all records.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
+impl RecordFilter for Filter {
+    fn is_empty(&self) -> bool {
         self.words.is_empty() && self.condition.is_none()
     }
 
-    pub(super) fn matches(&mut self, record: &Record) -> bool {
+    fn matches(&mut self, record: &Record) -> bool {
         match &mut self.condition {
             Some(condition) => condition.matches(record),
             None if self.words.is_empty() => true,
@@ -58,9 +59,7 @@ impl Filter {
         }
     }
 
-    /// Returns warnings about parts of the condition that could not be evaluated for the `tested`
-    /// records so far.
-    pub(super) fn warnings(&self, tested: u64) -> Vec<String> {
+    fn warnings(&self, tested: u64) -> Vec<String> {
         let Some(condition) = self.condition.as_ref().filter(|_| tested > 0) else {
             return Vec::new();
         };
@@ -145,15 +144,27 @@ fn searched_text(record: &Record) -> String {
 
 #[cfg(test)]
 mod tests {
+    use ottla_cluster_view::records::{Header, Payload};
+    use ottla_java::json::Json;
+
     use super::*;
 
     const ORDER: &str = r#"{"order": 88213441870912315, "Total": 230.10, "country": "AT", "paid": true, "zip": 1010,
         "note": "Ring twice, user=bob <b>1</b>", "end": {"first-name": "Zoë"}, "gift": null,
         "tags": ["a", "b"], "items": [{"price": 2}, {"price": 3.5}]}"#;
 
+    fn order() -> Record {
+        let payload = |content, size| Payload { content, size, schema: None, error: None };
+        let header =
+            Header { name: "source".to_owned(), value: Content::Text("web".to_owned()), size: 9 };
+        let key = payload(Content::Text("42".to_owned()), 2);
+        let value = payload(Content::Json(Json::parse_exact(ORDER).unwrap()), ORDER.len());
+        Record { partition: 2, offset: 7, timestamp_ms: 1500, key, value, headers: vec![header] }
+    }
+
     fn run(text: &str) -> Result<(bool, String), String> {
         let mut filter = Filter::parse(text, 2000)?;
-        let matches = filter.matches(&Record::sample("42", ORDER.as_bytes()));
+        let matches = filter.matches(&order());
         Ok((matches, filter.warnings(1).join(" ")))
     }
 

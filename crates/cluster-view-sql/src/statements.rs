@@ -6,20 +6,20 @@
 use std::collections::HashMap;
 use std::time::Duration;
 
+use ottla_cluster_view::Properties;
+use ottla_cluster_view::format::{bytes, duration};
+use ottla_cluster_view::services::{Service, ServiceError};
 use ottla_http_client::{OpenBody, StatusCode};
 use ottla_java::json::Json;
 use ottla_sql::parser::request::{Command, Request};
 pub use ottla_sql::parser::statement_heads;
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{parse_script, statement_ranges};
+use ottla_sql::parser::{parse_script, quoted, statement_ranges};
 use ottla_sql::types::column_names;
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
-use super::results::{ROWS_MAX, StatementResult, Table, cell};
-use crate::Properties;
-use crate::format::{bytes, duration};
-use crate::services::{Service, ServiceError};
+use crate::results::{ROWS_MAX, StatementResult, Table, cell};
 
 /// Maximum number of statements in one script.
 pub const STATEMENTS_MAX: usize = 200;
@@ -65,6 +65,18 @@ enum Line {
     End,
     TimedOut,
     TooLarge,
+}
+
+/// Builds a statement that previews a few rows of a stream or table.
+#[must_use]
+pub fn preview_statement(source: &str) -> String {
+    format!("SELECT * FROM {} EMIT CHANGES LIMIT 20;", quoted(source))
+}
+
+/// Builds a statement that controls a query. `keyword` is `PAUSE`, `RESUME` or `TERMINATE`.
+#[must_use]
+pub fn control_statement(keyword: &str, id: &str) -> String {
+    format!("{keyword} {};", quoted(id))
 }
 
 /// Runs statements until one fails. Returns the results so far and the error, if any.

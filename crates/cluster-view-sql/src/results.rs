@@ -6,7 +6,7 @@
 use ottla_java::json::Json;
 
 /// Maximum rows per table.
-pub(super) const ROWS_MAX: usize = 500;
+pub(crate) const ROWS_MAX: usize = 500;
 
 /// Fields that only repeat the statement or are meant for programs.
 const OMITTED_FIELDS: [&str; 5] =
@@ -33,7 +33,7 @@ pub struct Table {
 
 impl StatementResult {
     /// Adds one entity from a `/ksql` response.
-    pub(super) fn add(&mut self, entity: &Json) {
+    pub(crate) fn add(&mut self, entity: &Json) {
         let warnings = entity.get("warnings").map_or(&[][..], Json::elements);
         let status = entity.get("commandStatus").unwrap_or(entity);
         let messages =
@@ -99,7 +99,7 @@ impl StatementResult {
 }
 
 /// Formats a row value: strings verbatim, and everything else as JSON.
-pub(super) fn cell(value: &Json) -> String {
+pub(crate) fn cell(value: &Json) -> String {
     value.as_str().map_or_else(|| format!("{value:#}"), str::to_owned)
 }
 

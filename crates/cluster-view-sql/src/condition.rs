@@ -9,6 +9,7 @@ use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
 
+use ottla_cluster_view::records::Record;
 use ottla_sql::datum::Datum;
 use ottla_sql::expression::{Compiler, Scope, Settings, TypedExpr};
 use ottla_sql::functions::{FunctionContext, FunctionRegistry};
@@ -16,8 +17,7 @@ use ottla_sql::parser::syntax::{Comparison, Expr, Query, Statement};
 use ottla_sql::parser::{CustomTypes, parse};
 use ottla_sql::types::SqlType;
 
-use super::path::{self, Path};
-use super::record::Record;
+use crate::path::{self, Path};
 
 /// Maximum number of type combinations in the cache of compiled conditions.
 const COMPILED_MAX: usize = 256;
@@ -54,7 +54,7 @@ const FUNCTIONS: [&str; 22] = [
 ];
 
 /// A parsed condition.
-pub(super) struct Condition {
+pub(crate) struct Condition {
     expression: Expr,
     paths: Vec<Path>,
     /// For each path, whether any record contained it.
@@ -67,7 +67,7 @@ pub(super) struct Condition {
 
 impl Condition {
     /// Parses a condition. `now_ms` is the value that `UNIX_TIMESTAMP()` returns.
-    pub(super) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
+    pub(crate) fn parse(text: &str, now_ms: i64) -> Result<Self, String> {
         if text.matches(['(', '[']).count() + text.to_uppercase().matches("CASE").count()
             > NESTING_MAX
         {
@@ -98,7 +98,7 @@ impl Condition {
         Ok(Self { expression, paths, found, functions, compiled: HashMap::new(), error: None })
     }
 
-    pub(super) fn matches(&mut self, record: &Record) -> bool {
+    pub(crate) fn matches(&mut self, record: &Record) -> bool {
         let mut row = Vec::with_capacity(2 * self.paths.len());
         for (path, was_found) in self.paths.iter().zip(&mut self.found) {
             let value = path.find(record);
@@ -130,7 +130,7 @@ impl Condition {
     }
 
     /// Returns the paths that no record contained.
-    pub(super) fn missing(&self) -> impl Iterator<Item = &str> {
+    pub(crate) fn missing(&self) -> impl Iterator<Item = &str> {
         self.paths
             .iter()
             .zip(&self.found)
@@ -138,7 +138,7 @@ impl Condition {
             .map(|(path, _)| path.text.as_str())
     }
 
-    pub(super) fn error(&self) -> Option<&str> {
+    pub(crate) fn error(&self) -> Option<&str> {
         self.error.as_deref()
     }
 

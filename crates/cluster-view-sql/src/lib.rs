@@ -1,0 +1,17 @@
+//! The parts of an operator's view of a cluster that need the SQL parser. They are separate from
+//! `ottla-cluster-view` so that the administration tools do not depend on SQL and Streams.
+//!
+//! # Layout
+//! - `filter`: record filters, which are search terms or a condition
+//! - `condition`, `path`: SQL `WHERE` conditions on record fields
+//! - [`statements`]: runs a user's statements on a SQL server
+//! - `results`: converts the server's responses to tables
+
+mod condition;
+mod filter;
+mod path;
+mod results;
+pub mod statements;
+
+pub use filter::Filter;
+pub use results::{StatementResult, Table};
