@@ -3,6 +3,9 @@
 use std::sync::Arc;
 
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::broker::{
+    DELEGATION_TOKEN_EXPIRY_TIME_MS, DELEGATION_TOKEN_MAX_LIFETIME_MS, DELEGATION_TOKEN_SECRET_KEY,
+};
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_security::delegation_token::{DelegationTokens, is_expired};
 use ottla_security::scram::server::Account;
@@ -62,7 +65,7 @@ pub(crate) struct TokenFinder(Option<DelegationTokens>);
 
 impl TokenFinder {
     pub(crate) fn new(properties: &Values) -> Self {
-        let secret = properties.get("delegation.token.secret.key");
+        let secret = properties.get(DELEGATION_TOKEN_SECRET_KEY.name());
         // The lifetimes apply only to new and renewed tokens.
         Self(secret.map(|secret| DelegationTokens::new(secret.trim(), 0, 0)))
     }
@@ -80,11 +83,11 @@ impl TokenFinder {
 /// not set.
 #[must_use]
 pub fn delegation_tokens(values: &BrokerValues) -> Option<DelegationTokens> {
-    let secret = values.text("delegation.token.secret.key").filter(|secret| !secret.is_empty())?;
-    let number = |name| values.number(name).unwrap_or(i64::MAX);
+    let secret = values.text(DELEGATION_TOKEN_SECRET_KEY).filter(|secret| !secret.is_empty())?;
+    let number = |setting| values.number(setting).unwrap_or(i64::MAX);
     Some(DelegationTokens::new(
         &secret,
-        number("delegation.token.max.lifetime.ms"),
-        number("delegation.token.expiry.time.ms"),
+        number(DELEGATION_TOKEN_MAX_LIFETIME_MS),
+        number(DELEGATION_TOKEN_EXPIRY_TIME_MS),
     ))
 }

@@ -373,7 +373,7 @@ impl Broker {
     /// Returns the current value of a setting.
     #[must_use]
     pub fn setting(&self, name: &str) -> Option<String> {
-        self.settings().values.text(name)
+        self.settings().values.text_by_name(name)
     }
 
     /// Returns the monotonic time used to measure request phases.

@@ -10,7 +10,8 @@ use ottla_coordinator_runtime::{
 };
 use ottla_group_coordinator::Config;
 use ottla_ids::NodeId;
-use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
+use ottla_metadata::config::broker::AUTHORIZER_CLASS_NAME;
+use ottla_metadata::config::broker::authorizer::STANDARD_AUTHORIZER;
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_replicas::fixture::{HostFixture, HostParts, PartitionHost};
@@ -61,7 +62,7 @@ impl ControllerChannel for FakeController {
 
 /// Returns the broker's properties. The authorizer is enabled if the initial image has ACLs.
 fn properties(image: &MetadataImage) -> Values {
-    let authorizer = [(AUTHORIZER.to_owned(), STANDARD_AUTHORIZER.to_owned())];
+    let authorizer = [(AUTHORIZER_CLASS_NAME.name().to_owned(), STANDARD_AUTHORIZER.to_owned())];
     authorizer.into_iter().filter(|_| !image.security.acls.is_empty()).collect()
 }
 

@@ -8,6 +8,7 @@ use ottla_audit::Caller;
 pub(crate) use ottla_coordinator_runtime::{OFFSETS_TOPIC, SHARE_STATE_TOPIC, TRANSACTIONS_TOPIC};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::topic_rules::names_topic_rule;
+use ottla_metadata::config::broker::{DEFAULT_REPLICATION_FACTOR, NUM_PARTITIONS};
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody, ResponseBody};
@@ -239,12 +240,10 @@ fn topic_definition(
         _ => {
             // As in Kafka, the controller's defaults apply only if this broker has no value.
             let values = &settings.values;
-            let configured = |name| {
-                let is_set = values.is_configured(name) || values.is_dynamic(name);
-                if is_set { values.int(name) } else { -1 }
-            };
-            let replicas = i16::try_from(configured("default.replication.factor"));
-            topic(configured("num.partitions"), replicas.unwrap_or(i16::MAX), &[])
+            let configured =
+                |setting| if values.is_set(setting) { values.int(setting) } else { -1 };
+            let replicas = i16::try_from(configured(DEFAULT_REPLICATION_FACTOR));
+            topic(configured(NUM_PARTITIONS), replicas.unwrap_or(i16::MAX), &[])
         }
     }
 }

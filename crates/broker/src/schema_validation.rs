@@ -12,12 +12,13 @@ use async_trait::async_trait;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 pub use ottla_log::RecordError;
 use ottla_metadata::config::schema_validation::ValidationRules;
+use ottla_metadata::config::topic::ERRORS_DEADLETTERQUEUE_GROUP_ENABLE;
 use ottla_metadata::{Changes, MetadataImage, ResourceType};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::records::Batch;
 
 /// The topic setting that opts in to dead-letter records from share groups.
-const DEAD_LETTERS: &str = "errors.deadletterqueue.group.enable";
+const DEAD_LETTERS: &str = ERRORS_DEADLETTERQUEUE_GROUP_ENABLE.name();
 
 /// The error for a validated topic on a broker that has no schema registry.
 pub(crate) const NO_REGISTRY: &str = "the topic has schema validation enabled, but the broker has \

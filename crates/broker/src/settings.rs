@@ -2,7 +2,7 @@
 //!
 //! The settings are rebuilt whenever a dynamic value changes. Handlers read an immutable snapshot.
 
-use ottla_metadata::config::{BrokerValues, list_items};
+use ottla_metadata::config::{BrokerSetting, BrokerValues, broker, list_items};
 use ottla_security::delegation_token::DelegationTokens;
 
 use crate::accounts::delegation_tokens;
@@ -74,28 +74,29 @@ impl Settings {
     /// Reads the typed values.
     #[must_use]
     pub fn new(values: BrokerValues) -> Self {
-        let selector = values.text("replica.selector.class").unwrap_or_default();
-        let protocols = values.text("group.coordinator.rebalance.protocols").unwrap_or_default();
+        let selector = values.text(broker::REPLICA_SELECTOR_CLASS).unwrap_or_default();
+        let protocols =
+            values.text(broker::GROUP_COORDINATOR_REBALANCE_PROTOCOLS).unwrap_or_default();
         Self {
-            auto_create_topics: values.flag("auto.create.topics.enable"),
-            delete_topics: values.flag("delete.topic.enable"),
-            partitions_default: values.int("num.partitions"),
-            replication_default: short(&values, "default.replication.factor"),
-            fetch_bytes_max: values.int("fetch.max.bytes"),
-            fetch_sessions_max: values.size("max.incremental.fetch.session.cache.slots"),
+            auto_create_topics: values.flag(broker::AUTO_CREATE_TOPICS_ENABLE),
+            delete_topics: values.flag(broker::DELETE_TOPIC_ENABLE),
+            partitions_default: values.int(broker::NUM_PARTITIONS),
+            replication_default: short(&values, broker::DEFAULT_REPLICATION_FACTOR),
+            fetch_bytes_max: values.int(broker::FETCH_MAX_BYTES),
+            fetch_sessions_max: values.size(broker::MAX_INCREMENTAL_FETCH_SESSION_CACHE_SLOTS),
             selects_by_rack: selector.ends_with(".RackAwareReplicaSelector"),
-            request_partitions_max: values.int("max.request.partition.size.limit"),
-            offsets_partitions: values.int("offsets.topic.num.partitions"),
-            offsets_replication: explicit_short(&values, "offsets.topic.replication.factor"),
-            offsets_segment_bytes: values.int("offsets.topic.segment.bytes"),
+            request_partitions_max: values.int(broker::MAX_REQUEST_PARTITION_SIZE_LIMIT),
+            offsets_partitions: values.int(broker::OFFSETS_TOPIC_NUM_PARTITIONS),
+            offsets_replication: explicit_short(&values, broker::OFFSETS_TOPIC_REPLICATION_FACTOR),
+            offsets_segment_bytes: values.int(broker::OFFSETS_TOPIC_SEGMENT_BYTES),
             transactions: TransactionSettings::new(&values),
             shares: ShareStateSettings::new(&values),
             consumer_protocol: list_items(&protocols).any(|protocol| protocol == "consumer"),
             share_sessions_max: values
-                .number("group.share.max.share.sessions")
+                .number(broker::GROUP_SHARE_MAX_SHARE_SESSIONS)
                 .map_or(SHARE_SESSIONS_MAX, |max| usize::try_from(max).unwrap_or(0)),
             streams_protocol: list_items(&protocols).any(|protocol| protocol == "streams"),
-            unstable_versions: values.flag("unstable.api.versions.enable"),
+            unstable_versions: values.flag(broker::UNSTABLE_API_VERSIONS_ENABLE),
             delegation_tokens: delegation_tokens(&values),
             values,
         }
@@ -104,37 +105,40 @@ impl Settings {
 
 impl ShareStateSettings {
     fn new(values: &BrokerValues) -> Self {
-        let min_isr = "share.coordinator.state.topic.min.isr";
+        let min_isr = broker::SHARE_COORDINATOR_STATE_TOPIC_MIN_ISR;
         Self {
-            partitions: values.int("share.coordinator.state.topic.num.partitions"),
-            replication: explicit_short(values, "share.coordinator.state.topic.replication.factor"),
+            partitions: values.int(broker::SHARE_COORDINATOR_STATE_TOPIC_NUM_PARTITIONS),
+            replication: explicit_short(
+                values,
+                broker::SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR,
+            ),
             min_isr: values.is_configured(min_isr).then(|| values.int(min_isr)),
-            segment_bytes: values.int("share.coordinator.state.topic.segment.bytes"),
+            segment_bytes: values.int(broker::SHARE_COORDINATOR_STATE_TOPIC_SEGMENT_BYTES),
         }
     }
 }
 
 impl TransactionSettings {
     fn new(values: &BrokerValues) -> Self {
-        let millis = |name: &str| u64::try_from(values.long(name)).unwrap_or(0);
-        let min_isr = "transaction.state.log.min.isr";
+        let millis = |setting| u64::try_from(values.long(setting)).unwrap_or(0);
+        let min_isr = broker::TRANSACTION_STATE_LOG_MIN_ISR;
         Self {
-            partitions: values.int("transaction.state.log.num.partitions"),
-            replication: explicit_short(values, "transaction.state.log.replication.factor"),
+            partitions: values.int(broker::TRANSACTION_STATE_LOG_NUM_PARTITIONS),
+            replication: explicit_short(values, broker::TRANSACTION_STATE_LOG_REPLICATION_FACTOR),
             min_isr: values.is_configured(min_isr).then(|| values.int(min_isr)),
-            segment_bytes: values.int("transaction.state.log.segment.bytes"),
-            verifies_partitions: values.flag("transaction.partition.verification.enable"),
-            add_retry_ms: millis("add.partitions.to.txn.retry.backoff.ms"),
-            add_retry_max_ms: millis("add.partitions.to.txn.retry.backoff.max.ms"),
+            segment_bytes: values.int(broker::TRANSACTION_STATE_LOG_SEGMENT_BYTES),
+            verifies_partitions: values.flag(broker::TRANSACTION_PARTITION_VERIFICATION_ENABLE),
+            add_retry_ms: millis(broker::ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MS),
+            add_retry_max_ms: millis(broker::ADD_PARTITIONS_TO_TXN_RETRY_BACKOFF_MAX_MS),
         }
     }
 }
 
-fn short(values: &BrokerValues, name: &str) -> i16 {
-    i16::try_from(values.long(name)).unwrap_or(i16::MAX)
+fn short(values: &BrokerValues, setting: BrokerSetting<i64>) -> i16 {
+    i16::try_from(values.long(setting)).unwrap_or(i16::MAX)
 }
 
 /// Returns a value only if it is set explicitly.
-fn explicit_short(values: &BrokerValues, name: &str) -> Option<i16> {
-    values.is_configured(name).then(|| short(values, name))
+fn explicit_short(values: &BrokerValues, setting: BrokerSetting<i64>) -> Option<i16> {
+    values.is_configured(setting).then(|| short(values, setting))
 }

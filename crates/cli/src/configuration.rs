@@ -94,6 +94,8 @@ fn use_kafka_directories(properties: &mut [Property]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
+    use ottla_metadata::config::broker::{LOG_DIRS, SSL_KEYSTORE_PASSWORD};
+
     use super::*;
 
     #[test]
@@ -109,7 +111,7 @@ mod tests {
         );
         std::fs::write(&file, &text).expect("written");
         let (config, notices) = read(Some(&file), &[]).expect("valid");
-        assert_eq!(config.text("ssl.keystore.password"), Some("s3cret"));
+        assert_eq!(config.text(SSL_KEYSTORE_PASSWORD), Some("s3cret"));
         assert!(notices.is_empty(), "{notices:?}");
         std::fs::remove_file(secrets).expect("the test owns the file");
         assert!(matches!(read(Some(&file), &[]), Err(ConfigurationError::Invalid(_))));
@@ -145,7 +147,7 @@ mod tests {
             .expect("written");
         let directories = || {
             let (config, notices) = read(Some(&file), &[]).expect("valid");
-            (config.list("log.dirs"), notices.len())
+            (config.list(LOG_DIRS), notices.len())
         };
         assert_eq!(directories(), (vec![data("größe"), data("ä")], 0));
         std::fs::create_dir(data("grÃ¶Ã\u{9f}e")).expect("a writable directory");

@@ -12,14 +12,16 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command as Process, ExitCode, Stdio};
 use std::time::{Duration, Instant};
 
-use ottla_metadata::config::schema_validation::REGISTRY_URL;
+use ottla_metadata::config::broker::{
+    CONFLUENT_SCHEMA_REGISTRY_URL, OTTLA_CONSOLE_LISTENER, OTTLA_REGISTRY_LISTENER,
+    OTTLA_SQL_LISTENER,
+};
 use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::start::daemon::{READY_MARKER, output_since};
 use crate::start::signals::Signals;
-use crate::start::{console, registry, sql};
 use crate::storage::random_id;
 
 /// The first node's client port, if it is free.
@@ -33,8 +35,11 @@ const REGISTRY_PORT: u16 = 8081;
 
 /// The services embedded in the first node, with their default ports. The other nodes leave these
 /// settings empty and run no services.
-const SERVICES: [(&str, u16); 3] =
-    [(registry::LISTENER, REGISTRY_PORT), (sql::LISTENER, 8088), (console::LISTENER, 9021)];
+const SERVICES: [(&str, u16); 3] = [
+    (OTTLA_REGISTRY_LISTENER.name(), REGISTRY_PORT),
+    (OTTLA_SQL_LISTENER.name(), 8088),
+    (OTTLA_CONSOLE_LISTENER.name(), 9021),
+];
 
 const NODES_MAX: u16 = 15;
 
@@ -246,7 +251,7 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
     let nodes: Vec<Node> = (1..=count).map(|id| Node::new(directory, id)).collect();
     // The other nodes validate schemas with the registry that the first node will run.
     let registry = first_free_port(host, REGISTRY_PORT, 1)
-        .map(|port| format!("{REGISTRY_URL}=http://{host}:{port}\n"));
+        .map(|port| format!("{CONFLUENT_SCHEMA_REGISTRY_URL}=http://{host}:{port}\n"));
     for node in &nodes {
         let id = node.id;
         let replicas = count.min(3);

@@ -26,7 +26,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
-use ottla_metadata::config::{Notice, ServerConfig};
+use ottla_metadata::config::{Notice, ServerConfig, broker};
 use ottla_node::{Environment, Node};
 use ottla_tool_options::options::{EarlyExit, finish, most_similar};
 
@@ -62,9 +62,9 @@ const EMBEDDED: [(&str, &str); 3] = [
 /// A node with custom listeners is probably not the only one on the machine, so it runs these
 /// services only if they are configured.
 const EMBEDDED_SERVICES: [(&str, &str); 3] = [
-    (registry::LISTENER, "localhost:8081"),
-    (sql::LISTENER, "localhost:8088"),
-    (console::LISTENER, console::DEFAULT_ADDRESS),
+    (broker::OTTLA_REGISTRY_LISTENER.name(), "localhost:8081"),
+    (broker::OTTLA_SQL_LISTENER.name(), "localhost:8088"),
+    (broker::OTTLA_CONSOLE_LISTENER.name(), console::DEFAULT_ADDRESS),
 ];
 
 /// How long a runtime's remaining tasks may take after the node has stopped.
@@ -164,13 +164,13 @@ pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Noti
             ),
         })?;
     if options.file.is_none() {
-        if !config.is_configured("listeners") {
+        if !config.is_configured(broker::LISTENERS) {
             for (key, value) in EMBEDDED_SERVICES {
                 config.set_default(key, value);
             }
         }
         for (key, value) in EMBEDDED {
-            if !(key == "log.dirs" && config.is_configured("log.dir")) {
+            if !(key == "log.dirs" && config.is_configured(broker::LOG_DIR)) {
                 config.set_default(key, value);
             }
         }
@@ -311,7 +311,7 @@ mod tests {
     #[test]
     fn start_without_a_file_uses_embedded_defaults() {
         let (config, _) = configuration(&Options::default()).expect("valid");
-        assert_eq!(config.text("log.dirs"), Some("ottla-data"));
-        assert_eq!(config.text("listeners"), Some("PLAINTEXT://localhost:9092"));
+        assert_eq!(config.text(broker::LOG_DIRS), Some("ottla-data"));
+        assert_eq!(config.text(broker::LISTENERS), Some("PLAINTEXT://localhost:9092"));
     }
 }

@@ -197,6 +197,8 @@ fn node_arguments(words: &mut impl Iterator<Item = String>) -> Option<Vec<String
 
 #[cfg(test)]
 mod tests {
+    use ottla_metadata::config::broker::NODE_ID;
+
     use super::*;
 
     #[test]
@@ -251,7 +253,7 @@ mod tests {
         )
         .expect("written");
         let node = |arguments: &[&str]| node(directory.path(), arguments);
-        let seven = |config: &ServerConfig| config.number("node.id") == Some(7);
+        let seven = |config: &ServerConfig| config.number(NODE_ID) == Some(7);
         assert!(node(&["s.properties"]).matches(seven));
         assert!(!node(&["s.properties", "--override", "node.id=8"]).matches(seven));
         assert!(!node(&["absent.properties"]).matches(seven));

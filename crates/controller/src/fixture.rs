@@ -3,8 +3,8 @@
 use ottla_ids::NodeId;
 use ottla_metadata::PartitionImage;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{OTTLA_REMOTE_STORAGE_URL, REMOTE_LOG_STORAGE_SYSTEM_ENABLE};
 use ottla_metadata::config::properties::parse;
-use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
 use ottla_metadata::image::VersionRange;
 use ottla_metadata::version::{DISKLESS_FEATURE, ELR_VERSION, SUPPORTED_FEATURES};
 use ottla_state_machine::{Decision, Machine, Offset, Token};
@@ -100,8 +100,9 @@ impl TestController {
 
     /// Creates a controller with unfenced brokers that all have object storage.
     pub fn with_store(brokers: &[i32], has_elr: bool) -> Self {
-        let file =
-            format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///a\ndefault.replication.factor=2");
+        let file = format!(
+            "{REMOTE_LOG_STORAGE_SYSTEM_ENABLE}=true\n{OTTLA_REMOTE_STORAGE_URL}=file:///a\ndefault.replication.factor=2"
+        );
         let (server, _) = ServerConfig::new(parse(&file)).expect("valid");
         let mut settings = Settings::new("cluster", NodeId(1), server);
         settings.bootstrap_features.retain(|(name, _)| has_elr || name != ELR_VERSION);

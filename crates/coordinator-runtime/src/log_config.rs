@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerSetting, BrokerValues, broker};
 use ottla_wire::records::{Compression, CompressionType};
 
 /// How coordinators read and write their log.
@@ -32,10 +32,10 @@ impl CoordinatorLogConfig {
     #[must_use]
     pub fn for_groups(values: &BrokerValues) -> Self {
         Self {
-            compression: compression(values, "offsets.topic.compression.codec"),
-            load_bytes: values.size("offsets.load.buffer.size"),
-            commit_timeout: values.duration("offsets.commit.timeout.ms"),
-            linger: linger(values, "group.coordinator.append.linger.ms"),
+            compression: compression(values, broker::OFFSETS_TOPIC_COMPRESSION_CODEC),
+            load_bytes: values.size(broker::OFFSETS_LOAD_BUFFER_SIZE),
+            commit_timeout: values.duration(broker::OFFSETS_COMMIT_TIMEOUT_MS),
+            linger: linger(values, broker::GROUP_COORDINATOR_APPEND_LINGER_MS),
         }
     }
 
@@ -45,10 +45,13 @@ impl CoordinatorLogConfig {
     #[must_use]
     pub fn for_shares(values: &BrokerValues) -> Self {
         Self {
-            compression: compression(values, "share.coordinator.state.topic.compression.codec"),
-            load_bytes: values.size("share.coordinator.load.buffer.size"),
-            commit_timeout: values.duration("share.coordinator.write.timeout.ms"),
-            linger: linger(values, "share.coordinator.append.linger.ms"),
+            compression: compression(
+                values,
+                broker::SHARE_COORDINATOR_STATE_TOPIC_COMPRESSION_CODEC,
+            ),
+            load_bytes: values.size(broker::SHARE_COORDINATOR_LOAD_BUFFER_SIZE),
+            commit_timeout: values.duration(broker::SHARE_COORDINATOR_WRITE_TIMEOUT_MS),
+            linger: linger(values, broker::SHARE_COORDINATOR_APPEND_LINGER_MS),
         }
     }
 
@@ -58,15 +61,15 @@ impl CoordinatorLogConfig {
     pub fn for_transactions(values: &BrokerValues) -> Self {
         Self {
             compression: Compression::NONE,
-            load_bytes: values.size("transaction.state.log.load.buffer.size"),
-            commit_timeout: values.duration("request.timeout.ms"),
+            load_bytes: values.size(broker::TRANSACTION_STATE_LOG_LOAD_BUFFER_SIZE),
+            commit_timeout: values.duration(broker::REQUEST_TIMEOUT_MS),
             linger: Linger::Fixed(Duration::ZERO),
         }
     }
 }
 
-fn compression(values: &BrokerValues, key: &str) -> Compression {
-    Compression::new(match values.long(key) {
+fn compression(values: &BrokerValues, setting: BrokerSetting<i64>) -> Compression {
+    Compression::new(match values.long(setting) {
         1 => CompressionType::Gzip,
         2 => CompressionType::Snappy,
         3 => CompressionType::Lz4,
@@ -76,6 +79,6 @@ fn compression(values: &BrokerValues, key: &str) -> Compression {
 }
 
 /// A negative value means adaptive.
-fn linger(values: &BrokerValues, key: &str) -> Linger {
-    values.duration(key).map_or(Linger::Adaptive, Linger::Fixed)
+fn linger(values: &BrokerValues, setting: BrokerSetting<i64>) -> Linger {
+    values.duration(setting).map_or(Linger::Adaptive, Linger::Fixed)
 }

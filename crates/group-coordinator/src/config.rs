@@ -1,7 +1,7 @@
 //! Broker settings for groups and committed offsets.
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::{BrokerValues, list_items};
+use ottla_metadata::config::{BrokerValues, broker, list_items};
 use ottla_state_machine::Millis;
 
 use crate::assignor::Assignor;
@@ -91,19 +91,19 @@ impl Default for ConsumerConfig {
 
 impl ConsumerConfig {
     fn from_config(values: &BrokerValues, broker_id: NodeId) -> Self {
-        let assignors = values.text("group.consumer.assignors").unwrap_or_default();
-        let migration = values.text("group.consumer.migration.policy");
+        let assignors = values.text(broker::GROUP_CONSUMER_ASSIGNORS).unwrap_or_default();
+        let migration = values.text(broker::GROUP_CONSUMER_MIGRATION_POLICY);
         Self {
             broker_id,
-            session_timeout_ms: values.int("group.consumer.session.timeout.ms"),
-            heartbeat_interval_ms: values.int("group.consumer.heartbeat.interval.ms"),
-            max_size: values.int("group.consumer.max.size"),
+            session_timeout_ms: values.int(broker::GROUP_CONSUMER_SESSION_TIMEOUT_MS),
+            heartbeat_interval_ms: values.int(broker::GROUP_CONSUMER_HEARTBEAT_INTERVAL_MS),
+            max_size: values.int(broker::GROUP_CONSUMER_MAX_SIZE),
             assignors: list_items(&assignors).filter_map(Assignor::from_name).collect(),
             migration: migration
                 .and_then(|policy| MigrationPolicy::from_name(&policy))
                 .unwrap_or(MigrationPolicy::Bidirectional),
-            assignment_interval_ms: values.int("group.consumer.assignment.interval.ms"),
-            regex_refresh_interval_ms: values.int("group.consumer.regex.refresh.interval.ms"),
+            assignment_interval_ms: values.int(broker::GROUP_CONSUMER_ASSIGNMENT_INTERVAL_MS),
+            regex_refresh_interval_ms: values.int(broker::GROUP_CONSUMER_REGEX_REFRESH_INTERVAL_MS),
         }
     }
 
@@ -145,11 +145,12 @@ impl Default for ShareConfig {
 impl ShareConfig {
     fn from_config(values: &BrokerValues) -> Self {
         Self {
-            session_timeout_ms: values.int("group.share.session.timeout.ms"),
-            heartbeat_interval_ms: values.int("group.share.heartbeat.interval.ms"),
-            max_size: values.int("group.share.max.size"),
-            assignment_interval_ms: values.int("group.share.assignment.interval.ms"),
-            initialize_retry_interval_ms: values.int("group.share.initialize.retry.interval.ms"),
+            session_timeout_ms: values.int(broker::GROUP_SHARE_SESSION_TIMEOUT_MS),
+            heartbeat_interval_ms: values.int(broker::GROUP_SHARE_HEARTBEAT_INTERVAL_MS),
+            max_size: values.int(broker::GROUP_SHARE_MAX_SIZE),
+            assignment_interval_ms: values.int(broker::GROUP_SHARE_ASSIGNMENT_INTERVAL_MS),
+            initialize_retry_interval_ms: values
+                .int(broker::GROUP_SHARE_INITIALIZE_RETRY_INTERVAL_MS),
         }
     }
 }
@@ -194,16 +195,17 @@ impl Config {
     #[must_use]
     pub fn from_config(values: &BrokerValues, broker_id: NodeId) -> Self {
         Self {
-            group_min_session_timeout_ms: values.int("group.min.session.timeout.ms"),
-            group_max_session_timeout_ms: values.int("group.max.session.timeout.ms"),
-            group_initial_rebalance_delay_ms: values.int("group.initial.rebalance.delay.ms"),
-            group_max_size: values.int("group.max.size"),
+            group_min_session_timeout_ms: values.int(broker::GROUP_MIN_SESSION_TIMEOUT_MS),
+            group_max_session_timeout_ms: values.int(broker::GROUP_MAX_SESSION_TIMEOUT_MS),
+            group_initial_rebalance_delay_ms: values.int(broker::GROUP_INITIAL_REBALANCE_DELAY_MS),
+            group_max_size: values.int(broker::GROUP_MAX_SIZE),
             consumer: ConsumerConfig::from_config(values, broker_id),
             share: ShareConfig::from_config(values),
             streams: StreamsConfig::from_config(values),
-            offset_metadata_max_bytes: values.int("offset.metadata.max.bytes"),
-            offsets_retention_minutes: values.int("offsets.retention.minutes"),
-            offsets_retention_check_interval_ms: values.long("offsets.retention.check.interval.ms"),
+            offset_metadata_max_bytes: values.int(broker::OFFSET_METADATA_MAX_BYTES),
+            offsets_retention_minutes: values.int(broker::OFFSETS_RETENTION_MINUTES),
+            offsets_retention_check_interval_ms: values
+                .long(broker::OFFSETS_RETENTION_CHECK_INTERVAL_MS),
         }
     }
 

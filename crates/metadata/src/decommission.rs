@@ -1,7 +1,7 @@
 //! The state of a node's decommission, which is stored in the node's dynamic configuration so that
 //! every controller can continue it.
 //!
-//! | [`REQUESTED`] | [`RETIRED`] | Stage |
+//! | `ottla.decommission` | `ottla.retired.directories` | Stage |
 //! |---|---|---|
 //! | `true` | | [`Stage::Draining`] |
 //! | `true` | directory IDs | [`Stage::Leaving`] |
@@ -18,15 +18,9 @@ use ottla_wire::messages::incremental_alter_configs_request::{
 use ottla_wire::messages::{DescribeQuorumRequest, IncrementalAlterConfigsRequest};
 use ottla_wire::{DecodeError, EncodeError, Reader, Uuid, Writer};
 
+use crate::config::broker::{OTTLA_DECOMMISSION, OTTLA_RETIRED_DIRECTORIES};
 use crate::config::{Values, list_items};
 use crate::{ConfigResource, MetadataImage, ResourceType};
-
-/// The setting that starts a decommission.
-pub const REQUESTED: &str = "ottla.decommission";
-
-/// The setting that lists the directories of a node that has been told to exit. It outlives the
-/// node's registration, so that a node that was down at the time does not rejoin later.
-pub const RETIRED: &str = "ottla.retired.directories";
 
 /// Stands for the directories of a dead controller that the active controller has never heard from.
 /// It matches any node that starts with a metadata log.
@@ -69,8 +63,11 @@ impl Decommission {
     }
 
     fn from_values(values: &Values) -> Option<Self> {
-        let retired = values.get(RETIRED);
-        let stage = match (is_requested(values.get(REQUESTED).map(String::as_str)), retired) {
+        let retired = values.get(OTTLA_RETIRED_DIRECTORIES.name());
+        let stage = match (
+            is_requested(values.get(OTTLA_DECOMMISSION.name()).map(String::as_str)),
+            retired,
+        ) {
             (true, None) => Stage::Draining,
             (true, Some(_)) => Stage::Leaving,
             (false, Some(_)) => Stage::Done,
@@ -92,7 +89,7 @@ impl Decommission {
     }
 }
 
-/// Returns true if this value of [`REQUESTED`] asks for a decommission.
+/// Returns true if this value of `ottla.decommission` asks for a decommission.
 #[must_use]
 pub fn is_requested(value: Option<&str>) -> bool {
     value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
@@ -117,7 +114,7 @@ pub fn is_registered(image: &MetadataImage, id: NodeId) -> bool {
 /// Returns the request that starts a node's decommission, or cancels it.
 #[must_use]
 pub fn request(node_id: i32, is_requested: bool) -> IncrementalAlterConfigsRequest {
-    let change = (REQUESTED.to_owned(), is_requested.then(|| "true".to_owned()));
+    let change = (OTTLA_DECOMMISSION.name().to_owned(), is_requested.then(|| "true".to_owned()));
     settings_request(NodeId(node_id), [change])
 }
 

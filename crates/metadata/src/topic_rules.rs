@@ -10,12 +10,12 @@ mod tests;
 use ottla_re2::{Regex, whole_match};
 use ottla_settings::{Invalid, Value};
 
-use crate::config::broker::find;
-use crate::config::broker::topic_rules::{
-    NAME_PATTERN, PARTITIONS_MAX, PROTECTED, REPLICATION_FACTOR_MIN,
+use crate::config::broker::{
+    OTTLA_TOPIC_NAME_PATTERN, OTTLA_TOPIC_PARTITIONS_MAX, OTTLA_TOPIC_PROTECTED,
+    OTTLA_TOPIC_REPLICATION_FACTOR_MIN,
 };
 use crate::config::tiering::SEGMENTS_TOPIC;
-use crate::config::{Layers, Values};
+use crate::config::{BrokerSetting, Layers, Values};
 
 /// The topics that brokers create and write themselves. No rule applies to them.
 const INTERNAL_TOPICS: [&str; 5] = [
@@ -77,16 +77,20 @@ impl TopicRules {
             _ => None,
         };
         Self {
-            name_pattern: TopicRule::read(layers, NAME_PATTERN, |value| match value {
+            name_pattern: TopicRule::read(layers, OTTLA_TOPIC_NAME_PATTERN, |value| match value {
                 Value::Text(text) if !text.is_empty() => Some(Pattern::new(text)),
                 _ => None,
             }),
-            partitions_max: TopicRule::read(layers, PARTITIONS_MAX, limit),
-            protected: TopicRule::read(layers, PROTECTED, |value| match value {
+            partitions_max: TopicRule::read(layers, OTTLA_TOPIC_PARTITIONS_MAX, limit),
+            protected: TopicRule::read(layers, OTTLA_TOPIC_PROTECTED, |value| match value {
                 Value::List(items) => Some(items.into_iter().map(Pattern::new).collect()),
                 _ => None,
             }),
-            replication_factor_min: TopicRule::read(layers, REPLICATION_FACTOR_MIN, limit),
+            replication_factor_min: TopicRule::read(
+                layers,
+                OTTLA_TOPIC_REPLICATION_FACTOR_MIN,
+                limit,
+            ),
         }
     }
 
@@ -100,7 +104,7 @@ impl TopicRules {
         }
         match self.name_pattern.for_topic(topic)? {
             Some(Pattern { text, regex }) if !regex.is_match(topic) => Err(RuleViolation(format!(
-                "The topic name '{topic}' does not match {NAME_PATTERN}={text}"
+                "The topic name '{topic}' does not match {OTTLA_TOPIC_NAME_PATTERN}={text}"
             ))),
             _ => Ok(()),
         }
@@ -114,7 +118,7 @@ impl TopicRules {
         match self.partitions_max.for_topic(topic)? {
             Some(max) if count > *max => Err(RuleViolation(format!(
                 "Topic '{topic}' would have {count} partitions, which is more than \
-                 {PARTITIONS_MAX}={max}"
+                 {OTTLA_TOPIC_PARTITIONS_MAX}={max}"
             ))),
             _ => Ok(()),
         }
@@ -132,7 +136,7 @@ impl TopicRules {
         match self.replication_factor_min.for_topic(topic)? {
             Some(min) if factor < *min => Err(RuleViolation(format!(
                 "Partitions of topic '{topic}' would have a replication factor of {factor}, which \
-                 is less than {REPLICATION_FACTOR_MIN}={min}"
+                 is less than {OTTLA_TOPIC_REPLICATION_FACTOR_MIN}={min}"
             ))),
             _ => Ok(()),
         }
@@ -146,7 +150,8 @@ impl TopicRules {
         let mut patterns = self.protected.for_topic(topic)?.into_iter().flatten();
         match patterns.find(|pattern| pattern.regex.is_match(topic)) {
             Some(Pattern { text, .. }) => Err(RuleViolation(format!(
-                "Topic '{topic}' cannot be deleted, because it matches '{text}' in {PROTECTED}"
+                "Topic '{topic}' cannot be deleted, because it matches '{text}' in \
+                 {OTTLA_TOPIC_PROTECTED}"
             ))),
             None => Ok(()),
         }
@@ -155,9 +160,13 @@ impl TopicRules {
 
 impl<T> TopicRule<T> {
     /// Reads a setting. `convert` returns `None` for a value that turns the rule off.
-    fn read(layers: Layers<'_>, name: &str, convert: impl FnOnce(Value) -> Option<T>) -> Self {
-        let Some(text) = layers.first_value(name) else { return Self::Off };
-        match find(name).expect("every rule is a broker setting").key.read(text) {
+    fn read<V>(
+        layers: Layers<'_>,
+        setting: BrokerSetting<V>,
+        convert: impl FnOnce(Value) -> Option<T>,
+    ) -> Self {
+        let Some(text) = layers.first_value(setting.name()) else { return Self::Off };
+        match setting.key().read(text) {
             Ok(value) => convert(value).map_or(Self::Off, Self::On),
             Err(invalid) => Self::Invalid(Box::new(invalid)),
         }

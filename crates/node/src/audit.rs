@@ -21,8 +21,7 @@ use ottla_audit_recorder::{
 use ottla_broker::Broker;
 use ottla_broker::audit::{Audit, TopicSettings, TopicWriter, is_valid_credential};
 use ottla_connection::Security;
-use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::broker::audit as keys;
+use ottla_metadata::config::{BrokerSetting, ServerConfig, broker};
 use tokio::task::JoinSet;
 
 use crate::error::StartError;
@@ -58,7 +57,7 @@ impl RunningAudit {
     ) -> Result<Option<Self>, StartError> {
         let NodeContext { config, environment, node_id, .. } = node;
         let path = storage.metadata_directory.join(SPOOL_FILE);
-        if !config.flag(keys::ENABLE) {
+        if !config.flag(broker::OTTLA_AUDIT_ENABLE) {
             let events = abandoned_events(environment.disk.as_ref(), &path);
             if events > 0 {
                 tracing::warn!(
@@ -74,7 +73,7 @@ impl RunningAudit {
             policy: policy(config),
             origin: Origin { cluster_id: storage.cluster_id.clone(), node_id: node_id.0 },
             directory: storage.metadata_directory.clone(),
-            capacity_bytes: size(config, keys::SPOOL_BYTES),
+            capacity_bytes: size(config, broker::OTTLA_AUDIT_SPOOL_BYTES),
             disk: Arc::clone(&environment.disk),
             clock: Arc::clone(&environment.clock),
             random: Arc::clone(&environment.random),
@@ -87,7 +86,7 @@ impl RunningAudit {
         recorder.record_lifecycle(Lifecycle::AuditingStarted);
         let audit = Arc::new(Audit::new(
             Arc::clone(&recorder),
-            config.list(keys::REPORTERS),
+            config.list(broker::OTTLA_AUDIT_REPORTERS),
             config.values(),
         ));
         let jobs = environment.jobs.clone();
@@ -106,9 +105,9 @@ impl RunningAudit {
     ) {
         self.audit.recorder.record_lifecycle(Lifecycle::NodeStarted);
         let settings = TopicSettings {
-            replication_factor: size(node.config, keys::REPLICATION_FACTOR),
-            retention_ms: node.config.long(keys::RETENTION_MS),
-            retention_bytes: node.config.long(keys::RETENTION_BYTES),
+            replication_factor: size(node.config, broker::OTTLA_AUDIT_REPLICATION_FACTOR),
+            retention_ms: node.config.long(broker::OTTLA_AUDIT_RETENTION_MS),
+            retention_bytes: node.config.long(broker::OTTLA_AUDIT_RETENTION_BYTES),
         };
         let Some(writer) = broker.and_then(|broker| TopicWriter::new(broker, settings)) else {
             return;
@@ -195,16 +194,19 @@ fn report_abandoned(events: usize) {
 }
 
 fn policy(config: &ServerConfig) -> Policy {
-    let permits = config.text(keys::FAILURE_POLICY) == Some("permit");
-    let events = config.list(keys::EVENTS);
+    let permits = config.text(broker::OTTLA_AUDIT_FAILURE_POLICY) == Some("permit");
+    let events = config.list(broker::OTTLA_AUDIT_EVENTS);
     Policy {
         categories: events.iter().filter_map(|name| Category::from_name(name)).collect(),
-        excluded_principals: config.list(keys::EXCLUDE_PRINCIPALS).into_iter().collect(),
-        excluded_topics: config.list(keys::EXCLUDE_TOPICS).into_iter().collect(),
+        excluded_principals: config
+            .list(broker::OTTLA_AUDIT_EXCLUDE_PRINCIPALS)
+            .into_iter()
+            .collect(),
+        excluded_topics: config.list(broker::OTTLA_AUDIT_EXCLUDE_TOPICS).into_iter().collect(),
         on_failure: if permits { FailurePolicy::Permit } else { FailurePolicy::Reject },
     }
 }
 
-fn size(config: &ServerConfig, key: &str) -> usize {
-    usize::try_from(config.long(key)).expect("the setting is validated as a positive integer")
+fn size(config: &ServerConfig, setting: BrokerSetting<i64>) -> usize {
+    usize::try_from(config.long(setting)).expect("the setting is validated as a positive integer")
 }

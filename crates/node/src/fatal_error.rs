@@ -3,7 +3,8 @@
 use std::path::PathBuf;
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
+use ottla_metadata::config::broker::AUTHORIZER_CLASS_NAME;
+use ottla_metadata::config::broker::authorizer::STANDARD_AUTHORIZER;
 use tokio::sync::mpsc;
 
 use crate::membership::USE_ANOTHER_ID;
@@ -47,8 +48,8 @@ impl FatalError {
                     .to_owned()
             }
             Self::AclsWithoutAuthorizer => format!(
-                "add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes, and restart \
-                 the node"
+                "add {AUTHORIZER_CLASS_NAME}={STANDARD_AUTHORIZER}, as on the other nodes, and \
+                 restart the node"
             ),
             Self::MetadataLog(LogError::UnsupportedLevel(level)) => format!(
                 "run `kafka-features.sh --bootstrap-server HOST:PORT {}`, and restart the node",

@@ -8,8 +8,7 @@ use ottla_broker::audit::Audit;
 use ottla_broker::{AuthorizingController, ControllerChannel};
 use ottla_connection::{Network, Security};
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::broker::membership::AUTO_FORMAT;
+use ottla_metadata::config::{ServerConfig, broker};
 use ottla_raft::ReplicaKey;
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
@@ -115,7 +114,7 @@ impl MetadataSource {
         let failed = move |error: LogError| stopper.stop(error.into());
         let security = controller_security.clone();
         // In a manually formatted cluster, Kafka's behavior applies and the operator decides.
-        let guards_vote = membership.is_controller && config.flag(AUTO_FORMAT);
+        let guards_vote = membership.is_controller && config.flag(broker::OTTLA_AUTO_FORMAT);
         if guards_vote {
             require_metadata_log(storage, environment.disk.as_ref())?;
         }
@@ -127,7 +126,7 @@ impl MetadataSource {
         let balancer = Arc::new(BalancerLink::new(Arc::clone(&environment.clock)));
         let gate = Arc::new(gate(&quorum, &balancer, config));
         let controller: Arc<dyn ControllerChannel> = if membership.may_have_peers {
-            let heartbeat_timeout = millis(config.long("broker.session.timeout.ms")) / 2;
+            let heartbeat_timeout = millis(config.long(broker::BROKER_SESSION_TIMEOUT_MS)) / 2;
             Arc::new(
                 ActiveControllerChannel::new(
                     node_id,
@@ -143,13 +142,13 @@ impl MetadataSource {
         } else {
             Arc::clone(&gate) as _
         };
-        let named = ["controller.quorum.voters", "controller.quorum.bootstrap.servers"];
-        let mut named = named.into_iter().filter_map(|key| config.text(key));
+        let named = [broker::CONTROLLER_QUORUM_VOTERS, broker::CONTROLLER_QUORUM_BOOTSTRAP_SERVERS];
+        let mut named = named.into_iter().filter_map(|setting| config.text(setting));
         let controllers = named.find(|text| !text.trim().is_empty()).unwrap_or_default().to_owned();
         let is_standalone = membership.is_standalone;
         // Nodes that form a cluster by themselves may be started at any time and in any order.
-        let waits_indefinitely = config.flag(AUTO_FORMAT)
-            && !config.is_configured("initial.broker.registration.timeout.ms");
+        let waits_indefinitely = config.flag(broker::OTTLA_AUTO_FORMAT)
+            && !config.is_configured(broker::INITIAL_BROKER_REGISTRATION_TIMEOUT_MS);
         Ok(Self {
             quorum,
             gate,

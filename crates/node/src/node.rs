@@ -20,7 +20,7 @@ use ottla_audit::Reporter;
 use ottla_broker::Broker;
 use ottla_http_server::tls_settings;
 use ottla_ids::NodeId;
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{BrokerSetting, ServerConfig, broker};
 use ottla_object_store::ObjectStore;
 use ottla_replicas::BrokerListener;
 use ottla_schema_validation::RegistrySource;
@@ -462,9 +462,9 @@ fn bind(
     network: &dyn HostNetwork,
 ) -> Result<Vec<BoundListener>, StartError> {
     let options = SocketOptions {
-        send_buffer_bytes: buffer_bytes(config, "socket.send.buffer.bytes"),
-        receive_buffer_bytes: buffer_bytes(config, "socket.receive.buffer.bytes"),
-        backlog: i32::try_from(config.long("socket.listen.backlog.size")).unwrap_or(i32::MAX),
+        send_buffer_bytes: buffer_bytes(config, broker::SOCKET_SEND_BUFFER_BYTES),
+        receive_buffer_bytes: buffer_bytes(config, broker::SOCKET_RECEIVE_BUFFER_BYTES),
+        backlog: i32::try_from(config.long(broker::SOCKET_LISTEN_BACKLOG_SIZE)).unwrap_or(i32::MAX),
     };
     let broker = endpoints.broker.iter().map(|endpoint| (endpoint, false));
     let controller = endpoints.controller.iter().map(|endpoint| (endpoint, true));
@@ -485,10 +485,10 @@ fn bind(
 /// Returns a socket buffer size if it is set explicitly. Kafka's default is not applied: the
 /// operating system starts at a similar size and auto-tunes the buffer, which setting a size would
 /// disable.
-fn buffer_bytes(config: &ServerConfig, key: &str) -> Option<usize> {
+fn buffer_bytes(config: &ServerConfig, setting: BrokerSetting<i64>) -> Option<usize> {
     config
-        .is_configured(key)
-        .then(|| config.long(key))
+        .is_configured(setting)
+        .then(|| config.long(setting))
         .and_then(|bytes| usize::try_from(bytes).ok())
 }
 
@@ -523,16 +523,18 @@ fn listening<'a>(
 
 fn network_options(config: &ServerConfig, node_id: NodeId) -> NetworkOptions {
     NetworkOptions {
-        request_bytes_max: usize::try_from(config.long("socket.request.max.bytes")).unwrap_or(0),
-        idle_timeout: millis(config.long("connections.max.idle.ms")),
-        queued_bytes_max: config.long("queued.max.request.bytes"),
+        request_bytes_max: usize::try_from(config.long(broker::SOCKET_REQUEST_MAX_BYTES))
+            .unwrap_or(0),
+        idle_timeout: millis(config.long(broker::CONNECTIONS_MAX_IDLE_MS)),
+        queued_bytes_max: config.long(broker::QUEUED_MAX_REQUEST_BYTES),
         node_id,
     }
 }
 
 /// Starts the HTTP server, which answers liveness probes during the rest of the startup.
 async fn start_http(config: &ServerConfig) -> Result<Option<MetricsServer>, StartError> {
-    let Some(listener) = config.text("ottla.http.listener").filter(|text| !text.is_empty()) else {
+    let Some(listener) = config.text(broker::OTTLA_HTTP_LISTENER).filter(|text| !text.is_empty())
+    else {
         return Ok(None);
     };
     let named = |prefix: &'static str| {

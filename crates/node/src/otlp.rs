@@ -12,13 +12,12 @@ use bytes::Bytes;
 use ottla_broker::metrics::clients::ExportQueue;
 use ottla_http_client::{HttpClient, Request, StatusCode, header};
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::OTTLA_CLIENT_METRICS_OTLP_ENDPOINT;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::ExponentialBackoff;
 use tokio::task::JoinSet;
 
 use crate::error::StartError;
-
-const ENDPOINT: &str = "ottla.client.metrics.otlp.endpoint";
 
 const EXPORT: JobKind = JobKind {
     name: "client-metrics-export",
@@ -68,9 +67,13 @@ impl Collector {
     /// # Errors
     /// The URL is invalid.
     pub(crate) fn from_config(config: &ServerConfig) -> Result<Option<Self>, StartError> {
-        let url = config.text(ENDPOINT).map(str::trim).filter(|url| !url.is_empty());
+        let url = config
+            .text(OTTLA_CLIENT_METRICS_OTLP_ENDPOINT)
+            .map(str::trim)
+            .filter(|url| !url.is_empty());
         url.map(Self::from_url).transpose().map_err(|reason| {
-            StartError::config(ENDPOINT, reason).hint("for example: http://127.0.0.1:4318")
+            StartError::config(OTTLA_CLIENT_METRICS_OTLP_ENDPOINT.name(), reason)
+                .hint("for example: http://127.0.0.1:4318")
         })
     }
 
@@ -168,11 +171,15 @@ impl Collector {
             (false, Some(reason)) => {
                 tracing::warn!(
                     reason,
-                    "the collector at {ENDPOINT} is not accepting client metrics"
+                    "the collector at {OTTLA_CLIENT_METRICS_OTLP_ENDPOINT} is not accepting \
+                     client metrics"
                 );
             }
             (true, None) => {
-                tracing::info!("the collector at {ENDPOINT} is accepting client metrics again")
+                tracing::info!(
+                    "the collector at {OTTLA_CLIENT_METRICS_OTLP_ENDPOINT} is accepting client \
+                     metrics again"
+                )
             }
             _ => {}
         }

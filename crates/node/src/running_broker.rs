@@ -10,8 +10,7 @@ use ottla_coordinator_runtime::{
     CoordinatorLogConfig, GroupCoordinators, MarkerWriter, ShareCoordinators,
     TransactionCoordinators, TransactionParts,
 };
-use ottla_metadata::config::broker::authorizer::AUTHORIZER;
-use ottla_metadata::config::{BrokerValues, ServerConfig};
+use ottla_metadata::config::{BrokerValues, ServerConfig, broker};
 use ottla_metadata::version::{
     DISKLESS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES, TIERING_FEATURE,
     TRANSACTION_VERSION,
@@ -137,7 +136,7 @@ impl RunningBroker {
         let BrokerListeners { bound, advertised, inter_broker } = listeners;
         let collector = Collector::from_config(config)?;
         let schema_registry = SchemaRegistry::from_config(config)?;
-        let wait_max = millis(config.long("initial.broker.registration.timeout.ms"));
+        let wait_max = millis(config.long(broker::INITIAL_BROKER_REGISTRATION_TIMEOUT_MS));
         let mut image =
             log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
         // A decommissioned broker must not register again. Its startup is about to be aborted.
@@ -146,7 +145,7 @@ impl RunningBroker {
         }
         start.id_guard.admit().await;
         let session_expiry =
-            2 * millis(config.long("broker.session.timeout.ms")) + SESSION_EXPIRY_MARGIN;
+            2 * millis(config.long(broker::BROKER_SESSION_TIMEOUT_MS)) + SESSION_EXPIRY_MARGIN;
         let own = advertised
             .iter()
             .find(|endpoint| endpoint.name == inter_broker.name)
@@ -168,7 +167,7 @@ impl RunningBroker {
             broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),
             incarnation_id: Uuid::from_bytes(random_id(environment.random.as_ref())),
-            rack: config.text("broker.rack").map(str::to_owned),
+            rack: config.text(broker::BROKER_RACK).map(str::to_owned),
             ..registration_request!(
                 broker_registration_request::BrokerRegistrationRequest,
                 advertised,
@@ -231,7 +230,7 @@ impl RunningBroker {
             registration: Arc::clone(&registration),
             clock: Arc::clone(&environment.clock),
             metadata_directory,
-            failure_timeout: millis(config.long("log.dir.failure.timeout.ms")),
+            failure_timeout: millis(config.long(broker::LOG_DIR_FAILURE_TIMEOUT_MS)),
         };
         let watch = watch.start(start.stopper.clone())?;
         // ACLs left by Kafka do not stop a standalone node, because no other node relies on it to
@@ -285,7 +284,7 @@ impl RunningBroker {
             _isolation: watch_isolation(node, &broker),
             replication,
             tiering,
-            controlled_shutdown: config.flag("controlled.shutdown.enable"),
+            controlled_shutdown: config.flag(broker::CONTROLLED_SHUTDOWN_ENABLE),
             membership,
             quorum: Arc::clone(&metadata.quorum),
             _forwarding: forwarding
@@ -344,7 +343,7 @@ impl RunningLogs {
 }
 
 fn has_authorizer(config: &ServerConfig) -> bool {
-    config.text(AUTHORIZER).is_some_and(|class| !class.trim().is_empty())
+    config.text(broker::AUTHORIZER_CLASS_NAME).is_some_and(|class| !class.trim().is_empty())
 }
 
 fn heartbeats(
@@ -352,7 +351,7 @@ fn heartbeats(
     membership: Membership,
     registration: &Arc<BrokerRegistration>,
 ) -> Result<Heartbeats, StartError> {
-    let key = "broker.heartbeat.interval.ms";
+    let key = broker::BROKER_HEARTBEAT_INTERVAL_MS;
     let interval = if config.is_configured(key) || !membership.may_have_peers {
         millis(config.long(key))
     } else {
@@ -364,7 +363,7 @@ fn heartbeats(
 /// Returns the number of threads that move logs between directories, or `None` for one per
 /// directory.
 fn copier_threads(config: &ServerConfig) -> Option<usize> {
-    let threads = config.number("num.replica.alter.log.dirs.threads")?;
+    let threads = config.number(broker::NUM_REPLICA_ALTER_LOG_DIRS_THREADS)?;
     usize::try_from(threads).ok()
 }
 

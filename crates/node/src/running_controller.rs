@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_broker::{Broker, ControllerConfigs};
+use ottla_metadata::config::broker::UNSTABLE_API_VERSIONS_ENABLE;
 use ottla_metadata::version::{AUDIT_FEATURE, SUPPORTED_FEATURES};
 use ottla_wire::messages::ControllerRegistrationRequest;
 use tokio::task::JoinHandle;
@@ -54,7 +55,7 @@ impl RunningController {
                 Arc::clone(&environment.log_levels),
                 Arc::clone(&metadata.gate),
             ),
-            has_unstable_versions: config.flag("unstable.api.versions.enable"),
+            has_unstable_versions: config.flag(UNSTABLE_API_VERSIONS_ENABLE),
             broker: OnceLock::new(),
             liveness,
             audit: source.audit.cloned(),

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use ottla_broker::Broker;
 use ottla_broker::metrics::history::SAMPLE_INTERVAL;
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{ServerConfig, broker};
 use ottla_replicas::ReplicaManager;
 use ottla_time::MonotonicTime;
 use ottla_world::{Clock, Worker, worker};
@@ -108,26 +108,28 @@ fn tasks(
     config: &ServerConfig,
 ) -> (Vec<ScheduledTask>, Vec<ScheduledTask>) {
     let started_at = clock.monotonic_time();
-    let first = millis(config.long("log.initial.task.delay.ms"));
-    let lag_max = millis(config.long("replica.lag.time.max.ms")).max(Duration::from_millis(2));
-    let task = |key: &str, run: fn(&ReplicaManager, i64)| ScheduledTask {
-        interval: millis(config.long(key)).max(Duration::from_millis(1)),
+    let first = millis(config.long(broker::LOG_INITIAL_TASK_DELAY_MS));
+    let lag_max =
+        millis(config.long(broker::REPLICA_LAG_TIME_MAX_MS)).max(Duration::from_millis(2));
+    let task = |setting, run: fn(&ReplicaManager, i64)| ScheduledTask {
+        interval: millis(config.long(setting)).max(Duration::from_millis(1)),
         due: started_at + first,
         run: TaskFunction::ReplicaManager(run),
     };
     let mut forget_producers =
-        task("producer.id.expiration.check.interval.ms", ReplicaManager::expire_producers);
+        task(broker::PRODUCER_ID_EXPIRATION_CHECK_INTERVAL_MS, ReplicaManager::expire_producers);
     // As in Kafka, do not run right after startup. A producer's age comes from its latest record,
     // which may be old.
     forget_producers.due = started_at + forget_producers.interval;
-    let prune_interval = millis(config.long("share.coordinator.state.topic.prune.interval.ms"));
+    let prune_interval =
+        millis(config.long(broker::SHARE_COORDINATOR_STATE_TOPIC_PRUNE_INTERVAL_MS));
     let on_disks = vec![
-        task("log.retention.check.interval.ms", ReplicaManager::run_retention),
-        task("log.flush.scheduler.interval.ms", ReplicaManager::flush_due),
-        task("log.flush.offset.checkpoint.interval.ms", |partitions, _| {
+        task(broker::LOG_RETENTION_CHECK_INTERVAL_MS, ReplicaManager::run_retention),
+        task(broker::LOG_FLUSH_SCHEDULER_INTERVAL_MS, ReplicaManager::flush_due),
+        task(broker::LOG_FLUSH_OFFSET_CHECKPOINT_INTERVAL_MS, |partitions, _| {
             partitions.checkpoint_recovery_points();
         }),
-        task("log.flush.start.offset.checkpoint.interval.ms", |partitions, _| {
+        task(broker::LOG_FLUSH_START_OFFSET_CHECKPOINT_INTERVAL_MS, |partitions, _| {
             partitions.checkpoint_log_starts();
         }),
         forget_producers,
@@ -160,7 +162,7 @@ fn tasks(
             due: started_at + prune_interval,
             run: TaskFunction::Broker(Broker::prune_share_state),
         },
-        task("replica.high.watermark.checkpoint.interval.ms", |partitions, _| {
+        task(broker::REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS, |partitions, _| {
             partitions.checkpoint_high_watermarks();
         }),
     ];

@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use ottla_broker::Broker;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::schema_validation::REGISTRY_URL;
+use ottla_metadata::config::broker::{
+    CONFLUENT_SCHEMA_REGISTRY_URL, OTTLA_REGISTRY_LISTENER, OTTLA_SCHEMA_VALIDATION_CACHE_TTL_MS,
+};
 use ottla_schema_validation::{RegistrySource, Validator, configured_client_settings};
 use ottla_supervision::JobMonitor;
 
 use crate::error::StartError;
 use crate::node::millis;
-
-const EMBEDDED_LISTENER: &str = "ottla.registry.listener";
 
 /// The schema registry of a broker.
 pub(crate) struct SchemaRegistry {
@@ -26,14 +26,16 @@ impl SchemaRegistry {
     /// # Errors
     /// A URL, the credentials or the TLS settings are invalid.
     pub(crate) fn from_config(config: &ServerConfig) -> Result<Option<Self>, StartError> {
-        let text = |name| config.text(name).filter(|text| !text.trim().is_empty());
-        let Some(urls) = text(REGISTRY_URL) else {
+        let text = |setting| config.text(setting).filter(|text| !text.trim().is_empty());
+        let Some(urls) = text(CONFLUENT_SCHEMA_REGISTRY_URL) else {
             let embedded = |_| Self { source: Arc::default(), is_embedded: true };
-            return Ok(text(EMBEDDED_LISTENER).map(embedded));
+            return Ok(text(OTTLA_REGISTRY_LISTENER).map(embedded));
         };
         let invalid = |detail: &str| {
             StartError::new("cannot configure the schema registry for schema validation", detail)
-                .hint(format!("check {REGISTRY_URL} and the other confluent.* settings"))
+                .hint(format!(
+                    "check {CONFLUENT_SCHEMA_REGISTRY_URL} and the other confluent.* settings"
+                ))
         };
         // Credentials in a URL without a scheme would not be hidden in DescribeConfigs.
         if urls.split(',').any(|url| url.contains('@') && !url.contains("://")) {
@@ -47,7 +49,7 @@ impl SchemaRegistry {
 
     /// Makes the broker validate records against this registry.
     pub(crate) fn install(&self, broker: &Broker, config: &ServerConfig, jobs: &JobMonitor) {
-        let cache_ttl = millis(config.long("ottla.schema.validation.cache.ttl.ms"));
+        let cache_ttl = millis(config.long(OTTLA_SCHEMA_VALIDATION_CACHE_TTL_MS));
         let validator = Validator::new(Arc::clone(&self.source) as _, cache_ttl, jobs);
         broker.schema_validation.install(Arc::new(validator));
     }

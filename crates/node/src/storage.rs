@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use ottla_ids::NodeId;
 use ottla_log::{DescriptorCache, LogDirectory, parse_directory_name};
-use ottla_metadata::config::broker::membership::AUTO_FORMAT;
+use ottla_metadata::config::broker::{
+    CORDONED_LOG_DIRS, LOG_DIRS, METADATA_LOG_DIR, OTTLA_AUTO_FORMAT, OTTLA_LOG_OPEN_FILES_MAX,
+};
 use ottla_metadata::config::{ServerConfig, cordoned};
 use ottla_replicas::OpenDirectory;
 use ottla_wire::Uuid;
@@ -24,8 +26,6 @@ use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::network::descriptors_for_logs;
 use crate::properties::MetaProperties;
 use crate::remote_storage::reject_unfinished;
-
-const METADATA_LOG_DIR: &str = "metadata.log.dir";
 
 /// Hint for a directory that can't be opened or written.
 const WRITABLE_HINT: &str =
@@ -95,7 +95,7 @@ impl Storage {
         let metadata_directory = metadata_directory(config, &configured)?;
         reject_unfinished(disk.as_ref(), &metadata_directory)?;
         let (mut found, absent) = open_all(disk, configured, &metadata_directory)?;
-        let open_files_max = descriptors_for_logs(config.long("ottla.log.open.files.max"));
+        let open_files_max = descriptors_for_logs(config.long(OTTLA_LOG_OPEN_FILES_MAX));
         let descriptors = Arc::new(DescriptorCache::new(open_files_max));
         for found in &mut found {
             found.directory.share_descriptors(&descriptors);
@@ -123,8 +123,11 @@ impl Storage {
                  first controllers of a new cluster are named by --initial-controllers",
             ));
         }
-        if agreed.is_none() && config.is_configured(AUTO_FORMAT) && !config.flag(AUTO_FORMAT) {
-            let detail = format!("No `meta.properties` found, and {AUTO_FORMAT} is false");
+        if agreed.is_none()
+            && config.is_configured(OTTLA_AUTO_FORMAT)
+            && !config.flag(OTTLA_AUTO_FORMAT)
+        {
+            let detail = format!("No `meta.properties` found, and {OTTLA_AUTO_FORMAT} is false");
             return Err(StartError::new("cannot open the log directories", detail).hint(
                 "check that the volume is mounted; for a new cluster, run `ottla storage format`",
             ));
@@ -407,14 +410,14 @@ fn metadata_directory(
     configured: &[ConfiguredDirectory],
 ) -> Result<PathBuf, StartError> {
     match config.text(METADATA_LOG_DIR) {
-        Some(name) => Ok(absolute(METADATA_LOG_DIR, name)?.path),
+        Some(name) => Ok(absolute(METADATA_LOG_DIR.name(), name)?.path),
         None => Ok(configured[0].path.clone()),
     }
 }
 
 fn configured_directories(config: &ServerConfig) -> Result<Vec<ConfiguredDirectory>, StartError> {
-    let log_dirs = config.list("log.dirs");
-    if let Some(error) = cordoned::validation_error(&config.list("cordoned.log.dirs"), &log_dirs) {
+    let log_dirs = config.list(LOG_DIRS);
+    if let Some(error) = cordoned::validation_error(&config.list(CORDONED_LOG_DIRS), &log_dirs) {
         return Err(StartError::config("cordoned.log.dirs", error)
             .hint("specify the directories exactly as they appear in log.dirs"));
     }

@@ -19,7 +19,7 @@ use ottla_iceberg_progress::Progress;
 use ottla_ids::LeaderEpoch;
 use ottla_log::TablePosition;
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::tiering::STORE_URL;
+use ottla_metadata::config::broker::OTTLA_REMOTE_STORAGE_URL;
 use ottla_metadata::config::topic;
 use ottla_metadata::image::ResourceType;
 use ottla_object_store::{ObjectStore, StoreError};
@@ -168,12 +168,12 @@ impl Follower {
 
 /// Returns the commit interval of each topic that has a table.
 fn commit_intervals(image: &MetadataImage) -> BTreeMap<String, Duration> {
-    let interval = topic::find("ottla.iceberg.commit.interval.ms").expect("a topic setting");
-    let default = interval.key.default.and_then(|default| default.parse::<i64>().ok());
+    let interval = topic::OTTLA_ICEBERG_COMMIT_INTERVAL_MS;
+    let default = interval.key().default.and_then(|default| default.parse::<i64>().ok());
     let topics = image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Topic);
     let tables =
         topics.filter(|(_, values)| topic::has_table(values)).filter_map(|(resource, values)| {
-            let own = values.get(interval.key.name).and_then(|own| own.trim().parse().ok());
+            let own = values.get(interval.name()).and_then(|own| own.trim().parse().ok());
             Some((resource.name.to_string(), millis(own.or(default)?)))
         });
     tables.collect()
@@ -184,7 +184,9 @@ async fn read(
     store: Option<Arc<dyn ObjectStore>>,
     topic: String,
 ) -> (String, Result<Progress, String>) {
-    let Some(store) = store else { return (topic, Err(format!("{STORE_URL} is not set"))) };
+    let Some(store) = store else {
+        return (topic, Err(format!("{OTTLA_REMOTE_STORAGE_URL} is not set")));
+    };
     let key = Progress::published_key(&topic);
     let outcome = match timeout(READ_INTERVAL_MAX, store.get(&key)).await {
         Ok(Ok(bytes)) => {

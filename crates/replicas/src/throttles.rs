@@ -10,6 +10,12 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::broker::{
+    FOLLOWER_REPLICATION_THROTTLED_RATE, LEADER_REPLICATION_THROTTLED_RATE,
+};
+use ottla_metadata::config::topic::{
+    FOLLOWER_REPLICATION_THROTTLED_REPLICAS, LEADER_REPLICATION_THROTTLED_REPLICAS,
+};
 use ottla_time::MonotonicTime;
 use parking_lot::{Mutex, RwLock};
 
@@ -23,8 +29,8 @@ const STOPPED: Duration = Duration::from_secs(1);
 /// Indicates that no rate limit is set.
 const NO_LIMIT: i64 = i64::MAX;
 
-const LEADER_REPLICAS: &str = "leader.replication.throttled.replicas";
-const FOLLOWER_REPLICAS: &str = "follower.replication.throttled.replicas";
+const LEADER_REPLICAS: &str = LEADER_REPLICATION_THROTTLED_REPLICAS.name();
+const FOLLOWER_REPLICAS: &str = FOLLOWER_REPLICATION_THROTTLED_REPLICAS.name();
 
 /// A broker's replication throttles.
 #[derive(Debug, Default)]
@@ -56,9 +62,9 @@ enum ThrottledPartitions {
 impl Throttles {
     /// Applies the rates.
     pub fn configure(&self, values: &BrokerValues) {
-        let rate = |name: &str| values.number(name).unwrap_or(NO_LIMIT);
-        self.leader.set_rate(rate("leader.replication.throttled.rate"));
-        self.follower.set_rate(rate("follower.replication.throttled.rate"));
+        let rate = |setting| values.number(setting).unwrap_or(NO_LIMIT);
+        self.leader.set_rate(rate(LEADER_REPLICATION_THROTTLED_RATE));
+        self.follower.set_rate(rate(FOLLOWER_REPLICATION_THROTTLED_RATE));
     }
 
     /// Applies a topic's throttled replica lists to this broker.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use ottla_metadata::config::Values;
-use ottla_metadata::config::schema_validation::REGISTRY_URL;
+use ottla_metadata::config::broker::{CONFLUENT_SCHEMA_REGISTRY_URL, SASL_JAAS_CONFIG};
 use ottla_registry::framing::SchemaId;
 use ottla_registry_client::http::HttpError;
 use ottla_registry_client::{ClientError, ConfigError, RegistryClient, RegistryClientConfig};
@@ -33,7 +33,7 @@ pub fn configured_client_settings(node: &Values) -> ClientSettings {
         let Some(own) = name.strip_prefix("confluent.") else { continue };
         if own.starts_with("ssl.") {
             settings.insert(format!("schema.registry.{own}"), value.clone());
-        } else if name == REGISTRY_URL || own.contains(".auth.") {
+        } else if name == CONFLUENT_SCHEMA_REGISTRY_URL.name() || own.contains(".auth.") {
             let value = value.trim();
             settings.extend((!value.is_empty()).then(|| (own.to_owned(), value.to_owned())));
         }
@@ -47,7 +47,7 @@ pub fn configured_client_settings(node: &Values) -> ClientSettings {
             settings.entry(source.to_owned()).or_insert_with(|| selected.to_owned());
         }
     }
-    let inherited = node.get_key_value("sasl.jaas.config");
+    let inherited = node.get_key_value(SASL_JAAS_CONFIG.name());
     settings.extend(inherited.map(|(name, value)| (name.clone(), value.clone())));
     settings
 }

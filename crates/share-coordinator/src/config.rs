@@ -1,6 +1,10 @@
 //! Kafka's share coordinator settings.
 
 use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::broker::{
+    SHARE_COORDINATOR_COLD_PARTITION_SNAPSHOT_INTERVAL_MS,
+    SHARE_COORDINATOR_SNAPSHOT_UPDATE_RECORDS_PER_SNAPSHOT,
+};
 use ottla_state_machine::Millis;
 use ottla_time::MonotonicMillis;
 
@@ -25,9 +29,9 @@ impl Config {
     pub fn from_config(values: &BrokerValues) -> Self {
         Self {
             updates_per_snapshot: values
-                .int("share.coordinator.snapshot.update.records.per.snapshot"),
+                .int(SHARE_COORDINATOR_SNAPSHOT_UPDATE_RECORDS_PER_SNAPSHOT),
             cold_snapshot_interval_ms: values
-                .int("share.coordinator.cold.partition.snapshot.interval.ms"),
+                .int(SHARE_COORDINATOR_COLD_PARTITION_SNAPSHOT_INTERVAL_MS),
         }
     }
 

@@ -1,6 +1,6 @@
 //! Kafka's transaction coordinator settings.
 
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerValues, broker};
 use ottla_state_machine::Millis;
 use ottla_time::MonotonicMillis;
 
@@ -40,13 +40,13 @@ impl Config {
     #[must_use]
     pub fn from_config(values: &BrokerValues, transaction_version: i16) -> Self {
         Self {
-            max_timeout_ms: values.int("transaction.max.timeout.ms"),
-            id_expiration_ms: values.int("transactional.id.expiration.ms"),
+            max_timeout_ms: values.int(broker::TRANSACTION_MAX_TIMEOUT_MS),
+            id_expiration_ms: values.int(broker::TRANSACTIONAL_ID_EXPIRATION_MS),
             abort_interval_ms: values
-                .int("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
+                .int(broker::TRANSACTION_ABORT_TIMED_OUT_TRANSACTION_CLEANUP_INTERVAL_MS),
             expiry_interval_ms: values
-                .int("transaction.remove.expired.transaction.cleanup.interval.ms"),
-            two_phase_commit: values.flag("transaction.two.phase.commit.enable"),
+                .int(broker::TRANSACTION_REMOVE_EXPIRED_TRANSACTION_CLEANUP_INTERVAL_MS),
+            two_phase_commit: values.flag(broker::TRANSACTION_TWO_PHASE_COMMIT_ENABLE),
             transaction_version,
         }
     }

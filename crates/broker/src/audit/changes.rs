@@ -9,7 +9,8 @@ use ottla_audit::{
     Action, Caller, Category, Event, NotRecorded, Outcome, Request, Resource, Service, Status,
 };
 use ottla_audit_recorder::Priority;
-use ottla_metadata::{MetadataImage, decommission};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::broker::OTTLA_DECOMMISSION;
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
 
@@ -229,6 +230,6 @@ fn priority(request: &RequestBody) -> Priority {
 fn is_placement_setting(name: &str) -> bool {
     name.contains("replication.throttled.")
         || name.starts_with("ottla.balancer.")
-        || [decommission::REQUESTED, "cordoned.log.dirs"].contains(&name)
+        || [OTTLA_DECOMMISSION.name(), "cordoned.log.dirs"].contains(&name)
         || name == "replica.alter.log.dirs.io.max.bytes.per.second"
 }

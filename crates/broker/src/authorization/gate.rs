@@ -10,6 +10,7 @@ use std::sync::Arc;
 
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::Values;
+use ottla_metadata::config::broker::DELETE_TOPIC_ENABLE;
 use ottla_security::acl::{CLUSTER_NAME, Operation, ResourceType};
 use ottla_security::{Groups, Principal};
 use ottla_wire::messages::{RequestBody, ResponseBody};
@@ -56,7 +57,7 @@ impl AuthorizingController {
     ) -> Self {
         let permissions = Permissions::new(properties);
         let deletes_topics = properties
-            .get("delete.topic.enable")
+            .get(DELETE_TOPIC_ENABLE.name())
             .is_none_or(|value| !value.trim().eq_ignore_ascii_case("false"));
         let publish_lock = Mutex::default();
         let tokens = TokenFinder::new(properties);

@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arc_swap::ArcSwap;
 use ottla_metadata::config::Values;
-use ottla_metadata::config::broker::authorizer::{ALLOW_WITHOUT_ACL, AUTHORIZER, SUPER_USERS};
+use ottla_metadata::config::broker::{
+    ALLOW_EVERYONE_IF_NO_ACL_FOUND, AUTHORIZER_CLASS_NAME, SUPER_USERS,
+};
 use ottla_metadata::image::Security;
 use ottla_security::Groups;
 use ottla_security::acl::{Acl, Authorizer, Identity, Operation, ResourceType};
@@ -83,12 +85,13 @@ impl Permissions {
     #[must_use]
     pub fn new(properties: &Values) -> Self {
         let text = |name: &str| properties.get(name).map_or("", |value| value.trim());
-        if text(AUTHORIZER).is_empty() {
+        if text(AUTHORIZER_CLASS_NAME.name()).is_empty() {
             return Self::default();
         }
-        let allows_without_acl = text(ALLOW_WITHOUT_ACL).eq_ignore_ascii_case("true");
+        let allows_without_acl =
+            text(ALLOW_EVERYONE_IF_NO_ACL_FOUND.name()).eq_ignore_ascii_case("true");
         let authorizer = |allows_without_acl| {
-            let authorizer = Authorizer::new(text(SUPER_USERS), allows_without_acl);
+            let authorizer = Authorizer::new(text(SUPER_USERS.name()), allows_without_acl);
             authorizer.expect("super.users has already been validated")
         };
         let source = AclSource::NotLoaded(Box::new(authorizer(allows_without_acl)));
@@ -286,12 +289,15 @@ mod tests {
 
     #[test]
     fn settings_decide_when_no_acl_matches() {
-        let class = (AUTHORIZER, "org.apache.kafka.metadata.authorizer.StandardAuthorizer");
+        let class = (
+            AUTHORIZER_CLASS_NAME.name(),
+            "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        );
         for (lines, root, other) in [
-            (&[(SUPER_USERS, "User:root")][..], true, true),
+            (&[(SUPER_USERS.name(), "User:root")][..], true, true),
             (&[class], false, false),
-            (&[class, (SUPER_USERS, "User:root;User:b")], true, false),
-            (&[class, (ALLOW_WITHOUT_ACL, "TRUE")], true, true),
+            (&[class, (SUPER_USERS.name(), "User:root;User:b")], true, false),
+            (&[class, (ALLOW_EVERYONE_IF_NO_ACL_FOUND.name(), "TRUE")], true, true),
         ] {
             let permissions = permissions(lines);
             let early = permissions.allows(client("User:a"), Groups::NONE, READ_TOPIC);
@@ -308,7 +314,7 @@ mod tests {
 
     #[test]
     fn acls_apply_from_publication_until_removal() {
-        let permissions = permissions(&[(AUTHORIZER, "standard")]);
+        let permissions = permissions(&[(AUTHORIZER_CLASS_NAME.name(), "standard")]);
         let allow = |permission_type| entry(Uuid::ONE, permission_type);
         let deny = |permission_type| entry(Uuid::from_halves(1, 2), permission_type);
         let remove = |id| {

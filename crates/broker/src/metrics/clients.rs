@@ -34,6 +34,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::broker::{
+    OTTLA_CLIENT_METRICS_OTLP_ENDPOINT, OTTLA_HTTP_LISTENER, TELEMETRY_MAX_BYTES,
+};
 use ottla_metadata::config::client_metrics::{RequestedMetrics, Subscription};
 use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
@@ -70,12 +73,12 @@ struct Counters {
 
 impl ClientMetrics {
     pub(crate) fn new(values: &BrokerValues) -> Self {
-        let is_set = |key| values.text(key).is_some_and(|text| !text.trim().is_empty());
-        let push_bytes_max = values.size("telemetry.max.bytes");
+        let is_set = |setting| values.text(setting).is_some_and(|text| !text.trim().is_empty());
+        let push_bytes_max = values.size(TELEMETRY_MAX_BYTES);
         Self {
             push_bytes_max,
-            has_metrics_endpoint: is_set("ottla.http.listener"),
-            queue: is_set("ottla.client.metrics.otlp.endpoint").then(Arc::default),
+            has_metrics_endpoint: is_set(OTTLA_HTTP_LISTENER),
+            queue: is_set(OTTLA_CLIENT_METRICS_OTLP_ENDPOINT).then(Arc::default),
             instances: Mutex::new(Instances::new(push_bytes_max)),
             counters: Counters::default(),
         }

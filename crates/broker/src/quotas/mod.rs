@@ -15,7 +15,8 @@ mod throttle_time;
 use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::broker::{QUOTA_WINDOW_NUM, QUOTA_WINDOW_SIZE_SECONDS};
+use ottla_metadata::config::{BrokerSetting, BrokerValues};
 use ottla_security::quota::{ClientQuotas, QuotaKey, Windows};
 use ottla_wire::ApiKey;
 
@@ -38,7 +39,7 @@ impl Quotas {
     /// Creates the quotas with the configured sample windows. No limits apply until metadata is
     /// published.
     pub fn new(values: &BrokerValues) -> Self {
-        let windows = windows(values, "quota.window.num", "quota.window.size.seconds");
+        let windows = windows(values, QUOTA_WINDOW_NUM, QUOTA_WINDOW_SIZE_SECONDS);
         let byte_quotas = || ClientQuotas::of_bytes(windows);
         Self {
             produced_bytes: ClientQuota::new(QuotaKey::ProducerByteRate, byte_quotas()),
@@ -58,10 +59,14 @@ impl Quotas {
     }
 }
 
-/// Reads the window count and window size from the two named settings.
-fn windows(values: &BrokerValues, count: &str, seconds: &str) -> Windows {
+/// Reads the window count and window size from the two settings.
+fn windows(
+    values: &BrokerValues,
+    count: BrokerSetting<i64>,
+    seconds: BrokerSetting<i64>,
+) -> Windows {
     let default = Windows::default();
-    let number = |name| values.number(name);
+    let number = |setting| values.number(setting);
     Windows {
         count: number(count).and_then(|count| count.try_into().ok()).unwrap_or(default.count),
         size_ms: number(seconds).map_or(default.size_ms, |seconds| seconds * 1000),

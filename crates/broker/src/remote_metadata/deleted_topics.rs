@@ -10,6 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_metadata::config::broker::REMOTE_LOG_MANAGER_TASK_INTERVAL_MS;
 use ottla_supervision::JobKind;
 use ottla_tiered::{Deleter, Error, METADATA_TOPIC, PartitionId, RemoteStorage};
 use ottla_wire::messages::alter_partition_request::{PartitionData, TopicData};
@@ -35,7 +36,7 @@ const DELETED_TOPICS: JobKind = JobKind {
 /// Runs the deletion loop until the future is dropped.
 pub(super) async fn run(broker: Arc<Broker>, storage: Arc<RemoteStorage>) {
     let interval =
-        broker.values().duration("remote.log.manager.task.interval.ms").unwrap_or_default();
+        broker.values().duration(REMOTE_LOG_MANAGER_TASK_INTERVAL_MS).unwrap_or_default();
     let mut deleters: BTreeMap<PartitionId, Deleter> = BTreeMap::new();
     let mut has_warned = false;
     let job = broker.replicas.jobs().job(&DELETED_TOPICS);

@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result};
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, NODE_ID};
 
 use super::warn;
 use crate::start;
@@ -63,7 +64,7 @@ pub(crate) fn record_start() {
 fn empty_if_wanted(config: &ServerConfig, pod: &Pod) -> Result<()> {
     let marker = metadata_directory(config).map(|directory| directory.join(MARKER));
     let Some(marker) = marker.filter(|marker| marker.exists()) else { return Ok(()) };
-    let id = config.long("node.id");
+    let id = config.number(NODE_ID).expect("a pod has a node ID");
     if pod.has_started || pod.replicas.is_some_and(|replicas| id >= replicas) {
         warn(format_args!(
             "node {id} is decommissioned; hint: to add it again, upgrade the release with replicas \
@@ -71,7 +72,7 @@ fn empty_if_wanted(config: &ServerConfig, pod: &Pod) -> Result<()> {
         ));
         return Ok(());
     }
-    if id == 0 && config.list("controller.quorum.bootstrap.servers").len() == 1 {
+    if id == 0 && config.list(CONTROLLER_QUORUM_BOOTSTRAP_SERVERS).len() == 1 {
         warn("node 0 is the only seed, so it would form a second cluster; hint: add more seeds");
         return Ok(());
     }

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use ottla_connection::security::kerberos::environment::SYSTEM_PROPERTIES;
+use ottla_metadata::config::broker::OTTLA_CONSOLE_LISTENER;
 use ottla_metadata::config::{Values, list_items};
 use ottla_tool_options::files;
 use ottla_tool_options::java_options::JAAS_FILE_PROPERTY;
@@ -13,7 +14,6 @@ use ottla_tool_options::java_options::JAAS_FILE_PROPERTY;
 use super::properties;
 use super::variables::{BITNAMI_PREFIX, CLUSTER_ID, JAVA_OPTIONS, Meaning, Variables, meaning};
 use super::volumes::Volumes;
-use crate::start::console;
 
 /// Configuration files that users mount: Apache's path, then Bitnami's.
 const MOUNTED_FILES: [&str; 2] =
@@ -40,7 +40,7 @@ const SINGLE_NODE_DEFAULTS: [(&str, &str); 4] = [
     ("listeners", "PLAINTEXT://:9092"),
     ("advertised.listeners", "PLAINTEXT://localhost:9092"),
     ("group.initial.rebalance.delay.ms", "0"),
-    (console::LISTENER, "0.0.0.0:9021"),
+    (OTTLA_CONSOLE_LISTENER.name(), "0.0.0.0:9021"),
 ];
 
 /// The node's settings, and a warning for each input that has no effect.
@@ -247,7 +247,7 @@ mod tests {
     fn console_is_enabled_only_if_no_address_is_configured() {
         let default = settings(&[("KAFKA_NUM_PARTITIONS", "3"), ("KAFKA_LISTENERS", "")]).values;
         assert_eq!(default["advertised.listeners"], "PLAINTEXT://localhost:9092");
-        assert_eq!(default[console::LISTENER], "0.0.0.0:9021");
+        assert_eq!(default[OTTLA_CONSOLE_LISTENER.name()], "0.0.0.0:9021");
         let custom = settings(&[("KAFKA_LISTENERS", "SSL://:9093")]).values;
         assert_eq!(custom.keys().collect::<Vec<_>>(), ["listeners"]);
     }

@@ -10,6 +10,9 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, anyhow, ensure};
 use ottla_log::parse_directory_name;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{
+    CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, CONTROLLER_QUORUM_VOTERS, OTTLA_AUTO_FORMAT,
+};
 use ottla_node::{MetaProperties, has_role};
 use ottla_world::RealDisk;
 use rustix::fs::{Access, access};
@@ -104,13 +107,13 @@ impl Storage {
     }
 
     fn formats_itself(&self) -> bool {
-        self.config.flag("ottla.auto.format")
+        self.config.flag(OTTLA_AUTO_FORMAT)
     }
 
     fn warn_about_missing_voters(&self) {
         if has_role(&self.config, "controller")
-            && self.config.list("controller.quorum.voters").is_empty()
-            && self.config.list("controller.quorum.bootstrap.servers").len() > 1
+            && self.config.list(CONTROLLER_QUORUM_VOTERS).is_empty()
+            && self.config.list(CONTROLLER_QUORUM_BOOTSTRAP_SERVERS).len() > 1
         {
             warn(format_args!(
                 "this controller waits to join an existing quorum; hint: to create a cluster, set \

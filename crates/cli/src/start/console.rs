@@ -5,6 +5,9 @@ use std::process::ExitCode;
 use anyhow::{Context as _, Result};
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_http_server::tls_settings;
+use ottla_metadata::config::broker::{
+    OTTLA_CONSOLE_LISTENER, OTTLA_CONSOLE_OPENID_URL, SSL_ENDPOINT_IDENTIFICATION_ALGORITHM,
+};
 use ottla_tls::ClientTls;
 use ottla_tool_options::connect;
 use ottla_tool_options::options::{EarlyExit, Parser, finish};
@@ -16,8 +19,6 @@ use super::output::Output;
 use super::signals::Signals;
 use super::{local_client, log_levels};
 
-/// The node setting that enables the embedded console.
-pub(crate) const LISTENER: &str = "ottla.console.listener";
 /// The console's default address.
 pub(super) const DEFAULT_ADDRESS: &str = "localhost:9021";
 
@@ -27,7 +28,7 @@ const ABOUT: &str = "Serves the web console for any Kafka cluster, at http://loc
 
 /// The subcommand's options and the console settings that they map to.
 const OPTIONS: [(&str, &str, &str); 5] = [
-    ("listener", LISTENER, "Address of the console."),
+    ("listener", OTTLA_CONSOLE_LISTENER.name(), "Address of the console."),
     ("url", "ottla.console.url", "External URL of the console behind a proxy."),
     ("registry", "ottla.console.registry.url", "Address of the schema registry."),
     ("connect", "ottla.console.connect.url", "Address of the Kafka Connect workers."),
@@ -44,10 +45,9 @@ const OTHER_KEYS: [&str; 9] = [
     "ottla.console.openid.client.secret",
     "ottla.console.openid.scope",
     "ottla.console.trusted.proxies",
-    PROVIDER,
+    OTTLA_CONSOLE_OPENID_URL.name(),
 ];
 const CLUSTER_NAME: &str = "ottla.console.cluster.name";
-const PROVIDER: &str = "ottla.console.openid.url";
 
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
@@ -75,7 +75,9 @@ fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
         values.extend(options.value(name)?.map(|value| (key.to_owned(), value.to_owned())));
     }
     values.extend(options.value("cluster-name")?.map(|name| (CLUSTER_NAME.into(), name.into())));
-    values.entry(LISTENER.to_owned()).or_insert_with(|| DEFAULT_ADDRESS.to_owned());
+    values
+        .entry(OTTLA_CONSOLE_LISTENER.name().to_owned())
+        .or_insert_with(|| DEFAULT_ADDRESS.to_owned());
     Ok(values)
 }
 
@@ -107,7 +109,7 @@ pub(super) async fn start_embedded(
     node: HostNode<'_>,
     servers: [(ServiceKind, Option<Vec<String>>); 2],
 ) -> Option<ConsoleServer> {
-    node.config.text(LISTENER).filter(|listener| !listener.is_empty())?;
+    node.config.text(OTTLA_CONSOLE_LISTENER).filter(|listener| !listener.is_empty())?;
     let started = async {
         let mut config = read(&node_settings(node)?)?;
         config.audit = node.auditor(ottla_audit::Service::Console);
@@ -117,7 +119,12 @@ pub(super) async fn start_embedded(
             }
         }
         if !config.requires_login() {
-            local_client::warn_if_unauthenticated(node, "console", LISTENER, config.listener());
+            local_client::warn_if_unauthenticated(
+                node,
+                "console",
+                OTTLA_CONSOLE_LISTENER.name(),
+                config.listener(),
+            );
         }
         anyhow::Ok(ConsoleServer::start(config).await?)
     };
@@ -126,11 +133,13 @@ pub(super) async fn start_embedded(
 }
 
 fn node_settings(node: HostNode<'_>) -> Result<Values> {
-    let has_provider = node.config.text(PROVIDER).is_some_and(|url| !url.trim().is_empty());
+    let has_provider =
+        node.config.text(OTTLA_CONSOLE_OPENID_URL).is_some_and(|url| !url.trim().is_empty());
     let mut values = local_client::for_users(node.config, node.listening, has_provider)
         .context(local_client::NO_USERS)?;
     for key in OPTIONS.map(|(_, key, _)| key).into_iter().chain(OTHER_KEYS) {
-        values.extend(node.config.text(key).map(|value| (key.to_owned(), value.to_owned())));
+        values
+            .extend(node.config.text_by_name(key).map(|value| (key.to_owned(), value.to_owned())));
     }
     let mut tls = local_client::tls(node.config, "console");
     // Browsers do not have Kafka client certificates, so only the console's own setting can require
@@ -148,7 +157,7 @@ fn node_settings(node: HostNode<'_>) -> Result<Values> {
 fn embedded_service(node: HostNode<'_>, kind: ServiceKind, url: &str) -> Result<Service> {
     let mut trusted: Values = local_client::common_tls(node.config, kind.name()).collect();
     // Skip host name verification, because the certificate need not list this local address.
-    trusted.insert(local_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
+    trusted.insert(SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.name().to_owned(), String::new());
     let tls = url.starts_with("https://").then(|| ClientTls::load(&tls_settings(trusted)));
     Service::new(kind, url, tls.transpose()?).map_err(anyhow::Error::msg)
 }

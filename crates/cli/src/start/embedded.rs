@@ -37,7 +37,8 @@ impl HostNode<'_> {
 /// node is usable without the service, so a port conflict or missing credentials only cause a
 /// warning.
 pub(super) async fn start<P: HttpService>(node: HostNode<'_>, others: Values) -> Option<P> {
-    let listener = node.config.text(&key::<P>("listener")).filter(|text| !text.is_empty())?;
+    let listener =
+        node.config.text_by_name(&key::<P>("listener")).filter(|text| !text.is_empty())?;
     let started = async {
         let values = settings::<P>(node, listener, others)?;
         let mut config = P::read(&values)?;
@@ -109,7 +110,7 @@ pub(super) fn settings<P: ClientService>(
 ) -> Result<Values> {
     let file = key::<P>("config");
     let mut configured = Values::new();
-    if let Some(path) = node.config.text(&file).filter(|path| !path.is_empty()) {
+    if let Some(path) = node.config.text_by_name(&file).filter(|path| !path.is_empty()) {
         let read = files::properties(path)
             .map_err(anyhow::Error::from)
             .and_then(http_service::with_variables);

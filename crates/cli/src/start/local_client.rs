@@ -3,7 +3,7 @@
 
 use anyhow::{Result, bail};
 use ottla_http_server::{Address, is_loopback};
-use ottla_metadata::config::{ServerConfig, list_items};
+use ottla_metadata::config::{BrokerSetting, ServerConfig, broker, list_items};
 use ottla_node::authentication::{ProtocolMap, SecurityProtocol};
 use ottla_security::kerberos::SERVICE_NAME;
 
@@ -31,9 +31,6 @@ const SERVER_TLS_SETTINGS: [&str; 7] = [
     "ssl.keystore.password",
     "ssl.keystore.type",
 ];
-
-/// The setting that controls host name verification.
-pub(super) const HOSTNAME_VERIFICATION: &str = "ssl.endpoint.identification.algorithm";
 
 /// The error to report when [`for_users`] finds no suitable listener.
 pub(super) const NO_USERS: &str = "no listener of this node accepts passwords, signed tokens or unauthenticated clients\n  hint: \
@@ -64,15 +61,16 @@ impl<'n> Listener<'n> {
     fn all(config: &'n ServerConfig, listening: &'n [String]) -> Vec<Self> {
         // A node with an invalid protocol map does not start.
         let Ok(protocols) = ProtocolMap::new(config) else { return Vec::new() };
-        let controllers = config.list("controller.listener.names");
+        let controllers = config.list(broker::CONTROLLER_LISTENER_NAMES);
         let listeners = listening.iter().filter_map(|listener| listener.split_once("://"));
         let is_for_clients = |name: &str| {
             !controllers.iter().any(|controller| controller.eq_ignore_ascii_case(name))
         };
-        let inter_broker = ["inter.broker.listener.name", "security.inter.broker.protocol"]
-            .into_iter()
-            .find(|key| config.is_configured(key))
-            .and_then(|key| config.text(key));
+        let inter_broker =
+            [broker::INTER_BROKER_LISTENER_NAME, broker::SECURITY_INTER_BROKER_PROTOCOL]
+                .into_iter()
+                .find(|key| config.is_configured(*key))
+                .and_then(|key| config.text(key));
         let listener = |(name, address): (&'n str, &'n str)| {
             let protocol = protocols.protocol_for(&name.to_uppercase()).ok()?;
             let is_inter_broker =
@@ -90,14 +88,14 @@ impl<'n> Listener<'n> {
 
     /// Returns true if clients must authenticate with SASL or a certificate.
     fn requires_authentication(&self) -> bool {
-        let client_auth = || self.config.listener(self.name).text("ssl.client.auth");
+        let client_auth = || self.config.listener(self.name).text(broker::SSL_CLIENT_AUTH);
         self.protocol.has_sasl()
             || self.protocol.has_tls() && client_auth().is_some_and(|mode| mode == "required")
     }
 
     /// Returns true if the listener accepts this security protocol and SASL mechanism.
     fn accepts(&self, protocol: SecurityProtocol, mechanism: &str) -> bool {
-        let enabled = self.config.listener(self.name).text("sasl.enabled.mechanisms");
+        let enabled = self.config.listener(self.name).text(broker::SASL_ENABLED_MECHANISMS);
         let is_enabled = || list_items(&enabled.unwrap_or_default()).any(|one| one == mechanism);
         self.protocol == protocol && (!protocol.has_sasl() || is_enabled())
     }
@@ -106,7 +104,8 @@ impl<'n> Listener<'n> {
     /// reach the inter-broker listener, so the console must not offer OAUTHBEARER there if unsigned
     /// tokens are accepted.
     fn mechanisms_for_users(&self) -> Vec<&'static str> {
-        let handler = self.oauth_setting("sasl.server.callback.handler.class").unwrap_or_default();
+        let handler =
+            self.oauth_setting(broker::SASL_SERVER_CALLBACK_HANDLER_CLASS).unwrap_or_default();
         let is_signed = handler.ends_with(".OAuthBearerValidatorCallbackHandler");
         let mut all = vec!["SCRAM-SHA-512", "SCRAM-SHA-256", "PLAIN"];
         all.extend((is_signed || !self.is_inter_broker).then_some(BEARER));
@@ -115,13 +114,13 @@ impl<'n> Listener<'n> {
     }
 
     /// Returns the listener's value for an OAUTHBEARER setting.
-    fn oauth_setting(&self, key: &str) -> Option<String> {
-        self.config.listener(self.name).for_mechanism(BEARER, key)
+    fn oauth_setting(&self, setting: BrokerSetting<String>) -> Option<String> {
+        self.config.listener(self.name).for_mechanism(BEARER, setting)
     }
 
     /// Returns the first part of the listener's Kerberos principal, if a setting names it.
     fn kerberos_service_name(&self) -> Option<String> {
-        self.config.listener(self.name).for_mechanism(GSSAPI, SERVICE_NAME)
+        self.config.listener(self.name).for_mechanism(GSSAPI, broker::SASL_KERBEROS_SERVICE_NAME)
     }
 
     /// Returns the address for local clients. Secured listeners use the advertised address, because
@@ -151,8 +150,13 @@ impl<'n> Listener<'n> {
         values.extend(
             common.filter(|(key, _)| !has_truststore || !key.starts_with("ssl.truststore.")),
         );
-        let host_names = value(self.config, self.name, HOSTNAME_VERIFICATION);
-        values.extend(host_names.map(|value| (HOSTNAME_VERIFICATION.to_owned(), value)));
+        let host_names =
+            value(self.config, self.name, broker::SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.name());
+        values.extend(
+            host_names.map(|value| {
+                (broker::SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.name().to_owned(), value)
+            }),
+        );
         values.insert("security.protocol".to_owned(), self.protocol.to_string());
         values
     }
@@ -265,7 +269,6 @@ pub(super) fn for_users(
     listening: &[String],
     has_provider: bool,
 ) -> Option<Values> {
-    const NAME_CLAIM: &str = "sasl.oauthbearer.sub.claim.name";
     let mut listeners = Listener::all(config, listening);
     listeners
         .retain(|one| !one.requires_authentication() || !one.mechanisms_for_users().is_empty());
@@ -285,8 +288,11 @@ pub(super) fn for_users(
         values.insert("sasl.mechanism".to_owned(), mechanisms.join(","));
     }
     if mechanisms.contains(&BEARER) {
-        values
-            .extend(listener.oauth_setting(NAME_CLAIM).map(|claim| (NAME_CLAIM.to_owned(), claim)));
+        values.extend(
+            listener
+                .oauth_setting(broker::SASL_OAUTHBEARER_SUB_CLAIM_NAME)
+                .map(|claim| (broker::SASL_OAUTHBEARER_SUB_CLAIM_NAME.name().to_owned(), claim)),
+        );
     }
     Some(values)
 }
@@ -516,10 +522,16 @@ mod tests {
         let all = ["OPEN://h:5"];
         let settings_with = |more: &[(&str, &str)]| {
             let (settings, _) = read(&[&NODE[..], more].concat(), &all, &[]);
-            settings.expect("an open listener").get(HOSTNAME_VERIFICATION).cloned()
+            settings
+                .expect("an open listener")
+                .get(broker::SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.name())
+                .cloned()
         };
         assert_eq!(settings_with(&[]), None, "clients verify host names by default");
-        assert_eq!(settings_with(&[(HOSTNAME_VERIFICATION, "")]), Some(String::new()));
+        assert_eq!(
+            settings_with(&[(broker::SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.name(), "")]),
+            Some(String::new())
+        );
     }
 
     #[test]

@@ -6,15 +6,13 @@ use std::process::ExitCode;
 use anyhow::Result;
 use ottla_audit::{Auditor, Service};
 use ottla_http_server::HttpConfig;
+use ottla_metadata::config::broker::SSL_ENDPOINT_IDENTIFICATION_ALGORITHM;
 use ottla_registry_server::{RegistryConfig, RegistryServer};
 use ottla_tool_options::options::{EarlyExit, finish};
 
 use super::embedded::HostNode;
 use super::http_service::{self, ClientService, HttpService, Values};
 use super::local_client;
-
-/// The node setting that enables the embedded registry.
-pub(crate) const LISTENER: &str = "ottla.registry.listener";
 
 const USAGE: &str = "Runs a schema registry that stores its schemas in a Kafka topic.
 
@@ -59,7 +57,7 @@ pub(super) fn for_clients(
             values.extend(local_client::common_tls(node.config, "registry"));
             // Skip host name verification, because the certificate need not list this local
             // address.
-            values.insert(local_client::HOSTNAME_VERIFICATION.to_owned(), String::new());
+            values.insert(SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.name().to_owned(), String::new());
         }
         values.insert("url".to_owned(), url);
     }

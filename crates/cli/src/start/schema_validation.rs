@@ -1,6 +1,6 @@
 //! Lets a broker validate records against the registry that is embedded in its node.
 
-use ottla_metadata::config::schema_validation::REGISTRY_URL;
+use ottla_metadata::config::broker::CONFLUENT_SCHEMA_REGISTRY_URL;
 use ottla_node::Node;
 use ottla_registry_server::RegistryServer;
 use ottla_schema_validation::configured_client_settings;
@@ -14,7 +14,8 @@ pub(super) fn connect(node: &Node, host: HostNode<'_>, embedded: Option<&Registr
     if embedded.is_none() {
         // The configured address may belong to another process, which must not be asked.
         source.fail(format!(
-            "the embedded registry did not start; see the node's log, or set {REGISTRY_URL}"
+            "the embedded registry did not start; see the node's log, or set \
+             {CONFLUENT_SCHEMA_REGISTRY_URL}"
         ));
         return;
     }

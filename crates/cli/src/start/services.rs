@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use ottla_cluster_view::services::ServiceKind;
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{BrokerSetting, ServerConfig, broker};
 use ottla_node::Node;
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::SqlServer;
@@ -17,12 +17,17 @@ use ottla_web_console::ConsoleServer;
 use tokio::runtime::{Builder, Runtime};
 
 use super::embedded::{self, HostNode};
-use super::tables::{self, Tables};
-use super::{console, registry, schema_validation, sql};
+use super::tables::Tables;
+use super::{console, schema_validation, sql};
 
 /// The settings that enable a service.
-const ENABLING_SETTINGS: [&str; 5] =
-    [registry::LISTENER, sql::LISTENER, console::LISTENER, tables::LISTENER, tables::FILE];
+const ENABLING_SETTINGS: [BrokerSetting<String>; 5] = [
+    broker::OTTLA_REGISTRY_LISTENER,
+    broker::OTTLA_SQL_LISTENER,
+    broker::OTTLA_CONSOLE_LISTENER,
+    broker::OTTLA_ICEBERG_LISTENER,
+    broker::OTTLA_ICEBERG_CONFIG,
+];
 
 /// The runtime for the embedded services, if any are enabled. It is separate from the node's
 /// runtime, so that a panic in a service task, such as a SQL statement, does not terminate the
@@ -31,8 +36,8 @@ pub(super) struct ServicesRuntime(Option<Runtime>);
 
 impl ServicesRuntime {
     pub(super) fn new(config: &ServerConfig) -> io::Result<Self> {
-        let is_set = |key: &&str| config.text(key).is_some_and(|text| !text.trim().is_empty());
-        if !ENABLING_SETTINGS.iter().any(is_set) {
+        let is_set = |setting| config.text(setting).is_some_and(|text| !text.trim().is_empty());
+        if !ENABLING_SETTINGS.into_iter().any(is_set) {
             return Ok(Self(None));
         }
         Self::start()

@@ -7,6 +7,7 @@ use anyhow::Result;
 use ottla_audit::{Auditor, Service};
 use ottla_http_server::HttpConfig;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{LOG_DIR, LOG_DIRS, OTTLA_SQL_LISTENER};
 use ottla_node::KnownTopics;
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::{SqlConfig, SqlServer};
@@ -15,9 +16,6 @@ use ottla_tool_options::options::{EarlyExit, finish};
 use super::embedded::{self, HostNode};
 use super::http_service::{self, ClientService, HttpService, Values};
 use super::registry;
-
-/// The node setting that enables the embedded SQL server.
-pub(crate) const LISTENER: &str = "ottla.sql.listener";
 
 /// The directory for query state, next to the node's partition directories.
 const STATE_DIRECTORY: &str = "sql-state";
@@ -129,7 +127,7 @@ pub(super) async fn start_embedded(
     uses_defaults: bool,
 ) -> Option<SqlServer> {
     let mut values = registry::for_clients(node, registry, "ksql.schema.registry.");
-    let directories = node.config.text("log.dirs").or_else(|| node.config.text("log.dir"));
+    let directories = node.config.text(LOG_DIRS).or_else(|| node.config.text(LOG_DIR));
     if let Some(first) = directories.and_then(|directories| directories.split(',').next()) {
         let directory = std::path::Path::new(first.trim()).join(STATE_DIRECTORY);
         values.insert("ksql.streams.state.dir".to_owned(), directory.display().to_string());
@@ -156,13 +154,14 @@ pub(super) fn start_queries(
         server.start_queries(async move { topics.wait_for(&topic).await });
         return;
     }
-    let is_needed = !config.is_configured(LISTENER)
-        || config.text(LISTENER).is_some_and(|text| !text.is_empty());
+    let is_needed = !config.is_configured(OTTLA_SQL_LISTENER)
+        || config.text(OTTLA_SQL_LISTENER).is_some_and(|text| !text.is_empty());
     if let Some(topic) = topics.find("_confluent-ksql-", "_command_topic").filter(|_| is_needed) {
         tracing::warn!(
             topic,
-            "this cluster has SQL statements, and SQL is off on this node, so it runs none of their queries; hint: set \
-             {LISTENER}=localhost:8088, or leave its value empty if another server runs them"
+            "this cluster has SQL statements, and SQL is off on this node, so it runs none of \
+             their queries; hint: set {OTTLA_SQL_LISTENER}=localhost:8088, or leave its value \
+             empty if another server runs them"
         );
     }
 }

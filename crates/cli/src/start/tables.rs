@@ -8,6 +8,7 @@ use ottla_iceberg_server::{
     CatalogConfig, CatalogServer, DesiredTables, LOOKUP_INTERVAL, TableServer, TableTopic,
     TablesConfig,
 };
+use ottla_metadata::config::broker::{OTTLA_ICEBERG_CONFIG, OTTLA_ICEBERG_LISTENER};
 use ottla_metadata::image::{MetadataImage, ResourceType};
 use ottla_node::{KnownTopics, Node};
 use ottla_object_store::StoreSettings;
@@ -16,9 +17,6 @@ use ottla_registry_server::RegistryServer;
 use super::embedded::{self, HostNode};
 use super::http_service::{ClientService, Values};
 use super::{local_client, registry};
-
-pub(super) const LISTENER: &str = "ottla.iceberg.listener";
-pub(super) const FILE: &str = "ottla.iceberg.config";
 
 /// The running components.
 #[derive(Default)]
@@ -43,8 +41,8 @@ impl Tables {
         registry: Option<&RegistryServer>,
     ) -> Self {
         let text = |key| host.config.text(key).filter(|text| !text.trim().is_empty());
-        let listener = text(LISTENER);
-        let is_configured = text(LISTENER).or(text(FILE)).is_some();
+        let listener = text(OTTLA_ICEBERG_LISTENER);
+        let is_configured = text(OTTLA_ICEBERG_LISTENER).or(text(OTTLA_ICEBERG_CONFIG)).is_some();
         // A node with invalid object storage settings would not have started.
         let store = ottla_node::store_settings(host.config).ok().flatten();
         if !is_configured {
@@ -94,9 +92,15 @@ async fn catalog(
             .context(local_client::NO_USERS)?;
         let config = CatalogConfig::from_properties(values, store, users)?;
         let catalog = CatalogServer::start(config).await?;
-        let address = node.config.text(LISTENER).and_then(|text| Address::parse(text.trim()));
+        let address =
+            node.config.text(OTTLA_ICEBERG_LISTENER).and_then(|text| Address::parse(text.trim()));
         if let Some(address) = address.filter(|_| !catalog.requires_authentication()) {
-            local_client::warn_if_unauthenticated(node, "Iceberg catalog", LISTENER, &address);
+            local_client::warn_if_unauthenticated(
+                node,
+                "Iceberg catalog",
+                OTTLA_ICEBERG_LISTENER.name(),
+                &address,
+            );
         }
         anyhow::Ok(catalog)
     };
@@ -124,7 +128,8 @@ async fn warn_about_unwritten_tables(topics: KnownTopics) {
             tracing::warn!(
                 topic,
                 "the topic has an Iceberg table enabled, but this node does not write tables; \
-                 hint: set {LISTENER} or {FILE}, unless another node writes the tables"
+                 hint: set {OTTLA_ICEBERG_LISTENER} or {OTTLA_ICEBERG_CONFIG}, unless another \
+                 node writes the tables"
             );
         }
         warned = names;

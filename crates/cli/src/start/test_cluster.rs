@@ -10,7 +10,7 @@ use std::process::ExitCode;
 use std::sync::{Arc, OnceLock};
 
 use anyhow::{Context as _, Result};
-use ottla_metadata::config::schema_validation::REGISTRY_URL;
+use ottla_metadata::config::broker::CONFLUENT_SCHEMA_REGISTRY_URL;
 use ottla_supervision::JobMonitor;
 use ottla_test_cluster::{NODES_MAX, Options, TestCluster};
 use ottla_tool_options::options::{Argument, Arguments, Command, EarlyExit, finish};
@@ -115,7 +115,7 @@ fn serve(arguments: &Arguments, output: &Output) -> Result<()> {
         let service_urls = services.urls();
         if let Some(url) = services.url(ServiceName::Registry) {
             // An override comes later, and therefore takes precedence.
-            options.overrides.insert(0, (REGISTRY_URL.to_owned(), url));
+            options.overrides.insert(0, (CONFLUENT_SCHEMA_REGISTRY_URL.name().to_owned(), url));
         }
         let starting = TestCluster::start(&options, Box::new(services), log_levels, |path| {
             directory.get_or_init(|| path.to_owned());

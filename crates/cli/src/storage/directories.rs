@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{LOG_DIRS, METADATA_LOG_DIR};
 use ottla_wire::Uuid;
 use ottla_world::{OsRandom, Random as _};
 
@@ -20,13 +21,13 @@ pub(crate) fn random_id() -> Uuid {
 
 /// Returns the metadata log directory: `metadata.log.dir`, or the first log directory.
 pub(crate) fn metadata_directory(config: &ServerConfig) -> Option<PathBuf> {
-    let own = config.text("metadata.log.dir").map(PathBuf::from);
-    own.or_else(|| config.list("log.dirs").first().map(PathBuf::from))
+    let own = config.text(METADATA_LOG_DIR).map(PathBuf::from);
+    own.or_else(|| config.list(LOG_DIRS).first().map(PathBuf::from))
 }
 
 /// Returns all of a node's directories, sorted by name.
 pub(crate) fn directories(config: &ServerConfig) -> Vec<PathBuf> {
-    let mut paths: Vec<PathBuf> = config.list("log.dirs").into_iter().map(PathBuf::from).collect();
+    let mut paths: Vec<PathBuf> = config.list(LOG_DIRS).into_iter().map(PathBuf::from).collect();
     paths.extend(metadata_directory(config));
     paths.sort();
     paths.dedup();

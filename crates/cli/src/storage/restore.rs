@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use ottla_java::date_pattern;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
+use ottla_metadata::config::broker::{OTTLA_REMOTE_STORAGE_URL, REMOTE_LOG_STORAGE_SYSTEM_ENABLE};
 use ottla_node::{Environment, FixedLogLevels, Restore, RestoreReport, store_settings};
 use ottla_tool_options::options::{Arguments, EarlyExit};
 use ottla_tool_options::output;
@@ -49,14 +49,16 @@ fn node(arguments: &Arguments) -> Result<(Options, ServerConfig), EarlyExit> {
         Err(error) => Err(EarlyExit::error(format_args!("{error:#}"))),
     };
     let configured = read(&options)?;
-    if !configured.flag(SYSTEM_ENABLE) {
-        options.overrides.push((SYSTEM_ENABLE.to_owned(), "true".to_owned()));
+    if !configured.flag(REMOTE_LOG_STORAGE_SYSTEM_ENABLE) {
+        options
+            .overrides
+            .push((REMOTE_LOG_STORAGE_SYSTEM_ENABLE.name().to_owned(), "true".to_owned()));
     }
     let from = arguments.value("from").unwrap_or_default();
     let named = store_settings(&configured).map_err(EarlyExit::error)?;
     let url = named.map(|named| named.url);
     if url.as_ref().is_none_or(|url| url.trim_end_matches('/') != from.trim_end_matches('/')) {
-        options.overrides.push((STORE_URL.to_owned(), from.to_owned()));
+        options.overrides.push((OTTLA_REMOTE_STORAGE_URL.name().to_owned(), from.to_owned()));
         if let Some(url) = url {
             output::warn(format_args!(
                 "the configuration points to a different object store, {url}; never start the \

@@ -2,6 +2,7 @@
 
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{CONTROLLER_QUORUM_VOTERS, NODE_ID, PROCESS_ROLES};
 use ottla_node::controller::bootstrap::{Voter, own_voter};
 use ottla_tool_options::options::{Arguments, EarlyExit};
 
@@ -19,8 +20,8 @@ pub(super) enum Quorum {
 impl Quorum {
     /// Determines the quorum from the command line and the configuration.
     pub(super) fn choose(arguments: &Arguments, config: &ServerConfig) -> Result<Self, EarlyExit> {
-        let is_controller = config.list("process.roles").iter().any(|role| role == "controller");
-        let has_voters = !config.list("controller.quorum.voters").is_empty();
+        let is_controller = config.list(PROCESS_ROLES).iter().any(|role| role == "controller");
+        let has_voters = !config.list(CONTROLLER_QUORUM_VOTERS).is_empty();
         let initial = arguments.value("initial-controllers");
         let standalone = arguments.has("standalone");
         if has_voters && (standalone || initial.is_some()) {
@@ -63,7 +64,7 @@ impl Quorum {
 
 /// Describes this node as the only voter.
 fn own(config: &ServerConfig) -> Voter {
-    let id = config.number("node.id").and_then(|id| i32::try_from(id).ok()).unwrap_or(1);
+    let id = config.number(NODE_ID).and_then(|id| i32::try_from(id).ok()).unwrap_or(1);
     own_voter(config, NodeId(id), random_id())
 }
 

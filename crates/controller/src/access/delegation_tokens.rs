@@ -1,6 +1,7 @@
 //! CreateDelegationToken, RenewDelegationToken and ExpireDelegationToken, and the removal of
 //! expired tokens.
 
+use ottla_metadata::config::broker;
 use ottla_security::Principal;
 use ottla_security::delegation_token::{DelegationTokens, Expiry, NewToken, is_expired};
 use ottla_state_machine::{Decision, Millis};
@@ -141,13 +142,13 @@ impl Controller {
 
     /// Returns the interval at which expired tokens are removed.
     pub(crate) fn token_check_interval_ms(&self) -> Millis {
-        self.settings.server.long("delegation.token.expiry.check.interval.ms")
+        self.settings.server.long(broker::DELEGATION_TOKEN_EXPIRY_CHECK_INTERVAL_MS)
     }
 
     fn delegation_tokens(&self) -> Result<DelegationTokens, ErrorCode> {
         let server = &self.settings.server;
         let secret = server
-            .text("delegation.token.secret.key")
+            .text(broker::DELEGATION_TOKEN_SECRET_KEY)
             .filter(|secret| !secret.is_empty())
             .ok_or(ErrorCode::DelegationTokenAuthDisabled)?;
         if self.metadata_version() < DELEGATION_TOKENS_MIN_VERSION {
@@ -155,8 +156,8 @@ impl Controller {
         }
         Ok(DelegationTokens::new(
             secret,
-            server.long("delegation.token.max.lifetime.ms"),
-            server.long("delegation.token.expiry.time.ms"),
+            server.long(broker::DELEGATION_TOKEN_MAX_LIFETIME_MS),
+            server.long(broker::DELEGATION_TOKEN_EXPIRY_TIME_MS),
         ))
     }
 

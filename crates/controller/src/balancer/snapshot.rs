@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_balancer::{Broker, BrokerState, Cluster, Departure, Partition, Storage, Topic};
 use ottla_ids::NodeId;
+use ottla_metadata::config::broker::OTTLA_DECOMMISSION;
 use ottla_metadata::config::tiering;
 use ottla_metadata::{BrokerImage, ConfigResource, MetadataImage, PartitionImage, TopicImage};
 use ottla_wire::TopicPartition;
@@ -24,7 +25,7 @@ pub fn snapshot(image: &MetadataImage) -> Cluster {
 #[must_use]
 pub fn is_decommissioned(image: &MetadataImage, id: NodeId) -> bool {
     let own = image.configs.get(&ConfigResource::broker(id));
-    let value = own.and_then(|own| own.get("ottla.decommission"));
+    let value = own.and_then(|own| own.get(OTTLA_DECOMMISSION.name()));
     value.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 

@@ -1,6 +1,7 @@
 use ottla_balancer::Goal;
-use ottla_metadata::config::broker::balancer::{BalancerValues, HEAL_AFTER_MS, MODE};
-use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_metadata::config::broker::balancer::BalancerValues;
+use ottla_metadata::config::broker::{OTTLA_BALANCER_HEAL_AFTER_MS, OTTLA_BALANCER_MODE};
+use ottla_metadata::config::topic::OTTLA_DISKLESS_ENABLE;
 use ottla_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -176,7 +177,7 @@ fn canceling_keeps_a_new_replica_that_is_in_sync_if_an_original_is_not() {
 fn move_can_be_canceled_after_a_diskless_failover() {
     let mut fixture = TestController::with_store(&[1, 2, 3, 4], true);
     fixture.topic("t", &[&[1, 2]]);
-    fixture.set_topic_config("t", DISKLESS_ENABLE, "true");
+    fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), "true");
     run(&mut fixture, start(&[3, 2]), 100);
     for broker in [3, 2, 1] {
         fixture.heartbeat(broker, true);
@@ -280,9 +281,9 @@ fn settings_are_validated_and_apply_only_to_the_whole_cluster() {
     let mut fixture = fixture();
     let message = set(&mut fixture, "", "ottla.balancer.exclude.topics", "a.*,(b");
     assert!(message.is_some_and(|text| text.contains("(b is not a valid regular expression")));
-    let message = set(&mut fixture, "1", MODE, "continuous");
+    let message = set(&mut fixture, "1", OTTLA_BALANCER_MODE.name(), "continuous");
     assert!(message.is_some_and(|text| text.contains("--entity-default")));
-    assert_eq!(set(&mut fixture, "", MODE, "continuous"), None);
+    assert_eq!(set(&mut fixture, "", OTTLA_BALANCER_MODE.name(), "continuous"), None);
 }
 
 #[test]
@@ -297,12 +298,21 @@ fn confluents_settings_are_synonyms_and_dynamic_values_override_the_file() {
         ("ottla.balancer.exclude.topics", "b+"),
     ]);
     let from_file = BalancerValues { cluster: None, file: &file };
-    assert_eq!([from_file.text(MODE), from_file.text(HEAL_AFTER_MS)], ["membership", "7"]);
+    assert_eq!(
+        [from_file.text(OTTLA_BALANCER_MODE), from_file.text(OTTLA_BALANCER_HEAL_AFTER_MS)],
+        ["membership", "7"]
+    );
     assert_eq!(from_file.excluded_topics(), ["b+", r"a\..*"]);
 
     let trigger = values(&[("confluent.balancer.heal.uneven.load.trigger", "ANY_UNEVEN_LOAD")]);
-    assert_eq!(BalancerValues { cluster: Some(&trigger), file: &file }.text(MODE), "continuous");
+    assert_eq!(
+        BalancerValues { cluster: Some(&trigger), file: &file }.text(OTTLA_BALANCER_MODE),
+        "continuous"
+    );
     let disabled = values(&[("confluent.balancer.enable", "false")]);
-    let file = values(&[(MODE, "continuous")]);
-    assert_eq!(BalancerValues { cluster: Some(&disabled), file: &file }.text(MODE), "off");
+    let file = values(&[(OTTLA_BALANCER_MODE.name(), "continuous")]);
+    assert_eq!(
+        BalancerValues { cluster: Some(&disabled), file: &file }.text(OTTLA_BALANCER_MODE),
+        "off"
+    );
 }

@@ -2,6 +2,7 @@
 
 use ottla_ids::NodeId;
 use ottla_metadata::BrokerImage;
+use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
 use ottla_state_machine::{Decision, Millis};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{BrokerRegistrationChangeRecord, MetadataRecord};
@@ -9,8 +10,6 @@ use ottla_wire::messages::{BrokerRegistrationChangeRecord, MetadataRecord};
 use super::sessions::SessionUpdate;
 use crate::controller::{Controller, SoftStateUpdate};
 use crate::partitions::leaders::{BrokerChange, ScanDue};
-
-const SESSION_TIMEOUT: &str = "broker.session.timeout.ms";
 
 /// Maximum number of partitions that a broker is removed from in one step, so that this controller
 /// stays responsive to the quorum.
@@ -121,7 +120,7 @@ impl Controller {
 
     /// Returns how long a session lasts after the last heartbeat.
     fn session_timeout_ms(&self) -> Millis {
-        self.settings.server.long(SESSION_TIMEOUT)
+        self.settings.server.long(BROKER_SESSION_TIMEOUT_MS)
     }
 }
 

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_metadata::config::broker::CORDONED_LOG_DIRS;
 use ottla_metadata::version::METADATA_VERSION;
 use ottla_metadata::{BrokerImage, ConfigResource, directory};
 use ottla_time::MonotonicMillis;
@@ -23,8 +24,6 @@ use super::sessions::SessionUpdate;
 use crate::api_error::ApiError;
 use crate::controller::{Controller, ControllerResult};
 use crate::partitions::leaders::BrokerChange;
-
-const CORDONED: &str = "cordoned.log.dirs";
 
 impl Controller {
     pub(crate) fn register_broker(
@@ -178,11 +177,11 @@ impl Controller {
     /// different directories and would otherwise get no replicas.
     fn uncordon(&self, broker: NodeId) -> Option<MetadataRecord> {
         let resource = ConfigResource::broker(broker);
-        self.image.configs.get(&resource)?.get(CORDONED)?;
+        self.image.configs.get(&resource)?.get(CORDONED_LOG_DIRS.name())?;
         Some(MetadataRecord::Config(ConfigRecord {
             resource_type: resource.kind.code(),
             resource_name: resource.name,
-            name: CORDONED.to_owned(),
+            name: CORDONED_LOG_DIRS.name().to_owned(),
             value: None,
             ..Default::default()
         }))

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use ottla_ids::NodeId;
-use ottla_metadata::decommission::{self, Decommission, REQUESTED, RETIRED, Stage};
+use ottla_metadata::config::broker::{OTTLA_DECOMMISSION, OTTLA_RETIRED_DIRECTORIES};
+use ottla_metadata::decommission::{self, Decommission, Stage};
 use ottla_metadata::{ConfigResource, ResourceType};
 
 use super::rules::invalid_config;
@@ -35,9 +36,11 @@ impl Controller {
         let change = |key: &str| {
             changes.iter().find(|(name, _)| name == key).map(|(_, value)| value.as_deref())
         };
-        let requested = change(REQUESTED).map(decommission::is_requested);
+        let requested = change(OTTLA_DECOMMISSION.name()).map(decommission::is_requested);
         let is_running = matches!(stage, Some(Stage::Draining | Stage::Leaving));
-        if change(RETIRED).flatten().is_some() && (!is_running || requested == Some(false)) {
+        if change(OTTLA_RETIRED_DIRECTORIES.name()).flatten().is_some()
+            && (!is_running || requested == Some(false))
+        {
             return Err(invalid_config(format!("Node {id} is not being decommissioned.")));
         }
         match (stage, requested) {
@@ -45,7 +48,7 @@ impl Controller {
                 self.check_remaining_brokers(id)?;
                 self.check_remaining_controllers(id)?;
                 if stage.is_some() {
-                    set(changes, RETIRED, None);
+                    set(changes, OTTLA_RETIRED_DIRECTORIES.name(), None);
                 }
                 if self.image.broker(id).is_some() && self.metadata_version().cordons_directories()
                 {
@@ -187,23 +190,27 @@ mod tests {
         let mut fixture = TestController::with_brokers(&[1, 2, 3, 4]);
         fixture.register(5, 1, -1);
         fixture.topic("orders", &[&[1, 2, 4]]);
-        assert_eq!(alter(&mut fixture, 4, REQUESTED, Some("true")), "");
-        assert_eq!(settings(&fixture, 4), [CORDONED, REQUESTED]);
-        let error = alter(&mut fixture, 3, REQUESTED, Some("true"));
+        assert_eq!(alter(&mut fixture, 4, OTTLA_DECOMMISSION.name(), Some("true")), "");
+        assert_eq!(settings(&fixture, 4), [CORDONED, OTTLA_DECOMMISSION.name()]);
+        let error = alter(&mut fixture, 3, OTTLA_DECOMMISSION.name(), Some("true"));
         assert!(error.contains("replication factor of 3, but only 2"), "{error}");
         assert!(settings(&fixture, 3).is_empty());
-        assert_eq!(alter(&mut fixture, 5, REQUESTED, Some("true")), "", "it is already down");
-        assert_eq!(alter(&mut fixture, 4, REQUESTED, None), "");
+        assert_eq!(
+            alter(&mut fixture, 5, OTTLA_DECOMMISSION.name(), Some("true")),
+            "",
+            "it is already down"
+        );
+        assert_eq!(alter(&mut fixture, 4, OTTLA_DECOMMISSION.name(), None), "");
         assert!(settings(&fixture, 4).is_empty());
-        assert_eq!(alter(&mut fixture, 3, REQUESTED, Some("true")), "");
+        assert_eq!(alter(&mut fixture, 3, OTTLA_DECOMMISSION.name(), Some("true")), "");
     }
 
     #[test]
     fn cancellation_restores_an_earlier_cordon() {
         let mut fixture = TestController::with_brokers(&[1, 2]);
         assert_eq!(alter(&mut fixture, 2, CORDONED, Some("/failing")), "");
-        assert_eq!(alter(&mut fixture, 2, REQUESTED, Some("true")), "");
-        assert_eq!(alter(&mut fixture, 2, REQUESTED, None), "");
+        assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), Some("true")), "");
+        assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), None), "");
         let values = fixture.controller.current_overrides(&ConfigResource::broker(NodeId(2)));
         assert_eq!(Vec::from_iter(values), [(CORDONED.to_owned(), "/failing".to_owned())]);
     }
@@ -211,8 +218,14 @@ mod tests {
     #[test]
     fn last_controller_and_unknown_nodes_are_rejected() {
         let mut fixture = TestController::with_brokers(&[1, 2]);
-        assert!(alter(&mut fixture, 1, REQUESTED, Some("true")).contains("last controller"));
-        assert!(alter(&mut fixture, 9, REQUESTED, Some("true")).contains("No node with id 9"));
+        assert!(
+            alter(&mut fixture, 1, OTTLA_DECOMMISSION.name(), Some("true"))
+                .contains("last controller")
+        );
+        assert!(
+            alter(&mut fixture, 9, OTTLA_DECOMMISSION.name(), Some("true"))
+                .contains("No node with id 9")
+        );
     }
 
     #[test]
@@ -221,25 +234,28 @@ mod tests {
         let assign = |fixture: &TestController| {
             validate_manual(&fixture.controller.image, &[NodeId(2)], None).is_ok()
         };
-        assert_eq!(alter(&mut fixture, 2, REQUESTED, Some("true")), "");
+        assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), Some("true")), "");
         assert!(assign(&fixture), "the balancer can still move the replica away");
-        assert_eq!(alter(&mut fixture, 2, RETIRED, Some("")), "");
+        assert_eq!(alter(&mut fixture, 2, OTTLA_RETIRED_DIRECTORIES.name(), Some("")), "");
         assert!(!assign(&fixture));
     }
 
     #[test]
     fn node_is_either_retired_or_canceled() {
         let mut fixture = TestController::with_brokers(&[1, 2]);
-        assert!(alter(&mut fixture, 2, RETIRED, Some("")).contains("not being decommissioned"));
-        assert_eq!(alter(&mut fixture, 2, REQUESTED, Some("true")), "");
-        assert_eq!(alter(&mut fixture, 2, RETIRED, Some("")), "");
-        assert!(alter(&mut fixture, 2, REQUESTED, None).contains("told to exit"));
+        assert!(
+            alter(&mut fixture, 2, OTTLA_RETIRED_DIRECTORIES.name(), Some(""))
+                .contains("not being decommissioned")
+        );
+        assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), Some("true")), "");
+        assert_eq!(alter(&mut fixture, 2, OTTLA_RETIRED_DIRECTORIES.name(), Some("")), "");
+        assert!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), None).contains("told to exit"));
         fixture.call(UnregisterBrokerRequest { broker_id: 2, ..Default::default() }, 0);
-        assert_eq!(alter(&mut fixture, 2, REQUESTED, None), "");
-        assert_eq!(settings(&fixture, 2), [RETIRED]);
+        assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), None), "");
+        assert_eq!(settings(&fixture, 2), [OTTLA_RETIRED_DIRECTORIES.name()]);
         // A new node with the same ID starts at the first stage.
         fixture.add_brokers(&[2]);
-        assert_eq!(alter(&mut fixture, 2, REQUESTED, Some("true")), "");
-        assert_eq!(settings(&fixture, 2), [CORDONED, REQUESTED]);
+        assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), Some("true")), "");
+        assert_eq!(settings(&fixture, 2), [CORDONED, OTTLA_DECOMMISSION.name()]);
     }
 }

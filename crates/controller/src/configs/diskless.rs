@@ -3,10 +3,9 @@
 
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::Values;
-use ottla_metadata::config::tiering::{
-    DISKLESS_ENABLE, SEGMENTS_TOPIC, SNAPSHOT_ENABLE, STORE_URL, SYSTEM_ENABLE, is_diskless,
-    snapshot_override,
-};
+use ottla_metadata::config::broker::{OTTLA_REMOTE_STORAGE_URL, REMOTE_LOG_STORAGE_SYSTEM_ENABLE};
+use ottla_metadata::config::tiering::{SEGMENTS_TOPIC, is_diskless, snapshot_override};
+use ottla_metadata::config::topic::{OTTLA_DISKLESS_ENABLE, OTTLA_REMOTE_SNAPSHOT_ENABLE};
 use ottla_metadata::{LeaderRecovery, PartitionImage};
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 
@@ -38,11 +37,11 @@ impl Controller {
     fn check_enable_diskless(&self, topic: &str) -> Result<(), String> {
         if INTERNAL_TOPICS.contains(&topic) {
             return Err(format!(
-                "{DISKLESS_ENABLE} cannot be set on {topic}: writes to internal topics are \
+                "{OTTLA_DISKLESS_ENABLE} cannot be set on {topic}: writes to internal topics are \
                  acknowledged by their replicas. Give the topic more replicas instead."
             ));
         }
-        self.check_store(DISKLESS_ENABLE)
+        self.check_store(OTTLA_DISKLESS_ENABLE.name())
     }
 
     /// Checks that diskless mode can be disabled. The leaders' disks become authoritative, so each
@@ -55,9 +54,9 @@ impl Controller {
         {
             None => Ok(()),
             Some((index, state)) => Err(format!(
-                "{DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} {state}, \
-                 so some of its records may exist only in object storage. Try again when all \
-                 partitions are online."
+                "{OTTLA_DISKLESS_ENABLE} cannot be switched off: partition {topic}-{index} \
+                 {state}, so some of its records may exist only in object storage. Try again when \
+                 all partitions are online."
             )),
         }
     }
@@ -65,31 +64,34 @@ impl Controller {
     fn check_snapshots(&self, topic: &str, before: &Values, after: &Values) -> Result<(), String> {
         match snapshot_override(after) {
             Some(false) if is_diskless(after) => Err(format!(
-                "{SNAPSHOT_ENABLE}=false cannot be combined with {DISKLESS_ENABLE}=true: a \
-                 diskless topic keeps its records in snapshots. Delete one of the two settings."
+                "{OTTLA_REMOTE_SNAPSHOT_ENABLE}=false cannot be combined with \
+                 {OTTLA_DISKLESS_ENABLE}=true: a diskless topic keeps its records in snapshots. \
+                 Delete one of the two settings."
             )),
             Some(true) if snapshot_override(before) == Some(true) => Ok(()),
             Some(true) if topic == SEGMENTS_TOPIC => Err(format!(
-                "{SNAPSHOT_ENABLE} cannot be set on {topic}: the snapshots of tiered topics \
-                 list their remote segments. Leave the setting unset."
+                "{OTTLA_REMOTE_SNAPSHOT_ENABLE} cannot be set on {topic}: the snapshots of \
+                 tiered topics list their remote segments. Leave the setting unset."
             )),
-            Some(true) => self.check_store(SNAPSHOT_ENABLE),
+            Some(true) => self.check_store(OTTLA_REMOTE_SNAPSHOT_ENABLE.name()),
             Some(false) | None => Ok(()),
         }
     }
 
     fn check_store(&self, key: &str) -> Result<(), String> {
-        if !self.settings.server.flag(SYSTEM_ENABLE) || !self.has_store_url() {
+        if !self.settings.server.flag(REMOTE_LOG_STORAGE_SYSTEM_ENABLE) || !self.has_store_url() {
             return Err(format!(
-                "{key}=true needs an object store. Set {SYSTEM_ENABLE}=true and {STORE_URL} on every node, \
-                 controllers included, as s3://BUCKET/PREFIX or file:///FOLDER."
+                "{key}=true needs an object store. Set {REMOTE_LOG_STORAGE_SYSTEM_ENABLE}=true \
+                 and {OTTLA_REMOTE_STORAGE_URL} on every node, controllers included, as \
+                 s3://BUCKET/PREFIX or file:///FOLDER."
             ));
         }
         match self.image.brokers.values().find(|broker| !broker.supports_diskless()) {
             None => Ok(()),
             Some(broker) => Err(format!(
                 "{key} cannot be set: broker {} would ignore it. Every registered broker must \
-                 run a release of Ottla that supports this setting, with {SYSTEM_ENABLE}=true.",
+                 run a release of Ottla that supports this setting, with \
+                 {REMOTE_LOG_STORAGE_SYSTEM_ENABLE}=true.",
                 broker.id
             )),
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ottla_java::duration::parse_duration;
 use ottla_metadata::config::group::{self, GroupKey};
-use ottla_metadata::config::{ServerConfig, Values, list_items};
+use ottla_metadata::config::{ServerConfig, Values, broker, list_items};
 
 /// The broker setting that defines a bound, and its default.
 type Bound = Option<(&'static str, i64)>;
@@ -17,69 +17,77 @@ const fn bound(name: &'static str, default: i64) -> Bound {
 /// matches Kafka's.
 const BOUNDS: [(&str, Bound, Bound); 15] = [
     (
-        "consumer.heartbeat.interval.ms",
-        bound("group.consumer.min.heartbeat.interval.ms", 5_000),
-        bound("group.consumer.max.heartbeat.interval.ms", 15_000),
+        group::CONSUMER_HEARTBEAT_INTERVAL_MS.name(),
+        bound(broker::GROUP_CONSUMER_MIN_HEARTBEAT_INTERVAL_MS.name(), 5_000),
+        bound(broker::GROUP_CONSUMER_MAX_HEARTBEAT_INTERVAL_MS.name(), 15_000),
     ),
     (
-        "consumer.session.timeout.ms",
-        bound("group.consumer.min.session.timeout.ms", 45_000),
-        bound("group.consumer.max.session.timeout.ms", 60_000),
+        group::CONSUMER_SESSION_TIMEOUT_MS.name(),
+        bound(broker::GROUP_CONSUMER_MIN_SESSION_TIMEOUT_MS.name(), 45_000),
+        bound(broker::GROUP_CONSUMER_MAX_SESSION_TIMEOUT_MS.name(), 60_000),
     ),
     (
-        "consumer.assignment.interval.ms",
-        bound("group.consumer.min.assignment.interval.ms", 0),
-        bound("group.consumer.max.assignment.interval.ms", 15_000),
+        group::CONSUMER_ASSIGNMENT_INTERVAL_MS.name(),
+        bound(broker::GROUP_CONSUMER_MIN_ASSIGNMENT_INTERVAL_MS.name(), 0),
+        bound(broker::GROUP_CONSUMER_MAX_ASSIGNMENT_INTERVAL_MS.name(), 15_000),
     ),
     (
-        "share.session.timeout.ms",
-        bound("group.share.min.session.timeout.ms", 45_000),
-        bound("group.share.max.session.timeout.ms", 60_000),
+        group::SHARE_SESSION_TIMEOUT_MS.name(),
+        bound(broker::GROUP_SHARE_MIN_SESSION_TIMEOUT_MS.name(), 45_000),
+        bound(broker::GROUP_SHARE_MAX_SESSION_TIMEOUT_MS.name(), 60_000),
     ),
     (
-        "share.heartbeat.interval.ms",
-        bound("group.share.min.heartbeat.interval.ms", 5_000),
-        bound("group.share.max.heartbeat.interval.ms", 15_000),
+        group::SHARE_HEARTBEAT_INTERVAL_MS.name(),
+        bound(broker::GROUP_SHARE_MIN_HEARTBEAT_INTERVAL_MS.name(), 5_000),
+        bound(broker::GROUP_SHARE_MAX_HEARTBEAT_INTERVAL_MS.name(), 15_000),
     ),
     (
-        "share.record.lock.duration.ms",
-        bound("group.share.min.record.lock.duration.ms", 15_000),
-        bound("group.share.max.record.lock.duration.ms", 60_000),
+        group::SHARE_RECORD_LOCK_DURATION_MS.name(),
+        bound(broker::GROUP_SHARE_MIN_RECORD_LOCK_DURATION_MS.name(), 15_000),
+        bound(broker::GROUP_SHARE_MAX_RECORD_LOCK_DURATION_MS.name(), 60_000),
     ),
     (
-        "share.delivery.count.limit",
-        bound("group.share.min.delivery.count.limit", 2),
-        bound("group.share.max.delivery.count.limit", 10),
+        group::SHARE_DELIVERY_COUNT_LIMIT.name(),
+        bound(broker::GROUP_SHARE_MIN_DELIVERY_COUNT_LIMIT.name(), 2),
+        bound(broker::GROUP_SHARE_MAX_DELIVERY_COUNT_LIMIT.name(), 10),
     ),
     (
-        "share.partition.max.record.locks",
-        bound("group.share.min.partition.max.record.locks", 100),
-        bound("group.share.max.partition.max.record.locks", 4_000),
+        group::SHARE_PARTITION_MAX_RECORD_LOCKS.name(),
+        bound(broker::GROUP_SHARE_MIN_PARTITION_MAX_RECORD_LOCKS.name(), 100),
+        bound(broker::GROUP_SHARE_MAX_PARTITION_MAX_RECORD_LOCKS.name(), 4_000),
     ),
     (
-        "share.assignment.interval.ms",
-        bound("group.share.min.assignment.interval.ms", 0),
-        bound("group.share.max.assignment.interval.ms", 15_000),
+        group::SHARE_ASSIGNMENT_INTERVAL_MS.name(),
+        bound(broker::GROUP_SHARE_MIN_ASSIGNMENT_INTERVAL_MS.name(), 0),
+        bound(broker::GROUP_SHARE_MAX_ASSIGNMENT_INTERVAL_MS.name(), 15_000),
     ),
     (
-        "streams.session.timeout.ms",
-        bound("group.streams.min.session.timeout.ms", 45_000),
-        bound("group.streams.max.session.timeout.ms", 60_000),
+        group::STREAMS_SESSION_TIMEOUT_MS.name(),
+        bound(broker::GROUP_STREAMS_MIN_SESSION_TIMEOUT_MS.name(), 45_000),
+        bound(broker::GROUP_STREAMS_MAX_SESSION_TIMEOUT_MS.name(), 60_000),
     ),
     (
-        "streams.heartbeat.interval.ms",
-        bound("group.streams.min.heartbeat.interval.ms", 5_000),
-        bound("group.streams.max.heartbeat.interval.ms", 15_000),
+        group::STREAMS_HEARTBEAT_INTERVAL_MS.name(),
+        bound(broker::GROUP_STREAMS_MIN_HEARTBEAT_INTERVAL_MS.name(), 5_000),
+        bound(broker::GROUP_STREAMS_MAX_HEARTBEAT_INTERVAL_MS.name(), 15_000),
     ),
     (
-        "streams.assignment.interval.ms",
-        bound("group.streams.min.assignment.interval.ms", 0),
-        bound("group.streams.max.assignment.interval.ms", 15_000),
+        group::STREAMS_ASSIGNMENT_INTERVAL_MS.name(),
+        bound(broker::GROUP_STREAMS_MIN_ASSIGNMENT_INTERVAL_MS.name(), 0),
+        bound(broker::GROUP_STREAMS_MAX_ASSIGNMENT_INTERVAL_MS.name(), 15_000),
     ),
-    ("streams.num.standby.replicas", None, bound("group.streams.max.standby.replicas", 2)),
-    ("streams.num.warmup.replicas", None, bound("group.streams.max.warmup.replicas", 20)),
     (
-        "streams.task.offset.interval.ms",
+        group::STREAMS_NUM_STANDBY_REPLICAS.name(),
+        None,
+        bound(broker::GROUP_STREAMS_MAX_STANDBY_REPLICAS.name(), 2),
+    ),
+    (
+        group::STREAMS_NUM_WARMUP_REPLICAS.name(),
+        None,
+        bound("group.streams.max.warmup.replicas", 20),
+    ),
+    (
+        group::STREAMS_TASK_OFFSET_INTERVAL_MS.name(),
         bound("group.streams.min.task.offset.interval.ms", 15_000),
         None,
     ),
@@ -87,9 +95,9 @@ const BOUNDS: [(&str, Bound, Bound); 15] = [
 
 /// Session timeouts that must exceed their heartbeat intervals.
 const PAIRS: [(&str, &str); 3] = [
-    ("consumer.session.timeout.ms", "consumer.heartbeat.interval.ms"),
-    ("share.session.timeout.ms", "share.heartbeat.interval.ms"),
-    ("streams.session.timeout.ms", "streams.heartbeat.interval.ms"),
+    (group::CONSUMER_SESSION_TIMEOUT_MS.name(), group::CONSUMER_HEARTBEAT_INTERVAL_MS.name()),
+    (group::SHARE_SESSION_TIMEOUT_MS.name(), group::SHARE_HEARTBEAT_INTERVAL_MS.name()),
+    (group::STREAMS_SESSION_TIMEOUT_MS.name(), group::STREAMS_HEARTBEAT_INTERVAL_MS.name()),
 ];
 
 /// Rejects an invalid group configuration.

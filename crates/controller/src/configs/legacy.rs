@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_metadata::ResourceType;
-use ottla_metadata::config::tiering::STORE_ID;
+use ottla_metadata::config::broker::OTTLA_REMOTE_STORAGE_ID;
 use ottla_wire::messages::alter_configs_request::AlterConfigsResource;
 use ottla_wire::messages::alter_configs_response::AlterConfigsResourceResponse;
 use ottla_wire::messages::{AlterConfigsRequest, AlterConfigsResponse, MetadataRecord};
@@ -46,7 +46,9 @@ impl Controller {
         // does not include it.
         let dropped = current
             .keys()
-            .filter(|name| !by_name.contains_key(name.as_str()) && *name != STORE_ID)
+            .filter(|name| {
+                !by_name.contains_key(name.as_str()) && *name != OTTLA_REMOTE_STORAGE_ID.name()
+            })
             .map(|name| (name.clone(), None));
         self.config_records(&resource, set.chain(dropped).collect())
     }

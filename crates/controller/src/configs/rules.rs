@@ -1,7 +1,7 @@
 //! Validates a resource's complete configuration, with Kafka's error messages.
 
 use ottla_metadata::config::{
-    Kind, Layers, ServerConfig, Values, broker, cordoned, list_items, topic,
+    Kind, Layers, ServerConfig, TopicSetting, Values, broker, cordoned, list_items, topic,
 };
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
@@ -65,9 +65,10 @@ pub(crate) fn default_of(kind: ResourceType, name: &str) -> Option<&'static str>
 
 /// Checks that `cordoned.log.dirs` lists only directories from `log.dirs`.
 pub(super) fn check_cordoned(server: &ServerConfig, values: &Values) -> Result<(), ApiError> {
-    let cordoned = values.get("cordoned.log.dirs").map(String::as_str).unwrap_or_default();
+    let cordoned =
+        values.get(broker::CORDONED_LOG_DIRS.name()).map(String::as_str).unwrap_or_default();
     let cordoned: Vec<String> = list_items(cordoned).map(str::to_owned).collect();
-    match cordoned::validation_error(&cordoned, &server.list("log.dirs")) {
+    match cordoned::validation_error(&cordoned, &server.list(broker::LOG_DIRS)) {
         None => Ok(()),
         Some(why) => Err(ApiError::invalid_request(format!("requirement failed: {why}"))),
     }
@@ -89,13 +90,12 @@ fn validate_topic(values: &Values) -> Result<(), String> {
 
 /// Checks constraints between individually valid settings.
 fn validate_topic_as_a_whole(values: &Values) -> Result<(), String> {
-    let text = |name: &str| -> Option<&str> {
-        let own = values.get(name).map(String::as_str);
-        own.or_else(|| topic::find(name).and_then(|entry| entry.key.default))
+    let number = |setting: TopicSetting<i64>| {
+        let own = values.get(setting.name()).map(String::as_str);
+        own.or(setting.key().default)?.trim().parse::<i64>().ok()
     };
-    let number = |name: &str| text(name).and_then(|value| value.trim().parse::<i64>().ok());
     if let (Some(min), Some(max)) =
-        (number("min.compaction.lag.ms"), number("max.compaction.lag.ms"))
+        (number(topic::MIN_COMPACTION_LAG_MS), number(topic::MAX_COMPACTION_LAG_MS))
         && min > max
     {
         return Err(format!(

@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::broker::membership::AUTO_FORMAT;
+use ottla_metadata::config::broker::OTTLA_AUTO_FORMAT;
 use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::{LeaderRecovery, MetadataVersion, NO_LEADER, PartitionImage, directory};
 use ottla_wire::messages::PartitionChangeRecord;
@@ -323,7 +323,7 @@ impl PartitionChange<'_> {
     /// diskless partition are in the bucket either way.
     fn are_all_lost(&self) -> bool {
         self.replicas.iter().all(|id| self.is_lost(*id))
-            && (!self.file.flag(AUTO_FORMAT) || (self.is_diskless)())
+            && (!self.file.flag(OTTLA_AUTO_FORMAT) || (self.is_diskless)())
     }
 
     /// If all replicas are lost, returns the first that may lead. No data is left to preserve, so

@@ -2,8 +2,11 @@
 //! elections.
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::resolve;
+use ottla_metadata::config::broker::{
+    LEADER_IMBALANCE_CHECK_INTERVAL_SECONDS, UNCLEAN_LEADER_ELECTION_INTERVAL_MS,
+};
 use ottla_metadata::config::topic;
+use ottla_metadata::config::{TopicSetting, resolve};
 use ottla_metadata::version::ELR_VERSION;
 use ottla_metadata::{NO_LEADER, PartitionImage, TopicImage};
 use ottla_state_machine::{Decision, Millis};
@@ -144,20 +147,20 @@ impl Controller {
 
     /// Returns a topic's `min.insync.replicas`, capped at its replication factor.
     pub(crate) fn effective_min_isr(&self, topic: &TopicImage) -> usize {
-        let requested = self.topic_value("min.insync.replicas", &topic.name).parse().unwrap_or(1);
+        let requested =
+            self.topic_value(topic::MIN_INSYNC_REPLICAS, &topic.name).parse().unwrap_or(1);
         let replicas = topic.partition(0).map_or(1, |partition| partition.replicas.len());
         replicas.min(requested)
     }
 
     /// Returns a topic's `unclean.leader.election.enable`.
     pub(crate) fn unclean_election_enabled(&self, topic: &str) -> bool {
-        self.topic_value("unclean.leader.election.enable", topic).eq_ignore_ascii_case("true")
+        self.topic_value(topic::UNCLEAN_LEADER_ELECTION_ENABLE, topic).eq_ignore_ascii_case("true")
     }
 
-    fn topic_value(&self, key: &'static str, topic: &str) -> String {
-        let entry = topic::find(key).expect("the requested keys are in the table");
+    fn topic_value<T>(&self, setting: TopicSetting<T>, topic: &str) -> String {
         let own = self.image.configs.topic(topic).map(AsRef::as_ref);
-        resolve::topic_value(entry, own, self.layers())
+        resolve::topic_value(setting.entry(), own, self.layers())
     }
 
     /// Runs preferred leader elections every `leader.imbalance.check.interval.seconds`.
@@ -264,10 +267,10 @@ impl Controller {
     }
 
     pub(crate) fn balance_interval_ms(&self) -> Millis {
-        self.settings.server.long("leader.imbalance.check.interval.seconds").saturating_mul(1_000)
+        self.settings.server.long(LEADER_IMBALANCE_CHECK_INTERVAL_SECONDS).saturating_mul(1_000)
     }
 
     pub(crate) fn unclean_election_interval_ms(&self) -> Millis {
-        self.settings.server.long("unclean.leader.election.interval.ms")
+        self.settings.server.long(UNCLEAN_LEADER_ELECTION_INTERVAL_MS)
     }
 }

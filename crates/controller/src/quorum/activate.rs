@@ -4,6 +4,7 @@
 //! bootstrap records to an empty log in a single transaction, and gives every unfenced broker a
 //! fresh session.
 
+use ottla_metadata::config::broker;
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 use ottla_metadata::{MetadataVersion, ResourceType};
 use ottla_state_machine::{Decision, Millis, Token};
@@ -35,7 +36,7 @@ impl Controller {
                 SessionUpdate::Assumed { broker: broker.id, epoch: broker.epoch, at: now };
             decision.touches.push(SoftStateUpdate::Session(assumed));
         }
-        if self.settings.server.flag("auto.leader.rebalance.enable") {
+        if self.settings.server.flag(broker::AUTO_LEADER_REBALANCE_ENABLE) {
             decision.touches.push(SoftStateUpdate::BalanceDue(ScanDue::first(
                 now + self.balance_interval_ms(),
             )));
@@ -69,12 +70,12 @@ impl Controller {
     /// Suspends no-op records for a session timeout. They would use up the space that a node with a
     /// full volume has set aside.
     pub(crate) fn postpone_no_op(&self, now: MonotonicMillis) -> Option<SoftStateUpdate> {
-        let pause_ms = self.settings.server.long("broker.session.timeout.ms");
+        let pause_ms = self.settings.server.long(broker::BROKER_SESSION_TIMEOUT_MS);
         self.no_op_due.map(|due| SoftStateUpdate::NoOpDue(due.max(now + pause_ms)))
     }
 
     fn no_op_interval_ms(&self) -> Option<Millis> {
-        let interval = self.settings.server.long("metadata.max.idle.interval.ms");
+        let interval = self.settings.server.long(broker::METADATA_MAX_IDLE_INTERVAL_MS);
         (interval > 0).then_some(interval)
     }
 
@@ -116,7 +117,7 @@ impl Controller {
                 resource_type: ResourceType::Broker.code(),
                 resource_name: String::new(),
                 name: "min.insync.replicas".to_owned(),
-                value: self.settings.server.text("min.insync.replicas").map(str::to_owned),
+                value: self.settings.server.text(broker::MIN_INSYNC_REPLICAS).map(str::to_owned),
                 ..Default::default()
             }));
         }

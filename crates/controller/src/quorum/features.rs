@@ -6,6 +6,7 @@
 use std::cmp::Ordering;
 
 use ottla_metadata::config::Values;
+use ottla_metadata::config::broker::MIN_INSYNC_REPLICAS;
 use ottla_metadata::version::{ELR_VERSION, KRAFT_VERSION, METADATA_VERSION, SUPPORTED_FEATURES};
 use ottla_metadata::{ConfigResource, MetadataVersion, ResourceType};
 use ottla_wire::ErrorCode;
@@ -174,13 +175,12 @@ impl Controller {
     /// Replaces per-broker `min.insync.replicas` with a cluster-wide value, as eligible leader
     /// replicas require.
     fn min_isr_records(&self) -> Vec<MetadataRecord> {
-        const KEY: &str = "min.insync.replicas";
-        let has = |values: &Values| values.contains_key(KEY);
+        let has = |values: &Values| values.contains_key(MIN_INSYNC_REPLICAS.name());
         let record = |resource_name: String, value: Option<String>| {
             MetadataRecord::Config(ConfigRecord {
                 resource_type: ResourceType::Broker.code(),
                 resource_name,
-                name: KEY.to_owned(),
+                name: MIN_INSYNC_REPLICAS.name().to_owned(),
                 value,
                 ..Default::default()
             })
@@ -188,7 +188,10 @@ impl Controller {
         let mut records = Vec::new();
         let cluster = self.image.configs.get(&ConfigResource::all_brokers());
         if !cluster.is_some_and(|values| has(values)) {
-            records.push(record(String::new(), self.settings.server.text(KEY).map(str::to_owned)));
+            records.push(record(
+                String::new(),
+                self.settings.server.text(MIN_INSYNC_REPLICAS).map(str::to_owned),
+            ));
         }
         let brokers = self.image.configs.iter().filter(|(resource, values)| {
             resource.kind == ResourceType::Broker && !resource.name.is_empty() && has(values)

@@ -5,6 +5,7 @@
 //! response includes the topic's configuration since version 5 and its ID since version 7.
 
 use ottla_ids::NodeId;
+use ottla_metadata::config::broker::{DEFAULT_REPLICATION_FACTOR, NUM_PARTITIONS};
 use ottla_metadata::config::topic;
 use ottla_metadata::config::{Values, resolve, tiering};
 use ottla_metadata::{ConfigResource, PartitionImage};
@@ -85,7 +86,7 @@ impl Controller {
     fn requested_partitions(&self, topic: &CreatableTopic) -> usize {
         match topic.num_partitions {
             _ if !topic.assignments.is_empty() => topic.assignments.len(),
-            -1 => self.settings.server.long("num.partitions") as usize,
+            -1 => self.settings.server.long(NUM_PARTITIONS) as usize,
             count => count.max(0) as usize,
         }
     }
@@ -220,7 +221,7 @@ impl Controller {
         let factor = match topic.replication_factor {
             // Object storage provides the redundancy.
             -1 if tiering::is_diskless(configs) => 1,
-            -1 => i16::try_from(server.long("default.replication.factor")).unwrap_or(i16::MAX),
+            -1 => i16::try_from(server.long(DEFAULT_REPLICATION_FACTOR)).unwrap_or(i16::MAX),
             provided => provided,
         };
         let reject = |reason: &str| {

@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use ottla_metadata::config::broker::DELETE_TOPIC_ENABLE;
 use ottla_wire::messages::delete_topics_response::DeletableTopicResult;
 use ottla_wire::messages::{
     DeleteTopicsRequest, DeleteTopicsResponse, MetadataRecord, RemoveTopicRecord,
@@ -47,7 +48,7 @@ impl Controller {
         version: i16,
         mut mutations: Mutations,
     ) -> ControllerResult {
-        if !self.settings.server.flag("delete.topic.enable") {
+        if !self.settings.server.flag(DELETE_TOPIC_ENABLE) {
             return ControllerResult::build_result(deletion_disabled(&request, version));
         }
         let mut responses = Vec::new();

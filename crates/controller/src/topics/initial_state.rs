@@ -38,7 +38,7 @@ impl Controller {
         partitions: &[PartitionImage],
         overrides: &Values,
     ) -> Vec<MetadataRecord> {
-        let entry = topic::find("min.insync.replicas").expect("the key is in the table");
+        let entry = topic::MIN_INSYNC_REPLICAS.entry();
         let min_isr: usize =
             resolve::topic_value(entry, Some(overrides), self.layers()).parse().unwrap_or(1);
         let supports_diskless =

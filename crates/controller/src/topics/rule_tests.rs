@@ -3,8 +3,9 @@
 
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::broker::topic_rules::{
-    NAME_PATTERN, PARTITIONS_MAX, PROTECTED, REPLICATION_FACTOR_MIN,
+use ottla_metadata::config::broker::{
+    OTTLA_TOPIC_NAME_PATTERN, OTTLA_TOPIC_PARTITIONS_MAX, OTTLA_TOPIC_PROTECTED,
+    OTTLA_TOPIC_REPLICATION_FACTOR_MIN,
 };
 use ottla_metadata::config::properties::parse;
 use ottla_metadata::{ConfigResource, ResourceType};
@@ -47,7 +48,12 @@ fn outcome(records: &[MetadataRecord], code: i16, message: Option<&str>) -> Outc
     assert_eq!(code, ErrorCode::PolicyViolation.code(), "{message:?}");
     assert!(records.is_empty(), "{records:?}");
     let message = message.expect("a message");
-    let settings = [NAME_PATTERN, PARTITIONS_MAX, PROTECTED, REPLICATION_FACTOR_MIN];
+    let settings = [
+        OTTLA_TOPIC_NAME_PATTERN.name(),
+        OTTLA_TOPIC_PARTITIONS_MAX.name(),
+        OTTLA_TOPIC_PROTECTED.name(),
+        OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(),
+    ];
     Err(settings.into_iter().find(|name| message.contains(name)).expect(message))
 }
 
@@ -121,18 +127,18 @@ fn set(
 #[test]
 fn new_topics_follow_the_rules_with_defaults_assignments_and_validation() {
     let mut fixture = fixture(&format!(
-        "{NAME_PATTERN}=t.*\n{PARTITIONS_MAX}=2\n{REPLICATION_FACTOR_MIN}=2\nnum.partitions=3"
+        "{OTTLA_TOPIC_NAME_PATTERN}=t.*\n{OTTLA_TOPIC_PARTITIONS_MAX}=2\n{OTTLA_TOPIC_REPLICATION_FACTOR_MIN}=2\nnum.partitions=3"
     ));
     let two: &[i32] = &[1, 2];
     for (new, expected) in [
-        (topic("other", 1, 2), Err(NAME_PATTERN)),
-        (topic("t", 3, 2), Err(PARTITIONS_MAX)),
-        (topic("t", i32::MAX, 2), Err(PARTITIONS_MAX)),
-        (topic("t", -1, 2), Err(PARTITIONS_MAX)),
-        (topic("t", 1, 1), Err(REPLICATION_FACTOR_MIN)),
-        (topic("t", 1, -1), Err(REPLICATION_FACTOR_MIN)),
-        (assigned("t", &[(0, two), (1, two), (2, two)]), Err(PARTITIONS_MAX)),
-        (assigned("t", &[(0, &[1])]), Err(REPLICATION_FACTOR_MIN)),
+        (topic("other", 1, 2), Err(OTTLA_TOPIC_NAME_PATTERN.name())),
+        (topic("t", 3, 2), Err(OTTLA_TOPIC_PARTITIONS_MAX.name())),
+        (topic("t", i32::MAX, 2), Err(OTTLA_TOPIC_PARTITIONS_MAX.name())),
+        (topic("t", -1, 2), Err(OTTLA_TOPIC_PARTITIONS_MAX.name())),
+        (topic("t", 1, 1), Err(OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name())),
+        (topic("t", 1, -1), Err(OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name())),
+        (assigned("t", &[(0, two), (1, two), (2, two)]), Err(OTTLA_TOPIC_PARTITIONS_MAX.name())),
+        (assigned("t", &[(0, &[1])]), Err(OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name())),
         (topic("t1", 2, 2), Ok(())),
         (assigned("t2", &[(0, two), (1, two)]), Ok(())),
         (topic("__consumer_offsets", 50, 1), Ok(())),
@@ -148,7 +154,7 @@ fn new_topics_follow_the_rules_with_defaults_assignments_and_validation() {
 fn existing_topic_is_reported_as_existing_and_a_violation_affects_only_its_topic() {
     let mut fixture = fixture("");
     fixture.topic("old", &[&[1]]);
-    assert_eq!(set(&mut fixture, "", NAME_PATTERN, Some("t.*")), None);
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_NAME_PATTERN.name(), Some("t.*")), None);
     let topics = ["old", "other", "t"].map(|name| topic(name, 1, 1)).to_vec();
     let (_, response) = super::tests::create(&mut fixture, topics);
     let codes: Vec<_> = response.topics.iter().map(|topic| topic.error_code).collect();
@@ -162,28 +168,31 @@ fn added_partitions_follow_the_limits_but_not_the_name_pattern() {
     fixture.topic("single", &[&[1]]);
     fixture.topic("double", &[&[1, 2]]);
     fixture.topic("__transaction_state", &[&[1]]);
-    for (name, value) in [(NAME_PATTERN, "t"), (PARTITIONS_MAX, "3"), (REPLICATION_FACTOR_MIN, "2")]
-    {
+    for (name, value) in [
+        (OTTLA_TOPIC_NAME_PATTERN.name(), "t"),
+        (OTTLA_TOPIC_PARTITIONS_MAX.name(), "3"),
+        (OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), "2"),
+    ] {
         assert_eq!(set(&mut fixture, "", name, Some(value)), None);
     }
     assert_eq!(expand(&mut fixture, "double", 3), Ok(()));
-    assert_eq!(expand(&mut fixture, "double", 4), Err(PARTITIONS_MAX));
-    assert_eq!(expand(&mut fixture, "double", i32::MAX), Err(PARTITIONS_MAX));
-    assert_eq!(expand(&mut fixture, "single", 2), Err(REPLICATION_FACTOR_MIN));
+    assert_eq!(expand(&mut fixture, "double", 4), Err(OTTLA_TOPIC_PARTITIONS_MAX.name()));
+    assert_eq!(expand(&mut fixture, "double", i32::MAX), Err(OTTLA_TOPIC_PARTITIONS_MAX.name()));
+    assert_eq!(expand(&mut fixture, "single", 2), Err(OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name()));
     assert_eq!(expand(&mut fixture, "__transaction_state", 4), Ok(()));
 }
 
 #[test]
 fn protected_topics_cannot_be_deleted_by_name_or_id() {
-    let mut fixture = fixture(&format!("{PROTECTED}=a,prod.*"));
+    let mut fixture = fixture(&format!("{OTTLA_TOPIC_PROTECTED}=a,prod.*"));
     let topic_id = fixture.topic("prod1", &[&[1]]);
     fixture.topic("preprod1", &[&[1]]);
     let named = |name: &str| DeleteTopicState { name: Some(name.to_owned()), ..Default::default() };
     let by_id = DeleteTopicState { name: None, topic_id, ..Default::default() };
-    assert_eq!(delete(&mut fixture, named("prod1")), Err(PROTECTED));
-    assert_eq!(delete(&mut fixture, by_id.clone()), Err(PROTECTED));
+    assert_eq!(delete(&mut fixture, named("prod1")), Err(OTTLA_TOPIC_PROTECTED.name()));
+    assert_eq!(delete(&mut fixture, by_id.clone()), Err(OTTLA_TOPIC_PROTECTED.name()));
     assert_eq!(delete(&mut fixture, named("preprod1")), Ok(()));
-    assert_eq!(set(&mut fixture, "", PROTECTED, Some("")), None);
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_PROTECTED.name(), Some("")), None);
     assert_eq!(delete(&mut fixture, by_id), Ok(()));
 }
 
@@ -194,51 +203,63 @@ fn reassignments_cannot_lower_the_replication_factor_below_the_minimum() {
         fixture.topic(name, &[&[1, 2, 3]]);
     }
     fixture.topic("single", &[&[1]]);
-    assert_eq!(set(&mut fixture, "", REPLICATION_FACTOR_MIN, Some("3")), None);
-    assert_eq!(reassign(&mut fixture, "triple", Some(&[1, 2])), Err(REPLICATION_FACTOR_MIN));
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), Some("3")), None);
+    assert_eq!(
+        reassign(&mut fixture, "triple", Some(&[1, 2])),
+        Err(OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name())
+    );
     assert_eq!(reassign(&mut fixture, "__consumer_offsets", Some(&[1])), Ok(()));
     // A topic that predates the rule can move and grow, and its moves can be canceled.
     for target in [Some(&[2][..]), None, Some(&[1, 2])] {
         assert_eq!(reassign(&mut fixture, "single", target), Ok(()), "{target:?}");
     }
-    assert_eq!(set(&mut fixture, "", REPLICATION_FACTOR_MIN, Some("2")), None);
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), Some("2")), None);
     assert_eq!(reassign(&mut fixture, "triple", Some(&[1, 2])), Ok(()));
 }
 
 #[test]
 fn dynamic_rules_are_validated_and_override_the_file_until_they_are_deleted() {
-    let mut fixture = fixture(&format!("{PARTITIONS_MAX}=1"));
+    let mut fixture = fixture(&format!("{OTTLA_TOPIC_PARTITIONS_MAX}=1"));
     for (broker, name, value, reason) in [
-        ("", NAME_PATTERN, "(", "not a valid regular expression"),
-        ("", PROTECTED, "a,[", "not a valid regular expression"),
-        ("", PARTITIONS_MAX, "0", "at least 1"),
-        ("", REPLICATION_FACTOR_MIN, "x", "Not a number"),
-        ("1", PARTITIONS_MAX, "2", "--entity-default"),
+        ("", OTTLA_TOPIC_NAME_PATTERN.name(), "(", "not a valid regular expression"),
+        ("", OTTLA_TOPIC_PROTECTED.name(), "a,[", "not a valid regular expression"),
+        ("", OTTLA_TOPIC_PARTITIONS_MAX.name(), "0", "at least 1"),
+        ("", OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), "x", "Not a number"),
+        ("1", OTTLA_TOPIC_PARTITIONS_MAX.name(), "2", "--entity-default"),
     ] {
         let message = set(&mut fixture, broker, name, Some(value)).expect("an error");
         assert!(message.contains(name) && message.contains(reason), "{message}");
     }
-    assert_eq!(set(&mut fixture, "", PARTITIONS_MAX, Some("2")), None);
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_PARTITIONS_MAX.name(), Some("2")), None);
     assert_eq!(create(&mut fixture, topic("t", 2, 1), true), Ok(()));
-    assert_eq!(set(&mut fixture, "", PARTITIONS_MAX, None), None);
-    assert_eq!(create(&mut fixture, topic("t", 2, 1), true), Err(PARTITIONS_MAX));
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_PARTITIONS_MAX.name(), None), None);
+    assert_eq!(
+        create(&mut fixture, topic("t", 2, 1), true),
+        Err(OTTLA_TOPIC_PARTITIONS_MAX.name())
+    );
 }
 
 #[test]
 fn rules_are_restored_from_a_snapshot_and_after_an_aborted_transaction() {
     let mut fixture = fixture("");
-    assert_eq!(set(&mut fixture, "", NAME_PATTERN, Some("t.*")), None);
+    assert_eq!(set(&mut fixture, "", OTTLA_TOPIC_NAME_PATTERN.name(), Some("t.*")), None);
     let Controller { settings, image, .. } = &fixture.controller;
     fixture.controller = Controller::from_image(settings.clone(), image.clone());
-    assert_eq!(create(&mut fixture, topic("other", 1, 1), true), Err(NAME_PATTERN));
+    assert_eq!(
+        create(&mut fixture, topic("other", 1, 1), true),
+        Err(OTTLA_TOPIC_NAME_PATTERN.name())
+    );
 
     for record in [
         MetadataRecord::BeginTransaction(Default::default()),
-        config_record(&ConfigResource::all_brokers(), NAME_PATTERN, None),
+        config_record(&ConfigResource::all_brokers(), OTTLA_TOPIC_NAME_PATTERN.name(), None),
         MetadataRecord::AbortTransaction(Default::default()),
     ] {
         fixture.controller.apply(fixture.offset, &record);
         fixture.offset += 1;
     }
-    assert_eq!(create(&mut fixture, topic("other", 1, 1), true), Err(NAME_PATTERN));
+    assert_eq!(
+        create(&mut fixture, topic("other", 1, 1), true),
+        Err(OTTLA_TOPIC_NAME_PATTERN.name())
+    );
 }

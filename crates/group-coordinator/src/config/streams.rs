@@ -1,6 +1,6 @@
 //! Broker settings for streams groups.
 
-use ottla_metadata::config::{BrokerValues, list_items};
+use ottla_metadata::config::{BrokerValues, broker, list_items};
 
 /// Streams group settings (KIP-1071).
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,14 +44,16 @@ impl Default for StreamsConfig {
 
 impl StreamsConfig {
     pub(super) fn from_config(values: &BrokerValues) -> Self {
-        let tags = values.text("group.streams.rack.aware.assignment.tags").unwrap_or_default();
+        let tags =
+            values.text(broker::GROUP_STREAMS_RACK_AWARE_ASSIGNMENT_TAGS).unwrap_or_default();
         Self {
-            session_timeout_ms: values.int("group.streams.session.timeout.ms"),
-            heartbeat_interval_ms: values.int("group.streams.heartbeat.interval.ms"),
-            max_size: values.int("group.streams.max.size"),
-            initial_rebalance_delay_ms: values.int("group.streams.initial.rebalance.delay.ms"),
-            assignment_interval_ms: values.int("group.streams.assignment.interval.ms"),
-            standby_replicas: values.int("group.streams.num.standby.replicas"),
+            session_timeout_ms: values.int(broker::GROUP_STREAMS_SESSION_TIMEOUT_MS),
+            heartbeat_interval_ms: values.int(broker::GROUP_STREAMS_HEARTBEAT_INTERVAL_MS),
+            max_size: values.int(broker::GROUP_STREAMS_MAX_SIZE),
+            initial_rebalance_delay_ms: values
+                .int(broker::GROUP_STREAMS_INITIAL_REBALANCE_DELAY_MS),
+            assignment_interval_ms: values.int(broker::GROUP_STREAMS_ASSIGNMENT_INTERVAL_MS),
+            standby_replicas: values.int(broker::GROUP_STREAMS_NUM_STANDBY_REPLICAS),
             rack_tags: list_items(&tags).map(str::to_owned).collect(),
             ..Self::default()
         }

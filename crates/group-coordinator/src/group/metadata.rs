@@ -4,9 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
+use ottla_metadata::config::{BrokerSetting, GroupSetting};
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
+
+use crate::modern::Protocol;
 
 /// The internal topic that stores groups and their offsets.
 const OFFSETS_TOPIC: &str = "__consumer_offsets";
@@ -98,40 +101,47 @@ impl Metadata {
     }
 
     /// Returns a group's override for a setting.
-    pub(crate) fn group_value(&self, group_id: &str, key: &str) -> Option<&str> {
+    pub(crate) fn group_value<T>(&self, group_id: &str, setting: GroupSetting<T>) -> Option<&str> {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
-        self.image.configs.get(&resource)?.get(key).map(String::as_str)
+        self.image.configs.get(&resource)?.get(setting.name()).map(String::as_str)
     }
 
     /// Returns the dynamic value of a broker setting, or `default`.
-    pub(crate) fn broker_number(&self, broker_id: NodeId, key: &str, default: i32) -> i32 {
+    pub(crate) fn broker_number(
+        &self,
+        broker_id: NodeId,
+        setting: BrokerSetting<i64>,
+        default: i32,
+    ) -> i32 {
         let resources = [ConfigResource::broker(broker_id), ConfigResource::all_brokers()];
-        let mut values =
-            resources.iter().filter_map(|resource| self.image.configs.get(resource)?.get(key));
+        let mut values = resources
+            .iter()
+            .filter_map(|resource| self.image.configs.get(resource)?.get(setting.name()));
         values.next().and_then(|value| value.trim().parse().ok()).unwrap_or(default)
     }
 
     /// Resolves settings in order of precedence: group override, per-broker value, cluster-wide
     /// value, then `defaults`.
-    pub(crate) fn settings(
+    pub(crate) fn settings<P: Protocol>(
         &self,
-        protocol: &str,
         group_id: &str,
         broker_id: NodeId,
         defaults: GroupSettings,
     ) -> GroupSettings {
-        let number = |key: &str, default: i32| {
-            let value = self.group_value(group_id, &format!("{protocol}.{key}"));
+        let number = |setting, default: i32| {
+            let value = self.group_value(group_id, setting);
             value.and_then(|value| value.trim().parse().ok()).unwrap_or(default)
         };
         // This is the only one of these broker settings that is dynamic.
-        let key = format!("group.{protocol}.assignment.interval.ms");
-        let assignment_interval_ms =
-            self.broker_number(broker_id, &key, defaults.assignment_interval_ms);
+        let assignment_interval_ms = self.broker_number(
+            broker_id,
+            P::BROKER_ASSIGNMENT_INTERVAL,
+            defaults.assignment_interval_ms,
+        );
         GroupSettings {
-            session_timeout_ms: number("session.timeout.ms", defaults.session_timeout_ms),
-            heartbeat_interval_ms: number("heartbeat.interval.ms", defaults.heartbeat_interval_ms),
-            assignment_interval_ms: number("assignment.interval.ms", assignment_interval_ms),
+            session_timeout_ms: number(P::SESSION_TIMEOUT, defaults.session_timeout_ms),
+            heartbeat_interval_ms: number(P::HEARTBEAT_INTERVAL, defaults.heartbeat_interval_ms),
+            assignment_interval_ms: number(P::ASSIGNMENT_INTERVAL, assignment_interval_ms),
         }
     }
 

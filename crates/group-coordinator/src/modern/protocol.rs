@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 
+use ottla_metadata::config::{BrokerSetting, GroupSetting};
+
 use super::{GroupEpoch, Member, ModernGroup, SoftState};
 use crate::config::Config;
 use crate::coordinator::SoftStateUpdate;
@@ -13,6 +15,11 @@ use crate::record::GroupRecord;
 pub(crate) trait Protocol: Clone + Default {
     /// The name of the group type in error messages.
     const NAME: &str;
+    const SESSION_TIMEOUT: GroupSetting<i64>;
+    const HEARTBEAT_INTERVAL: GroupSetting<i64>;
+    const ASSIGNMENT_INTERVAL: GroupSetting<i64>;
+    /// The default for [`Self::ASSIGNMENT_INTERVAL`].
+    const BROKER_ASSIGNMENT_INTERVAL: BrokerSetting<i64>;
     /// The term that the rebalance history uses for the resources assigned to members.
     const RESOURCES: &str = "partitions";
     /// Whether rebalances are recorded in the group's history.

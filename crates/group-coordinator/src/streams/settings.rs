@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use ottla_metadata::config::list_items;
+use ottla_metadata::config::{group, list_items};
 
 use super::state::Streams;
 use crate::config::Config;
 use crate::group::{GroupSettings, Metadata};
-use crate::modern::Protocol;
 
 /// Names of the settings recorded with each group epoch.
 const STANDBY_REPLICAS: &str = "num.standby.replicas";
@@ -33,29 +32,33 @@ impl AsRef<GroupSettings> for StreamsSettings {
 impl StreamsSettings {
     pub(super) fn from_config(metadata: &Metadata, group_id: &str, config: &Config) -> Self {
         let defaults = &config.streams;
-        let own = |key: &str| metadata.group_value(group_id, key);
-        let number = |key: &str, default: i32| {
-            own(key).and_then(|value| value.trim().parse().ok()).unwrap_or(default)
+        let own = |setting| metadata.group_value(group_id, setting);
+        let number = |setting, default: i32| {
+            own(setting).and_then(|value| value.trim().parse().ok()).unwrap_or(default)
         };
         let common = GroupSettings {
             session_timeout_ms: defaults.session_timeout_ms,
             heartbeat_interval_ms: defaults.heartbeat_interval_ms,
             assignment_interval_ms: defaults.assignment_interval_ms,
         };
-        let lag = own("streams.acceptable.recovery.lag").and_then(|lag| lag.trim().parse().ok());
-        let tags = own("streams.rack.aware.assignment.tags");
+        let lag =
+            own(group::STREAMS_ACCEPTABLE_RECOVERY_LAG).and_then(|lag| lag.trim().parse().ok());
+        let tags = metadata.group_value(group_id, group::STREAMS_RACK_AWARE_ASSIGNMENT_TAGS);
         Self {
-            common: metadata.settings(Streams::NAME, group_id, config.consumer.broker_id, common),
+            common: metadata.settings::<Streams>(group_id, config.consumer.broker_id, common),
             first_assignment_delay_ms: number(
-                "streams.initial.rebalance.delay.ms",
+                group::STREAMS_INITIAL_REBALANCE_DELAY_MS,
                 defaults.initial_rebalance_delay_ms,
             ),
             task_offset_interval_ms: number(
-                "streams.task.offset.interval.ms",
+                group::STREAMS_TASK_OFFSET_INTERVAL_MS,
                 defaults.task_offset_interval_ms,
             ),
             acceptable_recovery_lag: lag.unwrap_or(defaults.acceptable_recovery_lag),
-            standby_replicas: number("streams.num.standby.replicas", defaults.standby_replicas),
+            standby_replicas: number(
+                group::STREAMS_NUM_STANDBY_REPLICAS,
+                defaults.standby_replicas,
+            ),
             rack_tags: match tags {
                 Some(tags) => list_items(tags).map(str::to_owned).collect(),
                 None => defaults.rack_tags.clone(),

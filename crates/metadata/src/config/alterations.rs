@@ -16,7 +16,8 @@ use ottla_wire::messages::incremental_alter_configs_response::AlterConfigsResour
 use ottla_wire::messages::{AlterConfigsRequest, IncrementalAlterConfigsRequest};
 
 use super::broker as broker_keys;
-use crate::{ResourceType, decommission};
+use super::broker::OTTLA_DECOMMISSION;
+use crate::ResourceType;
 
 /// `AlterConfigOp.OpType` for a deletion, which needs no value.
 const DELETE: i8 = 1;
@@ -157,7 +158,7 @@ fn validation_error(
         return invalid("Error due to duplicate config keys".to_owned());
     }
     // Any broker forwards a decommission, because the node itself may be dead or have no broker.
-    let decommissioned = name.parse().ok().filter(|_| names == [decommission::REQUESTED]);
+    let decommissioned = name.parse().ok().filter(|_| names == [OTTLA_DECOMMISSION.name()]);
     let node_id = decommissioned.unwrap_or(node_id);
     match ResourceType::from_code(kind) {
         Some(ResourceType::Broker) => check_broker_id(node_id, name)

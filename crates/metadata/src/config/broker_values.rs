@@ -11,6 +11,7 @@ use ottla_ids::NodeId;
 use super::broker::{find, synonyms};
 use super::listener::ListenerValues;
 use super::resolve::{self, Layers, Values};
+use super::{BrokerSetting, Integer};
 use crate::MetadataImage;
 use crate::image::ConfigResource;
 
@@ -69,10 +70,17 @@ impl BrokerValues {
         Layers { broker: Some(&self.per_broker), cluster: Some(&self.cluster), file: &self.file }
     }
 
-    /// Returns a setting's effective value in Kafka's canonical form, or `None` if the setting is
-    /// unknown or has neither a value nor a default.
+    /// Returns a setting's effective value in Kafka's canonical form, or `None` if the setting has
+    /// neither a value nor a default.
     #[must_use]
-    pub fn text(&self, name: &str) -> Option<String> {
+    pub fn text<T>(&self, setting: BrokerSetting<T>) -> Option<String> {
+        self.text_by_name(setting.name())
+    }
+
+    /// Like [`Self::text`], but for a name that is known only at run time. An unknown name has no
+    /// value.
+    #[must_use]
+    pub fn text_by_name(&self, name: &str) -> Option<String> {
         let key = &find(name)?.key;
         resolve::effective_value(key, &resolve::broker(key, synonyms(name), self.layers()))
     }
@@ -94,54 +102,57 @@ impl BrokerValues {
     /// Returns a setting's effective value as an integer. Returns `None` if [`BrokerValues::text`]
     /// does, or if the value is not an integer.
     #[must_use]
-    pub fn number(&self, name: &str) -> Option<i64> {
-        self.text(name).and_then(|value| value.parse().ok())
+    pub fn number(&self, setting: BrokerSetting<impl Integer>) -> Option<i64> {
+        self.text(setting).and_then(|value| value.parse().ok())
     }
 
     /// Returns the integer value of a setting that has a default. An unparsable value falls back to
     /// the default: values are validated before they are stored, but the metadata may have been
     /// written by other software.
-    ///
-    /// # Panics
-    /// Panics if the fallback is needed and the setting has no numeric default.
     #[must_use]
-    pub fn long(&self, name: &str) -> i64 {
-        let default = || find(name)?.key.default?.parse().ok();
-        self.number(name).or_else(default).expect("the key has a numeric default")
+    pub fn long(&self, setting: BrokerSetting<i64>) -> i64 {
+        let default = || setting.key().default?.parse().ok();
+        self.number(setting).or_else(default).expect("the key has a numeric default")
     }
 
     /// Like [`BrokerValues::long`], but for a setting of type INT.
     #[must_use]
-    pub fn int(&self, name: &str) -> i32 {
-        i32::try_from(self.long(name)).unwrap_or(i32::MAX)
+    pub fn int(&self, setting: BrokerSetting<i64>) -> i32 {
+        i32::try_from(self.long(setting)).unwrap_or(i32::MAX)
     }
 
     /// Like [`BrokerValues::long`], but for a size or a count.
     #[must_use]
-    pub fn size(&self, name: &str) -> usize {
-        usize::try_from(self.long(name)).unwrap_or(0)
+    pub fn size(&self, setting: BrokerSetting<i64>) -> usize {
+        usize::try_from(self.long(setting)).unwrap_or(0)
     }
 
     /// Returns a millisecond setting as a duration, or `None` if it is negative, which means no
     /// limit.
     #[must_use]
-    pub fn duration(&self, name: &str) -> Option<Duration> {
-        u64::try_from(self.long(name)).ok().map(Duration::from_millis)
+    pub fn duration(&self, setting: BrokerSetting<i64>) -> Option<Duration> {
+        u64::try_from(self.long(setting)).ok().map(Duration::from_millis)
     }
 
     /// Returns a boolean setting, or `false` if it has neither a value nor a default.
     #[must_use]
-    pub fn flag(&self, name: &str) -> bool {
-        self.text(name).is_some_and(|value| value == "true")
+    pub fn flag(&self, setting: BrokerSetting<bool>) -> bool {
+        self.text(setting).is_some_and(|value| value == "true")
     }
 
     /// Returns true if the setting appears in the properties file or on the command line.
     #[must_use]
-    pub fn is_configured(&self, name: &str) -> bool {
-        self.file.contains_key(name)
+    pub fn is_configured<T>(&self, setting: BrokerSetting<T>) -> bool {
+        self.file.contains_key(setting.name())
     }
 
-    /// Returns true if the setting has a dynamic value.
+    /// Returns true if the setting has a static or dynamic value.
+    #[must_use]
+    pub fn is_set<T>(&self, setting: BrokerSetting<T>) -> bool {
+        self.is_configured(setting) || self.is_dynamic(setting.name())
+    }
+
+    /// Returns true if a setting with this name has a dynamic value.
     #[must_use]
     pub fn is_dynamic(&self, name: &str) -> bool {
         self.per_broker.contains_key(name) || self.cluster.contains_key(name)

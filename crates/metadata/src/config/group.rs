@@ -4,6 +4,7 @@
 use ottla_settings::{Effect, Key, Kind, Rule};
 
 use super::resolve::Values;
+use super::{GroupSetting, List};
 
 /// The definition of a group setting.
 #[derive(Clone, Copy, Debug)]
@@ -43,116 +44,21 @@ const fn without_effect(reason: &'static str, entry: GroupKey) -> GroupKey {
 
 /// Kafka's public group settings, sorted by name.
 pub static GROUP_KEYS: &[GroupKey] = &[
-    number(
-        "consumer.assignment.interval.ms",
-        "1000",
-        0,
-        "group.consumer.assignment.interval.ms",
-        "The minimum time between assignment updates for the consumer group.",
-    ),
-    number(
-        "consumer.heartbeat.interval.ms",
-        "5000",
-        1,
-        "group.consumer.heartbeat.interval.ms",
-        "The heartbeat interval for the consumer group's members.",
-    ),
-    number(
-        "consumer.session.timeout.ms",
-        "45000",
-        1,
-        "group.consumer.session.timeout.ms",
-        "How long a member of the consumer group can go without sending a heartbeat before it \
-         is removed.",
-    ),
-    other(
-        "errors.deadletterqueue.copy.record.enable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        "Whether the share group copies the key and value of an undeliverable record to its \
-         dead-letter queue.",
-    ),
-    other(
-        "errors.deadletterqueue.topic.name",
-        Kind::String,
-        "",
-        Rule::Any,
-        "The dead-letter queue topic for the share group's undeliverable records; empty for none.",
-    ),
-    number(
-        "share.assignment.interval.ms",
-        "1000",
-        0,
-        "group.share.assignment.interval.ms",
-        "The minimum time between assignment updates for the share group.",
-    ),
-    other(
-        "share.auto.offset.reset",
-        Kind::String,
-        "latest",
-        Rule::Any,
-        "Where the share group starts reading: latest, earliest, or by_duration: followed by \
-         an ISO 8601 duration.",
-    ),
-    number(
-        "share.delivery.count.limit",
-        "5",
-        2,
-        "group.share.delivery.count.limit",
-        "The maximum number of delivery attempts for a record in the share group.",
-    ),
-    number(
-        "share.heartbeat.interval.ms",
-        "5000",
-        1,
-        "group.share.heartbeat.interval.ms",
-        "The heartbeat interval for the share group's members.",
-    ),
-    other(
-        "share.isolation.level",
-        Kind::String,
-        "read_uncommitted",
-        Rule::OneOf(&["read_committed", "read_uncommitted"]),
-        "Whether the share group reads records from uncommitted transactions.",
-    ),
-    number(
-        "share.partition.max.record.locks",
-        "2000",
-        100,
-        "group.share.partition.max.record.locks",
-        "The maximum number of in-flight records per partition in the share group.",
-    ),
-    number(
-        "share.record.lock.duration.ms",
-        "30000",
-        1000,
-        "group.share.record.lock.duration.ms",
-        "How long a member of the share group can hold a record's acquisition lock before the \
-         record is released to other members.",
-    ),
-    other(
-        "share.renew.acknowledge.enable",
-        Kind::Boolean,
-        "true",
-        Rule::Any,
-        "Whether members of the share group can renew a record's acquisition lock.",
-    ),
-    number(
-        "share.session.timeout.ms",
-        "45000",
-        1,
-        "group.share.session.timeout.ms",
-        "How long a member of the share group can go without sending a heartbeat before it is \
-         removed.",
-    ),
-    number(
-        "streams.assignment.interval.ms",
-        "1000",
-        0,
-        "group.streams.assignment.interval.ms",
-        "The minimum time between assignment updates for the streams group.",
-    ),
+    *CONSUMER_ASSIGNMENT_INTERVAL_MS.entry(),
+    *CONSUMER_HEARTBEAT_INTERVAL_MS.entry(),
+    *CONSUMER_SESSION_TIMEOUT_MS.entry(),
+    *ERRORS_DEADLETTERQUEUE_COPY_RECORD_ENABLE.entry(),
+    *ERRORS_DEADLETTERQUEUE_TOPIC_NAME.entry(),
+    *SHARE_ASSIGNMENT_INTERVAL_MS.entry(),
+    *SHARE_AUTO_OFFSET_RESET.entry(),
+    *SHARE_DELIVERY_COUNT_LIMIT.entry(),
+    *SHARE_HEARTBEAT_INTERVAL_MS.entry(),
+    *SHARE_ISOLATION_LEVEL.entry(),
+    *SHARE_PARTITION_MAX_RECORD_LOCKS.entry(),
+    *SHARE_RECORD_LOCK_DURATION_MS.entry(),
+    *SHARE_RENEW_ACKNOWLEDGE_ENABLE.entry(),
+    *SHARE_SESSION_TIMEOUT_MS.entry(),
+    *STREAMS_ASSIGNMENT_INTERVAL_MS.entry(),
     with_synonym(
         "group.streams.assignors",
         other(
@@ -163,47 +69,202 @@ pub static GROUP_KEYS: &[GroupKey] = &[
             "The streams group's task assignor.",
         ),
     ),
-    number(
-        "streams.heartbeat.interval.ms",
-        "5000",
-        1,
-        "group.streams.heartbeat.interval.ms",
-        "The heartbeat interval for the streams group's members.",
-    ),
-    number(
-        "streams.initial.rebalance.delay.ms",
-        "3000",
-        0,
-        "group.streams.initial.rebalance.delay.ms",
-        "How long the first rebalance of an empty streams group waits for more members.",
-    ),
-    number(
-        "streams.num.standby.replicas",
-        "0",
-        0,
-        "group.streams.num.standby.replicas",
-        "The number of standby replicas for each task in the streams group.",
-    ),
-    with_synonym(
-        "group.streams.rack.aware.assignment.tags",
-        other(
-            "streams.rack.aware.assignment.tags",
-            Kind::List,
-            "",
-            Rule::Any,
-            "The client tags that members of the streams group must have; members are notified \
-             of missing tags.",
-        ),
-    ),
-    number(
-        "streams.session.timeout.ms",
-        "45000",
-        1,
-        "group.streams.session.timeout.ms",
-        "How long a member of the streams group can go without sending a heartbeat before it \
-         is removed.",
-    ),
+    *STREAMS_HEARTBEAT_INTERVAL_MS.entry(),
+    *STREAMS_INITIAL_REBALANCE_DELAY_MS.entry(),
+    *STREAMS_NUM_STANDBY_REPLICAS.entry(),
+    *STREAMS_RACK_AWARE_ASSIGNMENT_TAGS.entry(),
+    *STREAMS_SESSION_TIMEOUT_MS.entry(),
 ];
+
+pub const CONSUMER_ASSIGNMENT_INTERVAL_MS: GroupSetting<i64> = number(
+    "consumer.assignment.interval.ms",
+    "1000",
+    0,
+    "group.consumer.assignment.interval.ms",
+    "The minimum time between assignment updates for the consumer group.",
+)
+.typed();
+
+pub const CONSUMER_HEARTBEAT_INTERVAL_MS: GroupSetting<i64> = number(
+    "consumer.heartbeat.interval.ms",
+    "5000",
+    1,
+    "group.consumer.heartbeat.interval.ms",
+    "The heartbeat interval for the consumer group's members.",
+)
+.typed();
+
+pub const CONSUMER_SESSION_TIMEOUT_MS: GroupSetting<i64> = number(
+    "consumer.session.timeout.ms",
+    "45000",
+    1,
+    "group.consumer.session.timeout.ms",
+    "How long a member of the consumer group can go without sending a heartbeat before it \
+     is removed.",
+)
+.typed();
+
+pub const ERRORS_DEADLETTERQUEUE_COPY_RECORD_ENABLE: GroupSetting<bool> = other(
+    "errors.deadletterqueue.copy.record.enable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    "Whether the share group copies the key and value of an undeliverable record to its \
+     dead-letter queue.",
+)
+.typed();
+
+pub const ERRORS_DEADLETTERQUEUE_TOPIC_NAME: GroupSetting<String> = other(
+    "errors.deadletterqueue.topic.name",
+    Kind::String,
+    "",
+    Rule::Any,
+    "The dead-letter queue topic for the share group's undeliverable records; empty for none.",
+)
+.typed();
+
+pub const SHARE_ASSIGNMENT_INTERVAL_MS: GroupSetting<i64> = number(
+    "share.assignment.interval.ms",
+    "1000",
+    0,
+    "group.share.assignment.interval.ms",
+    "The minimum time between assignment updates for the share group.",
+)
+.typed();
+
+pub const SHARE_AUTO_OFFSET_RESET: GroupSetting<String> = other(
+    "share.auto.offset.reset",
+    Kind::String,
+    "latest",
+    Rule::Any,
+    "Where the share group starts reading: latest, earliest, or by_duration: followed by \
+     an ISO 8601 duration.",
+)
+.typed();
+
+pub const SHARE_DELIVERY_COUNT_LIMIT: GroupSetting<i64> = number(
+    "share.delivery.count.limit",
+    "5",
+    2,
+    "group.share.delivery.count.limit",
+    "The maximum number of delivery attempts for a record in the share group.",
+)
+.typed();
+
+pub const SHARE_HEARTBEAT_INTERVAL_MS: GroupSetting<i64> = number(
+    "share.heartbeat.interval.ms",
+    "5000",
+    1,
+    "group.share.heartbeat.interval.ms",
+    "The heartbeat interval for the share group's members.",
+)
+.typed();
+
+pub const SHARE_ISOLATION_LEVEL: GroupSetting<String> = other(
+    "share.isolation.level",
+    Kind::String,
+    "read_uncommitted",
+    Rule::OneOf(&["read_committed", "read_uncommitted"]),
+    "Whether the share group reads records from uncommitted transactions.",
+)
+.typed();
+
+pub const SHARE_PARTITION_MAX_RECORD_LOCKS: GroupSetting<i64> = number(
+    "share.partition.max.record.locks",
+    "2000",
+    100,
+    "group.share.partition.max.record.locks",
+    "The maximum number of in-flight records per partition in the share group.",
+)
+.typed();
+
+pub const SHARE_RECORD_LOCK_DURATION_MS: GroupSetting<i64> = number(
+    "share.record.lock.duration.ms",
+    "30000",
+    1000,
+    "group.share.record.lock.duration.ms",
+    "How long a member of the share group can hold a record's acquisition lock before the \
+     record is released to other members.",
+)
+.typed();
+
+pub const SHARE_RENEW_ACKNOWLEDGE_ENABLE: GroupSetting<bool> = other(
+    "share.renew.acknowledge.enable",
+    Kind::Boolean,
+    "true",
+    Rule::Any,
+    "Whether members of the share group can renew a record's acquisition lock.",
+)
+.typed();
+
+pub const SHARE_SESSION_TIMEOUT_MS: GroupSetting<i64> = number(
+    "share.session.timeout.ms",
+    "45000",
+    1,
+    "group.share.session.timeout.ms",
+    "How long a member of the share group can go without sending a heartbeat before it is \
+     removed.",
+)
+.typed();
+
+pub const STREAMS_ASSIGNMENT_INTERVAL_MS: GroupSetting<i64> = number(
+    "streams.assignment.interval.ms",
+    "1000",
+    0,
+    "group.streams.assignment.interval.ms",
+    "The minimum time between assignment updates for the streams group.",
+)
+.typed();
+
+pub const STREAMS_HEARTBEAT_INTERVAL_MS: GroupSetting<i64> = number(
+    "streams.heartbeat.interval.ms",
+    "5000",
+    1,
+    "group.streams.heartbeat.interval.ms",
+    "The heartbeat interval for the streams group's members.",
+)
+.typed();
+
+pub const STREAMS_INITIAL_REBALANCE_DELAY_MS: GroupSetting<i64> = number(
+    "streams.initial.rebalance.delay.ms",
+    "3000",
+    0,
+    "group.streams.initial.rebalance.delay.ms",
+    "How long the first rebalance of an empty streams group waits for more members.",
+)
+.typed();
+
+pub const STREAMS_NUM_STANDBY_REPLICAS: GroupSetting<i64> = number(
+    "streams.num.standby.replicas",
+    "0",
+    0,
+    "group.streams.num.standby.replicas",
+    "The number of standby replicas for each task in the streams group.",
+)
+.typed();
+
+pub const STREAMS_RACK_AWARE_ASSIGNMENT_TAGS: GroupSetting<List> = with_synonym(
+    "group.streams.rack.aware.assignment.tags",
+    other(
+        "streams.rack.aware.assignment.tags",
+        Kind::List,
+        "",
+        Rule::Any,
+        "The client tags that members of the streams group must have; members are notified \
+         of missing tags.",
+    ),
+)
+.typed();
+
+pub const STREAMS_SESSION_TIMEOUT_MS: GroupSetting<i64> = number(
+    "streams.session.timeout.ms",
+    "45000",
+    1,
+    "group.streams.session.timeout.ms",
+    "How long a member of the streams group can go without sending a heartbeat before it \
+     is removed.",
+)
+.typed();
 
 /// Kafka's internal group settings, sorted by name. DescribeConfigs lists them only if they are
 /// set.
@@ -213,66 +274,84 @@ pub static INTERNAL_GROUP_KEYS: &[GroupKey] = &[
         offload("consumer.assignor.offload.enable"),
     ),
     with_synonym("group.share.assignor.offload.enable", offload("share.assignor.offload.enable")),
-    with_synonym(
-        "group.streams.acceptable.recovery.lag",
-        other(
-            "streams.acceptable.recovery.lag",
-            Kind::Long,
-            "10000",
-            Rule::AtLeast(0),
-            "The maximum lag, in offsets, at which a member of the streams group can still be \
-             assigned an active task.",
-        ),
-    ),
+    *STREAMS_ACCEPTABLE_RECOVERY_LAG.entry(),
     with_synonym(
         "group.streams.assignor.offload.enable",
         offload("streams.assignor.offload.enable"),
     ),
-    without_effect(
-        "no warm-up tasks are assigned",
-        number(
-            "streams.num.warmup.replicas",
-            "2",
-            0,
-            "group.streams.num.warmup.replicas",
-            "The maximum number of warm-up tasks in the streams group.",
-        ),
-    ),
-    number(
-        "streams.task.offset.interval.ms",
-        "60000",
-        1,
-        "group.streams.task.offset.interval.ms",
-        "How often members of the streams group send the offsets of their warm-up tasks.",
-    ),
+    *STREAMS_NUM_WARMUP_REPLICAS.entry(),
+    *STREAMS_TASK_OFFSET_INTERVAL_MS.entry(),
 ];
+
+pub const STREAMS_ACCEPTABLE_RECOVERY_LAG: GroupSetting<i64> = with_synonym(
+    "group.streams.acceptable.recovery.lag",
+    other(
+        "streams.acceptable.recovery.lag",
+        Kind::Long,
+        "10000",
+        Rule::AtLeast(0),
+        "The maximum lag, in offsets, at which a member of the streams group can still be \
+         assigned an active task.",
+    ),
+)
+.typed();
+
+pub const STREAMS_NUM_WARMUP_REPLICAS: GroupSetting<i64> = without_effect(
+    "no warm-up tasks are assigned",
+    number(
+        "streams.num.warmup.replicas",
+        "2",
+        0,
+        "group.streams.num.warmup.replicas",
+        "The maximum number of warm-up tasks in the streams group.",
+    ),
+)
+.typed();
+
+pub const STREAMS_TASK_OFFSET_INTERVAL_MS: GroupSetting<i64> = number(
+    "streams.task.offset.interval.ms",
+    "60000",
+    1,
+    "group.streams.task.offset.interval.ms",
+    "How often members of the streams group send the offsets of their warm-up tasks.",
+)
+.typed();
 
 /// Ottla-specific group settings, sorted by name. DescribeConfigs lists them only if they are set.
 pub static OTTLA_GROUP_KEYS: &[GroupKey] = &[
-    other(
-        "share.ordering",
-        Kind::String,
-        "none",
-        Rule::OneOf(&["none", "key"]),
-        "If set to key, a record is delivered only after all earlier records with the same key \
-         in its partition have been completed.",
-    ),
-    other(
-        "share.release.backoff.max.ms",
-        Kind::Int,
-        "0",
-        Rule::AtLeast(0),
-        "If this is greater than share.release.backoff.ms, the backoff doubles with each \
-         delivery attempt, up to this limit.",
-    ),
-    other(
-        "share.release.backoff.ms",
-        Kind::Int,
-        "0",
-        Rule::AtLeast(0),
-        "The backoff before redelivering a record that was released or whose lock expired.",
-    ),
+    *SHARE_ORDERING.entry(),
+    *SHARE_RELEASE_BACKOFF_MAX_MS.entry(),
+    *SHARE_RELEASE_BACKOFF_MS.entry(),
 ];
+
+pub const SHARE_ORDERING: GroupSetting<String> = other(
+    "share.ordering",
+    Kind::String,
+    "none",
+    Rule::OneOf(&["none", "key"]),
+    "If set to key, a record is delivered only after all earlier records with the same key \
+     in its partition have been completed.",
+)
+.typed();
+
+pub const SHARE_RELEASE_BACKOFF_MAX_MS: GroupSetting<i64> = other(
+    "share.release.backoff.max.ms",
+    Kind::Int,
+    "0",
+    Rule::AtLeast(0),
+    "If this is greater than share.release.backoff.ms, the backoff doubles with each \
+     delivery attempt, up to this limit.",
+)
+.typed();
+
+pub const SHARE_RELEASE_BACKOFF_MS: GroupSetting<i64> = other(
+    "share.release.backoff.ms",
+    Kind::Int,
+    "0",
+    Rule::AtLeast(0),
+    "The backoff before redelivering a record that was released or whose lock expired.",
+)
+.typed();
 
 /// Returns true if the value enables a feature that only Ottla brokers support.
 #[must_use]

@@ -1,5 +1,6 @@
 //! Settings from older Kafka releases and their replacements.
 
+use super::broker;
 use super::resolve::Values;
 use super::server::Notice;
 
@@ -21,7 +22,8 @@ const REMOVED: &[(&str, &str)] = &[
 
 /// Replaces legacy settings with their current equivalents, adding a notice for each.
 pub(super) fn translate(originals: &mut Values, notices: &mut Vec<Notice>) {
-    let is_current = originals.contains_key("listeners") || originals.contains_key("process.roles");
+    let is_current = originals.contains_key(broker::LISTENERS.name())
+        || originals.contains_key(broker::PROCESS_ROLES.name());
     endpoint(originals, notices, "host.name", "port", "listeners");
     advertised(originals, notices, is_current);
     let zookeeper: Vec<String> =
@@ -37,10 +39,12 @@ pub(super) fn translate(originals: &mut Values, notices: &mut Vec<Notice>) {
             notices.push(Notice::Warn(format!("{name} is ignored: {now}")));
         }
     }
-    if originals.contains_key("broker.id") && !originals.contains_key("node.id") {
+    if originals.contains_key(broker::BROKER_ID.name())
+        && !originals.contains_key(broker::NODE_ID.name())
+    {
         notices.push(Notice::Info("broker.id is the old name of node.id".to_owned()));
         // On old brokers, -1 meant "generate an ID".
-        if originals.get("broker.id").is_some_and(|id| id.trim() == "-1") {
+        if originals.get(broker::BROKER_ID.name()).is_some_and(|id| id.trim() == "-1") {
             originals.remove("broker.id");
         }
     }
@@ -90,14 +94,15 @@ fn advertised(originals: &mut Values, notices: &mut Vec<Notice>, is_current: boo
     if names.is_empty() {
         return;
     }
-    if is_current || originals.contains_key("advertised.listeners") {
+    if is_current || originals.contains_key(broker::ADVERTISED_LISTENERS.name()) {
         notices.push(Notice::Warn(format!(
             "{names} has no effect since Kafka 3.0: set advertised.listeners if clients need a \
              different address from the one in listeners"
         )));
         return;
     }
-    let listener = originals.get("listeners").map_or("PLAINTEXT://:9092", String::as_str);
+    let listener =
+        originals.get(broker::LISTENERS.name()).map_or("PLAINTEXT://:9092", String::as_str);
     let address = listener.rsplit_once("://").map_or(listener, |(_, address)| address);
     let (own_host, own_port) = address.rsplit_once(':').unwrap_or((address, "9092"));
     let or = |value: Option<String>, own: &str| {
@@ -117,6 +122,7 @@ fn advertised(originals: &mut Values, notices: &mut Vec<Notice>, is_current: boo
 mod tests {
     use super::super::properties::parse;
     use super::super::server::ServerConfig;
+    use super::broker;
 
     #[test]
     fn legacy_advertised_settings_apply_only_in_legacy_files() {
@@ -130,7 +136,7 @@ mod tests {
             ("host.name=0.0.0.0\nadvertised.host.name=", Some("PLAINTEXT://:9092")),
         ] {
             let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
-            assert_eq!(config.text("advertised.listeners"), expected, "{file}");
+            assert_eq!(config.text(broker::ADVERTISED_LISTENERS), expected, "{file}");
             assert!(!notices.is_empty(), "{file}");
         }
     }

@@ -5,7 +5,7 @@
 
 use ottla_settings::{Effect, Invalid};
 
-use super::broker::oauth_groups::GROUPS_CLAIM;
+use super::BrokerSetting;
 use super::broker::{self, BrokerKey};
 use super::resolve::{self, Layers};
 
@@ -68,7 +68,9 @@ fn find_listener_key(name: &str) -> Option<&'static BrokerKey> {
 }
 
 fn is_sasl_setting(name: &str) -> bool {
-    name.starts_with("sasl.") || name == "connections.max.reauth.ms" || name == GROUPS_CLAIM
+    name.starts_with("sasl.")
+        || name == "connections.max.reauth.ms"
+        || name == broker::OTTLA_OAUTHBEARER_GROUPS_CLAIM_NAME.name()
 }
 
 /// Returns true for a setting with a mechanism prefix but no listener prefix, such as
@@ -110,21 +112,37 @@ impl<'a> ListenerValues<'a> {
     /// Returns a setting's effective value: the listener's override, the broker-wide value or the
     /// default.
     #[must_use]
-    pub fn text(&self, name: &str) -> Option<String> {
-        self.listener_override(name).or_else(|| self.shared(name))
+    pub fn text<T>(&self, setting: BrokerSetting<T>) -> Option<String> {
+        self.text_by_name(setting.name())
+    }
+
+    /// Like [`Self::text`], but for a name that is known only at run time.
+    #[must_use]
+    pub fn text_by_name(&self, name: &str) -> Option<String> {
+        self.override_by_name(name).or_else(|| self.shared(name))
     }
 
     /// Returns this listener's override for a setting.
     #[must_use]
-    pub fn listener_override(&self, name: &str) -> Option<String> {
+    pub fn listener_override<T>(&self, setting: BrokerSetting<T>) -> Option<String> {
+        self.override_by_name(setting.name())
+    }
+
+    fn override_by_name(&self, name: &str) -> Option<String> {
         self.configured_value(&format!("{}{name}", self.prefix), name)
     }
 
     /// Returns a setting's effective value for a SASL mechanism.
     #[must_use]
-    pub fn for_mechanism(&self, mechanism: &str, name: &str) -> Option<String> {
+    pub fn for_mechanism<T>(&self, mechanism: &str, setting: BrokerSetting<T>) -> Option<String> {
+        self.for_mechanism_by_name(mechanism, setting.name())
+    }
+
+    /// Like [`Self::for_mechanism`], but for a name that is known only at run time.
+    #[must_use]
+    pub fn for_mechanism_by_name(&self, mechanism: &str, name: &str) -> Option<String> {
         let own = format!("{}{}.{name}", self.prefix, mechanism.to_lowercase());
-        self.configured_value(&own, name).or_else(|| self.text(name))
+        self.configured_value(&own, name).or_else(|| self.text_by_name(name))
     }
 
     /// Returns the unparsed value for an exact name, such as `plain.sasl.jaas.config`.
@@ -168,7 +186,11 @@ mod tests {
             ("listener.name.a.max.connections", Some(("a", None, "max.connections"))),
             (
                 "listener.name.a.oauthbearer.ottla.oauthbearer.groups.claim.name",
-                Some(("a", Some("oauthbearer"), GROUPS_CLAIM)),
+                Some((
+                    "a",
+                    Some("oauthbearer"),
+                    broker::OTTLA_OAUTHBEARER_GROUPS_CLAIM_NAME.name(),
+                )),
             ),
             ("listener.name.a.plain.ssl.key.password", None),
             ("listener.name.a.log.retention.ms", None),
@@ -194,17 +216,17 @@ mod tests {
         let layers = Layers { broker: Some(&broker), cluster: None, file: &file };
         let external = ListenerValues::new("EXTERNAL", layers);
         let internal = ListenerValues::new("INTERNAL", layers);
-        let reauth = "connections.max.reauth.ms";
+        let reauth = broker::CONNECTIONS_MAX_REAUTH_MS;
         for (found, expected) in [
-            (external.text("ssl.client.auth"), Some("required")),
-            (internal.text("ssl.client.auth"), Some("none")),
-            (internal.listener_override("ssl.client.auth"), None),
+            (external.text(broker::SSL_CLIENT_AUTH), Some("required")),
+            (internal.text(broker::SSL_CLIENT_AUTH), Some("none")),
+            (internal.listener_override(broker::SSL_CLIENT_AUTH), None),
             (external.for_mechanism("PLAIN", reauth), Some("3")),
             (external.for_mechanism("SCRAM-SHA-256", reauth), Some("2")),
             (internal.for_mechanism("PLAIN", reauth), Some("1")),
-            (external.text("ssl.keystore.location"), Some("/new")),
-            (internal.text("ssl.keystore.location"), None),
-            (internal.text("ssl.keystore.type"), Some("JKS")),
+            (external.text(broker::SSL_KEYSTORE_LOCATION), Some("/new")),
+            (internal.text(broker::SSL_KEYSTORE_LOCATION), None),
+            (internal.text(broker::SSL_KEYSTORE_TYPE), Some("JKS")),
         ] {
             assert_eq!(found.as_deref(), expected);
         }

@@ -6,20 +6,24 @@
 
 use ottla_settings::{Invalid, list_items};
 
-use super::broker::PROTOCOLS;
-use super::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER, SUPER_USERS};
-
-const CLEANER_THREADS: &str = "log.cleaner.threads";
-const DEDUPE_BUFFER: &str = "log.cleaner.dedupe.buffer.size";
-const CONNECTIONS_PER_IP: &str = "max.connections.per.ip";
-const CONNECTION_OVERRIDES: &str = "max.connections.per.ip.overrides";
+use super::broker::authorizer::STANDARD_AUTHORIZER;
+use super::broker::{
+    AUTHORIZER_CLASS_NAME, BROKER_ID, CONNECTION_FAILED_AUTHENTICATION_DELAY_MS,
+    CONNECTIONS_MAX_IDLE_MS, EARLY_START_LISTENERS, GROUP_COORDINATOR_REBALANCE_PROTOCOLS,
+    GROUP_STREAMS_MAX_STANDBY_REPLICAS, GROUP_STREAMS_NUM_STANDBY_REPLICAS, LISTENERS,
+    LOG_CLEANER_DEDUPE_BUFFER_SIZE, LOG_CLEANER_THREADS, LOG_RETENTION_MS, LOG_ROLL_JITTER_MS,
+    LOG_ROLL_MS, MAX_CONNECTIONS_PER_IP, MAX_CONNECTIONS_PER_IP_OVERRIDES, NODE_ID,
+    OFFSETS_TOPIC_COMPRESSION_CODEC, QUEUED_MAX_REQUEST_BYTES, REPLICA_FETCH_WAIT_MAX_MS,
+    REPLICA_LAG_TIME_MAX_MS, REPLICA_SOCKET_TIMEOUT_MS, SOCKET_REQUEST_MAX_BYTES, SUPER_USERS,
+};
+use super::{BrokerSetting, Integer};
 
 /// Each cleaner thread's deduplication buffer must be larger than this.
 const BYTES_PER_CLEANER: i64 = 1 << 20;
 
-/// Names and defaults of the settings that the replication constraints compare.
-const REPLICA_FETCH_WAIT: (&str, i64) = ("replica.fetch.wait.max.ms", 500);
-const REPLICA_SOCKET_TIMEOUT: (&str, i64) = ("replica.socket.timeout.ms", 30_000);
+/// The settings that the replication constraints compare, with their defaults.
+const REPLICA_FETCH_WAIT: (BrokerSetting<i64>, i64) = (REPLICA_FETCH_WAIT_MAX_MS, 500);
+const REPLICA_SOCKET_TIMEOUT: (BrokerSetting<i64>, i64) = (REPLICA_SOCKET_TIMEOUT_MS, 30_000);
 
 /// Settings for Java classes that restrict clients, each with Ottla's alternative.
 pub const POLICY_CLASS_SETTINGS: [(&str, &str); 3] = [
@@ -74,21 +78,25 @@ fn require(holds: bool, reason: &str) -> Option<Invalid> {
 }
 
 impl EffectiveValues<'_> {
-    fn text(&self, name: &str) -> String {
-        (self.value)(name).unwrap_or_default()
+    fn text<T>(&self, setting: BrokerSetting<T>) -> String {
+        (self.value)(setting.name()).unwrap_or_default()
     }
 
-    fn number(&self, name: &str) -> Option<i64> {
+    fn number(&self, setting: BrokerSetting<impl Integer>) -> Option<i64> {
+        self.number_by_name(setting.name())
+    }
+
+    fn number_by_name(&self, name: &str) -> Option<i64> {
         (self.value)(name)?.trim().parse().ok()
     }
 
-    fn number_or(&self, (name, default): (&str, i64)) -> i64 {
-        self.number(name).unwrap_or(default)
+    fn number_or(&self, (setting, default): (BrokerSetting<i64>, i64)) -> i64 {
+        self.number(setting).unwrap_or(default)
     }
 
     fn early_listeners(&self) -> Option<Invalid> {
-        let early = self.text("early.start.listeners");
-        let listeners = self.text("listeners");
+        let early = self.text(EARLY_START_LISTENERS);
+        let listeners = self.text(LISTENERS);
         let names: Vec<String> = list_items(&listeners)
             .filter_map(|endpoint| endpoint.split_once("://"))
             .map(|(name, _)| name.to_ascii_uppercase())
@@ -102,12 +110,12 @@ impl EffectiveValues<'_> {
 
     /// Rejects any authorizer other than the built-in one, because Java classes cannot be loaded.
     fn authorizer(&self) -> Option<Invalid> {
-        let class = self.text(AUTHORIZER);
+        let class = self.text(AUTHORIZER_CLASS_NAME);
         let is_known = ["", STANDARD_AUTHORIZER].contains(&class.trim());
         (!is_known).then(|| {
             constraint_error(format!(
-                "{AUTHORIZER}={} is a Java class, which Ottla can't load; the only supported \
-                 authorizer is {STANDARD_AUTHORIZER}",
+                "{AUTHORIZER_CLASS_NAME}={} is a Java class, which Ottla can't load; the only \
+                 supported authorizer is {STANDARD_AUTHORIZER}",
                 class.trim()
             ))
         })
@@ -118,7 +126,7 @@ impl EffectiveValues<'_> {
     fn policy_classes(&self) -> Vec<Invalid> {
         let configured = POLICY_CLASS_SETTINGS
             .iter()
-            .map(|(key, instead)| (key, self.text(key), instead))
+            .map(|(key, instead)| (key, (self.value)(key).unwrap_or_default(), instead))
             .filter(|(_, class, _)| !class.trim().is_empty());
         let rejected = configured.map(|(key, class, instead)| {
             let class = class.trim();
@@ -139,22 +147,22 @@ impl EffectiveValues<'_> {
     }
 
     fn protocols(&self) -> Option<Invalid> {
-        let protocols = self.text(PROTOCOLS);
+        let protocols = self.text(GROUP_COORDINATOR_REBALANCE_PROTOCOLS);
         let has_classic = list_items(&protocols).any(|protocol| protocol == "classic");
         (!has_classic)
             .then(|| constraint_error("Disabling the 'classic' protocol is not supported."))
     }
 
     fn offsets_codec(&self) -> Option<Invalid> {
-        let id = self.number("offsets.topic.compression.codec")?;
+        let id = self.number(OFFSETS_TOPIC_COMPRESSION_CODEC)?;
         (!(0..=4).contains(&id))
             .then(|| constraint_error(format!("Unknown compression type id: {id}")))
     }
 
     fn node_id(&self) -> Option<Invalid> {
         // -1 is the default value of `broker.id`.
-        let old = self.number("broker.id").filter(|id| *id != -1)?;
-        (self.number("node.id")? != old).then(|| {
+        let old = self.number(BROKER_ID).filter(|id| *id != -1)?;
+        (self.number(NODE_ID)? != old).then(|| {
             constraint_error(
                 "`node.id` and `broker.id` must be set to the same value. `broker.id` is deprecated, please \
                  use `node.id` instead.",
@@ -163,11 +171,11 @@ impl EffectiveValues<'_> {
     }
 
     fn log(&self) -> [Option<Invalid>; 3] {
-        let at_least = |name: &str, min: i64| self.number(name).is_none_or(|ms| ms >= min);
-        let roll = at_least("log.roll.ms", 1);
-        let jitter = at_least("log.roll.jitter.ms", 0);
+        let at_least = |setting, min: i64| self.number(setting).is_none_or(|ms| ms >= min);
+        let roll = at_least(LOG_ROLL_MS, 1);
+        let jitter = at_least(LOG_ROLL_JITTER_MS, 0);
         // Zero means no retention in any unit, but users often write it when they mean "no limit".
-        let retention = self.number("log.retention.ms") != Some(0);
+        let retention = self.number(LOG_RETENTION_MS) != Some(0);
         [
             require(roll, "log.roll.ms must be greater than or equal to 1"),
             require(jitter, "log.roll.jitter.ms must be greater than or equal to 0"),
@@ -179,10 +187,10 @@ impl EffectiveValues<'_> {
     }
 
     fn cleaner(&self) -> Option<Invalid> {
-        let bytes = self.number(DEDUPE_BUFFER)?;
-        let threads = self.number(CLEANER_THREADS)?;
+        let bytes = self.number(LOG_CLEANER_DEDUPE_BUFFER_SIZE)?;
+        let threads = self.number(LOG_CLEANER_THREADS)?;
         let Some(each) = bytes.checked_div(threads) else {
-            let key = CLEANER_THREADS.to_owned();
+            let key = LOG_CLEANER_THREADS.name().to_owned();
             let value = Some(threads.to_string());
             return Some(Invalid { key, value, reason: "/ by zero".to_owned() });
         };
@@ -197,38 +205,38 @@ impl EffectiveValues<'_> {
             "replica.socket.timeout.ms should always be at least replica.fetch.wait.max.ms to prevent \
              unnecessary socket timeouts",
         );
-        let lag = self.number("replica.lag.time.max.ms");
+        let lag = self.number(REPLICA_LAG_TIME_MAX_MS);
         let reason = "replica.fetch.wait.max.ms should always be less than or equal to \
                       replica.lag.time.max.ms to prevent frequent changes in ISR";
         socket.or_else(|| require(lag.is_none_or(|lag| wait <= lag), reason))
     }
 
     fn queued_bytes(&self) -> Option<Invalid> {
-        let queued = self.number("queued.max.request.bytes").filter(|bytes| *bytes > 0)?;
+        let queued = self.number(QUEUED_MAX_REQUEST_BYTES).filter(|bytes| *bytes > 0)?;
         let reason = "queued.max.request.bytes must be larger or equal to socket.request.max.bytes";
-        require(queued >= self.number("socket.request.max.bytes")?, reason)
+        require(queued >= self.number(SOCKET_REQUEST_MAX_BYTES)?, reason)
     }
 
     fn connections(&self) -> Option<Invalid> {
-        let text = self.text(CONNECTION_OVERRIDES);
+        let text = self.text(MAX_CONNECTIONS_PER_IP_OVERRIDES);
         let overrides = match connection_overrides(&text) {
             Ok(overrides) => overrides,
             Err(reason) => {
-                let key = CONNECTION_OVERRIDES.to_owned();
+                let key = MAX_CONNECTIONS_PER_IP_OVERRIDES.name().to_owned();
                 let value = Some(text.clone());
                 return Some(Invalid { key, value, reason });
             }
         };
         require(
-            !overrides.is_empty() || self.number(CONNECTIONS_PER_IP) != Some(0),
+            !overrides.is_empty() || self.number(MAX_CONNECTIONS_PER_IP) != Some(0),
             "max.connections.per.ip can be set to zero only if max.connections.per.ip.overrides property is \
              set.",
         )
     }
 
     fn idle_connections(&self) -> Option<Invalid> {
-        let idle = self.number("connections.max.idle.ms").filter(|idle| *idle >= 0)?;
-        let delay = self.number("connection.failed.authentication.delay.ms")?;
+        let idle = self.number(CONNECTIONS_MAX_IDLE_MS).filter(|idle| *idle >= 0)?;
+        let delay = self.number(CONNECTION_FAILED_AUTHENTICATION_DELAY_MS)?;
         let reason = format!(
             "connection.failed.authentication.delay.ms={delay} should always be less than \
              connections.max.idle.ms={idle} to prevent failed authentication responses from timing out"
@@ -247,7 +255,7 @@ impl EffectiveValues<'_> {
             for (lesser, greater, is_upper_bound) in
                 [(&min, &max, false), (&min, &own, false), (&own, &max, true)]
             {
-                if self.number(lesser) <= self.number(greater) {
+                if self.number_by_name(lesser) <= self.number_by_name(greater) {
                     continue;
                 }
                 reasons.push(if is_upper_bound {
@@ -259,7 +267,7 @@ impl EffectiveValues<'_> {
         }
         let heartbeat = format!("group.{group_type}.heartbeat.interval.ms");
         let session = format!("group.{group_type}.session.timeout.ms");
-        if self.number(&heartbeat) >= self.number(&session) {
+        if self.number_by_name(&heartbeat) >= self.number_by_name(&session) {
             reasons.push(format!("{heartbeat} must be less than {session}"));
         }
         reasons.into_iter().map(constraint_error).collect()
@@ -275,7 +283,7 @@ impl EffectiveValues<'_> {
             let min = format!("group.share.min.{name}");
             let max = format!("group.share.max.{name}");
             for (greater, lesser) in [(&max, &own), (&own, &min)] {
-                if self.number(greater) < self.number(lesser) {
+                if self.number_by_name(greater) < self.number_by_name(lesser) {
                     reasons.push(format!("{greater} must be greater than or equal to {lesser}"));
                 }
             }
@@ -284,8 +292,8 @@ impl EffectiveValues<'_> {
     }
 
     fn standby_replicas(&self) -> Option<Invalid> {
-        let own = "group.streams.num.standby.replicas";
-        let max = "group.streams.max.standby.replicas";
+        let own = GROUP_STREAMS_NUM_STANDBY_REPLICAS;
+        let max = GROUP_STREAMS_MAX_STANDBY_REPLICAS;
         (self.number(own) > self.number(max))
             .then(|| constraint_error(format!("{own} must be less than or equal to {max}")))
     }
@@ -301,7 +309,8 @@ fn connection_overrides(text: &str) -> Result<Vec<(&str, i32)>, String> {
 fn connection_override(entry: &str) -> Result<(&str, i32), String> {
     let Some((host, count)) = entry.rsplit_once(':') else {
         return Err(format!(
-            "Error parsing configuration property '{CONNECTION_OVERRIDES}': begin 0, end -1, length {}",
+            "Error parsing configuration property '{MAX_CONNECTIONS_PER_IP_OVERRIDES}': begin 0, \
+             end -1, length {}",
             entry.encode_utf16().count()
         ));
     };
@@ -309,7 +318,9 @@ fn connection_override(entry: &str) -> Result<(&str, i32), String> {
     let count = count.trim();
     let number = count.parse().map_err(|_| format!("For input string: \"{count}\""))?;
     if !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-%._:".contains(&byte)) {
-        return Err(format!("{CONNECTION_OVERRIDES} contains invalid addresses : {host}"));
+        return Err(format!(
+            "{MAX_CONNECTIONS_PER_IP_OVERRIDES} contains invalid addresses : {host}"
+        ));
     }
     Ok((host, number))
 }

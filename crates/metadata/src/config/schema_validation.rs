@@ -4,12 +4,7 @@ use ottla_settings::Rule;
 
 use super::resolve::Values;
 use super::tiering::SEGMENTS_TOPIC;
-
-/// The broker setting that holds the URLs of the schema registry.
-pub const REGISTRY_URL: &str = "confluent.schema.registry.url";
-
-/// The topic setting that selects the [`ValidationMode`].
-pub const MODE: &str = "ottla.schema.validation.mode";
+use super::{TopicSetting, topic};
 
 /// The topics that the cluster and the registry write in their own formats. Validating them would
 /// stop the services that validation depends on.
@@ -84,19 +79,24 @@ impl ValidationRules {
     fn requested(overrides: &Values) -> Option<Self> {
         let key = strategy(
             overrides,
-            ["confluent.key.schema.validation", "redpanda.key.schema.id.validation"],
-            ["confluent.key.subject.name.strategy", "redpanda.key.subject.name.strategy"],
+            [topic::CONFLUENT_KEY_SCHEMA_VALIDATION, topic::REDPANDA_KEY_SCHEMA_ID_VALIDATION],
+            [topic::CONFLUENT_KEY_SUBJECT_NAME_STRATEGY, topic::REDPANDA_KEY_SUBJECT_NAME_STRATEGY],
         );
         let value = strategy(
             overrides,
-            ["confluent.value.schema.validation", "redpanda.value.schema.id.validation"],
-            ["confluent.value.subject.name.strategy", "redpanda.value.subject.name.strategy"],
+            [topic::CONFLUENT_VALUE_SCHEMA_VALIDATION, topic::REDPANDA_VALUE_SCHEMA_ID_VALIDATION],
+            [
+                topic::CONFLUENT_VALUE_SUBJECT_NAME_STRATEGY,
+                topic::REDPANDA_VALUE_SUBJECT_NAME_STRATEGY,
+            ],
         );
-        let mode = match overrides.get(MODE).map(|mode| mode.trim()) {
-            Some("content") => ValidationMode::Content,
-            Some("value-content") => ValidationMode::ValueContent,
-            _ => ValidationMode::Id,
-        };
+        let mode =
+            match overrides.get(topic::OTTLA_SCHEMA_VALIDATION_MODE.name()).map(|mode| mode.trim())
+            {
+                Some("content") => ValidationMode::Content,
+                Some("value-content") => ValidationMode::ValueContent,
+                _ => ValidationMode::Id,
+            };
         (key.is_some() || value.is_some()).then_some(Self { key, value, mode })
     }
 }
@@ -105,14 +105,18 @@ impl ValidationRules {
 /// first of the `strategies` that is set applies.
 fn strategy(
     overrides: &Values,
-    switches: [&str; 2],
-    strategies: [&str; 2],
+    switches: [TopicSetting<bool>; 2],
+    strategies: [TopicSetting<String>; 2],
 ) -> Option<SubjectNameStrategy> {
     let text = |name: &str| overrides.get(name).map(|value| value.trim());
-    if !switches.into_iter().filter_map(text).any(|value| value.eq_ignore_ascii_case("true")) {
+    let mut switches = switches.into_iter().filter_map(|switch| text(switch.name()));
+    if !switches.any(|value| value.eq_ignore_ascii_case("true")) {
         return None;
     }
-    let class = strategies.into_iter().find_map(text).unwrap_or(TOPIC_NAME_STRATEGY);
+    let class = strategies
+        .into_iter()
+        .find_map(|strategy| text(strategy.name()))
+        .unwrap_or(TOPIC_NAME_STRATEGY);
     Some(match class.rsplit('.').next() {
         Some("RecordNameStrategy") => SubjectNameStrategy::RecordName,
         Some("TopicRecordNameStrategy") => SubjectNameStrategy::TopicRecordName,

@@ -10,13 +10,13 @@ use ottla_java::similar::nearest;
 use ottla_settings::{Effect, Invalid, Kind, WithoutSecrets, list_items};
 
 use super::broker::{self, unsupported};
-use super::legacy;
 use super::listener::{self, ListenerKey, ListenerValues};
 use super::properties::Property;
 use super::requirements::violations;
 use super::resolve::{Layers, Values};
 use super::tiering;
 use super::topic::TOPIC_KEYS;
+use super::{BrokerSetting, Integer, List, legacy};
 
 /// A message to log about the configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,7 +108,7 @@ impl ServerConfig {
             config.insert(name, value);
         }
         let invalid = violations(|name| match broker::find(name) {
-            Some(_) => config.text(name).map(str::to_owned),
+            Some(_) => config.text_by_name(name).map(str::to_owned),
             None => config.originals.get(name).cloned(),
         });
         if !invalid.is_empty() {
@@ -116,10 +116,14 @@ impl ServerConfig {
         }
         notices.extend(config.repeated_items());
         notices.extend(broker::topic_rules::unenforced_warning(&config));
-        if config.list(broker::PROTOCOLS).iter().any(|protocol| protocol == "share") {
+        if config
+            .list(broker::GROUP_COORDINATOR_REBALANCE_PROTOCOLS)
+            .iter()
+            .any(|protocol| protocol == "share")
+        {
             notices.push(Notice::Warn(format!(
                 "share in {} has no effect: the share.version feature enables share groups",
-                broker::PROTOCOLS
+                broker::GROUP_COORDINATOR_REBALANCE_PROTOCOLS.name()
             )));
         }
         Ok((config, notices))
@@ -154,21 +158,30 @@ impl ServerConfig {
 
     /// Applies a default from the embedded configuration, unless the setting already has a value.
     pub fn set_default(&mut self, name: &str, value: &str) {
-        if !self.is_configured(name) {
+        if !self.originals.contains_key(name) {
             self.insert(name.to_owned(), value.to_owned());
         }
     }
 
     /// Returns true if the setting appears in the file or on the command line.
     #[must_use]
-    pub fn is_configured(&self, name: &str) -> bool {
-        self.originals.contains_key(name)
+    pub fn is_configured<T>(&self, setting: BrokerSetting<T>) -> bool {
+        self.originals.contains_key(setting.name())
     }
 
     /// Returns the effective value in Kafka's canonical form: the configured value, a synonym's
     /// value or the default.
     #[must_use]
-    pub fn text(&self, name: &str) -> Option<&str> {
+    pub fn text<T>(&self, setting: BrokerSetting<T>) -> Option<&str> {
+        self.text_by_name(setting.name())
+    }
+
+    /// Like [`Self::text`], but for a name that is known only at run time.
+    ///
+    /// # Panics
+    /// Panics if there is no such setting.
+    #[must_use]
+    pub fn text_by_name(&self, name: &str) -> Option<&str> {
         let entry = broker::find(name).expect("callers look up only known settings");
         let mut names =
             std::iter::once(name).chain(broker::synonyms(name).iter().map(|synonym| synonym.name));
@@ -178,20 +191,21 @@ impl ServerConfig {
 
     /// Returns an integer setting, or `None` if it has neither a value nor a default.
     #[must_use]
-    pub fn number(&self, name: &str) -> Option<i64> {
-        self.text(name).map(|value| value.parse().expect("values are validated when they are set"))
+    pub fn number(&self, setting: BrokerSetting<impl Integer>) -> Option<i64> {
+        self.text(setting)
+            .map(|value| value.parse().expect("values are validated when they are set"))
     }
 
     /// Returns the integer value of a setting that has a default.
     #[must_use]
-    pub fn long(&self, name: &str) -> i64 {
-        self.number(name).expect("the key has a default")
+    pub fn long(&self, setting: BrokerSetting<i64>) -> i64 {
+        self.number(setting).expect("the key has a default")
     }
 
     /// Returns a boolean setting, or `false` if it has neither a value nor a default.
     #[must_use]
-    pub fn flag(&self, name: &str) -> bool {
-        self.text(name) == Some("true")
+    pub fn flag(&self, setting: BrokerSetting<bool>) -> bool {
+        self.text(setting) == Some("true")
     }
 
     /// Returns a listener's configuration.
@@ -202,8 +216,8 @@ impl ServerConfig {
 
     /// Returns the items of a list setting.
     #[must_use]
-    pub fn list(&self, name: &str) -> Vec<String> {
-        list_items(self.text(name).unwrap_or_default()).map(str::to_owned).collect()
+    pub fn list(&self, setting: BrokerSetting<List>) -> Vec<String> {
+        list_items(self.text(setting).unwrap_or_default()).map(str::to_owned).collect()
     }
 }
 
@@ -258,9 +272,9 @@ mod tests {
         let file = "broker.id=3\nport=9093\nhost.name=127.0.0.1\nzookeeper.connect=localhost:2181\n\
                     log.dirs=/a,/b\nnum.io.threads=8\nauto.create.topics.enabe=false\n";
         let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
-        assert_eq!(config.text("listeners"), Some("PLAINTEXT://127.0.0.1:9093"));
-        assert_eq!(config.number("node.id"), Some(3));
-        assert_eq!(config.list("log.dirs"), ["/a", "/b"]);
+        assert_eq!(config.text(broker::LISTENERS), Some("PLAINTEXT://127.0.0.1:9093"));
+        assert_eq!(config.number(broker::NODE_ID), Some(3));
+        assert_eq!(config.list(broker::LOG_DIRS), ["/a", "/b"]);
         let warnings: Vec<_> = notices
             .iter()
             .filter_map(|notice| match notice {
@@ -311,9 +325,12 @@ mod tests {
         let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
         let warning = "log.dirs contains duplicate items, which are ignored: log.dirs=/a,/b";
         assert!(notices.contains(&Notice::Warn(warning.to_owned())), "{notices:?}");
-        assert_eq!((config.text("num.partitions"), config.long("num.partitions")), (Some("3"), 3));
-        assert!(!config.flag("auto.create.topics.enable"));
-        assert_eq!(config.list("log.dirs"), ["/a", "/b"]);
+        assert_eq!(
+            (config.text(broker::NUM_PARTITIONS), config.long(broker::NUM_PARTITIONS)),
+            (Some("3"), 3)
+        );
+        assert!(!config.flag(broker::AUTO_CREATE_TOPICS_ENABLE));
+        assert_eq!(config.list(broker::LOG_DIRS), ["/a", "/b"]);
         assert_eq!(config.values()["num.partitions"], "+03  ");
     }
 
@@ -324,8 +341,12 @@ mod tests {
                     ssl.keystore.password=p \n";
         let (config, notices) = ServerConfig::new(parse(file)).expect("valid");
         assert!(matches!(&notices[..], [Notice::Warn(text)] if text.contains("log.retention.ms")));
-        assert_eq!(config.listener("A").text("ssl.client.auth").as_deref(), Some("required"));
-        assert_eq!(config.text("ssl.keystore.password"), Some("p "), "passwords keep their spaces");
+        assert_eq!(config.listener("A").text(broker::SSL_CLIENT_AUTH).as_deref(), Some("required"));
+        assert_eq!(
+            config.text(broker::SSL_KEYSTORE_PASSWORD),
+            Some("p "),
+            "passwords keep their spaces"
+        );
         let rejected = ServerConfig::new(parse("listener.name.a.ssl.client.auth=maybe"));
         let expected = "Invalid value maybe for configuration listener.name.a.ssl.client.auth: String must \
                         be one of: required, requested, none";

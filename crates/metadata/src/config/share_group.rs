@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use ottla_java::duration::parse_duration;
 
-use super::resolve::{self, Layers};
+use super::resolve::{self, Layers, Values};
+use super::{GroupSetting, group};
 use crate::version::SHARE_VERSION;
 use crate::{ConfigResource, MetadataImage, ResourceType};
 
@@ -53,31 +54,52 @@ impl ShareGroupConfig {
     pub fn for_group(group_id: &str, image: &MetadataImage, layers: Layers<'_>) -> Self {
         let resource = ConfigResource { kind: ResourceType::Group, name: group_id.to_owned() };
         let own = image.configs.get(&resource);
-        let text = |name| {
-            let entry = super::group::find(name).expect("a known group setting");
-            let layers = resolve::group(entry, own.map(AsRef::as_ref), layers);
-            let valid = resolve::effective_value(&entry.key, &layers)
-                .filter(|value| entry.key.validate(value).is_ok());
-            valid.unwrap_or_else(|| entry.key.default.unwrap_or_default().to_owned())
-        };
-        let number = |name| text(name).parse::<i64>().unwrap_or_default();
-        let millis = |name| Duration::from_millis(number(name).unsigned_abs());
-        let topic = text("errors.deadletterqueue.topic.name");
+        let values = GroupValues { overrides: own.map(AsRef::as_ref), layers };
+        let topic = values.text(group::ERRORS_DEADLETTERQUEUE_TOPIC_NAME);
         let has_dead_letters =
             !topic.is_empty() && image.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL;
-        let copies_records = text("errors.deadletterqueue.copy.record.enable") == "true";
+        let copies_records = values.flag(group::ERRORS_DEADLETTERQUEUE_COPY_RECORD_ENABLE);
         Self {
-            deliveries_max: i16::try_from(number("share.delivery.count.limit")).unwrap_or(i16::MAX),
-            record_locks_max: number("share.partition.max.record.locks"),
-            lock_duration: millis("share.record.lock.duration.ms"),
-            may_renew: text("share.renew.acknowledge.enable") == "true",
-            reads_committed: text("share.isolation.level") == "read_committed",
-            offset_reset: offset_reset(&text("share.auto.offset.reset")),
+            deliveries_max: i16::try_from(values.number(group::SHARE_DELIVERY_COUNT_LIMIT))
+                .unwrap_or(i16::MAX),
+            record_locks_max: values.number(group::SHARE_PARTITION_MAX_RECORD_LOCKS),
+            lock_duration: values.millis(group::SHARE_RECORD_LOCK_DURATION_MS),
+            may_renew: values.flag(group::SHARE_RENEW_ACKNOWLEDGE_ENABLE),
+            reads_committed: values.text(group::SHARE_ISOLATION_LEVEL) == "read_committed",
+            offset_reset: offset_reset(&values.text(group::SHARE_AUTO_OFFSET_RESET)),
             dead_letters: has_dead_letters.then_some(DeadLetterConfig { topic, copies_records }),
-            backoff: millis("share.release.backoff.ms"),
-            backoff_max: millis("share.release.backoff.max.ms"),
-            is_ordered_by_key: text("share.ordering") == "key",
+            backoff: values.millis(group::SHARE_RELEASE_BACKOFF_MS),
+            backoff_max: values.millis(group::SHARE_RELEASE_BACKOFF_MAX_MS),
+            is_ordered_by_key: values.text(group::SHARE_ORDERING) == "key",
         }
+    }
+}
+
+/// A group's effective values. An invalid value falls back to the default.
+struct GroupValues<'a> {
+    overrides: Option<&'a Values>,
+    layers: Layers<'a>,
+}
+
+impl GroupValues<'_> {
+    fn text<T>(&self, setting: GroupSetting<T>) -> String {
+        let key = setting.key();
+        let layers = resolve::group(setting.entry(), self.overrides, self.layers);
+        let valid =
+            resolve::effective_value(key, &layers).filter(|value| key.validate(value).is_ok());
+        valid.unwrap_or_else(|| key.default.unwrap_or_default().to_owned())
+    }
+
+    fn flag(&self, setting: GroupSetting<bool>) -> bool {
+        self.text(setting) == "true"
+    }
+
+    fn number(&self, setting: GroupSetting<i64>) -> i64 {
+        self.text(setting).parse().expect("the value is a valid integer or the default")
+    }
+
+    fn millis(&self, setting: GroupSetting<i64>) -> Duration {
+        Duration::from_millis(self.number(setting).unsigned_abs())
     }
 }
 

@@ -3,38 +3,12 @@
 
 use ottla_settings::{Invalid, list_items};
 
+use super::broker::{
+    OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS, REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX,
+    REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX,
+};
 use super::resolve::{self, Layers, Values};
-use super::{broker, topic};
-
-/// The broker setting that enables tiered storage.
-pub const SYSTEM_ENABLE: &str = "remote.log.storage.system.enable";
-
-/// The broker setting that holds the object storage URL.
-pub const STORE_URL: &str = "ottla.remote.storage.url";
-
-/// The cluster-wide setting in which the active controller records the bucket's identity.
-pub const STORE_ID: &str = "ottla.remote.storage.id";
-
-/// The setting that holds the prefix of the storage plugin's settings.
-pub const STORAGE_PREFIX: &str = "remote.log.storage.manager.impl.prefix";
-
-/// The setting that holds the prefix of the metadata plugin's settings.
-pub const METADATA_PREFIX: &str = "remote.log.metadata.manager.impl.prefix";
-
-/// The topic setting that delays acknowledgments until records are in object storage.
-pub const DISKLESS_ENABLE: &str = "ottla.diskless.enable";
-
-/// The broker setting for the minimum interval between journal uploads, measured from start to
-/// start.
-pub const UPLOAD_INTERVAL: &str = "ottla.diskless.upload.interval.ms";
-
-/// The topic setting that enables or disables snapshots, overriding the default rule in
-/// [`snapshots_enabled`].
-pub const SNAPSHOT_ENABLE: &str = "ottla.remote.snapshot.enable";
-
-/// The broker setting for how far snapshots can lag behind the cluster. -1 disables the snapshots
-/// used for restores.
-pub const SNAPSHOT_INTERVAL: &str = "ottla.remote.snapshot.interval.ms";
+use super::{TopicSetting, topic};
 
 /// The topic that lists remote segments. Snapshots list them too.
 pub const SEGMENTS_TOPIC: &str = "__remote_log_metadata";
@@ -45,42 +19,40 @@ const USE_TOTAL_RETENTION: i64 = -2;
 /// Returns true if these topic overrides enable tiered storage.
 #[must_use]
 pub fn is_enabled(overrides: &Values) -> bool {
-    flag(overrides, "remote.storage.enable") == Some(true)
+    flag(overrides, topic::REMOTE_STORAGE_ENABLE) == Some(true)
 }
 
 /// Returns true if these topic overrides make the topic diskless.
 #[must_use]
 pub fn is_diskless(overrides: &Values) -> bool {
-    flag(overrides, DISKLESS_ENABLE) == Some(true)
+    flag(overrides, topic::OTTLA_DISKLESS_ENABLE) == Some(true)
 }
 
-/// Returns the topic's value for [`SNAPSHOT_ENABLE`], or `None` if it is not set.
+/// Returns the topic's value for `ottla.remote.snapshot.enable`, or `None` if it is not set.
 #[must_use]
 pub fn snapshot_override(overrides: &Values) -> Option<bool> {
-    flag(overrides, SNAPSHOT_ENABLE)
+    flag(overrides, topic::OTTLA_REMOTE_SNAPSHOT_ENABLE)
 }
 
 /// Returns true if a broker with object storage and the configuration `layers` writes snapshots of
 /// topic `name`, whose overrides are `overrides`.
 ///
-/// Diskless topics always get snapshots. Other topics get none if [`SNAPSHOT_INTERVAL`] is -1, and
-/// otherwise follow [`SNAPSHOT_ENABLE`]. If that is not set, snapshots cover tiered topics and
-/// topics that hold state: compacted topics, and topics named like the internal topics of servers
-/// or Kafka Streams.
+/// Diskless topics always get snapshots. Other topics get none if
+/// `ottla.remote.snapshot.interval.ms` is -1, and otherwise follow `ottla.remote.snapshot.enable`.
+/// If that is not set, snapshots cover tiered topics and topics that hold state: compacted topics,
+/// and topics named like the internal topics of servers or Kafka Streams.
 #[must_use]
 pub fn snapshots_enabled(name: &str, overrides: Option<&Values>, layers: Layers<'_>) -> bool {
     if overrides.is_some_and(is_diskless) {
         return true;
     }
-    let interval = layers.first_value(SNAPSHOT_INTERVAL);
+    let interval = layers.first_value(OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS.name());
     if interval.is_some_and(|value| value.trim().parse() == Ok(-1)) {
         return false;
     }
     overrides.and_then(snapshot_override).unwrap_or_else(|| {
-        let is_compacted = topic::find("cleanup.policy").is_some_and(|entry| {
-            list_items(&resolve::topic_value(entry, overrides, layers))
-                .any(|policy| policy == "compact")
-        });
+        let policies = resolve::topic_value(topic::CLEANUP_POLICY.entry(), overrides, layers);
+        let is_compacted = list_items(&policies).any(|policy| policy == "compact");
         let is_named_as_state = name.starts_with('_')
             || ["-changelog", "-repartition"].iter().any(|end| name.ends_with(end));
         name != SEGMENTS_TOPIC
@@ -88,20 +60,20 @@ pub fn snapshots_enabled(name: &str, overrides: Option<&Values>, layers: Layers<
     })
 }
 
-fn flag(overrides: &Values, name: &str) -> Option<bool> {
-    overrides.get(name).map(|value| value.trim().eq_ignore_ascii_case("true"))
+fn flag(overrides: &Values, setting: TopicSetting<bool>) -> Option<bool> {
+    overrides.get(setting.name()).map(|value| value.trim().eq_ignore_ascii_case("true"))
 }
 
 /// Returns true if the setting belongs to one of Kafka's tiered storage plugins. These settings are
 /// not defined in any table; the node reads them at startup.
 pub(super) fn is_plugin_setting(originals: &Values, name: &str) -> bool {
-    [STORAGE_PREFIX, METADATA_PREFIX].into_iter().any(|key| {
-        let prefix = originals
-            .get(key)
-            .map(|prefix| prefix.trim())
-            .or_else(|| broker::find(key)?.key.default);
-        prefix.is_some_and(|prefix| name.starts_with(prefix))
-    })
+    [REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX, REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX]
+        .into_iter()
+        .any(|setting| {
+            let prefix =
+                originals.get(setting.name()).map(|prefix| prefix.trim()).or(setting.key().default);
+            prefix.is_some_and(|prefix| name.starts_with(prefix))
+        })
 }
 
 /// A tiered log's retention limits, in either milliseconds or bytes.
@@ -119,27 +91,42 @@ struct Limit {
 }
 
 impl Limit {
+    fn read(
+        setting: TopicSetting<i64>,
+        prefix: &str,
+        overrides: Option<&Values>,
+        layers: Layers<'_>,
+    ) -> Self {
+        let value = resolve::topic_value(setting.entry(), overrides, layers).parse().unwrap_or(-1);
+        Self { key: format!("{prefix}{setting}"), value }
+    }
+
     fn invalid(&self, reason: String) -> Invalid {
         Invalid { key: self.key.clone(), value: Some(self.value.to_string()), reason }
     }
 }
 
 impl Retention {
-    /// Reads the limits in `unit`, which is `ms` or `bytes`. `effective_value` returns a topic setting's
-    /// effective value. Error messages prepend `prefix` (`log.` for a broker) to the setting's
-    /// name.
-    pub fn from_config(unit: &str, prefix: &str, effective_value: impl Fn(&str) -> String) -> Self {
-        let limit = |name: &str| {
-            let name = format!("{name}.{unit}");
-            Limit {
-                value: effective_value(&name).parse().unwrap_or(-1),
-                key: format!("{prefix}{name}"),
-            }
-        };
+    /// Reads a topic's limits in milliseconds. Error messages prepend `prefix` (`log.` for a broker)
+    /// to the setting's name.
+    #[must_use]
+    pub fn in_ms(prefix: &str, overrides: Option<&Values>, layers: Layers<'_>) -> Self {
+        let limit = |setting| Limit::read(setting, prefix, overrides, layers);
         Self {
-            total: limit("retention"),
-            local: limit("local.retention"),
-            copy_lag: limit("remote.copy.lag"),
+            total: limit(topic::RETENTION_MS),
+            local: limit(topic::LOCAL_RETENTION_MS),
+            copy_lag: limit(topic::REMOTE_COPY_LAG_MS),
+        }
+    }
+
+    /// Like [`Self::in_ms`], but for the limits in bytes.
+    #[must_use]
+    pub fn in_bytes(prefix: &str, overrides: Option<&Values>, layers: Layers<'_>) -> Self {
+        let limit = |setting| Limit::read(setting, prefix, overrides, layers);
+        Self {
+            total: limit(topic::RETENTION_BYTES),
+            local: limit(topic::LOCAL_RETENTION_BYTES),
+            copy_lag: limit(topic::REMOTE_COPY_LAG_BYTES),
         }
     }
 

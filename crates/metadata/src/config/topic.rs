@@ -3,7 +3,8 @@
 use ottla_settings::{Key, Kind, Rule};
 
 use super::resolve::Values;
-use super::schema_validation::{MODE, STRATEGIES, TOPIC_NAME_STRATEGY};
+use super::schema_validation::{STRATEGIES, TOPIC_NAME_STRATEGY};
+use super::{List, TopicSetting};
 
 /// A broker setting that applies when a topic does not override it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,7 +52,7 @@ pub fn is_only_for_topics(name: &str) -> bool {
 /// Returns true if a topic with these overrides is written to an Iceberg table.
 #[must_use]
 pub fn has_table(overrides: &Values) -> bool {
-    overrides.get("ottla.iceberg.mode").is_some_and(|mode| mode.trim() != "off")
+    overrides.get(OTTLA_ICEBERG_MODE.name()).is_some_and(|mode| mode.trim() != "off")
 }
 
 fn check_partition_by(_: &str, value: &ottla_settings::Value) -> Result<(), String> {
@@ -123,263 +124,37 @@ const CODECS: Rule = Rule::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzi
 
 /// All topic settings, sorted by name.
 pub static TOPIC_KEYS: &[TopicKey] = &[
-    topic(
-        "cleanup.policy",
-        Kind::List,
-        "delete",
-        Rule::ListOf { items: &["compact", "delete"], empty: true },
-        &[same("log.cleanup.policy")],
-        "Whether old segments are deleted, compacted to the latest record for each key, or \
-         both; an empty list retains them forever.",
-    ),
-    topic(
-        "compression.gzip.level",
-        Kind::Int,
-        "-1",
-        Rule::BetweenOr(1, 9, -1),
-        &[same("compression.gzip.level")],
-        "The gzip level used when compression.type is gzip.",
-    ),
-    topic(
-        "compression.lz4.level",
-        Kind::Int,
-        "9",
-        Rule::Between(1, 17),
-        &[same("compression.lz4.level")],
-        "The lz4 level used when compression.type is lz4.",
-    ),
-    topic(
-        "compression.type",
-        Kind::String,
-        "producer",
-        CODECS,
-        &[same("compression.type")],
-        "The compression codec for stored batches; producer retains the codec that the \
-         producer used.",
-    ),
-    topic(
-        "compression.zstd.level",
-        Kind::Int,
-        "3",
-        Rule::Between(-131_072, 22),
-        &[same("compression.zstd.level")],
-        "The zstd level used when compression.type is zstd.",
-    ),
-    topic(
-        "confluent.key.schema.validation",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether the broker rejects records whose key does not have a schema that is registered \
-         under the topic's subject.",
-    ),
-    topic(
-        "confluent.key.subject.name.strategy",
-        Kind::String,
-        TOPIC_NAME_STRATEGY,
-        STRATEGIES,
-        &[],
-        "How schema validation derives the subject for a record's key.",
-    ),
-    topic(
-        "confluent.value.schema.validation",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether the broker rejects records whose value does not have a schema that is \
-         registered under the topic's subject.",
-    ),
-    topic(
-        "confluent.value.subject.name.strategy",
-        Kind::String,
-        TOPIC_NAME_STRATEGY,
-        STRATEGIES,
-        &[],
-        "How schema validation derives the subject for a record's value.",
-    ),
-    topic(
-        "delete.retention.ms",
-        Kind::Long,
-        "86400000",
-        Rule::AtLeast(0),
-        &[same("log.cleaner.delete.retention.ms")],
-        "How long a tombstone remains readable in a compacted topic after it is first cleaned.",
-    ),
-    topic(
-        "errors.deadletterqueue.group.enable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether share groups can use the topic as a dead-letter queue.",
-    ),
-    topic(
-        "file.delete.delay.ms",
-        Kind::Long,
-        "60000",
-        Rule::AtLeast(0),
-        &[same("log.segment.delete.delay.ms")],
-        "How long a removed segment's files stay on disk before they are deleted.",
-    ),
-    topic(
-        "flush.messages",
-        Kind::Long,
-        MAX,
-        Rule::AtLeast(1),
-        &[same("log.flush.interval.messages")],
-        "The number of records after which the log is flushed to disk.",
-    ),
-    topic(
-        "flush.ms",
-        Kind::Long,
-        MAX,
-        Rule::AtLeast(0),
-        &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")],
-        "The maximum time before a record is flushed to disk.",
-    ),
-    topic(
-        "follower.replication.throttled.replicas",
-        Kind::List,
-        "",
-        Rule::ThrottledReplicas,
-        &[],
-        "The replicas whose replication is throttled on the follower side, as partition:broker \
-         pairs, or * for all.",
-    ),
-    topic(
-        "index.interval.bytes",
-        Kind::Int,
-        "4096",
-        Rule::AtLeast(0),
-        &[same("log.index.interval.bytes")],
-        "The number of log bytes between entries in the offset index.",
-    ),
-    TopicKey {
-        key: Key::new(
-            "internal.segment.bytes",
-            Kind::Int,
-            "A segment size for testing, which overrides segment.bytes and has no lower bound.",
-        ),
-        synonyms: &[],
-    },
-    topic(
-        "leader.replication.throttled.replicas",
-        Kind::List,
-        "",
-        Rule::ThrottledReplicas,
-        &[],
-        "The replicas whose replication is throttled on the leader side, as partition:broker \
-         pairs, or * for all.",
-    ),
-    topic(
-        "local.retention.bytes",
-        Kind::Long,
-        "-2",
-        Rule::AtLeast(-2),
-        &[same("log.local.retention.bytes")],
-        "How many bytes of a tiered partition stay on local disk; -2 uses retention.bytes.",
-    ),
-    topic(
-        "local.retention.ms",
-        Kind::Long,
-        "-2",
-        Rule::AtLeast(-2),
-        &[same("log.local.retention.ms")],
-        "How long segments of a tiered partition stay on local disk; -2 uses retention.ms.",
-    ),
-    topic(
-        "max.compaction.lag.ms",
-        Kind::Long,
-        MAX,
-        Rule::AtLeast(1),
-        &[same("log.cleaner.max.compaction.lag.ms")],
-        "The maximum time that a record can remain uncompacted.",
-    ),
-    topic(
-        "max.decompressed.message.bytes",
-        Kind::Int,
-        "2147483639",
-        Rule::Between(1, 2_147_483_639),
-        &[same("max.decompressed.message.bytes")],
-        "The largest record, after decompression, that a compressed batch may hold.",
-    ),
-    topic(
-        "max.message.bytes",
-        Kind::Int,
-        "1048588",
-        Rule::AtLeast(0),
-        &[same("message.max.bytes")],
-        "The largest record batch a producer may send, after compression.",
-    ),
-    topic(
-        "message.timestamp.after.max.ms",
-        Kind::Long,
-        "3600000",
-        Rule::AtLeast(0),
-        &[same("log.message.timestamp.after.max.ms")],
-        "How far a record's timestamp can be ahead of the broker's clock.",
-    ),
-    topic(
-        "message.timestamp.before.max.ms",
-        Kind::Long,
-        MAX,
-        Rule::AtLeast(0),
-        &[same("log.message.timestamp.before.max.ms")],
-        "How far a record's timestamp can be behind the broker's clock.",
-    ),
-    topic(
-        "message.timestamp.type",
-        Kind::String,
-        "CreateTime",
-        Rule::OneOf(&["CreateTime", "LogAppendTime"]),
-        &[same("log.message.timestamp.type")],
-        "Whether record timestamps are the producer's create time or the broker's log append \
-         time.",
-    ),
-    topic(
-        "min.cleanable.dirty.ratio",
-        Kind::Double,
-        "0.5",
-        Rule::Between(0, 1),
-        &[same("log.cleaner.min.cleanable.ratio")],
-        "The fraction of the log that must be dirty before the log is compacted.",
-    ),
-    topic(
-        "min.compaction.lag.ms",
-        Kind::Long,
-        "0",
-        Rule::AtLeast(0),
-        &[same("log.cleaner.min.compaction.lag.ms")],
-        "The minimum time that a record remains uncompacted.",
-    ),
-    topic(
-        "min.insync.replicas",
-        Kind::Int,
-        "1",
-        Rule::AtLeast(1),
-        &[same("min.insync.replicas")],
-        "How many in-sync replicas an acks=all write needs.",
-    ),
-    topic(
-        "ottla.diskless.enable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether records are acknowledged only once they are in object storage, so that a \
-         partition can fail over to any broker.",
-    ),
-    topic(
-        "ottla.durability",
-        Kind::String,
-        "os",
-        Rule::OneOf(&["os", "fsync"]),
-        &[same("ottla.durability")],
-        "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
-         with fsync, once they are on disk.",
-    ),
+    *CLEANUP_POLICY.entry(),
+    *COMPRESSION_GZIP_LEVEL.entry(),
+    *COMPRESSION_LZ4_LEVEL.entry(),
+    *COMPRESSION_TYPE.entry(),
+    *COMPRESSION_ZSTD_LEVEL.entry(),
+    *CONFLUENT_KEY_SCHEMA_VALIDATION.entry(),
+    *CONFLUENT_KEY_SUBJECT_NAME_STRATEGY.entry(),
+    *CONFLUENT_VALUE_SCHEMA_VALIDATION.entry(),
+    *CONFLUENT_VALUE_SUBJECT_NAME_STRATEGY.entry(),
+    *DELETE_RETENTION_MS.entry(),
+    *ERRORS_DEADLETTERQUEUE_GROUP_ENABLE.entry(),
+    *FILE_DELETE_DELAY_MS.entry(),
+    *FLUSH_MESSAGES.entry(),
+    *FLUSH_MS.entry(),
+    *FOLLOWER_REPLICATION_THROTTLED_REPLICAS.entry(),
+    *INDEX_INTERVAL_BYTES.entry(),
+    *INTERNAL_SEGMENT_BYTES.entry(),
+    *LEADER_REPLICATION_THROTTLED_REPLICAS.entry(),
+    *LOCAL_RETENTION_BYTES.entry(),
+    *LOCAL_RETENTION_MS.entry(),
+    *MAX_COMPACTION_LAG_MS.entry(),
+    *MAX_DECOMPRESSED_MESSAGE_BYTES.entry(),
+    *MAX_MESSAGE_BYTES.entry(),
+    *MESSAGE_TIMESTAMP_AFTER_MAX_MS.entry(),
+    *MESSAGE_TIMESTAMP_BEFORE_MAX_MS.entry(),
+    *MESSAGE_TIMESTAMP_TYPE.entry(),
+    *MIN_CLEANABLE_DIRTY_RATIO.entry(),
+    *MIN_COMPACTION_LAG_MS.entry(),
+    *MIN_INSYNC_REPLICAS.entry(),
+    *OTTLA_DISKLESS_ENABLE.entry(),
+    *OTTLA_DURABILITY.entry(),
     TopicKey {
         key: Key::new(
             "ottla.iceberg.avro.legacy.bytes",
@@ -390,32 +165,9 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         ),
         synonyms: &[],
     },
-    topic(
-        "ottla.iceberg.commit.interval.ms",
-        Kind::Long,
-        "60000",
-        Rule::AtLeast(1),
-        &[],
-        "How long it can take for a record to appear in the topic's table.",
-    ),
-    topic(
-        "ottla.iceberg.hold.max.ms",
-        Kind::Long,
-        "259200000",
-        Rule::AtLeast(-1),
-        &[],
-        "How long retention and compaction wait for records to be written to the topic's \
-         table; -1 waits indefinitely and 0 does not wait.",
-    ),
-    topic(
-        "ottla.iceberg.mode",
-        Kind::String,
-        "off",
-        Rule::OneOf(&["off", "raw", "schema"]),
-        &[],
-        "Whether the topic is also written to an Iceberg table: raw stores values as bytes, \
-         and schema stores their fields as columns.",
-    ),
+    *OTTLA_ICEBERG_COMMIT_INTERVAL_MS.entry(),
+    *OTTLA_ICEBERG_HOLD_MAX_MS.entry(),
+    *OTTLA_ICEBERG_MODE.entry(),
     topic(
         "ottla.iceberg.partition.by",
         Kind::String,
@@ -452,168 +204,576 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
         "How records become table rows: append adds a row per record, upsert keeps the latest \
          row per key, and debezium applies change events to mirror the source table.",
     ),
-    TopicKey {
-        key: Key::new(
-            "ottla.remote.snapshot.enable",
-            Kind::Boolean,
-            "Whether snapshots of the topic are written to object storage for restores; \
-             enabled by default for tiered, compacted and diskless topics, and for topics \
-             whose names start with _ or end in -changelog or -repartition.",
-        ),
-        synonyms: &[],
-    },
-    topic(
-        MODE,
-        Kind::String,
-        "id",
-        Rule::OneOf(&["id", "content", "value-content"]),
-        &[],
-        "The extent of schema validation: id checks that the schema ID is registered, content \
-         also checks the data against the schema, and value-content does so only for values.",
-    ),
-    topic(
-        "preallocate",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[same("log.preallocate")],
-        "Whether a new segment's file is allocated in full when it is created.",
-    ),
-    topic(
-        "redpanda.key.schema.id.validation",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "A synonym of confluent.key.schema.validation; keys are validated if either is true.",
-    ),
-    topic(
-        "redpanda.key.subject.name.strategy",
-        Kind::String,
-        "TopicNameStrategy",
-        STRATEGIES,
-        &[],
-        "A synonym of confluent.key.subject.name.strategy, which takes precedence.",
-    ),
-    topic(
-        "redpanda.value.schema.id.validation",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "A synonym of confluent.value.schema.validation; values are validated if either is \
-         true.",
-    ),
-    topic(
-        "redpanda.value.subject.name.strategy",
-        Kind::String,
-        "TopicNameStrategy",
-        STRATEGIES,
-        &[],
-        "A synonym of confluent.value.subject.name.strategy, which takes precedence.",
-    ),
-    topic(
-        "remote.copy.lag.bytes",
-        Kind::Long,
-        "-1",
-        Rule::AtLeast(-1),
-        &[same("log.remote.copy.lag.bytes")],
-        "How many bytes of newer records must accumulate before a segment is copied to remote \
-         storage; -1 uses local.retention.bytes.",
-    ),
-    topic(
-        "remote.copy.lag.ms",
-        Kind::Long,
-        "0",
-        Rule::AtLeast(-1),
-        &[same("log.remote.copy.lag.ms")],
-        "How long to wait before a segment is copied to remote storage; -1 uses \
-         local.retention.ms.",
-    ),
-    topic(
-        "remote.log.copy.disable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether to stop copying a tiered topic's segments to remote storage.",
-    ),
-    topic(
-        "remote.log.delete.on.disable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether disabling tiered storage deletes the topic's remote segments.",
-    ),
-    topic(
-        "remote.storage.enable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[],
-        "Whether old segments of the topic move to remote storage.",
-    ),
-    topic(
-        "retention.bytes",
-        Kind::Long,
-        "-1",
-        Rule::Any,
-        &[same("log.retention.bytes")],
-        "How large a partition may grow before its oldest segments are deleted; -1 means no \
-         limit.",
-    ),
-    topic(
-        "retention.ms",
-        Kind::Long,
-        "604800000",
-        Rule::AtLeast(-1),
-        &[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
-        "How long a segment is kept after its newest record; -1 means forever.",
-    ),
-    topic(
-        "segment.bytes",
-        Kind::Int,
-        "1073741824",
-        Rule::AtLeast(1_048_576),
-        &[same("log.segment.bytes")],
-        "The size at which a new segment is rolled.",
-    ),
-    topic(
-        "segment.index.bytes",
-        Kind::Int,
-        "10485760",
-        Rule::AtLeast(4),
-        &[same("log.index.size.max.bytes")],
-        "The maximum size of a segment's offset index.",
-    ),
-    topic(
-        "segment.jitter.ms",
-        Kind::Long,
-        "0",
-        Rule::AtLeast(0),
-        &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")],
-        "The maximum random jitter subtracted from segment.ms, so that partitions do not all \
-         roll at once.",
-    ),
-    topic(
-        "segment.ms",
-        Kind::Long,
-        "604800000",
-        Rule::AtLeast(1),
-        &[same("log.roll.ms"), hours("log.roll.hours")],
-        "The maximum time before a new segment is rolled, even if the active segment is not full.",
-    ),
-    topic(
-        "unclean.leader.election.enable",
-        Kind::Boolean,
-        "false",
-        Rule::Any,
-        &[same("unclean.leader.election.enable")],
-        "Whether an out-of-sync replica can be elected leader as a last resort, which may lose \
-         records.",
-    ),
+    *OTTLA_REMOTE_SNAPSHOT_ENABLE.entry(),
+    *OTTLA_SCHEMA_VALIDATION_MODE.entry(),
+    *PREALLOCATE.entry(),
+    *REDPANDA_KEY_SCHEMA_ID_VALIDATION.entry(),
+    *REDPANDA_KEY_SUBJECT_NAME_STRATEGY.entry(),
+    *REDPANDA_VALUE_SCHEMA_ID_VALIDATION.entry(),
+    *REDPANDA_VALUE_SUBJECT_NAME_STRATEGY.entry(),
+    *REMOTE_COPY_LAG_BYTES.entry(),
+    *REMOTE_COPY_LAG_MS.entry(),
+    *REMOTE_LOG_COPY_DISABLE.entry(),
+    *REMOTE_LOG_DELETE_ON_DISABLE.entry(),
+    *REMOTE_STORAGE_ENABLE.entry(),
+    *RETENTION_BYTES.entry(),
+    *RETENTION_MS.entry(),
+    *SEGMENT_BYTES.entry(),
+    *SEGMENT_INDEX_BYTES.entry(),
+    *SEGMENT_JITTER_MS.entry(),
+    *SEGMENT_MS.entry(),
+    *UNCLEAN_LEADER_ELECTION_ENABLE.entry(),
 ];
+
+pub const CLEANUP_POLICY: TopicSetting<List> = topic(
+    "cleanup.policy",
+    Kind::List,
+    "delete",
+    Rule::ListOf { items: &["compact", "delete"], empty: true },
+    &[same("log.cleanup.policy")],
+    "Whether old segments are deleted, compacted to the latest record for each key, or \
+     both; an empty list retains them forever.",
+)
+.typed();
+
+pub const COMPRESSION_GZIP_LEVEL: TopicSetting<i64> = topic(
+    "compression.gzip.level",
+    Kind::Int,
+    "-1",
+    Rule::BetweenOr(1, 9, -1),
+    &[same("compression.gzip.level")],
+    "The gzip level used when compression.type is gzip.",
+)
+.typed();
+
+pub const COMPRESSION_LZ4_LEVEL: TopicSetting<i64> = topic(
+    "compression.lz4.level",
+    Kind::Int,
+    "9",
+    Rule::Between(1, 17),
+    &[same("compression.lz4.level")],
+    "The lz4 level used when compression.type is lz4.",
+)
+.typed();
+
+pub const COMPRESSION_TYPE: TopicSetting<String> = topic(
+    "compression.type",
+    Kind::String,
+    "producer",
+    CODECS,
+    &[same("compression.type")],
+    "The compression codec for stored batches; producer retains the codec that the \
+     producer used.",
+)
+.typed();
+
+pub const COMPRESSION_ZSTD_LEVEL: TopicSetting<i64> = topic(
+    "compression.zstd.level",
+    Kind::Int,
+    "3",
+    Rule::Between(-131_072, 22),
+    &[same("compression.zstd.level")],
+    "The zstd level used when compression.type is zstd.",
+)
+.typed();
+
+pub const CONFLUENT_KEY_SCHEMA_VALIDATION: TopicSetting<bool> = topic(
+    "confluent.key.schema.validation",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether the broker rejects records whose key does not have a schema that is registered \
+     under the topic's subject.",
+)
+.typed();
+
+pub const CONFLUENT_KEY_SUBJECT_NAME_STRATEGY: TopicSetting<String> = topic(
+    "confluent.key.subject.name.strategy",
+    Kind::String,
+    TOPIC_NAME_STRATEGY,
+    STRATEGIES,
+    &[],
+    "How schema validation derives the subject for a record's key.",
+)
+.typed();
+
+pub const CONFLUENT_VALUE_SCHEMA_VALIDATION: TopicSetting<bool> = topic(
+    "confluent.value.schema.validation",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether the broker rejects records whose value does not have a schema that is \
+     registered under the topic's subject.",
+)
+.typed();
+
+pub const CONFLUENT_VALUE_SUBJECT_NAME_STRATEGY: TopicSetting<String> = topic(
+    "confluent.value.subject.name.strategy",
+    Kind::String,
+    TOPIC_NAME_STRATEGY,
+    STRATEGIES,
+    &[],
+    "How schema validation derives the subject for a record's value.",
+)
+.typed();
+
+pub const DELETE_RETENTION_MS: TopicSetting<i64> = topic(
+    "delete.retention.ms",
+    Kind::Long,
+    "86400000",
+    Rule::AtLeast(0),
+    &[same("log.cleaner.delete.retention.ms")],
+    "How long a tombstone remains readable in a compacted topic after it is first cleaned.",
+)
+.typed();
+
+pub const ERRORS_DEADLETTERQUEUE_GROUP_ENABLE: TopicSetting<bool> = topic(
+    "errors.deadletterqueue.group.enable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether share groups can use the topic as a dead-letter queue.",
+)
+.typed();
+
+pub const FILE_DELETE_DELAY_MS: TopicSetting<i64> = topic(
+    "file.delete.delay.ms",
+    Kind::Long,
+    "60000",
+    Rule::AtLeast(0),
+    &[same("log.segment.delete.delay.ms")],
+    "How long a removed segment's files stay on disk before they are deleted.",
+)
+.typed();
+
+pub const FLUSH_MESSAGES: TopicSetting<i64> = topic(
+    "flush.messages",
+    Kind::Long,
+    MAX,
+    Rule::AtLeast(1),
+    &[same("log.flush.interval.messages")],
+    "The number of records after which the log is flushed to disk.",
+)
+.typed();
+
+pub const FLUSH_MS: TopicSetting<i64> = topic(
+    "flush.ms",
+    Kind::Long,
+    MAX,
+    Rule::AtLeast(0),
+    &[same("log.flush.interval.ms"), same("log.flush.scheduler.interval.ms")],
+    "The maximum time before a record is flushed to disk.",
+)
+.typed();
+
+pub const FOLLOWER_REPLICATION_THROTTLED_REPLICAS: TopicSetting<List> = topic(
+    "follower.replication.throttled.replicas",
+    Kind::List,
+    "",
+    Rule::ThrottledReplicas,
+    &[],
+    "The replicas whose replication is throttled on the follower side, as partition:broker \
+     pairs, or * for all.",
+)
+.typed();
+
+pub const INDEX_INTERVAL_BYTES: TopicSetting<i64> = topic(
+    "index.interval.bytes",
+    Kind::Int,
+    "4096",
+    Rule::AtLeast(0),
+    &[same("log.index.interval.bytes")],
+    "The number of log bytes between entries in the offset index.",
+)
+.typed();
+
+pub const INTERNAL_SEGMENT_BYTES: TopicSetting<Option<i64>> = TopicKey {
+    key: Key::new(
+        "internal.segment.bytes",
+        Kind::Int,
+        "A segment size for testing, which overrides segment.bytes and has no lower bound.",
+    ),
+    synonyms: &[],
+}
+.typed();
+
+pub const LEADER_REPLICATION_THROTTLED_REPLICAS: TopicSetting<List> = topic(
+    "leader.replication.throttled.replicas",
+    Kind::List,
+    "",
+    Rule::ThrottledReplicas,
+    &[],
+    "The replicas whose replication is throttled on the leader side, as partition:broker \
+     pairs, or * for all.",
+)
+.typed();
+
+pub const LOCAL_RETENTION_BYTES: TopicSetting<i64> = topic(
+    "local.retention.bytes",
+    Kind::Long,
+    "-2",
+    Rule::AtLeast(-2),
+    &[same("log.local.retention.bytes")],
+    "How many bytes of a tiered partition stay on local disk; -2 uses retention.bytes.",
+)
+.typed();
+
+pub const LOCAL_RETENTION_MS: TopicSetting<i64> = topic(
+    "local.retention.ms",
+    Kind::Long,
+    "-2",
+    Rule::AtLeast(-2),
+    &[same("log.local.retention.ms")],
+    "How long segments of a tiered partition stay on local disk; -2 uses retention.ms.",
+)
+.typed();
+
+pub const MAX_COMPACTION_LAG_MS: TopicSetting<i64> = topic(
+    "max.compaction.lag.ms",
+    Kind::Long,
+    MAX,
+    Rule::AtLeast(1),
+    &[same("log.cleaner.max.compaction.lag.ms")],
+    "The maximum time that a record can remain uncompacted.",
+)
+.typed();
+
+pub const MAX_DECOMPRESSED_MESSAGE_BYTES: TopicSetting<i64> = topic(
+    "max.decompressed.message.bytes",
+    Kind::Int,
+    "2147483639",
+    Rule::Between(1, 2_147_483_639),
+    &[same("max.decompressed.message.bytes")],
+    "The largest record, after decompression, that a compressed batch may hold.",
+)
+.typed();
+
+pub const MAX_MESSAGE_BYTES: TopicSetting<i64> = topic(
+    "max.message.bytes",
+    Kind::Int,
+    "1048588",
+    Rule::AtLeast(0),
+    &[same("message.max.bytes")],
+    "The largest record batch a producer may send, after compression.",
+)
+.typed();
+
+pub const MESSAGE_TIMESTAMP_AFTER_MAX_MS: TopicSetting<i64> = topic(
+    "message.timestamp.after.max.ms",
+    Kind::Long,
+    "3600000",
+    Rule::AtLeast(0),
+    &[same("log.message.timestamp.after.max.ms")],
+    "How far a record's timestamp can be ahead of the broker's clock.",
+)
+.typed();
+
+pub const MESSAGE_TIMESTAMP_BEFORE_MAX_MS: TopicSetting<i64> = topic(
+    "message.timestamp.before.max.ms",
+    Kind::Long,
+    MAX,
+    Rule::AtLeast(0),
+    &[same("log.message.timestamp.before.max.ms")],
+    "How far a record's timestamp can be behind the broker's clock.",
+)
+.typed();
+
+pub const MESSAGE_TIMESTAMP_TYPE: TopicSetting<String> = topic(
+    "message.timestamp.type",
+    Kind::String,
+    "CreateTime",
+    Rule::OneOf(&["CreateTime", "LogAppendTime"]),
+    &[same("log.message.timestamp.type")],
+    "Whether record timestamps are the producer's create time or the broker's log append \
+     time.",
+)
+.typed();
+
+pub const MIN_CLEANABLE_DIRTY_RATIO: TopicSetting<f64> = topic(
+    "min.cleanable.dirty.ratio",
+    Kind::Double,
+    "0.5",
+    Rule::Between(0, 1),
+    &[same("log.cleaner.min.cleanable.ratio")],
+    "The fraction of the log that must be dirty before the log is compacted.",
+)
+.typed();
+
+pub const MIN_COMPACTION_LAG_MS: TopicSetting<i64> = topic(
+    "min.compaction.lag.ms",
+    Kind::Long,
+    "0",
+    Rule::AtLeast(0),
+    &[same("log.cleaner.min.compaction.lag.ms")],
+    "The minimum time that a record remains uncompacted.",
+)
+.typed();
+
+pub const MIN_INSYNC_REPLICAS: TopicSetting<i64> = topic(
+    "min.insync.replicas",
+    Kind::Int,
+    "1",
+    Rule::AtLeast(1),
+    &[same("min.insync.replicas")],
+    "How many in-sync replicas an acks=all write needs.",
+)
+.typed();
+
+pub const OTTLA_DISKLESS_ENABLE: TopicSetting<bool> = topic(
+    "ottla.diskless.enable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether records are acknowledged only once they are in object storage, so that a \
+     partition can fail over to any broker.",
+)
+.typed();
+
+pub const OTTLA_DURABILITY: TopicSetting<String> = topic(
+    "ottla.durability",
+    Kind::String,
+    "os",
+    Rule::OneOf(&["os", "fsync"]),
+    &[same("ottla.durability")],
+    "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
+     with fsync, once they are on disk.",
+)
+.typed();
+
+pub const OTTLA_ICEBERG_COMMIT_INTERVAL_MS: TopicSetting<i64> = topic(
+    "ottla.iceberg.commit.interval.ms",
+    Kind::Long,
+    "60000",
+    Rule::AtLeast(1),
+    &[],
+    "How long it can take for a record to appear in the topic's table.",
+)
+.typed();
+
+pub const OTTLA_ICEBERG_HOLD_MAX_MS: TopicSetting<i64> = topic(
+    "ottla.iceberg.hold.max.ms",
+    Kind::Long,
+    "259200000",
+    Rule::AtLeast(-1),
+    &[],
+    "How long retention and compaction wait for records to be written to the topic's \
+     table; -1 waits indefinitely and 0 does not wait.",
+)
+.typed();
+
+pub const OTTLA_ICEBERG_MODE: TopicSetting<String> = topic(
+    "ottla.iceberg.mode",
+    Kind::String,
+    "off",
+    Rule::OneOf(&["off", "raw", "schema"]),
+    &[],
+    "Whether the topic is also written to an Iceberg table: raw stores values as bytes, \
+     and schema stores their fields as columns.",
+)
+.typed();
+
+pub const OTTLA_REMOTE_SNAPSHOT_ENABLE: TopicSetting<bool> = TopicKey {
+    key: Key::new(
+        "ottla.remote.snapshot.enable",
+        Kind::Boolean,
+        "Whether snapshots of the topic are written to object storage for restores; \
+         enabled by default for tiered, compacted and diskless topics, and for topics \
+         whose names start with _ or end in -changelog or -repartition.",
+    ),
+    synonyms: &[],
+}
+.typed();
+
+pub const OTTLA_SCHEMA_VALIDATION_MODE: TopicSetting<String> = topic(
+    "ottla.schema.validation.mode",
+    Kind::String,
+    "id",
+    Rule::OneOf(&["id", "content", "value-content"]),
+    &[],
+    "The extent of schema validation: id checks that the schema ID is registered, content \
+     also checks the data against the schema, and value-content does so only for values.",
+)
+.typed();
+
+pub const PREALLOCATE: TopicSetting<bool> = topic(
+    "preallocate",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[same("log.preallocate")],
+    "Whether a new segment's file is allocated in full when it is created.",
+)
+.typed();
+
+pub const REDPANDA_KEY_SCHEMA_ID_VALIDATION: TopicSetting<bool> = topic(
+    "redpanda.key.schema.id.validation",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "A synonym of confluent.key.schema.validation; keys are validated if either is true.",
+)
+.typed();
+
+pub const REDPANDA_KEY_SUBJECT_NAME_STRATEGY: TopicSetting<String> = topic(
+    "redpanda.key.subject.name.strategy",
+    Kind::String,
+    "TopicNameStrategy",
+    STRATEGIES,
+    &[],
+    "A synonym of confluent.key.subject.name.strategy, which takes precedence.",
+)
+.typed();
+
+pub const REDPANDA_VALUE_SCHEMA_ID_VALIDATION: TopicSetting<bool> = topic(
+    "redpanda.value.schema.id.validation",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "A synonym of confluent.value.schema.validation; values are validated if either is \
+     true.",
+)
+.typed();
+
+pub const REDPANDA_VALUE_SUBJECT_NAME_STRATEGY: TopicSetting<String> = topic(
+    "redpanda.value.subject.name.strategy",
+    Kind::String,
+    "TopicNameStrategy",
+    STRATEGIES,
+    &[],
+    "A synonym of confluent.value.subject.name.strategy, which takes precedence.",
+)
+.typed();
+
+pub const REMOTE_COPY_LAG_BYTES: TopicSetting<i64> = topic(
+    "remote.copy.lag.bytes",
+    Kind::Long,
+    "-1",
+    Rule::AtLeast(-1),
+    &[same("log.remote.copy.lag.bytes")],
+    "How many bytes of newer records must accumulate before a segment is copied to remote \
+     storage; -1 uses local.retention.bytes.",
+)
+.typed();
+
+pub const REMOTE_COPY_LAG_MS: TopicSetting<i64> = topic(
+    "remote.copy.lag.ms",
+    Kind::Long,
+    "0",
+    Rule::AtLeast(-1),
+    &[same("log.remote.copy.lag.ms")],
+    "How long to wait before a segment is copied to remote storage; -1 uses \
+     local.retention.ms.",
+)
+.typed();
+
+pub const REMOTE_LOG_COPY_DISABLE: TopicSetting<bool> = topic(
+    "remote.log.copy.disable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether to stop copying a tiered topic's segments to remote storage.",
+)
+.typed();
+
+pub const REMOTE_LOG_DELETE_ON_DISABLE: TopicSetting<bool> = topic(
+    "remote.log.delete.on.disable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether disabling tiered storage deletes the topic's remote segments.",
+)
+.typed();
+
+pub const REMOTE_STORAGE_ENABLE: TopicSetting<bool> = topic(
+    "remote.storage.enable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether old segments of the topic move to remote storage.",
+)
+.typed();
+
+pub const RETENTION_BYTES: TopicSetting<i64> = topic(
+    "retention.bytes",
+    Kind::Long,
+    "-1",
+    Rule::Any,
+    &[same("log.retention.bytes")],
+    "How large a partition may grow before its oldest segments are deleted; -1 means no \
+     limit.",
+)
+.typed();
+
+pub const RETENTION_MS: TopicSetting<i64> = topic(
+    "retention.ms",
+    Kind::Long,
+    "604800000",
+    Rule::AtLeast(-1),
+    &[same("log.retention.ms"), minutes("log.retention.minutes"), hours("log.retention.hours")],
+    "How long a segment is kept after its newest record; -1 means forever.",
+)
+.typed();
+
+pub const SEGMENT_BYTES: TopicSetting<i64> = topic(
+    "segment.bytes",
+    Kind::Int,
+    "1073741824",
+    Rule::AtLeast(1_048_576),
+    &[same("log.segment.bytes")],
+    "The size at which a new segment is rolled.",
+)
+.typed();
+
+pub const SEGMENT_INDEX_BYTES: TopicSetting<i64> = topic(
+    "segment.index.bytes",
+    Kind::Int,
+    "10485760",
+    Rule::AtLeast(4),
+    &[same("log.index.size.max.bytes")],
+    "The maximum size of a segment's offset index.",
+)
+.typed();
+
+pub const SEGMENT_JITTER_MS: TopicSetting<i64> = topic(
+    "segment.jitter.ms",
+    Kind::Long,
+    "0",
+    Rule::AtLeast(0),
+    &[same("log.roll.jitter.ms"), hours("log.roll.jitter.hours")],
+    "The maximum random jitter subtracted from segment.ms, so that partitions do not all \
+     roll at once.",
+)
+.typed();
+
+pub const SEGMENT_MS: TopicSetting<i64> = topic(
+    "segment.ms",
+    Kind::Long,
+    "604800000",
+    Rule::AtLeast(1),
+    &[same("log.roll.ms"), hours("log.roll.hours")],
+    "The maximum time before a new segment is rolled, even if the active segment is not full.",
+)
+.typed();
+
+pub const UNCLEAN_LEADER_ELECTION_ENABLE: TopicSetting<bool> = topic(
+    "unclean.leader.election.enable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[same("unclean.leader.election.enable")],
+    "Whether an out-of-sync replica can be elected leader as a last resort, which may lose \
+     records.",
+)
+.typed();
 
 /// Looks up a topic setting by name.
 #[must_use]

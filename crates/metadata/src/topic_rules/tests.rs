@@ -1,10 +1,11 @@
 use super::*;
+use crate::config::broker::find;
 
 const STRICT: [(&str, &str); 4] = [
-    (NAME_PATTERN, r"[a-z]{2,4}\.[a-z]+"),
-    (PARTITIONS_MAX, "4"),
-    (PROTECTED, r"prod\..*, _.*"),
-    (REPLICATION_FACTOR_MIN, "2"),
+    (OTTLA_TOPIC_NAME_PATTERN.name(), r"[a-z]{2,4}\.[a-z]+"),
+    (OTTLA_TOPIC_PARTITIONS_MAX.name(), "4"),
+    (OTTLA_TOPIC_PROTECTED.name(), r"prod\..*, _.*"),
+    (OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), "2"),
 ];
 
 fn values(pairs: &[(&str, &str)]) -> Values {
@@ -14,10 +15,10 @@ fn values(pairs: &[(&str, &str)]) -> Values {
 /// Returns the settings that reject a topic with five partitions and one replica, or its deletion.
 fn broken_rules(rules: &TopicRules, topic: &str) -> Vec<&'static str> {
     let results = [
-        (NAME_PATTERN, rules.check_name(topic)),
-        (PARTITIONS_MAX, rules.check_partitions(topic, 5)),
-        (PROTECTED, rules.check_deletion(topic)),
-        (REPLICATION_FACTOR_MIN, rules.check_replication_factor(topic, 1)),
+        (OTTLA_TOPIC_NAME_PATTERN.name(), rules.check_name(topic)),
+        (OTTLA_TOPIC_PARTITIONS_MAX.name(), rules.check_partitions(topic, 5)),
+        (OTTLA_TOPIC_PROTECTED.name(), rules.check_deletion(topic)),
+        (OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), rules.check_replication_factor(topic, 1)),
     ];
     let broken = results.into_iter().filter_map(|(name, result)| {
         let message = result.err()?.to_string();
@@ -45,7 +46,11 @@ fn only_exact_names_are_exempt() {
     for topic in INTERNAL_TOPICS {
         assert_eq!(broken_rules(&rules, topic), [""; 0], "{topic}");
     }
-    let without_name = [PARTITIONS_MAX, PROTECTED, REPLICATION_FACTOR_MIN];
+    let without_name = [
+        OTTLA_TOPIC_PARTITIONS_MAX.name(),
+        OTTLA_TOPIC_PROTECTED.name(),
+        OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(),
+    ];
     assert_eq!(broken_rules(&rules, "_schemas"), without_name);
     for topic in ["__mine", "_schemas2", "_ottla-audit-log2"] {
         assert_eq!(broken_rules(&rules, topic).len(), 4, "{topic}");

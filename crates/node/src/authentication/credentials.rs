@@ -4,6 +4,10 @@
 use std::fmt::Write as _;
 
 use ottla_connection::Security;
+use ottla_metadata::config::broker::{
+    SASL_ENABLED_MECHANISMS, SASL_MECHANISM_CONTROLLER_PROTOCOL,
+    SASL_MECHANISM_INTER_BROKER_PROTOCOL,
+};
 use ottla_metadata::config::{ListenerValues, ServerConfig, list_items};
 use ottla_security::jaas::{JaasError, LoginFile, LoginModule, server_modules};
 use ottla_security::sasl::Mechanism;
@@ -16,8 +20,8 @@ use super::store_watch::StoreWatch;
 use crate::error::StartError;
 
 /// Settings that select the SASL mechanism for connections to brokers and to controllers.
-pub(crate) const BROKER_MECHANISM_KEY: &str = "sasl.mechanism.inter.broker.protocol";
-pub(crate) const CONTROLLER_MECHANISM_KEY: &str = "sasl.mechanism.controller.protocol";
+pub(crate) const BROKER_MECHANISM_KEY: &str = SASL_MECHANISM_INTER_BROKER_PROTOCOL.name();
+pub(crate) const CONTROLLER_MECHANISM_KEY: &str = SASL_MECHANISM_CONTROLLER_PROTOCOL.name();
 
 /// A listener on other nodes that this node connects to.
 pub(crate) struct PeerListener<'a> {
@@ -50,12 +54,12 @@ impl PeerListener<'_> {
                 format!("cannot connect to listener {name} of other nodes using {protocol}");
             StartError::caused_by(primary, error)
         };
-        let mechanism = values.text(mechanism_key).unwrap_or_default();
+        let mechanism = values.text_by_name(mechanism_key).unwrap_or_default();
         let mut module = None;
         if protocol.has_sasl() {
             let known = Mechanism::from_name(&mechanism)
                 .map_err(|error| StartError::config(mechanism_key, error))?;
-            let enabled = values.text("sasl.enabled.mechanisms").unwrap_or_default();
+            let enabled = values.text(SASL_ENABLED_MECHANISMS).unwrap_or_default();
             let is_enabled = list_items(&enabled).any(|enabled| enabled == mechanism);
             if *mechanism_key == BROKER_MECHANISM_KEY && !is_enabled {
                 let detail = format!("{mechanism} is not among sasl.enabled.mechanisms of {name}");
@@ -71,13 +75,13 @@ impl PeerListener<'_> {
             "security.protocol" => Some(protocol.name().to_owned()),
             "sasl.mechanism" => Some(mechanism.clone()),
             "sasl.jaas.config" => module.clone(),
-            key => values.for_mechanism(&mechanism, key),
+            key => values.for_mechanism_by_name(&mechanism, key),
         };
         let security = Security::from_settings(&setting).map_err(|error| failed(&error))?;
         if let Some(own) = own {
             let without_names = |key: &str| match key {
                 "ssl.endpoint.identification.algorithm" => Some(String::new()),
-                key => values.text(key),
+                key => values.text_by_name(key),
             };
             let client = ClientTls::load(&without_names).map_err(|error| failed(&error))?;
             own.try_with(&client).map_err(|failure| {
@@ -116,7 +120,7 @@ impl PeerStores {
     /// Reloads the stores if their settings or files have changed. Open connections are not
     /// affected.
     pub(crate) fn reload_if_changed(&self, values: &ListenerValues<'_>) -> Option<String> {
-        let reload = || self.tls.reload(&|key| values.text(key));
+        let reload = || self.tls.reload(&|key| values.text_by_name(key));
         let purpose = "connections to other nodes";
         self.stores.reload_if_changed(
             &self.listener,

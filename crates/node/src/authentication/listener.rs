@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_metadata::config::broker::SSL_CLIENT_AUTH;
 use ottla_metadata::config::{BrokerValues, ListenerValues};
 use ottla_tls::ServerTls;
 
@@ -12,8 +13,6 @@ use super::sasl::{SaslListener, SaslParts};
 use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
 use crate::error::StartError;
 use crate::network::Endpoint;
-
-const CLIENT_AUTH: &str = "ssl.client.auth";
 
 /// A listener's TLS and SASL state.
 pub(crate) struct ListenerAuthentication {
@@ -51,13 +50,13 @@ impl ListenerAuthentication {
                 )
             })?;
         if protocol == SecurityProtocol::SaslSsl
-            && values.listener_override(CLIENT_AUTH).is_none()
-            && values.text(CLIENT_AUTH).is_some_and(|value| value != "none")
+            && values.listener_override(SSL_CLIENT_AUTH).is_none()
+            && values.text(SSL_CLIENT_AUTH).is_some_and(|value| value != "none")
         {
             tracing::warn!(
                 listener = name,
-                "{CLIENT_AUTH} applies to SSL listeners only, and this listener is SASL_SSL: \
-                 clients do not need a certificate; hint: set listener.name.{}.{CLIENT_AUTH}",
+                "{SSL_CLIENT_AUTH} applies to SSL listeners only, and this listener is SASL_SSL: \
+                 clients do not need a certificate; hint: set listener.name.{}.{SSL_CLIENT_AUTH}",
                 name.to_lowercase()
             );
         }
@@ -138,7 +137,9 @@ fn is_dynamic(key: &str) -> bool {
 /// `ssl.client.auth` is set with the listener's prefix.
 fn setting(values: &ListenerValues<'_>, protocol: SecurityProtocol, key: &str) -> Option<String> {
     match protocol {
-        SecurityProtocol::SaslSsl if key == CLIENT_AUTH => values.listener_override(key),
-        _ => values.text(key),
+        SecurityProtocol::SaslSsl if key == SSL_CLIENT_AUTH.name() => {
+            values.listener_override(SSL_CLIENT_AUTH)
+        }
+        _ => values.text_by_name(key),
     }
 }

@@ -2,11 +2,12 @@
 
 use std::fmt;
 
+use ottla_metadata::config::broker::{
+    CONTROLLER_LISTENER_NAMES, LISTENER_SECURITY_PROTOCOL_MAP, LISTENERS,
+};
 use ottla_metadata::config::{ServerConfig, list_items};
 
 use crate::error::StartError;
-
-const MAP: &str = "listener.security.protocol.map";
 
 /// A listener's security protocol. The discriminants are Kafka's protocol IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,24 +81,24 @@ impl ProtocolMap {
     pub fn new(config: &ServerConfig) -> Result<Self, StartError> {
         let upper = |name: &str| name.trim().to_ascii_uppercase();
         let mut mapped = Vec::new();
-        for entry in list_items(config.text(MAP).unwrap_or_default()) {
+        for entry in list_items(config.text(LISTENER_SECURITY_PROTOCOL_MAP).unwrap_or_default()) {
             let Some((name, protocol)) = entry.split_once(':') else {
                 return Err(StartError::config(
-                    MAP,
+                    LISTENER_SECURITY_PROTOCOL_MAP.name(),
                     format!("{entry} is not in the form NAME:PROTOCOL"),
                 )
                 .hint("specify pairs, for example EXTERNAL:SSL,INTERNAL:SASL_PLAINTEXT"));
             };
             let Some(known) = SecurityProtocol::from_name(protocol) else {
                 let detail = format!("Invalid security protocol `{}`", protocol.trim());
-                return Err(StartError::config(MAP, detail)
+                return Err(StartError::config(LISTENER_SECURITY_PROTOCOL_MAP.name(), detail)
                     .hint("specify PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"));
             };
             mapped.push((upper(name), known));
         }
-        let controllers = config.list("controller.listener.names");
+        let controllers = config.list(CONTROLLER_LISTENER_NAMES);
         let controllers: Vec<String> = controllers.iter().map(|name| upper(name)).collect();
-        let listeners = config.list("listeners");
+        let listeners = config.list(LISTENERS);
         let names: Vec<String> = listeners
             .iter()
             .filter_map(|entry| entry.split_once("://"))
@@ -125,8 +126,9 @@ impl ProtocolMap {
             None if is_controller && self.is_plaintext => Ok(SecurityProtocol::Plaintext),
             None => {
                 let detail = format!("No security protocol defined for listener {name}");
-                Err(StartError::config("listeners", detail)
-                    .hint(format!("add {name}:PLAINTEXT, or another protocol, to {MAP}")))
+                Err(StartError::config("listeners", detail).hint(format!(
+                    "add {name}:PLAINTEXT, or another protocol, to {LISTENER_SECURITY_PROTOCOL_MAP}"
+                )))
             }
         }
     }

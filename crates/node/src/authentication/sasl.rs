@@ -7,7 +7,11 @@ use std::time::Duration;
 use ottla_broker::Accounts as StoredAccounts;
 use ottla_kerberos::PrincipalName;
 use ottla_kerberos::gss::{Acceptor, ReplayCache};
-use ottla_metadata::config::{BrokerValues, ListenerValues, list_items};
+use ottla_metadata::config::broker::{
+    CONNECTION_FAILED_AUTHENTICATION_DELAY_MS, CONNECTIONS_MAX_REAUTH_MS, SASL_ENABLED_MECHANISMS,
+    SASL_JAAS_CONFIG, SASL_SERVER_MAX_RECEIVE_SIZE,
+};
+use ottla_metadata::config::{BrokerSetting, BrokerValues, ListenerValues, list_items};
 use ottla_security::jaas::{LoginFile, LoginModule, server_modules};
 use ottla_security::oauth::{Token, TokenError};
 use ottla_security::sasl::accounts::plain_password;
@@ -24,8 +28,6 @@ use crate::error::StartError;
 
 /// Maximum number of characters to log from a token rejection reason.
 const REASON_CHARS_MAX: usize = 200;
-
-const MECHANISMS: &str = "sasl.enabled.mechanisms";
 
 /// Returns the accounts in the current cluster metadata, or `None` if this node has no metadata
 /// yet.
@@ -83,14 +85,14 @@ impl SaslListener {
         values: &ListenerValues<'_>,
         parts: &SaslParts,
     ) -> Result<Self, StartError> {
-        let key = format!("listener.name.{}.{MECHANISMS}", listener.to_lowercase());
-        let names = values.text(MECHANISMS).unwrap_or_default();
+        let key = format!("listener.name.{}.{SASL_ENABLED_MECHANISMS}", listener.to_lowercase());
+        let names = values.text(SASL_ENABLED_MECHANISMS).unwrap_or_default();
         let mut sasl = Self {
             settings: SessionSettings::default(),
-            request_bytes_max: usize::try_from(number(values, "sasl.server.max.receive.size"))
+            request_bytes_max: usize::try_from(number(values, SASL_SERVER_MAX_RECEIVE_SIZE))
                 .unwrap_or_default(),
             failure_delay: Duration::from_millis(
-                u64::try_from(number(values, "connection.failed.authentication.delay.ms"))
+                u64::try_from(number(values, CONNECTION_FAILED_AUTHENTICATION_DELAY_MS))
                     .unwrap_or_default(),
             ),
             counts: Arc::default(),
@@ -99,7 +101,7 @@ impl SaslListener {
             kerberos: None,
             parts: parts.clone(),
         };
-        if values.text("sasl.jaas.config").is_some() {
+        if values.text(SASL_JAAS_CONFIG).is_some() {
             tracing::warn!(
                 listener,
                 "Server config sasl.jaas.config should be prefixed with SASL mechanism name, ignoring config; hint: \
@@ -137,7 +139,7 @@ impl SaslListener {
                 Mechanism::Scram(_) => {}
             }
             let lifetime = values
-                .for_mechanism(name, "connections.max.reauth.ms")
+                .for_mechanism(name, CONNECTIONS_MAX_REAUTH_MS)
                 .and_then(|value| value.parse().ok())
                 .unwrap_or(0);
             sasl.settings.mechanisms.push((mechanism, lifetime));
@@ -160,8 +162,8 @@ impl SaslListener {
     }
 }
 
-fn number(values: &ListenerValues<'_>, name: &str) -> i64 {
-    values.text(name).and_then(|value| value.parse().ok()).unwrap_or_default()
+fn number(values: &ListenerValues<'_>, setting: BrokerSetting<i64>) -> i64 {
+    values.text(setting).and_then(|value| value.parse().ok()).unwrap_or_default()
 }
 
 impl Accounts for SaslListener {

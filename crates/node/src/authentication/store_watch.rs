@@ -1,22 +1,22 @@
 //! Remembers the settings that a key store and trust store were loaded with, and reloads the stores
 //! when the settings or the files change.
 
-use ottla_metadata::config::ListenerValues;
+use ottla_metadata::config::{ListenerValues, broker};
 use ottla_tls::TlsError;
 use parking_lot::Mutex;
 
 /// TLS settings that can be updated dynamically.
 pub(super) const DYNAMIC_TLS_SETTINGS: [&str; 10] = [
-    "ssl.key.password",
-    "ssl.keystore.certificate.chain",
-    "ssl.keystore.key",
-    "ssl.keystore.location",
-    "ssl.keystore.password",
-    "ssl.keystore.type",
-    "ssl.truststore.certificates",
-    "ssl.truststore.location",
-    "ssl.truststore.password",
-    "ssl.truststore.type",
+    broker::SSL_KEY_PASSWORD.name(),
+    broker::SSL_KEYSTORE_CERTIFICATE_CHAIN.name(),
+    broker::SSL_KEYSTORE_KEY.name(),
+    broker::SSL_KEYSTORE_LOCATION.name(),
+    broker::SSL_KEYSTORE_PASSWORD.name(),
+    broker::SSL_KEYSTORE_TYPE.name(),
+    broker::SSL_TRUSTSTORE_CERTIFICATES.name(),
+    broker::SSL_TRUSTSTORE_LOCATION.name(),
+    broker::SSL_TRUSTSTORE_PASSWORD.name(),
+    broker::SSL_TRUSTSTORE_TYPE.name(),
 ];
 
 /// Tracks a listener's stores, or the stores used for connections to other nodes.
@@ -82,5 +82,5 @@ impl StoreWatch {
 }
 
 fn dynamic_tls_values(values: &ListenerValues<'_>) -> Vec<Option<String>> {
-    DYNAMIC_TLS_SETTINGS.iter().map(|key| values.text(key)).collect()
+    DYNAMIC_TLS_SETTINGS.iter().map(|key| values.text_by_name(key)).collect()
 }

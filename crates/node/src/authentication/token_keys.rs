@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_http_client::Endpoint;
+use ottla_metadata::config::broker::SASL_SERVER_CALLBACK_HANDLER_CLASS;
 use ottla_metadata::config::{ListenerValues, without_logins};
 use ottla_security::jaas::{JaasError, LoginModule};
 use ottla_security::oauth::{
@@ -78,8 +79,10 @@ impl TokenValidator {
         parts: &SaslParts,
     ) -> Result<Self, JaasError> {
         let mechanism = Mechanism::OAuthBearer;
-        let value = |key: &str| values.for_mechanism(mechanism.name(), key);
-        let handler = value("sasl.server.callback.handler.class").unwrap_or_default();
+        let value = |key: &str| values.for_mechanism_by_name(mechanism.name(), key);
+        let handler = values
+            .for_mechanism(mechanism.name(), SASL_SERVER_CALLBACK_HANDLER_CLASS)
+            .unwrap_or_default();
         if !handler.ends_with(&format!(".{SIGNED_TOKENS_HANDLER}")) {
             let module = modules
                 .iter()

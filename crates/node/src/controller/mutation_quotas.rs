@@ -9,6 +9,9 @@ use ottla_controller::MutationQuota;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{
+    CONTROLLER_QUOTA_WINDOW_NUM, CONTROLLER_QUOTA_WINDOW_SIZE_SECONDS,
+};
 use ottla_metadata::image::Security;
 use ottla_security::Principal;
 use ottla_security::quota::{Limits, MutationQuotas, QuotaKey, Windows};
@@ -35,8 +38,8 @@ impl ControllerMutationQuotas {
     /// Creates quotas with the configured sample windows.
     pub fn new(config: &ServerConfig, clock: SteadyClock) -> Self {
         let windows = Windows {
-            count: config.long("controller.quota.window.num").try_into().unwrap_or(u32::MAX),
-            size_ms: 1000 * config.long("controller.quota.window.size.seconds"),
+            count: config.long(CONTROLLER_QUOTA_WINDOW_NUM).try_into().unwrap_or(u32::MAX),
+            size_ms: 1000 * config.long(CONTROLLER_QUOTA_WINDOW_SIZE_SECONDS),
         };
         Self {
             clients: Arc::new(Mutex::new(MutationQuotas::new(windows))),

@@ -1,7 +1,7 @@
 //! Builds the controller settings from the node's configuration and the bootstrap records.
 
 use ottla_controller::Settings;
-use ottla_metadata::config::tiering::STORE_URL;
+use ottla_metadata::config::broker::OTTLA_REMOTE_STORAGE_URL;
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 
 use super::bootstrap::{BootstrapRecords, MetadataFormat};
@@ -38,7 +38,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
     }
     // The controller recognizes only Ottla's own setting for the object storage URL.
     if let Some(url) = store_url(config) {
-        server.set_default(STORE_URL, &url);
+        server.set_default(OTTLA_REMOTE_STORAGE_URL.name(), &url);
     }
     let mut settings = Settings::new(&storage.cluster_id, node_id, server);
     if formatted.levels.iter().any(|(name, _)| name == METADATA_VERSION) {

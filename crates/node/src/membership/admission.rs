@@ -2,7 +2,8 @@
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::broker::authorizer::{AUTHORIZER, STANDARD_AUTHORIZER};
+use ottla_metadata::config::broker::AUTHORIZER_CLASS_NAME;
+use ottla_metadata::config::broker::authorizer::STANDARD_AUTHORIZER;
 use ottla_wire::TopicPartition;
 
 use crate::error::StartError;
@@ -29,8 +30,9 @@ pub(crate) fn check_cluster(image: &MetadataImage, has_authorizer: bool) -> Resu
     let acls = image.security.acls.len();
     if acls > 0 && !has_authorizer {
         let detail = format!("its metadata has {acls} ACLs, and this node has no authorizer");
-        return Err(StartError::new(CANNOT_JOIN, detail)
-            .hint(format!("add {AUTHORIZER}={STANDARD_AUTHORIZER}, as on the other nodes")));
+        return Err(StartError::new(CANNOT_JOIN, detail).hint(format!(
+            "add {AUTHORIZER_CLASS_NAME}={STANDARD_AUTHORIZER}, as on the other nodes"
+        )));
     }
     Ok(())
 }

@@ -9,7 +9,8 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::decommission::{self, Decommission, REQUESTED, RETIRED};
+use ottla_metadata::config::broker::{OTTLA_DECOMMISSION, OTTLA_RETIRED_DIRECTORIES};
+use ottla_metadata::decommission::{self, Decommission};
 use ottla_wire::Uuid;
 use ottla_world::Disk;
 use ottla_world::disk::replace_file;
@@ -61,8 +62,12 @@ impl Departure {
     /// # Errors
     /// The configuration has a setting that only the cluster can set.
     pub(crate) fn is_complete(config: &ServerConfig, disk: &dyn Disk) -> Result<bool, StartError> {
-        if config.flag(REQUESTED) || !config.list(RETIRED).is_empty() {
-            let key = if config.flag(REQUESTED) { REQUESTED } else { RETIRED };
+        if config.flag(OTTLA_DECOMMISSION) || !config.list(OTTLA_RETIRED_DIRECTORIES).is_empty() {
+            let key = if config.flag(OTTLA_DECOMMISSION) {
+                OTTLA_DECOMMISSION.name()
+            } else {
+                OTTLA_RETIRED_DIRECTORIES.name()
+            };
             return Err(StartError::config(key, "it cannot be set in a configuration file")
                 .hint("remove it, and run `ottla cluster decommission`"));
         }

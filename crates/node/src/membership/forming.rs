@@ -20,7 +20,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use ottla_connection::{ConnectionOptions, Network, PeerConnection, Security};
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::broker::membership::AUTO_FORMAT;
+use ottla_metadata::config::broker::{
+    CONTROLLER_QUORUM_VOTERS, OTTLA_AUTO_FORMAT, OTTLA_BOOTSTRAP_SCRAM,
+};
 use ottla_raft::{Address, ReplicaKey};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
@@ -47,9 +49,7 @@ use crate::quorum::settings::{bootstrap_servers, static_voters};
 use crate::storage::EmptyStorage;
 use crate::waits::log_while_waiting;
 
-const FIRST_USERS: &str = "ottla.bootstrap.scram";
 const SEEDS: &str = "controller.quorum.bootstrap.servers";
-const STATIC_VOTERS: &str = "controller.quorum.voters";
 
 /// Initial and maximum delay between rounds.
 const ROUND_BACKOFF: Duration = Duration::from_millis(25);
@@ -84,9 +84,11 @@ pub(crate) struct FormingParts<'a> {
 /// The configuration does not allow forming, or the directories cannot be used.
 pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), StartError> {
     let NodeContext { config, environment, node_id, membership } = parts.node;
-    if !config.flag(AUTO_FORMAT) {
-        if config.is_configured(FIRST_USERS) {
-            tracing::warn!("{FIRST_USERS} has no effect without {AUTO_FORMAT}=true");
+    if !config.flag(OTTLA_AUTO_FORMAT) {
+        if config.is_configured(OTTLA_BOOTSTRAP_SCRAM) {
+            tracing::warn!(
+                "{OTTLA_BOOTSTRAP_SCRAM} has no effect without {OTTLA_AUTO_FORMAT}=true"
+            );
         }
         return Ok(());
     }
@@ -99,7 +101,7 @@ pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), Start
     let key = ReplicaKey { id: node_id, directory_id: storage.directory_id() };
     let endpoints = parts.endpoints;
     let own = own_voter(config, node_id, key.directory_id);
-    let is_static = !config.list(STATIC_VOTERS).is_empty();
+    let is_static = !config.list(CONTROLLER_QUORUM_VOTERS).is_empty();
     // If the only seed's name leads here but is not this node's name, it is an alias or is stale.
     let may_be_stale =
         !is_static && matches!(&seeds[..], [seed] if are_different_names(&seed.host, &own.host));
@@ -147,15 +149,16 @@ fn first_users(
     config: &ServerConfig,
     random: &dyn Random,
 ) -> Result<Vec<UserScramCredentialRecord>, StartError> {
-    let entries = scram::split(config.text(FIRST_USERS).unwrap_or_default());
+    let entries = scram::split(config.text(OTTLA_BOOTSTRAP_SCRAM).unwrap_or_default());
     let parsed = entries.into_iter().zip(1..).map(|(entry, number): (&str, u32)| {
         // The parser's message may quote a password.
         scram::parse(entry, random).map_err(|_| {
-            StartError::config(FIRST_USERS, format!("entry {number} is not valid")).hint(
-                "separate entries such as SCRAM-SHA-512=[name=admin,password=secret] with \
+            StartError::config(OTTLA_BOOTSTRAP_SCRAM.name(), format!("entry {number} is not valid"))
+                .hint(
+                    "separate entries such as SCRAM-SHA-512=[name=admin,password=secret] with \
                  commas; a password cannot contain a comma, and iterations must be between 4096 \
                  and 16384",
-            )
+                )
         })
     });
     parsed.collect()
@@ -168,14 +171,15 @@ fn seeds(node: NodeContext<'_>) -> Result<Vec<Address>, StartError> {
     let voters = static_voters(config)?;
     if !seeds.is_empty() && !membership.may_have_peers {
         let detail = format!("{SEEDS} lists a seed, but this node has no controller listener");
-        return Err(StartError::config(AUTO_FORMAT, detail).hint(
+        return Err(StartError::config(OTTLA_AUTO_FORMAT.name(), detail).hint(
             "add controller.listener.names=CONTROLLER, and CONTROLLER://:9093 to listeners",
         ));
     }
     // A static quorum cannot tell a voter that lost its disk from the voter that it used to be.
     if !voters.is_empty() && membership.is_controller && !membership.is_standalone {
-        let detail = format!("a controller in {STATIC_VOTERS} cannot be formatted automatically");
-        return Err(StartError::config(AUTO_FORMAT, detail).hint(format!(
+        let detail =
+            format!("a controller in {CONTROLLER_QUORUM_VOTERS} cannot be formatted automatically");
+        return Err(StartError::config(OTTLA_AUTO_FORMAT.name(), detail).hint(format!(
             "for a new cluster, list the controllers in {SEEDS} instead; otherwise run `ottla \
              storage format`"
         )));

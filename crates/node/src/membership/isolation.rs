@@ -17,7 +17,7 @@ use futures_util::future::join_all;
 use ottla_broker::Broker;
 use ottla_connection::Network;
 use ottla_ids::NodeId;
-use ottla_metadata::config::broker::membership::STAND_DOWN;
+use ottla_metadata::config::broker::{BROKER_SESSION_TIMEOUT_MS, OTTLA_LEADER_STAND_DOWN_ENABLE};
 use ottla_supervision::{Job, JobKind};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -49,8 +49,8 @@ const JOB: JobKind = JobKind {
 pub(crate) fn watch_isolation(node: NodeContext<'_>, broker: &Arc<Broker>) -> JoinSet<()> {
     let NodeContext { config, environment, membership, .. } = node;
     let mut task = JoinSet::new();
-    if membership.may_have_peers && config.flag(STAND_DOWN) {
-        broker.replicas.enforce_lease(millis(config.long("broker.session.timeout.ms")));
+    if membership.may_have_peers && config.flag(OTTLA_LEADER_STAND_DOWN_ENABLE) {
+        broker.replicas.enforce_lease(millis(config.long(BROKER_SESSION_TIMEOUT_MS)));
         let network = Arc::clone(&environment.network) as _;
         task.spawn(watch(Arc::clone(broker), network, environment.jobs.job(&JOB)));
     }

@@ -24,6 +24,7 @@ use std::time::Duration;
 
 use ottla_connection::Network;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
+use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
 use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
@@ -134,7 +135,7 @@ impl Liveness {
     /// Monitors the brokers whenever this node is the active controller, until the quorum thread
     /// exits.
     pub fn start(node: NodeContext<'_>, quorum: Arc<QuorumHandle>) -> Arc<Self> {
-        let probes_enabled = !node.config.is_configured("broker.session.timeout.ms");
+        let probes_enabled = !node.config.is_configured(BROKER_SESSION_TIMEOUT_MS);
         let liveness = Arc::new(Self {
             node_id: node.node_id,
             quorum,

@@ -6,14 +6,14 @@ use std::net::IpAddr;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{
+    CONTROLLER_LISTENER_NAMES, CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, CONTROLLER_QUORUM_VOTERS,
+    NODE_ID, PROCESS_ROLES,
+};
 
 use crate::authentication::protocol::ProtocolMap;
 use crate::error::StartError;
 use crate::network::{Endpoint, Endpoints, HostNetwork};
-
-const VOTERS: &str = "controller.quorum.voters";
-const SERVERS: &str = "controller.quorum.bootstrap.servers";
-const LISTENERS: &str = "controller.listener.names";
 
 /// How a node participates in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub(crate) struct Membership {
 /// # Errors
 /// The ID is too large.
 pub fn node_id(config: &ServerConfig) -> Result<NodeId, StartError> {
-    let id = config.number("node.id").filter(|id| *id >= 0).unwrap_or(1);
+    let id = config.number(NODE_ID).filter(|id| *id >= 0).unwrap_or(1);
     i32::try_from(id).map(NodeId).map_err(|_| {
         StartError::config("node.id", "is larger than 2147483647").hint("choose a smaller id")
     })
@@ -44,7 +44,7 @@ pub fn node_id(config: &ServerConfig) -> Result<NodeId, StartError> {
 /// Returns true if the node has the role. Without `process.roles`, a node has both roles.
 #[must_use]
 pub fn has_role(config: &ServerConfig, role: &str) -> bool {
-    let roles = config.list("process.roles");
+    let roles = config.list(PROCESS_ROLES);
     roles.is_empty() || roles.iter().any(|one| one == role)
 }
 
@@ -70,8 +70,8 @@ impl Membership {
             });
         }
         let has_listener = !endpoints.controller.is_empty();
-        let voters = config.list(VOTERS);
-        let servers = config.list(SERVERS);
+        let voters = config.list(CONTROLLER_QUORUM_VOTERS);
+        let servers = config.list(CONTROLLER_QUORUM_BOOTSTRAP_SERVERS);
         let own = format!("{node_id}@");
         let is_standalone = match voters.as_slice() {
             // Without a controller listener, a single bootstrap server can only be this node.
@@ -80,21 +80,25 @@ impl Membership {
             voters => voters.iter().all(|voter| voter.starts_with(&own)),
         };
         if !is_standalone && !has_listener {
-            let (key, named) =
-                if voters.is_empty() { (SERVERS, servers) } else { (VOTERS, voters) };
+            let (key, named) = if voters.is_empty() {
+                (CONTROLLER_QUORUM_BOOTSTRAP_SERVERS.name(), servers)
+            } else {
+                (CONTROLLER_QUORUM_VOTERS.name(), voters)
+            };
             let detail = format!(
                 "{} lists several controllers, but this node has no controller listener",
                 named.join(",")
             );
-            return Err(StartError::config(key, detail)
-                .hint(format!("add {LISTENERS}=CONTROLLER, and CONTROLLER://:9093 to listeners")));
+            return Err(StartError::config(key, detail).hint(format!(
+                "add {CONTROLLER_LISTENER_NAMES}=CONTROLLER, and CONTROLLER://:9093 to listeners"
+            )));
         }
         if !voters.is_empty() && !voters.iter().any(|voter| voter.starts_with(&own)) {
             let detail = format!(
                 "{} does not include node {node_id}, which is a controller",
                 voters.join(",")
             );
-            return Err(StartError::config(VOTERS, detail).hint(format!(
+            return Err(StartError::config(CONTROLLER_QUORUM_VOTERS.name(), detail).hint(format!(
                 "add {node_id}@HOST:PORT on every node, or set process.roles=broker"
             )));
         }
@@ -150,17 +154,19 @@ pub(crate) fn require_controllers(config: &ServerConfig) -> Result<(), StartErro
     if has_role(config, "controller") {
         return Ok(());
     }
-    if config.list(SERVERS).is_empty() && config.list(VOTERS).is_empty() {
+    if config.list(CONTROLLER_QUORUM_BOOTSTRAP_SERVERS).is_empty()
+        && config.list(CONTROLLER_QUORUM_VOTERS).is_empty()
+    {
         return Err(StartError::config(
-            SERVERS,
+            CONTROLLER_QUORUM_BOOTSTRAP_SERVERS.name(),
             "a broker needs controllers, but none are configured",
         )
         .hint("specify the addresses of the controllers, for example controller-1:9093"));
     }
-    let names = config.list(LISTENERS);
+    let names = config.list(CONTROLLER_LISTENER_NAMES);
     let Some(name) = names.first() else {
         let detail = "a broker needs the name of the controllers' listener";
-        return Err(StartError::config(LISTENERS, detail).hint(
+        return Err(StartError::config(CONTROLLER_LISTENER_NAMES.name(), detail).hint(
             "set controller.listener.names=CONTROLLER, or the name that the controllers use",
         ));
     };

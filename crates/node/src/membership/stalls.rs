@@ -11,6 +11,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
 use ottla_replicas::ReplicaManager;
 use ottla_supervision::JobKind;
 use ottla_world::{Worker, worker};
@@ -56,7 +57,7 @@ impl StallWatch {
         if !membership.may_have_peers {
             return Ok(None);
         }
-        let key = "broker.session.timeout.ms";
+        let key = BROKER_SESSION_TIMEOUT_MS;
         let timeout =
             if config.is_configured(key) { millis(config.long(key)) } else { STALL_TIMEOUT };
         let job = environment.jobs.job(&JOB);

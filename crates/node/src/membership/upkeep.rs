@@ -15,8 +15,10 @@ use std::time::Duration;
 
 use ottla_broker::{ControllerChannel as _, Requester};
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_metadata::config::broker::balancer::{BalancerValues, HEAL_AFTER_MS};
-use ottla_metadata::config::broker::membership::AUTO_FORMAT;
+use ottla_metadata::config::broker::balancer::BalancerValues;
+use ottla_metadata::config::broker::{
+    OTTLA_AUTO_FORMAT, OTTLA_BALANCER_HEAL_AFTER_MS, OTTLA_RETIRED_DIRECTORIES,
+};
 use ottla_metadata::config::{ServerConfig, Values};
 use ottla_metadata::decommission::{self, Decommission, DecommissionReport, Progress, Stage};
 use ottla_metadata::{ConfigResource, MetadataImage};
@@ -94,7 +96,7 @@ fn policy(config: &ServerConfig) -> Policy {
     Policy {
         listener: listener_name(config),
         seeds: bootstrap_servers(config).expect("the quorum has started with these addresses"),
-        keeps_voters: config.flag(AUTO_FORMAT),
+        keeps_voters: config.flag(OTTLA_AUTO_FORMAT),
     }
 }
 
@@ -144,7 +146,8 @@ impl Upkeep {
         }
         let image = self.quorum.image();
         let cluster = image.configs.get(&ConfigResource::all_brokers()).map(Arc::as_ref);
-        let heal_after = BalancerValues { cluster, file: &self.file }.text(HEAL_AFTER_MS);
+        let heal_after =
+            BalancerValues { cluster, file: &self.file }.text(OTTLA_BALANCER_HEAL_AFTER_MS);
         let heal_after_ms = heal_after.trim().parse().ok().filter(|millis: &i64| *millis >= 0);
         let mut plan = planner.plan(&image, &description, heal_after_ms);
         for step in plan.steps {
@@ -255,7 +258,7 @@ fn request(image: &MetadataImage, step: &Step) -> (RequestBody, i16) {
         }
         Step::Retire(id, directories) => {
             let list: Vec<String> = directories.iter().map(ToString::to_string).collect();
-            let change = (decommission::RETIRED.to_owned(), Some(list.join(",")));
+            let change = (OTTLA_RETIRED_DIRECTORIES.name().to_owned(), Some(list.join(",")));
             (decommission::settings_request(*id, [change]).into(), 1)
         }
         Step::DeleteSettings(id, names) => {

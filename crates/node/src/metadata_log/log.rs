@@ -14,6 +14,7 @@ use ottla_log::{
     UnopenedLog,
 };
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::{METADATA_LOG_SEGMENT_BYTES, METADATA_LOG_SEGMENT_MS};
 use ottla_metadata::{MetadataImage, Provenance, Replayer};
 use ottla_raft::{ElectionState, LogIndex, LogPosition, VoterSet};
 use ottla_supervision::JobMonitor;
@@ -125,10 +126,10 @@ impl MetadataLog {
             LogError::UnsupportedLevel(level) => unsupported(&level),
             error => failed(&error),
         };
-        let segment_bytes = config.long("metadata.log.segment.bytes");
+        let segment_bytes = config.long(METADATA_LOG_SEGMENT_BYTES);
         let log_config = LogConfig {
             segment_bytes: i32::try_from(segment_bytes).unwrap_or(i32::MAX),
-            segment_ms: config.long("metadata.log.segment.ms"),
+            segment_ms: config.long(METADATA_LOG_SEGMENT_MS),
             retention_ms: -1,
             retention_bytes: -1,
             max_message_bytes: APPEND_BYTES_MAX,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{ServerConfig, broker};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::MonotonicMillis;
 use ottla_world::{Disk, Worker};
@@ -55,13 +55,13 @@ impl SnapshotPolicy {
     /// Reads the policy from a server's configuration.
     #[must_use]
     pub fn from_config(config: &ServerConfig) -> Self {
-        let record_bytes = config.long("metadata.log.max.record.bytes.between.snapshots");
-        let interval_ms = config.long("metadata.log.max.snapshot.interval.ms");
-        let retention_ms = config.long("metadata.max.retention.ms");
+        let record_bytes = config.long(broker::METADATA_LOG_MAX_RECORD_BYTES_BETWEEN_SNAPSHOTS);
+        let interval_ms = config.long(broker::METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS);
+        let retention_ms = config.long(broker::METADATA_MAX_RETENTION_MS);
         Self {
             record_bytes_max: u64::try_from(record_bytes).unwrap_or(u64::MAX),
             interval_ms: Some(interval_ms).filter(|interval| *interval > 0),
-            retention_bytes: u64::try_from(config.long("metadata.max.retention.bytes")).ok(),
+            retention_bytes: u64::try_from(config.long(broker::METADATA_MAX_RETENTION_BYTES)).ok(),
             retention_ms: Some(retention_ms).filter(|retained| *retained >= 0),
         }
     }

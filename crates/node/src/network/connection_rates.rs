@@ -8,6 +8,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::broker::{
+    MAX_CONNECTION_CREATION_RATE, QUOTA_WINDOW_NUM, QUOTA_WINDOW_SIZE_SECONDS,
+};
 use ottla_security::quota::limits::{CONNECTION_CREATION_RATE, IP};
 use ottla_security::quota::{self, Decision, Windows};
 use parking_lot::Mutex;
@@ -15,9 +18,6 @@ use tokio::time::Instant;
 
 use super::host::HostNetwork;
 use super::limits::ListenerNames;
-
-/// Can be set for the node or for an individual listener.
-const RATE: &str = "max.connection.creation.rate";
 
 /// Limits and counters for new connections.
 #[derive(Debug)]
@@ -62,22 +62,24 @@ struct RateLimits {
 
 impl RateLimits {
     fn new(values: &BrokerValues, names: &ListenerNames) -> Self {
-        let number = |name| values.number(name);
+        let number = |setting| values.number(setting);
         let limit = |text: Option<String>| {
             let limit = text.and_then(|text| text.parse::<i32>().ok());
             limit.filter(|limit| *limit != i32::MAX).map(f64::from)
         };
         let default = Windows::default();
-        let count = number("quota.window.num").and_then(|count| count.try_into().ok());
+        let count = number(QUOTA_WINDOW_NUM).and_then(|count| count.try_into().ok());
         let listeners = names.all.iter();
         Self {
             windows: Windows {
                 count: count.unwrap_or(default.count),
-                size_ms: number("quota.window.size.seconds").map_or(default.size_ms, |s| 1000 * s),
+                size_ms: number(QUOTA_WINDOW_SIZE_SECONDS).map_or(default.size_ms, |s| 1000 * s),
             },
-            node: limit(values.text(RATE)),
+            node: limit(values.text(MAX_CONNECTION_CREATION_RATE)),
             listeners: listeners
-                .map(|name| (name.clone(), limit(values.listener(name).text(RATE))))
+                .map(|name| {
+                    (name.clone(), limit(values.listener(name).text(MAX_CONNECTION_CREATION_RATE)))
+                })
                 .collect(),
         }
     }

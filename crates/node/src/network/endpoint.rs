@@ -4,7 +4,7 @@
 use std::cell::LazyCell;
 use std::fmt;
 
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{BrokerSetting, List, ServerConfig, broker};
 
 use super::host::HostNetwork;
 use super::loopback::Controllers;
@@ -62,9 +62,9 @@ impl Endpoints {
         network: &dyn HostNetwork,
     ) -> Result<Self, StartError> {
         let protocols = ProtocolMap::new(config)?;
-        let all = parse_all(config, "listeners", &protocols)?;
+        let all = parse_all(config, broker::LISTENERS, &protocols)?;
         let controller_names: Vec<String> =
-            config.list("controller.listener.names").iter().map(|name| upper(name)).collect();
+            config.list(broker::CONTROLLER_LISTENER_NAMES).iter().map(|name| upper(name)).collect();
         check_unique(&all, "listeners")?;
         let is_controller = |endpoint: &Endpoint| controller_names.contains(&endpoint.name);
         let (controller, broker): (Vec<_>, Vec<_>) = all.into_iter().partition(is_controller);
@@ -111,8 +111,8 @@ fn advertised(
     controller_names: &[String],
     protocols: &ProtocolMap,
 ) -> Result<Vec<Endpoint>, StartError> {
-    let key = "advertised.listeners";
-    let mut configured = parse_all(config, key, protocols)?;
+    let key = broker::ADVERTISED_LISTENERS.name();
+    let mut configured = parse_all(config, broker::ADVERTISED_LISTENERS, protocols)?;
     configured.retain(|endpoint| !controller_names.contains(&endpoint.name));
     for endpoint in &configured {
         if matches!(endpoint.host.as_str(), "0.0.0.0" | "::") {
@@ -139,7 +139,7 @@ fn advertised_controller(
     controller: &[Endpoint],
     protocols: &ProtocolMap,
 ) -> Result<Vec<Endpoint>, StartError> {
-    let configured = parse_all(config, "advertised.listeners", protocols)?;
+    let configured = parse_all(config, broker::ADVERTISED_LISTENERS, protocols)?;
     let advertised = |listener: &Endpoint| {
         let named = configured.iter().find(|endpoint| endpoint.name == listener.name);
         named.unwrap_or(listener).clone()
@@ -159,8 +159,8 @@ fn fill_in_hostname(endpoints: &mut [Endpoint], own_name: impl Fn() -> String) {
 /// Returns the name of the inter-broker listener, which is either configured explicitly or named
 /// after the security protocol. It must be advertised so that other brokers can find it.
 fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String, StartError> {
-    let by_name = "inter.broker.listener.name";
-    let by_protocol = "security.inter.broker.protocol";
+    let by_name = broker::INTER_BROKER_LISTENER_NAME;
+    let by_protocol = broker::SECURITY_INTER_BROKER_PROTOCOL;
     let named = config.text(by_name).map(upper);
     let protocol =
         config.text(by_protocol).filter(|_| config.is_configured(by_protocol)).map(upper);
@@ -168,17 +168,17 @@ fn inter_broker(config: &ServerConfig, advertised: &[Endpoint]) -> Result<String
     match (named, protocol) {
         (Some(_), Some(_)) => {
             let detail = format!("Only one of {by_name} and {by_protocol} should be set.");
-            Err(StartError::config(by_name, detail).hint(format!("remove {by_protocol}")))
+            Err(StartError::config(by_name.name(), detail).hint(format!("remove {by_protocol}")))
         }
         (Some(name), None) if is_known(&name) => Ok(name),
         (Some(name), None) => {
-            Err(StartError::config(by_name, format!("{name} is not in listeners"))
+            Err(StartError::config(by_name.name(), format!("{name} is not in listeners"))
                 .hint("specify one of the broker's listeners"))
         }
         (None, Some(protocol)) if is_known(&protocol) => Ok(protocol),
         (None, Some(protocol)) => {
             let detail = format!("there is no listener with the name {protocol}");
-            Err(StartError::config(by_protocol, detail)
+            Err(StartError::config(by_protocol.name(), detail)
                 .hint(format!("set {by_name} to the listener that other brokers use instead")))
         }
         (None, None) if is_known("PLAINTEXT") => Ok("PLAINTEXT".to_owned()),
@@ -206,12 +206,12 @@ fn check_unique(endpoints: &[Endpoint], key: &str) -> Result<(), StartError> {
 
 fn parse_all(
     config: &ServerConfig,
-    key: &str,
+    setting: BrokerSetting<List>,
     protocols: &ProtocolMap,
 ) -> Result<Vec<Endpoint>, StartError> {
-    let parsed = config.list(key).into_iter().map(|entry| {
+    let parsed = config.list(setting).into_iter().map(|entry| {
         let (name, host, port) = parse(&entry).ok_or_else(|| {
-            StartError::config(key, format!("{entry} is not an endpoint"))
+            StartError::config(setting.name(), format!("{entry} is not an endpoint"))
                 .hint("use NAME://host:port, for example PLAINTEXT://localhost:9092")
         })?;
         let protocol = protocols.protocol_for(&name)?;

@@ -8,6 +8,9 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use ottla_metadata::config::broker::{
+    MAX_CONNECTIONS, MAX_CONNECTIONS_PER_IP, MAX_CONNECTIONS_PER_IP_OVERRIDES,
+};
 use ottla_metadata::config::{BrokerValues, ListenerValues};
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use parking_lot::Mutex;
@@ -15,9 +18,6 @@ use tokio::sync::Notify;
 
 use super::connection_rates::ConnectionRates;
 use super::host::HostNetwork;
-
-/// Can be set for the node or for an individual listener.
-const COUNT: &str = "max.connections";
 
 /// The names of the listeners that share limits.
 #[derive(Clone, Debug, Default)]
@@ -72,11 +72,11 @@ impl CountSettings {
         let count =
             |text: Option<String>| text.and_then(|text| text.parse().ok()).unwrap_or(usize::MAX);
         // A listener's limit defaults to the node's limit.
-        let listener_limit = |listener: ListenerValues<'_>| count(listener.text(COUNT));
+        let listener_limit = |listener: ListenerValues<'_>| count(listener.text(MAX_CONNECTIONS));
         Self {
-            max_total: count(values.text(COUNT)),
-            max_per_address: count(values.text("max.connections.per.ip")),
-            overrides: values.text("max.connections.per.ip.overrides").unwrap_or_default(),
+            max_total: count(values.text(MAX_CONNECTIONS)),
+            max_per_address: count(values.text(MAX_CONNECTIONS_PER_IP)),
+            overrides: values.text(MAX_CONNECTIONS_PER_IP_OVERRIDES).unwrap_or_default(),
             max_per_listener: names
                 .all
                 .iter()

@@ -1,7 +1,7 @@
 //! Builds the Raft settings (voters, addresses and timeouts) from a node's configuration.
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{ServerConfig, broker};
 use ottla_raft::{Address, Endpoints, QuorumConfig, ReplicaKey, Timeouts, VersionRange, VoterSet};
 
 use crate::controller::bootstrap::{listener_name, own_voter};
@@ -47,7 +47,7 @@ pub(crate) fn quorum_config(
         endpoints: endpoints(config, own),
         kraft_versions: KRAFT_VERSIONS,
         is_controller: own.membership.is_controller,
-        auto_join: config.flag("controller.quorum.auto.join.enable"),
+        auto_join: config.flag(broker::CONTROLLER_QUORUM_AUTO_JOIN_ENABLE),
         bootstrap_servers: bootstrap_servers(config)?,
         timeouts: timeouts(config),
     };
@@ -80,11 +80,11 @@ fn endpoints(config: &ServerConfig, own: &LocalReplica<'_>) -> Endpoints {
 
 /// Parses `controller.quorum.bootstrap.servers`.
 pub(crate) fn bootstrap_servers(config: &ServerConfig) -> Result<Vec<Address>, StartError> {
-    let key = "controller.quorum.bootstrap.servers";
+    let key = broker::CONTROLLER_QUORUM_BOOTSTRAP_SERVERS;
     let servers = config.list(key);
     let parsed = servers.iter().map(|server| {
         address(server).ok_or_else(|| {
-            StartError::config(key, format!("{server} is not in the form host:port"))
+            StartError::config(key.name(), format!("{server} is not in the form host:port"))
                 .hint("specify the addresses of the controllers, for example controller-1:9093")
         })
     });
@@ -93,13 +93,13 @@ pub(crate) fn bootstrap_servers(config: &ServerConfig) -> Result<Vec<Address>, S
 
 /// Parses `controller.quorum.voters`.
 pub(crate) fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Address)>, StartError> {
-    let key = "controller.quorum.voters";
+    let key = broker::CONTROLLER_QUORUM_VOTERS;
     let voters = config.list(key);
     let parsed = voters.iter().map(|voter| {
         let parts = voter.split_once('@');
         let parsed = parts.and_then(|(id, at)| Some((id.trim().parse().ok()?, address(at)?)));
         parsed.ok_or_else(|| {
-            StartError::config(key, format!("{voter} is not in the form id@host:port")).hint(
+            StartError::config(key.name(), format!("{voter} is not in the form id@host:port")).hint(
                 "specify the id and address of each controller, for example 1@controller-1:9093",
             )
         })
@@ -108,28 +108,28 @@ pub(crate) fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Addres
 }
 
 fn timeouts(config: &ServerConfig) -> Timeouts {
-    let millis = |name: &str| config.long(&format!("controller.quorum.{name}.ms"));
-    let bytes = |name: &str| {
-        i32::try_from(config.long(&format!("controller.quorum.{name}.max.bytes")))
-            .unwrap_or(i32::MAX)
-    };
-    let is_set = |name: &str| config.is_configured(&format!("controller.quorum.{name}.ms"));
+    let bytes = |setting| i32::try_from(config.long(setting)).unwrap_or(i32::MAX);
     Timeouts {
-        election_ms: millis("election.timeout"),
-        fetch_ms: millis("fetch.timeout"),
-        silent_leader_ms: if is_set("fetch.timeout") {
-            millis("fetch.timeout")
+        election_ms: config.long(broker::CONTROLLER_QUORUM_ELECTION_TIMEOUT_MS),
+        fetch_ms: config.long(broker::CONTROLLER_QUORUM_FETCH_TIMEOUT_MS),
+        silent_leader_ms: if config.is_configured(broker::CONTROLLER_QUORUM_FETCH_TIMEOUT_MS) {
+            config.long(broker::CONTROLLER_QUORUM_FETCH_TIMEOUT_MS)
         } else {
             SILENT_LEADER_MS
         },
-        election_backoff_max_ms: millis("election.backoff.max"),
-        request_ms: millis("request.timeout"),
-        retry_backoff_ms: millis("retry.backoff"),
+        election_backoff_max_ms: config.long(broker::CONTROLLER_QUORUM_ELECTION_BACKOFF_MAX_MS),
+        request_ms: config.long(broker::CONTROLLER_QUORUM_REQUEST_TIMEOUT_MS),
+        retry_backoff_ms: config.long(broker::CONTROLLER_QUORUM_RETRY_BACKOFF_MS),
         // Changes that arrive during a write are batched into the next write anyway.
-        append_linger_ms: if is_set("append.linger") { millis("append.linger") } else { 0 },
-        dead_leader_ms: (!is_set("fetch.timeout")).then_some(LEADER_EXIT_ELECTION_MS),
-        fetch_bytes_max: bytes("fetch"),
-        fetch_snapshot_bytes_max: bytes("fetch.snapshot"),
+        append_linger_ms: if config.is_configured(broker::CONTROLLER_QUORUM_APPEND_LINGER_MS) {
+            config.long(broker::CONTROLLER_QUORUM_APPEND_LINGER_MS)
+        } else {
+            0
+        },
+        dead_leader_ms: (!config.is_configured(broker::CONTROLLER_QUORUM_FETCH_TIMEOUT_MS))
+            .then_some(LEADER_EXIT_ELECTION_MS),
+        fetch_bytes_max: bytes(broker::CONTROLLER_QUORUM_FETCH_MAX_BYTES),
+        fetch_snapshot_bytes_max: bytes(broker::CONTROLLER_QUORUM_FETCH_SNAPSHOT_MAX_BYTES),
     }
 }
 

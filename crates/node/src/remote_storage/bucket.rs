@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use ottla_metadata::config::tiering::{STORE_URL, SYSTEM_ENABLE};
+use ottla_metadata::config::broker::{
+    INITIAL_BROKER_REGISTRATION_TIMEOUT_MS, OTTLA_REMOTE_STORAGE_URL,
+    REMOTE_LOG_STORAGE_SYSTEM_ENABLE,
+};
 use ottla_object_store::ObjectStore;
 
 use super::identity::{GuardedStore, IdentityCheck};
@@ -33,13 +36,13 @@ impl Bucket {
         metadata: &MetadataSource,
         stopper: &NodeStopper,
     ) -> Result<Option<Self>, StartError> {
-        let stores_logs = node.config.flag(SYSTEM_ENABLE);
+        let stores_logs = node.config.flag(REMOTE_LOG_STORAGE_SYSTEM_ENABLE);
         let open = || segment_store(node.config, &node.environment.open_store);
         let store = if stores_logs {
             open()?
         } else {
             // The table server reports invalid settings itself, and the node can run without it.
-            node.config.text(STORE_URL).and_then(|_| open().ok()?)
+            node.config.text(OTTLA_REMOTE_STORAGE_URL).and_then(|_| open().ok()?)
         };
         let Some(store) = store else { return Ok(None) };
         let quorum = &metadata.quorum;
@@ -91,7 +94,7 @@ impl Bucket {
         node: NodeContext<'_>,
         metadata: &MetadataSource,
     ) -> Result<(), StartError> {
-        let wait_max = millis(node.config.long("initial.broker.registration.timeout.ms"));
+        let wait_max = millis(node.config.long(INITIAL_BROKER_REGISTRATION_TIMEOUT_MS));
         let first =
             log_while_waiting(|| metadata.describe_wait(), metadata.first_image(wait_max)).await?;
         self.identity.admit_broker(&first).await?;

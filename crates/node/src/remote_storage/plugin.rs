@@ -2,7 +2,7 @@
 
 use std::str::FromStr;
 
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{BrokerSetting, ServerConfig};
 
 /// A plugin's settings, looked up by name without the prefix.
 #[derive(Clone, Copy)]
@@ -13,7 +13,7 @@ pub(super) struct PluginSettings<'a> {
 
 impl<'a> PluginSettings<'a> {
     /// Selects the settings that start with the value of `prefix_key`.
-    pub fn new(config: &'a ServerConfig, prefix_key: &str) -> Self {
+    pub fn new(config: &'a ServerConfig, prefix_key: BrokerSetting<String>) -> Self {
         Self { config, prefix: config.text(prefix_key).expect("the key has a default") }
     }
 

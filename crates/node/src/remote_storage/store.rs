@@ -3,8 +3,13 @@
 
 use std::sync::Arc;
 
-use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::tiering::{STORAGE_PREFIX, STORE_URL};
+use ottla_metadata::config::broker::{
+    OTTLA_REMOTE_STORAGE_AZURE_ACCOUNT_KEY, OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN,
+    OTTLA_REMOTE_STORAGE_ENDPOINT, OTTLA_REMOTE_STORAGE_GCS_CREDENTIALS_PATH,
+    OTTLA_REMOTE_STORAGE_REGION, OTTLA_REMOTE_STORAGE_SSE, OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID,
+    OTTLA_REMOTE_STORAGE_URL, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX,
+};
+use ottla_metadata::config::{BrokerSetting, ServerConfig};
 use ottla_object_store::{
     AzureCredentials, Credentials, Encryption, Environment, ObjectStore, Secret, StoreSettings,
 };
@@ -13,14 +18,6 @@ use super::plugin::PluginSettings;
 use super::prefixed::PrefixedStore;
 use crate::environment::StoreOpener;
 use crate::error::StartError;
-
-const OWN_ENDPOINT: &str = "ottla.remote.storage.endpoint";
-const OWN_REGION: &str = "ottla.remote.storage.region";
-const SSE: &str = "ottla.remote.storage.sse";
-const SSE_KEY_ID: &str = "ottla.remote.storage.sse.kms.key.id";
-const AZURE_ACCOUNT_KEY: &str = "ottla.remote.storage.azure.account.key";
-const AZURE_SAS_TOKEN: &str = "ottla.remote.storage.azure.sas.token";
-const GCS_CREDENTIALS_PATH: &str = "ottla.remote.storage.gcs.credentials.path";
 
 const BACKEND: &str = "storage.backend.class";
 const BUCKET: &str = "storage.s3.bucket.name";
@@ -61,15 +58,15 @@ pub(super) fn segment_store(
 pub(super) fn ignored_settings(config: &ServerConfig) -> Vec<&str> {
     let mut read = vec![PATH_STYLE, KEY_ID, SECRET, SESSION_TOKEN, ENCRYPTION, FORMAT];
     for (own_key, others) in [
-        (STORE_URL, &[BACKEND, BUCKET, ROOT, KEY_PREFIX][..]),
-        (OWN_ENDPOINT, &[ENDPOINT]),
-        (OWN_REGION, &[REGION]),
+        (OTTLA_REMOTE_STORAGE_URL, &[BACKEND, BUCKET, ROOT, KEY_PREFIX][..]),
+        (OTTLA_REMOTE_STORAGE_ENDPOINT, &[ENDPOINT]),
+        (OTTLA_REMOTE_STORAGE_REGION, &[REGION]),
     ] {
         if own(config, own_key).is_none() {
             read.extend(others);
         }
     }
-    PluginSettings::new(config, STORAGE_PREFIX).others(&read)
+    PluginSettings::new(config, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX).others(&read)
 }
 
 fn unusable(reason: String) -> StartError {
@@ -81,7 +78,7 @@ fn settings_in(
     environment: Environment,
 ) -> Result<Option<StoreSettings>, String> {
     let Some(url) = store_url(config) else { return Ok(None) };
-    let keys = PluginSettings::new(config, STORAGE_PREFIX);
+    let keys = PluginSettings::new(config, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX);
     if keys.parsed(ENCRYPTION)? == Some(true) {
         return Err(format!(
             "{}=true is not supported: Ottla neither encrypts segments nor reads encrypted \
@@ -99,22 +96,23 @@ fn settings_in(
     let either =
         |own_key, other| own(config, own_key).or_else(|| keys.text(other)).map(str::to_owned);
     let mut settings = StoreSettings::new(&url, environment);
-    settings.endpoint = either(OWN_ENDPOINT, ENDPOINT);
-    settings.region = either(OWN_REGION, REGION);
+    settings.endpoint = either(OTTLA_REMOTE_STORAGE_ENDPOINT, ENDPOINT);
+    settings.region = either(OTTLA_REMOTE_STORAGE_REGION, REGION);
     settings.is_virtual_hosted = keys.parsed(PATH_STYLE)? == Some(false);
     settings.credentials = credentials(keys)?;
     settings.encryption = encryption(config)?;
     settings.azure_credentials = azure_credentials(config)?;
-    settings.gcs_credentials_path = own(config, GCS_CREDENTIALS_PATH).map(str::to_owned);
+    settings.gcs_credentials_path =
+        own(config, OTTLA_REMOTE_STORAGE_GCS_CREDENTIALS_PATH).map(str::to_owned);
     Ok(Some(settings))
 }
 
 /// Returns the object storage URL, including the directory part of the plugin's key prefix.
 pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
-    if let Some(url) = own(config, STORE_URL) {
+    if let Some(url) = own(config, OTTLA_REMOTE_STORAGE_URL) {
         return Some(url.to_owned());
     }
-    let keys = PluginSettings::new(config, STORAGE_PREFIX);
+    let keys = PluginSettings::new(config, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX);
     let base = match keys.text(BACKEND).and_then(|class| class.rsplit('.').next()) {
         Some("FileSystemStorage") => format!("file://{}", keys.text(ROOT)?.trim_end_matches('/')),
         Some("S3Storage") | None => format!("s3://{}", keys.text(BUCKET)?),
@@ -128,30 +126,40 @@ pub(crate) fn store_url(config: &ServerConfig) -> Option<String> {
 
 /// Returns the part of the plugin's key prefix after the last slash.
 fn name_prefix(config: &ServerConfig) -> &str {
-    let prefix = PluginSettings::new(config, STORAGE_PREFIX)
+    let prefix = PluginSettings::new(config, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX)
         .text(KEY_PREFIX)
-        .filter(|_| own(config, STORE_URL).is_none());
+        .filter(|_| own(config, OTTLA_REMOTE_STORAGE_URL).is_none());
     prefix.and_then(|prefix| prefix.rsplit('/').next()).unwrap_or_default()
 }
 
-fn own<'a>(config: &'a ServerConfig, key: &str) -> Option<&'a str> {
-    config.text(key).filter(|value| !value.is_empty())
+fn own(config: &ServerConfig, setting: BrokerSetting<String>) -> Option<&str> {
+    config.text(setting).filter(|value| !value.is_empty())
 }
 
 fn encryption(config: &ServerConfig) -> Result<Option<Encryption>, String> {
-    match (own(config, SSE), own(config, SSE_KEY_ID)) {
+    match (own(config, OTTLA_REMOTE_STORAGE_SSE), own(config, OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID))
+    {
         (Some("aws:kms"), key_id) => Ok(Some(Encryption::Kms(key_id.map(str::to_owned)))),
-        (_, Some(_)) => Err(format!("{SSE_KEY_ID} requires {SSE}=aws:kms")),
+        (_, Some(_)) => Err(format!(
+            "{OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID} requires {OTTLA_REMOTE_STORAGE_SSE}=aws:kms"
+        )),
         (Some("AES256"), None) => Ok(Some(Encryption::Managed)),
-        (Some(other), None) => Err(format!("{SSE} must be AES256 or aws:kms, not {other}")),
+        (Some(other), None) => {
+            Err(format!("{OTTLA_REMOTE_STORAGE_SSE} must be AES256 or aws:kms, not {other}"))
+        }
         (None, None) => Ok(None),
     }
 }
 
 fn azure_credentials(config: &ServerConfig) -> Result<Option<AzureCredentials>, String> {
     let secret = |key| own(config, key).map(|text| Secret(text.to_owned()));
-    match (secret(AZURE_ACCOUNT_KEY), secret(AZURE_SAS_TOKEN)) {
-        (Some(_), Some(_)) => Err(format!("set either {AZURE_ACCOUNT_KEY} or {AZURE_SAS_TOKEN}")),
+    match (
+        secret(OTTLA_REMOTE_STORAGE_AZURE_ACCOUNT_KEY),
+        secret(OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN),
+    ) {
+        (Some(_), Some(_)) => Err(format!(
+            "set either {OTTLA_REMOTE_STORAGE_AZURE_ACCOUNT_KEY} or {OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN}"
+        )),
         (Some(key), None) => Ok(Some(AzureCredentials::AccountKey(key))),
         (None, token) => Ok(token.map(AzureCredentials::SasToken)),
     }
@@ -194,8 +202,14 @@ mod tests {
             (S3.to_owned(), Some(("s3://b", ""))),
             (format!("{S3}rsm.config.key.prefix=a/b/"), Some(("s3://b/a/b", ""))),
             (format!("{S3}rsm.config.key.prefix=a/b-"), Some(("s3://b/a", "b-"))),
-            (format!("{S3}rsm.config.key.prefix=a\n{STORE_URL}=s3://c"), Some(("s3://c", ""))),
-            (format!("{STORAGE_PREFIX}=x.\nx.storage.s3.bucket.name=d"), Some(("s3://d", ""))),
+            (
+                format!("{S3}rsm.config.key.prefix=a\n{OTTLA_REMOTE_STORAGE_URL}=s3://c"),
+                Some(("s3://c", "")),
+            ),
+            (
+                format!("{REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX}=x.\nx.storage.s3.bucket.name=d"),
+                Some(("s3://d", "")),
+            ),
             (format!("{S3}rsm.config.storage.backend.class=a.GcsStorage"), None),
             (String::new(), None),
         ] {
@@ -210,10 +224,15 @@ mod tests {
         let kms = Encryption::Kms(Some("alias/kafka".to_owned()));
         for (file, expected) in [
             (String::new(), Some(None)),
-            (format!("{SSE}=AES256"), Some(Some(Encryption::Managed))),
-            (format!("{SSE}=aws:kms\n{SSE_KEY_ID}=alias/kafka"), Some(Some(kms))),
-            (format!("{SSE_KEY_ID}=alias/kafka"), None),
-            (format!("{SSE}=kms"), None),
+            (format!("{OTTLA_REMOTE_STORAGE_SSE}=AES256"), Some(Some(Encryption::Managed))),
+            (
+                format!(
+                    "{OTTLA_REMOTE_STORAGE_SSE}=aws:kms\n{OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID}=alias/kafka"
+                ),
+                Some(Some(kms)),
+            ),
+            (format!("{OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID}=alias/kafka"), None),
+            (format!("{OTTLA_REMOTE_STORAGE_SSE}=kms"), None),
         ] {
             let settings = settings_in(&config(&format!("{S3}{file}")), Environment::default());
             let found = settings.ok().map(|settings| settings.expect("a store").encryption);
@@ -227,21 +246,23 @@ mod tests {
             settings_in(&config(&format!("{S3}{lines}")), Environment::default())
                 .map(|settings| settings.expect("a store"))
         };
-        let settings = read(format!("{AZURE_SAS_TOKEN}=sig=hush")).expect("valid");
+        let settings =
+            read(format!("{OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN}=sig=hush")).expect("valid");
         assert_eq!(
             settings.azure_credentials,
             Some(AzureCredentials::SasToken(Secret("sig=hush".into())))
         );
         assert!(!format!("{settings:?}").contains("hush"));
-        let settings = read(format!("{GCS_CREDENTIALS_PATH}=key.json")).expect("valid");
+        let settings =
+            read(format!("{OTTLA_REMOTE_STORAGE_GCS_CREDENTIALS_PATH}=key.json")).expect("valid");
         assert_eq!(settings.gcs_credentials_path.as_deref(), Some("key.json"));
-        assert!(read(format!("{AZURE_ACCOUNT_KEY}=a2V5\n{AZURE_SAS_TOKEN}=sig=hush")).is_err());
+        assert!(read(format!("{OTTLA_REMOTE_STORAGE_AZURE_ACCOUNT_KEY}=a2V5\n{OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN}=sig=hush")).is_err());
     }
 
     #[test]
     fn ottla_settings_take_precedence_over_plugin_settings() {
         let config = config(&format!(
-            "{S3}rsm.config.{REGION}=north\n{OWN_REGION}=south\nrsm.config.{ENDPOINT}=http://127.0.0.1:1\n\
+            "{S3}rsm.config.{REGION}=north\n{OTTLA_REMOTE_STORAGE_REGION}=south\nrsm.config.{ENDPOINT}=http://127.0.0.1:1\n\
              rsm.config.{PATH_STYLE}=false\nrsm.config.chunk.size=1"
         ));
         let settings =

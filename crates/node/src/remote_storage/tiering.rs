@@ -6,11 +6,13 @@ use std::sync::Arc;
 
 use ottla_broker::{Broker, MetadataTopicConfig, RemoteMetadata, RemoteMetadataParts};
 use ottla_ids::BrokerEpoch;
-use ottla_metadata::config::tiering::{
-    DISKLESS_ENABLE, METADATA_PREFIX, Retention, SEGMENTS_TOPIC, STORE_URL, SYSTEM_ENABLE,
-    is_enabled,
+use ottla_metadata::config::broker::{
+    OTTLA_REMOTE_STORAGE_URL, REMOTE_LOG_METADATA_MANAGER_CLASS_NAME,
+    REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX, REMOTE_LOG_STORAGE_SYSTEM_ENABLE,
 };
-use ottla_metadata::config::{Layers, ServerConfig, broker, resolve, topic};
+use ottla_metadata::config::tiering::{Retention, SEGMENTS_TOPIC, is_enabled};
+use ottla_metadata::config::topic::OTTLA_DISKLESS_ENABLE;
+use ottla_metadata::config::{Layers, ServerConfig};
 use ottla_metadata::{MetadataImage, ResourceType, TopicImage};
 use ottla_object_store::{ObjectStore, URL_FORMS};
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
@@ -20,7 +22,6 @@ use super::store::{ignored_settings, segment_store};
 use crate::environment::{Environment, StoreOpener};
 use crate::error::StartError;
 
-const METADATA_MANAGER: &str = "remote.log.metadata.manager.class.name";
 const PARTITIONS: &str = "remote.log.metadata.topic.num.partitions";
 const REPLICATION: &str = "remote.log.metadata.topic.replication.factor";
 const MIN_ISR: &str = "remote.log.metadata.topic.min.isr";
@@ -55,28 +56,29 @@ impl Tiering {
         open_store: &StoreOpener,
     ) -> Result<Option<Self>, StartError> {
         warn_about_ignored_settings(config);
-        if !config.flag(SYSTEM_ENABLE) {
+        if !config.flag(REMOTE_LOG_STORAGE_SYSTEM_ENABLE) {
             return Ok(None);
         }
         let Some(store) = segment_store(config, open_store)? else {
-            let hint = format!("set {STORE_URL} to {URL_FORMS}");
-            return Err(config_error(format!("{SYSTEM_ENABLE}=true, but {STORE_URL} is not set"))
-                .hint(hint));
+            let hint = format!("set {OTTLA_REMOTE_STORAGE_URL} to {URL_FORMS}");
+            return Err(config_error(format!(
+                "{REMOTE_LOG_STORAGE_SYSTEM_ENABLE}=true, but {OTTLA_REMOTE_STORAGE_URL} is not set"
+            ))
+            .hint(hint));
         };
-        let built_in = broker::find(METADATA_MANAGER).and_then(|entry| entry.key.default);
-        if let Some(class) = config.text(METADATA_MANAGER).filter(|class| Some(*class) != built_in)
+        let built_in = REMOTE_LOG_METADATA_MANAGER_CLASS_NAME.key().default;
+        if let Some(class) = config
+            .text(REMOTE_LOG_METADATA_MANAGER_CLASS_NAME)
+            .filter(|class| Some(*class) != built_in)
         {
             return Err(config_error(format!(
-                "{METADATA_MANAGER}={class} is a Java class, which Ottla can't load; the segments that it lists would be lost"
+                "{REMOTE_LOG_METADATA_MANAGER_CLASS_NAME}={class} is a Java class, which Ottla \
+                 can't load; the segments that it lists would be lost"
             )));
         }
         let layers = Layers { broker: None, cluster: None, file: config.values() };
-        let effective = |name: &str| {
-            resolve::topic_value(topic::find(name).expect("a known topic setting"), None, layers)
-        };
-        for unit in ["bytes", "ms"] {
-            Retention::from_config(unit, "log.", effective).check_local().map_err(config_error)?;
-        }
+        Retention::in_bytes("log.", None, layers).check_local().map_err(config_error)?;
+        Retention::in_ms("log.", None, layers).check_local().map_err(config_error)?;
         Ok(Some(Self { store, topic_config: topic_config(config).map_err(config_error)? }))
     }
 
@@ -126,10 +128,12 @@ impl RunningTiering {
 /// # Errors
 /// A topic is tiered or diskless, so its acknowledged records may exist only in object storage.
 pub(crate) fn reject_tiered_topics(image: &MetadataImage) -> Result<(), StartError> {
-    let hint = format!("start with {SYSTEM_ENABLE}=true and {STORE_URL}");
+    let hint = format!(
+        "start with {REMOTE_LOG_STORAGE_SYSTEM_ENABLE}=true and {OTTLA_REMOTE_STORAGE_URL}"
+    );
     if let Some(topic) = image.diskless_topics().next() {
         let detail =
-            format!("it has {DISKLESS_ENABLE}=true, but this broker has no object storage");
+            format!("it has {OTTLA_DISKLESS_ENABLE}=true, but this broker has no object storage");
         let primary = format!("cannot serve the diskless topic {}", topic.name);
         return Err(StartError::new(primary, detail).hint(hint));
     }
@@ -159,7 +163,7 @@ fn config_error(detail: impl std::fmt::Display) -> StartError {
 }
 
 fn topic_config(config: &ServerConfig) -> Result<MetadataTopicConfig, String> {
-    let keys = PluginSettings::new(config, METADATA_PREFIX);
+    let keys = PluginSettings::new(config, REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX);
     let count = |name| Ok::<_, String>(keys.parsed::<NonZeroU16>(name)?.map(NonZeroU16::get));
     Ok(MetadataTopicConfig {
         partitions: count(PARTITIONS)?.map_or(PARTITIONS_DEFAULT, i32::from),
@@ -169,7 +173,7 @@ fn topic_config(config: &ServerConfig) -> Result<MetadataTopicConfig, String> {
 }
 
 fn warn_about_ignored_settings(config: &ServerConfig) {
-    let keys = PluginSettings::new(config, METADATA_PREFIX);
+    let keys = PluginSettings::new(config, REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX);
     let mut read = vec![PARTITIONS, REPLICATION, MIN_ISR];
     // An event is needed for as long as its segment exists, so the topic always retains all events.
     read.extend((keys.text(RETENTION) == Some("-1")).then_some(RETENTION));
@@ -202,7 +206,9 @@ mod tests {
             ("log.local.retention.ms=-1", Some("Value must not be -1")),
             ("rlmm.config.remote.log.metadata.topic.num.partitions=0", Some("Invalid value 0")),
         ] {
-            let file = format!("{SYSTEM_ENABLE}=true\n{STORE_URL}=file:///store\n{line}");
+            let file = format!(
+                "{REMOTE_LOG_STORAGE_SYSTEM_ENABLE}=true\n{OTTLA_REMOTE_STORAGE_URL}=file:///store\n{line}"
+            );
             let (config, _) = ServerConfig::new(parse(&file)).expect("valid");
             let open_store: StoreOpener = Arc::new(StoreSettings::open);
             match (Tiering::from_config(&config, &open_store).err(), expected) {

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::OTTLA_LOG_DIR_RESERVE_BYTES;
 use ottla_supervision::{JobKind, JobMonitor};
 use ottla_world::{Disk, worker};
 use tokio::task::JoinSet;
@@ -70,7 +71,7 @@ impl Reserves {
         Ok(Self {
             disk: Arc::new(ReservingDisk { disk: Arc::clone(disk), reserves }),
             metadata,
-            bytes_max: config.long("ottla.log.dir.reserve.bytes").unsigned_abs(),
+            bytes_max: config.long(OTTLA_LOG_DIR_RESERVE_BYTES).unsigned_abs(),
         })
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_log::CleanerMemory;
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerValues, broker};
 
 /// Maximum offset map size per thread. This matches Kafka, which is limited by the size of a Java
 /// array.
@@ -46,17 +46,18 @@ impl Default for CleanerSettings {
 impl CleanerSettings {
     /// Reads the cleaner's settings from the broker configuration.
     pub(super) fn from_config(values: &BrokerValues) -> Self {
-        let fraction = |name: &str| values.text(name).and_then(|value| value.parse::<f64>().ok());
+        let fraction = |setting| values.text(setting).and_then(|value| value.parse::<f64>().ok());
         let own = Self::default();
         Self {
-            is_enabled: values.flag("log.cleaner.enable"),
-            threads: values.size("log.cleaner.threads"),
-            dedupe_bytes: values.size("log.cleaner.dedupe.buffer.size") as u64,
-            load_factor: fraction("log.cleaner.io.buffer.load.factor").unwrap_or(own.load_factor),
-            io_bytes: values.size("log.cleaner.io.buffer.size") as u64,
-            bytes_per_second_max: fraction("log.cleaner.io.max.bytes.per.second")
+            is_enabled: values.flag(broker::LOG_CLEANER_ENABLE),
+            threads: values.size(broker::LOG_CLEANER_THREADS),
+            dedupe_bytes: values.size(broker::LOG_CLEANER_DEDUPE_BUFFER_SIZE) as u64,
+            load_factor: fraction(broker::LOG_CLEANER_IO_BUFFER_LOAD_FACTOR)
+                .unwrap_or(own.load_factor),
+            io_bytes: values.size(broker::LOG_CLEANER_IO_BUFFER_SIZE) as u64,
+            bytes_per_second_max: fraction(broker::LOG_CLEANER_IO_MAX_BYTES_PER_SECOND)
                 .unwrap_or(own.bytes_per_second_max),
-            backoff: values.duration("log.cleaner.backoff.ms").unwrap_or(own.backoff),
+            backoff: values.duration(broker::LOG_CLEANER_BACKOFF_MS).unwrap_or(own.backoff),
         }
     }
 

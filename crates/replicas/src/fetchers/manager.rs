@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use ottla_connection::Network;
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerValues, broker};
 use ottla_supervision::JobMonitor;
 use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
@@ -48,16 +48,16 @@ impl FetcherConfig {
     /// Reads the fetcher settings from the broker configuration.
     #[must_use]
     pub fn from_config(values: &BrokerValues) -> Self {
-        let backoff = "replica.fetch.backoff.ms";
+        let backoff = broker::REPLICA_FETCH_BACKOFF_MS;
         let configured = values.duration(backoff).filter(|_| values.is_configured(backoff));
         Self {
-            fetchers: values.size("num.replica.fetchers"),
+            fetchers: values.size(broker::NUM_REPLICA_FETCHERS),
             backoff: configured.unwrap_or(BACKOFF),
-            wait_max_ms: values.int("replica.fetch.wait.max.ms"),
-            bytes_min: values.int("replica.fetch.min.bytes"),
-            partition_bytes_max: values.int("replica.fetch.max.bytes"),
-            response_bytes_max: values.int("replica.fetch.response.max.bytes"),
-            request_timeout: values.duration("replica.socket.timeout.ms").unwrap_or_default(),
+            wait_max_ms: values.int(broker::REPLICA_FETCH_WAIT_MAX_MS),
+            bytes_min: values.int(broker::REPLICA_FETCH_MIN_BYTES),
+            partition_bytes_max: values.int(broker::REPLICA_FETCH_MAX_BYTES),
+            response_bytes_max: values.int(broker::REPLICA_FETCH_RESPONSE_MAX_BYTES),
+            request_timeout: values.duration(broker::REPLICA_SOCKET_TIMEOUT_MS).unwrap_or_default(),
         }
     }
 }

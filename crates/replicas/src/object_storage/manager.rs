@@ -7,7 +7,9 @@ use std::time::Duration;
 use ottla_diskless::{Journal, JournalId, LogStore, LogStoreDependencies};
 use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::BrokerValues;
-use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, UPLOAD_INTERVAL};
+use ottla_metadata::config::broker::{
+    OTTLA_DISKLESS_UPLOAD_INTERVAL_MS, OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS,
+};
 use ottla_object_store::ObjectStore;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -155,8 +157,10 @@ impl LogStoreManager {
 impl Intervals {
     fn from_config(values: &BrokerValues) -> Self {
         Self {
-            snapshot: values.duration(SNAPSHOT_INTERVAL).unwrap_or(DISKLESS_SNAPSHOT_INTERVAL),
-            upload: values.duration(UPLOAD_INTERVAL).unwrap_or_default(),
+            snapshot: values
+                .duration(OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS)
+                .unwrap_or(DISKLESS_SNAPSHOT_INTERVAL),
+            upload: values.duration(OTTLA_DISKLESS_UPLOAD_INTERVAL_MS).unwrap_or_default(),
         }
     }
 }

@@ -11,7 +11,7 @@ use ottla_log::{
 };
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{is_diskless, snapshots_enabled};
-use ottla_metadata::config::{BrokerValues, Layers, Values, broker, resolve, topic};
+use ottla_metadata::config::{BrokerValues, Layers, TopicSetting, Values, broker, resolve, topic};
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::{TopicPartition, Uuid};
 
@@ -124,110 +124,115 @@ struct EffectiveConfig<'a> {
 
 impl EffectiveConfig<'_> {
     fn settings(&self) -> TopicSettings {
-        let policy = self.string("cleanup.policy");
+        let policy = self.string(topic::CLEANUP_POLICY);
         let has = |item| policy.split(',').any(|entry| entry.trim() == item);
         let log = LogConfig {
             segment_bytes: self.segment_bytes(),
-            segment_ms: self.number("segment.ms"),
-            segment_jitter_ms: self.number("segment.jitter.ms"),
-            segment_index_bytes: self.int("segment.index.bytes"),
-            retention_ms: self.number("retention.ms"),
-            retention_bytes: self.number("retention.bytes"),
-            flush_messages: self.number("flush.messages"),
-            flush_ms: self.number("flush.ms"),
-            index_interval_bytes: self.int("index.interval.bytes"),
-            file_delete_delay_ms: self.number("file.delete.delay.ms"),
-            delete_retention_ms: self.number("delete.retention.ms"),
-            min_compaction_lag_ms: self.number("min.compaction.lag.ms"),
-            max_compaction_lag_ms: self.number("max.compaction.lag.ms"),
-            min_cleanable_dirty_ratio: self.fraction("min.cleanable.dirty.ratio"),
+            segment_ms: self.number(topic::SEGMENT_MS),
+            segment_jitter_ms: self.number(topic::SEGMENT_JITTER_MS),
+            segment_index_bytes: self.int(topic::SEGMENT_INDEX_BYTES),
+            retention_ms: self.number(topic::RETENTION_MS),
+            retention_bytes: self.number(topic::RETENTION_BYTES),
+            flush_messages: self.number(topic::FLUSH_MESSAGES),
+            flush_ms: self.number(topic::FLUSH_MS),
+            index_interval_bytes: self.int(topic::INDEX_INTERVAL_BYTES),
+            file_delete_delay_ms: self.number(topic::FILE_DELETE_DELAY_MS),
+            delete_retention_ms: self.number(topic::DELETE_RETENTION_MS),
+            min_compaction_lag_ms: self.number(topic::MIN_COMPACTION_LAG_MS),
+            max_compaction_lag_ms: self.number(topic::MAX_COMPACTION_LAG_MS),
+            min_cleanable_dirty_ratio: self.fraction(topic::MIN_CLEANABLE_DIRTY_RATIO),
             cleanup_policy: CleanupPolicy { delete: has("delete"), compact: has("compact") },
-            max_message_bytes: self.int("max.message.bytes"),
-            max_decompressed_message_bytes: self.int("max.decompressed.message.bytes"),
+            max_message_bytes: self.int(topic::MAX_MESSAGE_BYTES),
+            max_decompressed_message_bytes: self.int(topic::MAX_DECOMPRESSED_MESSAGE_BYTES),
             compression: self.compression(),
-            preallocate: self.flag("preallocate"),
-            timestamp_type: match self.string("message.timestamp.type").as_str() {
+            preallocate: self.flag(topic::PREALLOCATE),
+            timestamp_type: match self.string(topic::MESSAGE_TIMESTAMP_TYPE).as_str() {
                 "LogAppendTime" => TimestampType::LogAppendTime,
                 _ => TimestampType::CreateTime,
             },
-            timestamp_before_max_ms: self.number("message.timestamp.before.max.ms"),
-            timestamp_after_max_ms: self.number("message.timestamp.after.max.ms"),
-            durability: match self.string("ottla.durability").as_str() {
+            timestamp_before_max_ms: self.number(topic::MESSAGE_TIMESTAMP_BEFORE_MAX_MS),
+            timestamp_after_max_ms: self.number(topic::MESSAGE_TIMESTAMP_AFTER_MAX_MS),
+            durability: match self.string(topic::OTTLA_DURABILITY).as_str() {
                 "fsync" => Durability::Fsync,
                 _ => Durability::Os,
             },
             producer_id_expiration_ms: self.producer_id_expiration_ms(),
             table_hold_ms: self.table_hold_ms(),
         };
-        TopicSettings { log: Arc::new(log), min_insync_replicas: self.int("min.insync.replicas") }
+        TopicSettings {
+            log: Arc::new(log),
+            min_insync_replicas: self.int(topic::MIN_INSYNC_REPLICAS),
+        }
     }
 
     fn tiering(&self) -> TopicTiering {
-        let tiering = self.flag("remote.storage.enable").then(|| TieringConfig {
-            local_retention_ms: self.number("local.retention.ms"),
-            local_retention_bytes: self.number("local.retention.bytes"),
-            copy_lag_ms: self.number("remote.copy.lag.ms"),
-            copy_lag_bytes: self.number("remote.copy.lag.bytes"),
-            is_copy_disabled: self.flag("remote.log.copy.disable"),
+        let tiering = self.flag(topic::REMOTE_STORAGE_ENABLE).then(|| TieringConfig {
+            local_retention_ms: self.number(topic::LOCAL_RETENTION_MS),
+            local_retention_bytes: self.number(topic::LOCAL_RETENTION_BYTES),
+            copy_lag_ms: self.number(topic::REMOTE_COPY_LAG_MS),
+            copy_lag_bytes: self.number(topic::REMOTE_COPY_LAG_BYTES),
+            is_copy_disabled: self.flag(topic::REMOTE_LOG_COPY_DISABLE),
         });
-        TopicTiering { tiering, deletes_on_disable: self.flag("remote.log.delete.on.disable") }
+        TopicTiering { tiering, deletes_on_disable: self.flag(topic::REMOTE_LOG_DELETE_ON_DISABLE) }
     }
 
-    fn string(&self, name: &str) -> String {
-        let entry = topic::find(name).expect("the names above are in the table");
-        resolve::topic_value(entry, self.overrides, self.layers).trim().to_owned()
+    fn string<T>(&self, setting: TopicSetting<T>) -> String {
+        resolve::topic_value(setting.entry(), self.overrides, self.layers).trim().to_owned()
     }
 
-    fn parsed<Number: std::str::FromStr>(&self, name: &str) -> Number {
-        self.string(name).parse().ok().unwrap_or_else(|| {
+    fn parsed<Number: std::str::FromStr, T>(&self, setting: TopicSetting<T>) -> Number {
+        self.string(setting).parse().ok().unwrap_or_else(|| {
             // Values are validated before they are stored, but the metadata log may have been
             // written elsewhere.
-            tracing::warn!(key = name, "invalid topic configuration ignored, default used");
-            let entry = topic::find(name).expect("the names above are in the table");
-            let default = entry.key.default.and_then(|default| default.parse().ok());
+            tracing::warn!(
+                key = setting.name(),
+                "invalid topic configuration ignored, default used"
+            );
+            let default = setting.key().default.and_then(|default| default.parse().ok());
             default.expect("numeric topic keys have numeric defaults")
         })
     }
 
-    fn flag(&self, name: &str) -> bool {
-        self.string(name).eq_ignore_ascii_case("true")
+    fn flag(&self, setting: TopicSetting<bool>) -> bool {
+        self.string(setting).eq_ignore_ascii_case("true")
     }
 
-    fn number(&self, name: &str) -> i64 {
-        self.parsed(name)
+    fn number(&self, setting: TopicSetting<i64>) -> i64 {
+        self.parsed(setting)
     }
 
-    fn int(&self, name: &str) -> i32 {
-        self.parsed(name)
+    fn int(&self, setting: TopicSetting<i64>) -> i32 {
+        self.parsed(setting)
     }
 
-    fn fraction(&self, name: &str) -> f64 {
-        self.parsed(name)
+    fn fraction(&self, setting: TopicSetting<f64>) -> f64 {
+        self.parsed(setting)
     }
 
     fn table_hold_ms(&self) -> i64 {
         let has_table = self.overrides.is_some_and(topic::has_table);
-        if has_table { self.number("ottla.iceberg.hold.max.ms") } else { 0 }
+        if has_table { self.number(topic::OTTLA_ICEBERG_HOLD_MAX_MS) } else { 0 }
     }
 
     fn segment_bytes(&self) -> i32 {
-        self.string("internal.segment.bytes").parse().unwrap_or_else(|_| self.int("segment.bytes"))
+        self.string(topic::INTERNAL_SEGMENT_BYTES)
+            .parse()
+            .unwrap_or_else(|_| self.int(topic::SEGMENT_BYTES))
     }
 
     fn compression(&self) -> BrokerCompression {
-        match self.string("compression.type").as_str() {
+        match self.string(topic::COMPRESSION_TYPE).as_str() {
             "uncompressed" => BrokerCompression::Uncompressed,
-            "gzip" => BrokerCompression::Gzip(self.int("compression.gzip.level")),
+            "gzip" => BrokerCompression::Gzip(self.int(topic::COMPRESSION_GZIP_LEVEL)),
             "snappy" => BrokerCompression::Snappy,
-            "lz4" => BrokerCompression::Lz4(self.int("compression.lz4.level")),
-            "zstd" => BrokerCompression::Zstd(self.int("compression.zstd.level")),
+            "lz4" => BrokerCompression::Lz4(self.int(topic::COMPRESSION_LZ4_LEVEL)),
+            "zstd" => BrokerCompression::Zstd(self.int(topic::COMPRESSION_ZSTD_LEVEL)),
             _ => BrokerCompression::Producer,
         }
     }
 
     fn producer_id_expiration_ms(&self) -> i64 {
-        let entry = broker::find("producer.id.expiration.ms").expect("a broker key");
-        let layers = resolve::broker(&entry.key, &[], self.layers);
+        let layers = resolve::broker(broker::PRODUCER_ID_EXPIRATION_MS.key(), &[], self.layers);
         let nearest = layers.into_iter().next().and_then(|layer| layer.value);
         let parsed = nearest.and_then(|value| value.trim().parse().ok());
         parsed.unwrap_or(LogConfig::default().producer_id_expiration_ms)

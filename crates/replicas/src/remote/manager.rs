@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerValues, broker};
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobMonitor};
 use ottla_tiered::{Catalog, MetadataLog, RemoteStorage, TieredStorageParts};
@@ -15,6 +15,7 @@ use tokio::task::AbortHandle;
 
 use super::counts::RemoteAccounting;
 use super::pool::Pool;
+use super::quota::QuotaSettings;
 use super::reads::{READ, Reads};
 use super::tasks::PartitionTasks;
 use crate::ReplicaManager;
@@ -132,20 +133,20 @@ impl ReplicaManager {
 impl RemoteLogManager {
     /// Applies the current settings.
     pub fn configure(&self, values: &BrokerValues) {
-        let time = |name: &str| values.duration(name).unwrap_or_default();
+        let time = |setting| values.duration(setting).unwrap_or_default();
         self.config.store(Arc::new(RemoteConfig {
-            interval: time("remote.log.manager.task.interval.ms"),
-            fetch_wait_max: time("remote.fetch.max.wait.ms"),
-            list_offsets_timeout: time("remote.list.offsets.request.timeout.ms"),
-            waiting_reads_max: values.size("remote.log.reader.max.pending.tasks"),
-            starts_at_last_tiered: values.flag("follower.fetch.last.tiered.offset.enable"),
+            interval: time(broker::REMOTE_LOG_MANAGER_TASK_INTERVAL_MS),
+            fetch_wait_max: time(broker::REMOTE_FETCH_MAX_WAIT_MS),
+            list_offsets_timeout: time(broker::REMOTE_LIST_OFFSETS_REQUEST_TIMEOUT_MS),
+            waiting_reads_max: values.size(broker::REMOTE_LOG_READER_MAX_PENDING_TASKS),
+            starts_at_last_tiered: values.flag(broker::FOLLOWER_FETCH_LAST_TIERED_OFFSET_ENABLE),
         }));
-        self.copiers.resize(values.size("remote.log.manager.copier.thread.pool.size"));
-        self.expirers.resize(values.size("remote.log.manager.expiration.thread.pool.size"));
-        self.readers.resize(values.size("remote.log.reader.threads"));
-        self.accounting.copy_quota.configure(values, "remote.log.manager.copy");
-        self.accounting.fetch_quota.configure(values, "remote.log.manager.fetch");
-        let index_bytes = values.size("remote.log.index.file.cache.total.size.bytes");
+        self.copiers.resize(values.size(broker::REMOTE_LOG_MANAGER_COPIER_THREAD_POOL_SIZE));
+        self.expirers.resize(values.size(broker::REMOTE_LOG_MANAGER_EXPIRATION_THREAD_POOL_SIZE));
+        self.readers.resize(values.size(broker::REMOTE_LOG_READER_THREADS));
+        self.accounting.copy_quota.configure(values, &QuotaSettings::COPY);
+        self.accounting.fetch_quota.configure(values, &QuotaSettings::FETCH);
+        let index_bytes = values.size(broker::REMOTE_LOG_INDEX_FILE_CACHE_TOTAL_SIZE_BYTES);
         self.storage.set_index_cache_bytes(index_bytes as u64);
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::{BrokerSetting, BrokerValues, broker};
 use ottla_security::quota::{Rate, Windows};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
@@ -25,6 +25,26 @@ struct State {
     throttled: Duration,
 }
 
+/// The broker settings that define a quota.
+pub(crate) struct QuotaSettings {
+    rate: BrokerSetting<i64>,
+    window_count: BrokerSetting<i64>,
+    window_seconds: BrokerSetting<i64>,
+}
+
+impl QuotaSettings {
+    pub const COPY: Self = Self {
+        rate: broker::REMOTE_LOG_MANAGER_COPY_MAX_BYTES_PER_SECOND,
+        window_count: broker::REMOTE_LOG_MANAGER_COPY_QUOTA_WINDOW_NUM,
+        window_seconds: broker::REMOTE_LOG_MANAGER_COPY_QUOTA_WINDOW_SIZE_SECONDS,
+    };
+    pub const FETCH: Self = Self {
+        rate: broker::REMOTE_LOG_MANAGER_FETCH_MAX_BYTES_PER_SECOND,
+        window_count: broker::REMOTE_LOG_MANAGER_FETCH_QUOTA_WINDOW_NUM,
+        window_seconds: broker::REMOTE_LOG_MANAGER_FETCH_QUOTA_WINDOW_SIZE_SECONDS,
+    };
+}
+
 impl Default for Quota {
     fn default() -> Self {
         Self { started_at: Instant::now(), state: Mutex::default() }
@@ -32,14 +52,14 @@ impl Default for Quota {
 }
 
 impl Quota {
-    /// Applies the settings whose names begin with `prefix`.
-    pub fn configure(&self, values: &BrokerValues, prefix: &str) {
-        let number = |name: &str| values.long(&format!("{prefix}.{name}")).max(1);
+    /// Applies the current values of the settings.
+    pub fn configure(&self, values: &BrokerValues, settings: &QuotaSettings) {
+        let number = |setting| values.long(setting).max(1);
         let mut state = self.state.lock();
-        state.bytes_per_second_max = number("max.bytes.per.second") as f64;
+        state.bytes_per_second_max = number(settings.rate) as f64;
         state.windows = Windows {
-            count: number("quota.window.num") as u32,
-            size_ms: number("quota.window.size.seconds") * 1000,
+            count: number(settings.window_count) as u32,
+            size_ms: number(settings.window_seconds) * 1000,
         };
     }
 
@@ -94,7 +114,7 @@ mod tests {
             BrokerValues::new(Arc::new([limit].into()), NodeId(1), &MetadataImage::empty());
         let quota = Quota::default();
         let started_at = Instant::now();
-        quota.configure(&values, "remote.log.manager.copy");
+        quota.configure(&values, &QuotaSettings::COPY);
         for _ in 0..100 {
             quota.acquire(1000).await;
         }

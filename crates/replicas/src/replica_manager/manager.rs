@@ -10,6 +10,7 @@ use std::time::Duration;
 use ottla_ids::NodeId;
 use ottla_log::{DirectoryListing, LogConfig, LogDirectory, WalStats};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::broker::REPLICA_LAG_TIME_MAX_MS;
 use ottla_supervision::JobMonitor;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::{Clock, Disk, Random};
@@ -165,7 +166,7 @@ impl ReplicaManager {
         let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
         let wals = Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let values = parts.settings.values(&parts.image);
-        let lag_max = values.number("replica.lag.time.max.ms").unwrap_or(0);
+        let lag_max = values.number(REPLICA_LAG_TIME_MAX_MS).unwrap_or(0);
         let lag_max = Duration::from_millis(u64::try_from(lag_max).unwrap_or(0));
         let cluster =
             Cluster::new(parts.settings.broker_id, lag_max, Arc::clone(&environment.clock));

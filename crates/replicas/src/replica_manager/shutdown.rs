@@ -4,6 +4,7 @@
 use ottla_ids::BrokerEpoch;
 use ottla_log::{Log, OffsetsByPartition};
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::broker::NUM_RECOVERY_THREADS_PER_DATA_DIR;
 use ottla_wire::TopicPartition;
 use ottla_world::worker;
 use parking_lot::Mutex;
@@ -136,11 +137,10 @@ impl ReplicaManager {
 
     /// Returns the number of threads per directory.
     fn closing_threads(&self) -> usize {
-        const SETTING: &str = "num.recovery.threads.per.data.dir";
         let image = self.image.lock().clone().unwrap_or_else(|| MetadataImage::empty().into());
         let values = self.settings.values(&image);
-        if values.is_configured(SETTING) || values.is_dynamic(SETTING) {
-            values.size(SETTING).max(1)
+        if values.is_set(NUM_RECOVERY_THREADS_PER_DATA_DIR) {
+            values.size(NUM_RECOVERY_THREADS_PER_DATA_DIR).max(1)
         } else {
             DEFAULT_CLOSING_THREADS
         }

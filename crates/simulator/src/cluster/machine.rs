@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::OTTLA_AUTO_FORMAT;
 use ottla_node::{Environment, FixedLogLevels};
 use ottla_object_store::ObjectStore;
 use ottla_sim::SimRng;
@@ -238,7 +239,7 @@ impl Machine {
         assert!(self.process.is_none(), "a disk is replaced only while the node is down");
         storage::erase(&self.disk, directory);
         self.has_joined = false;
-        if directory == self.spec.metadata_directory() && !self.config.flag("ottla.auto.format") {
+        if directory == self.spec.metadata_directory() && !self.config.flag(OTTLA_AUTO_FORMAT) {
             storage::format_replacement(&self.disk, &self.spec);
         }
     }

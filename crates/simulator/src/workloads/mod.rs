@@ -27,7 +27,7 @@ use std::time::Duration;
 use ottla_client::admin::ConfigResourceKind;
 use ottla_client::connection::Network;
 use ottla_client::{TopicPartition, Uuid};
-use ottla_metadata::config::broker::balancer::THROTTLE;
+use ottla_metadata::config::broker::OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND;
 use ottla_world::{Clock, Random};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
@@ -132,7 +132,7 @@ impl Workloads {
         }
         if self.context.scenario.self_management.is_some() {
             let actor = Actor::new(&self.context, "balancer throttle");
-            let configs = [(THROTTLE, "50000000")];
+            let configs = [(OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND.name(), "50000000")];
             let raise = || admin::set_configs(&actor, ConfigResourceKind::Broker, "", &configs);
             retry::until_ok("raise the balancer's throttle", raise).await;
         }

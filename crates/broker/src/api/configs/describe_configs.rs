@@ -7,9 +7,9 @@
 use std::collections::HashSet;
 
 use ottla_ids::NodeId;
+use ottla_metadata::config::broker::CONFLUENT_SCHEMA_REGISTRY_URL;
 use ottla_metadata::config::group::{self, CLIENT_METRICS_KEYS, GroupKey};
 use ottla_metadata::config::resolve::{self, Layer, Values};
-use ottla_metadata::config::schema_validation::REGISTRY_URL;
 use ottla_metadata::config::topic::{self, TopicKey, Unit};
 use ottla_metadata::config::{
     BrokerValues, Key, Kind, UpdateMode, broker as broker_keys, listener, without_logins,
@@ -345,7 +345,7 @@ fn own_value(key: &Key, layers: &[Layer]) -> Option<String> {
 
 /// Hides a secret, and the credentials in the schema registry's URLs.
 fn visible_value(key: &Key, value: String) -> Option<String> {
-    if key.name == REGISTRY_URL {
+    if key.name == CONFLUENT_SCHEMA_REGISTRY_URL.name() {
         return Some(without_logins(&value));
     }
     (!key.is_secret()).then_some(value)
@@ -357,7 +357,7 @@ fn is_listed(name: &str, values: &BrokerValues) -> bool {
     if broker_keys::QUOTAS.contains(&name) {
         return values.is_dynamic(name);
     }
-    !name.starts_with("confluent.") || values.is_configured(name) || values.is_dynamic(name)
+    !name.starts_with("confluent.") || values.layers().first_value(name).is_some()
 }
 
 /// Describes the cluster-wide dynamic broker settings that have been set explicitly.

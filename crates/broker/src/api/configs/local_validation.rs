@@ -2,6 +2,7 @@
 //! keystores and log directory paths.
 
 use ottla_metadata::ResourceType;
+use ottla_metadata::config::broker::LOG_DIRS;
 use ottla_metadata::config::{BrokerValues, cordoned, list_items, listener};
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
@@ -81,7 +82,7 @@ fn validation_error(broker: &Broker, resource: &AlterConfigsResource) -> Option<
         config.name == CORDONED && [SET, APPEND].contains(&config.config_operation)
     })?;
     let list = |text: &str| list_items(text).map(str::to_owned).collect::<Vec<_>>();
-    let log_dirs = list(&values.text("log.dirs").unwrap_or_default());
+    let log_dirs = list(&values.text(LOG_DIRS).unwrap_or_default());
     let reason = cordoned::validation_error(&list(cordoned.value.as_deref()?), &log_dirs)?;
     Some(format!("requirement failed: {reason}"))
 }

@@ -4,6 +4,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ottla_group_coordinator::INITIALIZATION_TIME_MIN;
+use ottla_metadata::config::broker::GROUP_SHARE_INITIALIZE_RETRY_INTERVAL_MS;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
@@ -12,8 +13,6 @@ use tokio::time::{Instant, sleep, timeout_at};
 
 use super::share_group_state::initialize;
 use crate::broker::Broker;
-
-const RETRY_INTERVAL: &str = "group.share.initialize.retry.interval.ms";
 
 /// How long a failure is remembered without a retry. Only a member's heartbeat starts a retry, so
 /// the failure of a group that has lost its members must expire.
@@ -46,7 +45,7 @@ impl ShareInitializations {
     ) {
         // This attempt must end before the coordinator can start the next. Otherwise, one of them
         // could reset partitions that the other has already made available to members.
-        let interval = broker.settings().values.duration(RETRY_INTERVAL);
+        let interval = broker.settings().values.duration(GROUP_SHARE_INITIALIZE_RETRY_INTERVAL_MS);
         let deadline = received_at + interval.unwrap_or_default().max(INITIALIZATION_TIME_MIN);
         let persister = Arc::clone(&broker.persister);
         let groups = Arc::clone(&broker.groups);

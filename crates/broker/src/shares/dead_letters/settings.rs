@@ -4,12 +4,11 @@
 
 use std::collections::BTreeMap;
 
+use ottla_metadata::config::group::ERRORS_DEADLETTERQUEUE_TOPIC_NAME;
 use ottla_metadata::config::{BrokerValues, ShareGroupConfig};
 use ottla_metadata::{MetadataImage, ResourceType};
 
 use super::topic::destination;
-
-const TOPIC_NAME: &str = "errors.deadletterqueue.topic.name";
 
 /// The setting for each group that has a dead-letter topic.
 #[derive(Debug, Default)]
@@ -27,7 +26,7 @@ impl DeadLetterSettings {
         let groups =
             image.configs.iter().filter(|(resource, _)| resource.kind == ResourceType::Group);
         let settings = groups.filter_map(|(group, values)| {
-            let topic = values.get(TOPIC_NAME)?.trim();
+            let topic = values.get(ERRORS_DEADLETTERQUEUE_TOPIC_NAME.name())?.trim();
             if topic.is_empty() {
                 return None;
             }

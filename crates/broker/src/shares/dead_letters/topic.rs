@@ -7,12 +7,14 @@ use std::fmt;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::BrokerValues;
-use ottla_metadata::config::broker::audit;
+use ottla_metadata::config::broker::{
+    ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE, ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX,
+    MESSAGE_MAX_BYTES, OTTLA_AUDIT_ENABLE,
+};
+use ottla_metadata::config::topic::{ERRORS_DEADLETTERQUEUE_GROUP_ENABLE, MAX_MESSAGE_BYTES};
 
 /// The topic setting that opts in to dead-letter records.
-pub(super) const ENABLE: &str = "errors.deadletterqueue.group.enable";
-const PREFIX: &str = "errors.deadletterqueue.topic.name.prefix";
-const AUTO_CREATE: &str = "errors.deadletterqueue.auto.create.topics.enable";
+pub(super) const ENABLE: &str = ERRORS_DEADLETTERQUEUE_GROUP_ENABLE.name();
 
 /// The partition that receives one share partition's dead-letter records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,10 +41,16 @@ impl fmt::Display for DestinationError {
             Self::Internal => write!(formatter, "its name begins with __"),
             Self::AuditLog => write!(formatter, "it is the audit log"),
             Self::MissingPrefix(prefix) => {
-                write!(formatter, "its name does not begin with \"{prefix}\" ({PREFIX})")
+                write!(
+                    formatter,
+                    "its name does not begin with \"{prefix}\" ({ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX})"
+                )
             }
             Self::NotEnabled => write!(formatter, "it does not have {ENABLE}=true"),
-            Self::Missing => write!(formatter, "it does not exist, and {AUTO_CREATE} is false"),
+            Self::Missing => write!(
+                formatter,
+                "it does not exist, and {ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE} is false"
+            ),
         }
     }
 }
@@ -58,14 +66,21 @@ pub(super) fn destination(
     if name.starts_with("__") {
         return Err(DestinationError::Internal);
     }
-    if name == ottla_audit::TOPIC && broker.flag(audit::ENABLE) {
+    if name == ottla_audit::TOPIC && broker.flag(OTTLA_AUDIT_ENABLE) {
         return Err(DestinationError::AuditLog);
     }
-    if let Some(prefix) = broker.text(PREFIX).filter(|prefix| !name.starts_with(prefix)) {
+    if let Some(prefix) = broker
+        .text(ERRORS_DEADLETTERQUEUE_TOPIC_NAME_PREFIX)
+        .filter(|prefix| !name.starts_with(prefix))
+    {
         return Err(DestinationError::MissingPrefix(prefix));
     }
     let Some(topic) = image.topics.by_name(name) else {
-        return if broker.flag(AUTO_CREATE) { Ok(None) } else { Err(DestinationError::Missing) };
+        return if broker.flag(ERRORS_DEADLETTERQUEUE_AUTO_CREATE_TOPICS_ENABLE) {
+            Ok(None)
+        } else {
+            Err(DestinationError::Missing)
+        };
     };
     let own = |key: &str| Some(image.configs.topic(name)?.get(key)?.trim());
     if !own(ENABLE).is_some_and(|value| value.eq_ignore_ascii_case("true")) {
@@ -73,8 +88,8 @@ pub(super) fn destination(
     }
     let partition = source_partition % i32::try_from(topic.partitions.len().max(1)).unwrap_or(1);
     let leader = topic.partition(partition).map_or(NodeId::NONE, |partition| partition.leader);
-    let batch_bytes_max = own("max.message.bytes")
+    let batch_bytes_max = own(MAX_MESSAGE_BYTES.name())
         .and_then(|bytes| bytes.parse().ok())
-        .unwrap_or_else(|| broker.size("message.max.bytes"));
+        .unwrap_or_else(|| broker.size(MESSAGE_MAX_BYTES));
     Ok(Some(Destination { partition, leader, batch_bytes_max }))
 }

@@ -7,6 +7,7 @@ use std::str::FromStr;
 use anyhow::{Context as _, Result, bail};
 use async_trait::async_trait;
 use ottla_cluster_view::services::{Service, ServiceKind};
+use ottla_metadata::config::broker::OTTLA_CONSOLE_LISTENER;
 use ottla_registry_server::RegistryServer;
 use ottla_sql_server::SqlServer;
 use ottla_test_cluster::{ReservedPort, Services};
@@ -113,7 +114,7 @@ impl TestServices {
         }
         if let Some(port) = self.ports.get(&ServiceName::Console) {
             let mut config = console::read(&values([
-                (console::LISTENER, &port.address().to_string()),
+                (OTTLA_CONSOLE_LISTENER.name(), &port.address().to_string()),
                 ("bootstrap.servers", bootstrap_servers),
                 // The default is a worker on a fixed port, which does not belong to this cluster.
                 ("ottla.console.connect.url", ""),

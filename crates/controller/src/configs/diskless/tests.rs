@@ -9,9 +9,9 @@ use super::*;
 use crate::fixture::TestController;
 use crate::partitions::tests::{alter, isr_request};
 
-const ON: (&str, &str) = (DISKLESS_ENABLE, "true");
-const OFF: (&str, &str) = (DISKLESS_ENABLE, "false");
-const SNAPSHOTS: (&str, &str) = (SNAPSHOT_ENABLE, "true");
+const ON: (&str, &str) = (OTTLA_DISKLESS_ENABLE.name(), "true");
+const OFF: (&str, &str) = (OTTLA_DISKLESS_ENABLE.name(), "false");
+const SNAPSHOTS: (&str, &str) = (OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), "true");
 
 fn error_message(code: i16, message: Option<&String>) -> String {
     assert_eq!(code, message.map_or(ErrorCode::None, |_| ErrorCode::InvalidConfig).code());
@@ -71,7 +71,10 @@ fn diskless_settings_need_object_storage_on_every_node() {
         assert!(create(&mut without, "a", 1, &[key]).contains("needs an object store. Set"));
         assert!(create(&mut mixed, "a", 1, &[key]).contains("broker 2 would ignore it"));
     }
-    assert_eq!(create(&mut without, "a", 1, &[OFF, (SNAPSHOT_ENABLE, "false")]), "");
+    assert_eq!(
+        create(&mut without, "a", 1, &[OFF, (OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), "false")]),
+        ""
+    );
     assert_eq!(replace(&mut mixed, &[ON, SNAPSHOTS, ("retention.ms", "5")]), "");
 }
 
@@ -87,7 +90,8 @@ fn keys_are_rejected_where_they_would_not_work() {
     assert_eq!(create(&mut fixture, "__consumer_offsets", 1, &[SNAPSHOTS]), "");
     assert_eq!(create(&mut fixture, "t", 1, &[ON, ("cleanup.policy", "compact")]), "");
     assert!(
-        replace(&mut fixture, &[ON, (SNAPSHOT_ENABLE, "false")]).contains("cannot be combined")
+        replace(&mut fixture, &[ON, (OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), "false")])
+            .contains("cannot be combined")
     );
 }
 
@@ -149,12 +153,12 @@ fn switching_off_waits_for_eligible_replicas_outside_the_isr() {
     fixture.topic("t", &[&[1, 2]]);
     fixture.set_topic_config("t", "min.insync.replicas", "2");
     fixture.heartbeat(2, true);
-    fixture.set_topic_config("t", DISKLESS_ENABLE, "true");
+    fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), "true");
     assert_eq!(fixture.partition("t", 0).elr, [NodeId(2)]);
     let error = replace(&mut fixture, &[OFF, ("min.insync.replicas", "2")]);
     assert!(error.contains("t-0 has fewer in-sync replicas"), "{error}");
     fixture.set_topic_config("t", "min.insync.replicas", "1");
-    fixture.set_topic_config("t", DISKLESS_ENABLE, "false");
+    fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), "false");
     let partition = fixture.partition("t", 0);
     assert_eq!((partition.isr, partition.elr), (vec![NodeId(1)], vec![]));
 }

@@ -1,4 +1,4 @@
-use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_metadata::config::topic::OTTLA_DISKLESS_ENABLE;
 use ottla_metadata::{MetadataImage, NO_LEADER};
 use ottla_state_machine::Machine;
 use ottla_wire::Uuid;
@@ -14,7 +14,7 @@ use crate::partitions::tests::{alter, expire_session, isr_request, reassign};
 fn fixture_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> TestController {
     let mut fixture = TestController::with_store(brokers, has_elr);
     fixture.topic("t", replicas);
-    fixture.set_topic_config("t", DISKLESS_ENABLE, "true");
+    fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), "true");
     fixture
 }
 
@@ -172,7 +172,7 @@ fn claims_from_before_a_switch_are_stale_whatever_follows() {
         for (switches, crashes) in [(1, 0), (2, 0), (1, 1), (2, 1), (3, 2)] {
             let mut fixture = fixture_with(&[1], &[&[1]], has_elr);
             for value in ["false", "true"].repeat(switches) {
-                fixture.set_topic_config("t", DISKLESS_ENABLE, value);
+                fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), value);
             }
             (0..crashes).for_each(|number| crash(&mut fixture, 1, 2 + number));
             expire_session(&mut fixture, 1, &[]);
@@ -279,8 +279,8 @@ fn follower_that_never_served_passes_the_claim_on_unless_the_topic_was_switched(
     for is_switched in [false, true] {
         let mut fixture = fixture_with(&[1, 2, 3], &[&[1, 2]], true);
         if is_switched {
-            fixture.set_topic_config("t", DISKLESS_ENABLE, "false");
-            fixture.set_topic_config("t", DISKLESS_ENABLE, "true");
+            fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), "false");
+            fixture.set_topic_config("t", OTTLA_DISKLESS_ENABLE.name(), "true");
         }
         expire_session(&mut fixture, 1, &[2, 3]);
         expire_session(&mut fixture, 2, &[3]);

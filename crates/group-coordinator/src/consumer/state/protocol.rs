@@ -7,6 +7,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_metadata::config::broker::GROUP_CONSUMER_ASSIGNMENT_INTERVAL_MS;
+use ottla_metadata::config::group::{
+    CONSUMER_ASSIGNMENT_INTERVAL_MS, CONSUMER_HEARTBEAT_INTERVAL_MS, CONSUMER_SESSION_TIMEOUT_MS,
+};
+use ottla_metadata::config::{BrokerSetting, GroupSetting};
 use ottla_wire::messages::consumer_group_target_assignment_member_value::TopicPartition;
 use ottla_wire::messages::{
     ConsumerGroupMetadataValue, ConsumerGroupPartitionMetadataKey,
@@ -30,6 +35,10 @@ pub(in crate::consumer) type Draft<'a> = modern::Draft<'a, Consumer>;
 
 impl Protocol for Consumer {
     const NAME: &str = "consumer";
+    const SESSION_TIMEOUT: GroupSetting<i64> = CONSUMER_SESSION_TIMEOUT_MS;
+    const HEARTBEAT_INTERVAL: GroupSetting<i64> = CONSUMER_HEARTBEAT_INTERVAL_MS;
+    const ASSIGNMENT_INTERVAL: GroupSetting<i64> = CONSUMER_ASSIGNMENT_INTERVAL_MS;
+    const BROKER_ASSIGNMENT_INTERVAL: BrokerSetting<i64> = GROUP_CONSUMER_ASSIGNMENT_INTERVAL_MS;
 
     type Details = ConsumerDetails;
     type Target = Assignment;
@@ -51,7 +60,7 @@ impl Protocol for Consumer {
             heartbeat_interval_ms: config.consumer.heartbeat_interval_ms,
             assignment_interval_ms: config.consumer.assignment_interval_ms,
         };
-        metadata.settings(Self::NAME, group_id, config.consumer.broker_id, defaults)
+        metadata.settings::<Self>(group_id, config.consumer.broker_id, defaults)
     }
 
     fn is_rebalancing(group: &ConsumerGroup) -> bool {

@@ -3,6 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use ottla_metadata::config::broker::GROUP_SHARE_ASSIGNMENT_INTERVAL_MS;
+use ottla_metadata::config::group::{
+    SHARE_ASSIGNMENT_INTERVAL_MS, SHARE_HEARTBEAT_INTERVAL_MS, SHARE_SESSION_TIMEOUT_MS,
+};
+use ottla_metadata::config::{BrokerSetting, GroupSetting};
 use ottla_wire::messages::share_group_target_assignment_member_value::TopicPartition;
 use ottla_wire::messages::{
     ShareGroupMetadataValue, ShareGroupStatePartitionMetadataKey,
@@ -24,6 +29,10 @@ pub(in crate::share) type Draft<'a> = modern::Draft<'a, Share>;
 
 impl Protocol for Share {
     const NAME: &str = "share";
+    const SESSION_TIMEOUT: GroupSetting<i64> = SHARE_SESSION_TIMEOUT_MS;
+    const HEARTBEAT_INTERVAL: GroupSetting<i64> = SHARE_HEARTBEAT_INTERVAL_MS;
+    const ASSIGNMENT_INTERVAL: GroupSetting<i64> = SHARE_ASSIGNMENT_INTERVAL_MS;
+    const BROKER_ASSIGNMENT_INTERVAL: BrokerSetting<i64> = GROUP_SHARE_ASSIGNMENT_INTERVAL_MS;
     const HAS_HISTORY: bool = false;
     const HAS_OFFSETS: bool = false;
     const REPORTS_PREVIOUS_EPOCH: bool = true;
@@ -48,7 +57,7 @@ impl Protocol for Share {
             heartbeat_interval_ms: config.share.heartbeat_interval_ms,
             assignment_interval_ms: config.share.assignment_interval_ms,
         };
-        metadata.settings(Self::NAME, group_id, config.consumer.broker_id, defaults)
+        metadata.settings::<Self>(group_id, config.consumer.broker_id, defaults)
     }
 
     fn is_rebalancing(_group: &ShareGroup) -> bool {

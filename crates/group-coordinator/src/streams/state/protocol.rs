@@ -7,6 +7,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_metadata::config::broker::GROUP_STREAMS_ASSIGNMENT_INTERVAL_MS;
+use ottla_metadata::config::group::{
+    STREAMS_ASSIGNMENT_INTERVAL_MS, STREAMS_HEARTBEAT_INTERVAL_MS, STREAMS_SESSION_TIMEOUT_MS,
+};
+use ottla_metadata::config::{BrokerSetting, GroupSetting};
 use ottla_wire::messages::streams_group_metadata_value::LastAssignmentConfig;
 use ottla_wire::messages::streams_group_target_assignment_member_value::TaskIds;
 use ottla_wire::messages::{
@@ -29,6 +34,10 @@ pub(in crate::streams) type Draft<'a> = modern::Draft<'a, Streams>;
 
 impl Protocol for Streams {
     const NAME: &str = "streams";
+    const SESSION_TIMEOUT: GroupSetting<i64> = STREAMS_SESSION_TIMEOUT_MS;
+    const HEARTBEAT_INTERVAL: GroupSetting<i64> = STREAMS_HEARTBEAT_INTERVAL_MS;
+    const ASSIGNMENT_INTERVAL: GroupSetting<i64> = STREAMS_ASSIGNMENT_INTERVAL_MS;
+    const BROKER_ASSIGNMENT_INTERVAL: BrokerSetting<i64> = GROUP_STREAMS_ASSIGNMENT_INTERVAL_MS;
     const RESOURCES: &str = "tasks";
 
     type Details = StreamsDetails;

@@ -3,46 +3,49 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
-
-/// The setting that selects the authorizer.
-pub const AUTHORIZER: &str = "authorizer.class.name";
-/// The setting that lists super users, separated by `;`.
-pub const SUPER_USERS: &str = "super.users";
-/// The setting that controls access to resources with no matching ACL.
-pub const ALLOW_WITHOUT_ACL: &str = "allow.everyone.if.no.acl.found";
+use crate::config::BrokerSetting;
 
 /// The Apache Kafka class name of the built-in authorizer.
 pub const STANDARD_AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
-    key(
-        ALLOW_WITHOUT_ACL,
-        Kind::Boolean,
-        Some("false"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "Whether everyone can access resources that have no matching ACL.",
-    ),
-    key(
-        AUTHORIZER,
-        Kind::String,
-        Some(""),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The authorizer: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or empty to \
-         allow all operations.",
-    ),
-    key(
-        SUPER_USERS,
-        Kind::String,
-        Some(""),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The principals that are allowed to perform all operations, such as \
-         User:admin;User:CN=broker-1;Group:operators.",
-    ),
+    *ALLOW_EVERYONE_IF_NO_ACL_FOUND.entry(),
+    *AUTHORIZER_CLASS_NAME.entry(),
+    *SUPER_USERS.entry(),
 ];
+
+pub const ALLOW_EVERYONE_IF_NO_ACL_FOUND: BrokerSetting<bool> = key(
+    "allow.everyone.if.no.acl.found",
+    Kind::Boolean,
+    Some("false"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "Whether everyone can access resources that have no matching ACL.",
+)
+.typed();
+
+pub const AUTHORIZER_CLASS_NAME: BrokerSetting<String> = key(
+    "authorizer.class.name",
+    Kind::String,
+    Some(""),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The authorizer: org.apache.kafka.metadata.authorizer.StandardAuthorizer, or empty to \
+     allow all operations.",
+)
+.typed();
+
+pub const SUPER_USERS: BrokerSetting<String> = key(
+    "super.users",
+    Kind::String,
+    Some(""),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The principals that are allowed to perform all operations, such as \
+     User:admin;User:CN=broker-1;Group:operators.",
+)
+.typed();

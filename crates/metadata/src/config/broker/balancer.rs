@@ -2,140 +2,167 @@
 
 use ottla_settings::{Effect, Kind, Rule, Value, list_items};
 
-use super::{BrokerKey, UpdateMode, find, key};
-use crate::config::Values;
-
-pub const DISK_MAX_LOAD: &str = "ottla.balancer.disk.max.load";
-pub const EXCLUDE_TOPICS: &str = "ottla.balancer.exclude.topics";
-pub const HEAL_AFTER_MS: &str = "ottla.balancer.heal.after.ms";
-pub const INTERVAL_MS: &str = "ottla.balancer.interval.ms";
-pub const MODE: &str = "ottla.balancer.mode";
-pub const MOVES_PER_BROKER: &str = "ottla.balancer.moves.per.broker";
-pub const THROTTLE: &str = "ottla.balancer.throttle.bytes.per.second";
-
-const CONFLUENT_DISK_MAX_LOAD: &str = "confluent.balancer.disk.max.load";
-const CONFLUENT_ENABLE: &str = "confluent.balancer.enable";
-const CONFLUENT_EXCLUDE_NAMES: &str = "confluent.balancer.exclude.topic.names";
-const CONFLUENT_EXCLUDE_PREFIXES: &str = "confluent.balancer.exclude.topic.prefixes";
-const CONFLUENT_HEAL_AFTER_MS: &str = "confluent.balancer.heal.broker.failure.threshold.ms";
-const CONFLUENT_TRIGGER: &str = "confluent.balancer.heal.uneven.load.trigger";
-const CONFLUENT_THROTTLE: &str = "confluent.balancer.throttle.bytes.per.second";
+use super::{BrokerKey, UpdateMode, key};
+use crate::config::{BrokerSetting, List, Values};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
+    *CONFLUENT_BALANCER_DISK_MAX_LOAD.entry(),
+    *CONFLUENT_BALANCER_ENABLE.entry(),
+    *CONFLUENT_BALANCER_EXCLUDE_TOPIC_NAMES.entry(),
+    *CONFLUENT_BALANCER_EXCLUDE_TOPIC_PREFIXES.entry(),
+    *CONFLUENT_BALANCER_HEAL_BROKER_FAILURE_THRESHOLD_MS.entry(),
+    *CONFLUENT_BALANCER_HEAL_UNEVEN_LOAD_TRIGGER.entry(),
+    *CONFLUENT_BALANCER_THROTTLE_BYTES_PER_SECOND.entry(),
+    *OTTLA_BALANCER_DISK_MAX_LOAD.entry(),
+    *OTTLA_BALANCER_EXCLUDE_TOPICS.entry(),
+    *OTTLA_BALANCER_HEAL_AFTER_MS.entry(),
+    *OTTLA_BALANCER_INTERVAL_MS.entry(),
+    *OTTLA_BALANCER_MODE.entry(),
+    *OTTLA_BALANCER_MOVES_PER_BROKER.entry(),
+    *OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND.entry(),
+];
+
+pub const CONFLUENT_BALANCER_DISK_MAX_LOAD: BrokerSetting<f64> = synonym(
+    "confluent.balancer.disk.max.load",
+    Kind::Double,
+    Rule::Own(check_fraction),
+    "A synonym for ottla.balancer.disk.max.load.",
+)
+.typed();
+
+pub const CONFLUENT_BALANCER_ENABLE: BrokerSetting<bool> = synonym(
+    "confluent.balancer.enable",
+    Kind::Boolean,
+    Rule::Any,
+    "A synonym for ottla.balancer.mode: false means off, and true means the mode that \
+     confluent.balancer.heal.uneven.load.trigger selects.",
+)
+.typed();
+
+pub const CONFLUENT_BALANCER_EXCLUDE_TOPIC_NAMES: BrokerSetting<List> = synonym(
+    "confluent.balancer.exclude.topic.names",
+    Kind::List,
+    Rule::Any,
+    "Topic names that are excluded in addition to ottla.balancer.exclude.topics.",
+)
+.typed();
+
+pub const CONFLUENT_BALANCER_EXCLUDE_TOPIC_PREFIXES: BrokerSetting<List> = synonym(
+    "confluent.balancer.exclude.topic.prefixes",
+    Kind::List,
+    Rule::Any,
+    "Topic name prefixes that are excluded in addition to ottla.balancer.exclude.topics.",
+)
+.typed();
+
+pub const CONFLUENT_BALANCER_HEAL_BROKER_FAILURE_THRESHOLD_MS: BrokerSetting<Option<i64>> =
     synonym(
-        CONFLUENT_DISK_MAX_LOAD,
-        Kind::Double,
-        Rule::Own(check_fraction),
-        "A synonym for ottla.balancer.disk.max.load.",
-    ),
-    synonym(
-        CONFLUENT_ENABLE,
-        Kind::Boolean,
-        Rule::Any,
-        "A synonym for ottla.balancer.mode: false means off, and true means the mode that \
-         confluent.balancer.heal.uneven.load.trigger selects.",
-    ),
-    synonym(
-        CONFLUENT_EXCLUDE_NAMES,
-        Kind::List,
-        Rule::Any,
-        "Topic names that are excluded in addition to ottla.balancer.exclude.topics.",
-    ),
-    synonym(
-        CONFLUENT_EXCLUDE_PREFIXES,
-        Kind::List,
-        Rule::Any,
-        "Topic name prefixes that are excluded in addition to ottla.balancer.exclude.topics.",
-    ),
-    synonym(
-        CONFLUENT_HEAL_AFTER_MS,
+        "confluent.balancer.heal.broker.failure.threshold.ms",
         Kind::Long,
         Rule::AtLeast(-1),
         "A synonym for ottla.balancer.heal.after.ms.",
-    ),
-    synonym(
-        CONFLUENT_TRIGGER,
-        Kind::String,
-        Rule::OneOf(&["EMPTY_BROKER", "ANY_UNEVEN_LOAD"]),
-        "The mode that confluent.balancer.enable turns on: continuous with ANY_UNEVEN_LOAD, and \
-         otherwise membership.",
-    ),
-    synonym(
-        CONFLUENT_THROTTLE,
-        Kind::Long,
-        Rule::Own(check_confluent_throttle),
-        "A synonym for ottla.balancer.throttle.bytes.per.second. The values -1 and -2 select its \
-         default.",
-    ),
-    key(
-        DISK_MAX_LOAD,
-        Kind::Double,
-        Some("0.8"),
-        Rule::Own(check_fraction),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "The used fraction of a log directory's volume above which the balancer moves replicas \
-         out of the directory, from 0 to 1.",
-    ),
-    key(
-        EXCLUDE_TOPICS,
-        Kind::List,
-        Some(""),
-        Rule::Own(check_patterns),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "Regular expressions for topics that the balancer moves only to replace a lost replica or \
-         to decommission a broker.",
-    ),
-    key(
-        HEAL_AFTER_MS,
-        Kind::Long,
-        Some("900000"),
-        Rule::AtLeast(-1),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "How long a broker can be fenced before the balancer rebuilds its replicas on other \
-         brokers, or -1 for no limit.",
-    ),
-    key(
-        INTERVAL_MS,
-        Kind::Long,
-        Some("30000"),
-        Rule::AtLeast(1),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "How often the balancer checks the cluster.",
-    ),
-    key(
-        MODE,
-        Kind::String,
-        Some("off"),
-        Rule::OneOf(&["off", "membership", "continuous"]),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "What the balancer does: with membership, it fills new brokers, replaces dead brokers and \
-         repairs rack placement; with continuous, it also evens out load and relieves full disks.",
-    ),
-    key(
-        MOVES_PER_BROKER,
-        Kind::Int,
-        Some("5"),
-        Rule::AtLeast(1),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "The maximum number of the balancer's concurrent reassignments that involve one broker.",
-    ),
-    key(
-        THROTTLE,
-        Kind::Long,
-        Some("52428800"),
-        Rule::AtLeast(1),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "The replication throttle of each broker for the balancer's reassignments.",
-    ),
-];
+    )
+    .typed();
+
+pub const CONFLUENT_BALANCER_HEAL_UNEVEN_LOAD_TRIGGER: BrokerSetting<String> = synonym(
+    "confluent.balancer.heal.uneven.load.trigger",
+    Kind::String,
+    Rule::OneOf(&["EMPTY_BROKER", "ANY_UNEVEN_LOAD"]),
+    "The mode that confluent.balancer.enable turns on: continuous with ANY_UNEVEN_LOAD, and \
+     otherwise membership.",
+)
+.typed();
+
+pub const CONFLUENT_BALANCER_THROTTLE_BYTES_PER_SECOND: BrokerSetting<Option<i64>> = synonym(
+    "confluent.balancer.throttle.bytes.per.second",
+    Kind::Long,
+    Rule::Own(check_confluent_throttle),
+    "A synonym for ottla.balancer.throttle.bytes.per.second. The values -1 and -2 select its \
+     default.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_DISK_MAX_LOAD: BrokerSetting<f64> = key(
+    "ottla.balancer.disk.max.load",
+    Kind::Double,
+    Some("0.8"),
+    Rule::Own(check_fraction),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "The used fraction of a log directory's volume above which the balancer moves replicas \
+     out of the directory, from 0 to 1.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_EXCLUDE_TOPICS: BrokerSetting<List> = key(
+    "ottla.balancer.exclude.topics",
+    Kind::List,
+    Some(""),
+    Rule::Own(check_patterns),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "Regular expressions for topics that the balancer moves only to replace a lost replica or \
+     to decommission a broker.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_HEAL_AFTER_MS: BrokerSetting<i64> = key(
+    "ottla.balancer.heal.after.ms",
+    Kind::Long,
+    Some("900000"),
+    Rule::AtLeast(-1),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "How long a broker can be fenced before the balancer rebuilds its replicas on other \
+     brokers, or -1 for no limit.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_INTERVAL_MS: BrokerSetting<i64> = key(
+    "ottla.balancer.interval.ms",
+    Kind::Long,
+    Some("30000"),
+    Rule::AtLeast(1),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "How often the balancer checks the cluster.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_MODE: BrokerSetting<String> = key(
+    "ottla.balancer.mode",
+    Kind::String,
+    Some("off"),
+    Rule::OneOf(&["off", "membership", "continuous"]),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "What the balancer does: with membership, it fills new brokers, replaces dead brokers and \
+     repairs rack placement; with continuous, it also evens out load and relieves full disks.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_MOVES_PER_BROKER: BrokerSetting<i64> = key(
+    "ottla.balancer.moves.per.broker",
+    Kind::Int,
+    Some("5"),
+    Rule::AtLeast(1),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "The maximum number of the balancer's concurrent reassignments that involve one broker.",
+)
+.typed();
+
+pub const OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND: BrokerSetting<i64> = key(
+    "ottla.balancer.throttle.bytes.per.second",
+    Kind::Long,
+    Some("52428800"),
+    Rule::AtLeast(1),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "The replication throttle of each broker for the balancer's reassignments.",
+)
+.typed();
 
 const fn synonym(name: &'static str, kind: Kind, rule: Rule, doc: &'static str) -> BrokerKey {
     key(name, kind, None, rule, UpdateMode::ClusterWide, Effect::Full, doc)
@@ -192,11 +219,13 @@ impl BalancerValues<'_> {
     /// # Panics
     /// Panics if `name` is not one of the constants in this module.
     #[must_use]
-    pub fn text(&self, name: &str) -> String {
-        let value = |values| valid_value(values, name).or_else(|| self.confluent(values, name));
+    pub fn text<T>(&self, setting: BrokerSetting<T>) -> String {
+        let value = |values| {
+            valid_value(values, setting).or_else(|| self.confluent(values, setting.name()))
+        };
         self.sources()
             .find_map(value)
-            .or_else(|| default_value(name))
+            .or_else(|| default_value(setting))
             .expect("the setting has a default")
     }
 
@@ -204,8 +233,11 @@ impl BalancerValues<'_> {
     #[must_use]
     pub fn excluded_topics(&self) -> Vec<String> {
         let mut patterns: Vec<String> =
-            list_items(&self.text(EXCLUDE_TOPICS)).map(str::to_owned).collect();
-        for (name, suffix) in [(CONFLUENT_EXCLUDE_NAMES, ""), (CONFLUENT_EXCLUDE_PREFIXES, ".*")] {
+            list_items(&self.text(OTTLA_BALANCER_EXCLUDE_TOPICS)).map(str::to_owned).collect();
+        for (name, suffix) in [
+            (CONFLUENT_BALANCER_EXCLUDE_TOPIC_NAMES, ""),
+            (CONFLUENT_BALANCER_EXCLUDE_TOPIC_PREFIXES, ".*"),
+        ] {
             let items = self.first(name).unwrap_or_default();
             patterns.extend(list_items(&items).map(|item| ottla_re2::escape(item) + suffix));
         }
@@ -216,22 +248,31 @@ impl BalancerValues<'_> {
         self.cluster.into_iter().chain([self.file])
     }
 
-    fn first(&self, name: &str) -> Option<String> {
-        self.sources().find_map(|values| valid_value(values, name))
+    fn first<T>(&self, setting: BrokerSetting<T>) -> Option<String> {
+        self.sources().find_map(|values| valid_value(values, setting))
     }
 
     /// Returns the value that Confluent's settings in `values` give to the setting `name`.
     fn confluent(&self, values: &Values, name: &str) -> Option<String> {
         match name {
-            DISK_MAX_LOAD => valid_value(values, CONFLUENT_DISK_MAX_LOAD),
-            HEAL_AFTER_MS => valid_value(values, CONFLUENT_HEAL_AFTER_MS),
-            THROTTLE => match valid_value(values, CONFLUENT_THROTTLE)? {
-                special if special.starts_with('-') => default_value(THROTTLE),
-                rate => Some(rate),
-            },
-            MODE => {
-                let is_enabled = valid_value(values, CONFLUENT_ENABLE)? == "true";
-                let mode = match self.first(CONFLUENT_TRIGGER).as_deref() {
+            _ if name == OTTLA_BALANCER_DISK_MAX_LOAD.name() => {
+                valid_value(values, CONFLUENT_BALANCER_DISK_MAX_LOAD)
+            }
+            _ if name == OTTLA_BALANCER_HEAL_AFTER_MS.name() => {
+                valid_value(values, CONFLUENT_BALANCER_HEAL_BROKER_FAILURE_THRESHOLD_MS)
+            }
+            _ if name == OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND.name() => {
+                match valid_value(values, CONFLUENT_BALANCER_THROTTLE_BYTES_PER_SECOND)? {
+                    special if special.starts_with('-') => {
+                        default_value(OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND)
+                    }
+                    rate => Some(rate),
+                }
+            }
+            _ if name == OTTLA_BALANCER_MODE.name() => {
+                let is_enabled = valid_value(values, CONFLUENT_BALANCER_ENABLE)? == "true";
+                let mode = match self.first(CONFLUENT_BALANCER_HEAL_UNEVEN_LOAD_TRIGGER).as_deref()
+                {
                     _ if !is_enabled => "off",
                     Some("ANY_UNEVEN_LOAD") => "continuous",
                     _ => "membership",
@@ -243,31 +284,43 @@ impl BalancerValues<'_> {
     }
 }
 
-fn default_value(name: &str) -> Option<String> {
-    find(name)?.key.default.map(str::to_owned)
+fn default_value<T>(setting: BrokerSetting<T>) -> Option<String> {
+    setting.key().default.map(str::to_owned)
 }
 
 /// Returns a value in canonical form. An invalid value is skipped, because Apache Kafka's
 /// controllers store these settings without validating them.
-fn valid_value(values: &Values, name: &str) -> Option<String> {
-    let key = &find(name)?.key;
-    let value = values.get(name)?;
+fn valid_value<T>(values: &Values, setting: BrokerSetting<T>) -> Option<String> {
+    let key = setting.key();
+    let value = values.get(setting.name())?;
     key.validate(value).is_ok().then(|| key.canonical(value))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::broker::find;
 
     #[test]
     fn nan_is_rejected_and_confluents_special_throttles_select_the_default() {
         let is_valid = |name, value| find(name).expect("a setting").key.validate(value).is_ok();
         assert_eq!(
-            ["NaN", "1.1", "1"].map(|load| is_valid(DISK_MAX_LOAD, load)),
+            ["NaN", "1.1", "1"].map(|load| is_valid(OTTLA_BALANCER_DISK_MAX_LOAD.name(), load)),
             [false, false, true]
         );
-        assert_eq!(["0", "-2"].map(|rate| is_valid(CONFLUENT_THROTTLE, rate)), [false, true]);
-        let file = Values::from([(CONFLUENT_THROTTLE.to_owned(), "-2".to_owned())]);
-        assert_eq!(BalancerValues { cluster: None, file: &file }.text(THROTTLE), "52428800");
+        assert_eq!(
+            ["0", "-2"]
+                .map(|rate| is_valid(CONFLUENT_BALANCER_THROTTLE_BYTES_PER_SECOND.name(), rate)),
+            [false, true]
+        );
+        let file = Values::from([(
+            CONFLUENT_BALANCER_THROTTLE_BYTES_PER_SECOND.name().to_owned(),
+            "-2".to_owned(),
+        )]);
+        assert_eq!(
+            BalancerValues { cluster: None, file: &file }
+                .text(OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND),
+            "52428800"
+        );
     }
 }

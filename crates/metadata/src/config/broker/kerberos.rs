@@ -3,6 +3,7 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
+use crate::config::{BrokerSetting, List};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -25,24 +26,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "The minimum time in milliseconds between Kerberos logins, unless the ticket would expire \
          first.",
     ),
-    key(
-        "sasl.kerberos.principal.to.local.rules",
-        Kind::List,
-        Some("DEFAULT"),
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The rules that map Kerberos principals to user names. The first matching rule applies.",
-    ),
-    key(
-        "sasl.kerberos.service.name",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The first part of the nodes' Kerberos principals, such as kafka in kafka/HOST@REALM.",
-    ),
+    *SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES.entry(),
+    *SASL_KERBEROS_SERVICE_NAME.entry(),
     key(
         "sasl.kerberos.ticket.renew.jitter",
         Kind::Double,
@@ -62,3 +47,25 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "The fraction of a Kerberos ticket's lifetime after which it is renewed.",
     ),
 ];
+
+pub const SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES: BrokerSetting<List> = key(
+    "sasl.kerberos.principal.to.local.rules",
+    Kind::List,
+    Some("DEFAULT"),
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The rules that map Kerberos principals to user names. The first matching rule applies.",
+)
+.typed();
+
+pub const SASL_KERBEROS_SERVICE_NAME: BrokerSetting<String> = key(
+    "sasl.kerberos.service.name",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The first part of the nodes' Kerberos principals, such as kafka in kafka/HOST@REALM.",
+)
+.typed();

@@ -79,9 +79,6 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
     network::KEYS.iter().chain(logs).chain(groups).chain(cluster).chain(security)
 }
 
-/// The setting that lists the enabled group protocols.
-pub(in crate::config) const PROTOCOLS: &str = "group.coordinator.rebalance.protocols";
-
 /// Looks up a broker setting by name.
 #[must_use]
 pub fn find(name: &str) -> Option<&'static BrokerKey> {

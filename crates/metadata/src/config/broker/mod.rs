@@ -1,5 +1,8 @@
 //! Broker setting definitions.
 //!
+//! A setting that code reads is a typed constant, named after the setting and listed in its table.
+//! Other settings are defined in the table itself.
+//!
 //! # Layout
 //! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],
 //!   [`transactions`], [`replication`], [`remote_storage`], [`storage_credentials`], [`server`],
@@ -10,7 +13,7 @@
 //! - `keys`: the type of a table entry, and lookups across all tables
 //! - [`unsupported`]: Apache Kafka settings that Ottla ignores
 mod access;
-pub mod audit;
+mod audit;
 pub mod authorizer;
 pub mod balancer;
 mod client_metrics;
@@ -20,9 +23,9 @@ mod groups;
 mod kerberos;
 mod keys;
 mod log;
-pub mod membership;
+mod membership;
 mod network;
-pub(super) mod oauth_groups;
+mod oauth_groups;
 mod quotas;
 mod remote_storage;
 mod replication;
@@ -38,7 +41,32 @@ pub mod topic_rules;
 mod transactions;
 pub mod unsupported;
 
+pub use access::*;
+pub use audit::*;
+pub use authorizer::*;
+pub use balancer::*;
+pub use client_metrics::*;
+pub use consumer_groups::*;
+pub use delegation_tokens::*;
+pub use groups::*;
+pub use kerberos::*;
 pub use keys::{BrokerKey, QUOTAS, UpdateMode, all, dynamic, find, is_plugin_setting, synonyms};
+pub use log::*;
+pub use membership::*;
+pub use network::*;
+pub use oauth_groups::*;
+pub use quotas::*;
+pub use remote_storage::*;
+pub use replication::*;
+pub use sasl::*;
+pub use schema_validation::*;
+pub use server::*;
+pub use share_coordinators::*;
+pub use share_groups::*;
+pub use storage_credentials::*;
+pub use streams_groups::*;
+pub use tls::*;
+pub use topic_rules::*;
+pub use transactions::*;
 
-pub(super) use keys::PROTOCOLS;
 use keys::{EARLY_START_REASON, THREAD_SETTINGS_REASON, key};

@@ -3,13 +3,13 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
-
-/// The setting that names the claim. Like the SASL settings, it can be set per listener.
-pub(in crate::config) const GROUPS_CLAIM: &str = "ottla.oauthbearer.groups.claim.name";
+use crate::config::BrokerSetting;
 
 /// The settings in this category.
-pub(super) static KEYS: &[BrokerKey] = &[key(
-    GROUPS_CLAIM,
+pub(super) static KEYS: &[BrokerKey] = &[*OTTLA_OAUTHBEARER_GROUPS_CLAIM_NAME.entry()];
+
+pub const OTTLA_OAUTHBEARER_GROUPS_CLAIM_NAME: BrokerSetting<String> = key(
+    "ottla.oauthbearer.groups.claim.name",
     Kind::String,
     Some("groups"),
     Rule::Any,
@@ -17,4 +17,5 @@ pub(super) static KEYS: &[BrokerKey] = &[key(
     Effect::Full,
     "The claim that contains a token's groups, which match ACLs for Group:NAME, or empty to \
      ignore groups.",
-)];
+)
+.typed();

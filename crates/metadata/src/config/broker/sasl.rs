@@ -6,6 +6,7 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
+use crate::config::{BrokerSetting, List};
 
 /// Why the token refresh settings have no effect.
 const LOGIN: &str = "a token is renewed when a connection needs it";
@@ -52,15 +53,7 @@ const SERVER_HANDLERS: &[&str] = &[
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
-    key(
-        "connections.max.reauth.ms",
-        Kind::Long,
-        Some("0"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The time after which a client must reauthenticate on an open connection; 0 means never.",
-    ),
+    *CONNECTIONS_MAX_REAUTH_MS.entry(),
     key(
         "sasl.client.callback.handler.class",
         Kind::Class,
@@ -71,26 +64,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "The SASL client callback handler used to authenticate to other nodes; only Kafka's \
          built-in classes are supported.",
     ),
-    key(
-        "sasl.enabled.mechanisms",
-        Kind::List,
-        Some("GSSAPI"),
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The SASL mechanisms that clients can use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
-         OAUTHBEARER, GSSAPI.",
-    ),
-    key(
-        "sasl.jaas.config",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The JAAS login module and users for a mechanism, set as \
-         listener.name.NAME.MECHANISM.sasl.jaas.config.",
-    ),
+    *SASL_ENABLED_MECHANISMS.entry(),
+    *SASL_JAAS_CONFIG.entry(),
     key(
         "sasl.login.callback.handler.class",
         Kind::Class,
@@ -183,24 +158,8 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "The initial backoff before retrying a request to the token issuer.",
     ),
-    key(
-        "sasl.mechanism.controller.protocol",
-        Kind::String,
-        Some("GSSAPI"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The SASL mechanism that this node uses to authenticate to controllers.",
-    ),
-    key(
-        "sasl.mechanism.inter.broker.protocol",
-        Kind::String,
-        Some("GSSAPI"),
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The SASL mechanism that this node uses to authenticate to other brokers.",
-    ),
+    *SASL_MECHANISM_CONTROLLER_PROTOCOL.entry(),
+    *SASL_MECHANISM_INTER_BROKER_PROTOCOL.entry(),
     key(
         "sasl.oauthbearer.allow.unverified.audience",
         Kind::Boolean,
@@ -336,15 +295,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "The claim that contains a token's scopes.",
     ),
-    key(
-        "sasl.oauthbearer.sub.claim.name",
-        Kind::String,
-        Some("sub"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The claim that contains a token's principal name.",
-    ),
+    *SASL_OAUTHBEARER_SUB_CLAIM_NAME.entry(),
     key(
         "sasl.oauthbearer.token.endpoint.url",
         Kind::String,
@@ -354,23 +305,97 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "The http, https or file URL from which this node obtains its tokens.",
     ),
-    key(
-        "sasl.server.callback.handler.class",
-        Kind::Class,
-        None,
-        Rule::OneOf(SERVER_HANDLERS),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The callback handler that verifies credentials; OAuthBearerValidatorCallbackHandler \
-         accepts only signed tokens.",
-    ),
-    key(
-        "sasl.server.max.receive.size",
-        Kind::Int,
-        Some("524288"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The maximum size of a request before authentication completes.",
-    ),
+    *SASL_SERVER_CALLBACK_HANDLER_CLASS.entry(),
+    *SASL_SERVER_MAX_RECEIVE_SIZE.entry(),
 ];
+
+pub const CONNECTIONS_MAX_REAUTH_MS: BrokerSetting<i64> = key(
+    "connections.max.reauth.ms",
+    Kind::Long,
+    Some("0"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The time after which a client must reauthenticate on an open connection; 0 means never.",
+)
+.typed();
+
+pub const SASL_ENABLED_MECHANISMS: BrokerSetting<List> = key(
+    "sasl.enabled.mechanisms",
+    Kind::List,
+    Some("GSSAPI"),
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The SASL mechanisms that clients can use: PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, \
+     OAUTHBEARER, GSSAPI.",
+)
+.typed();
+
+pub const SASL_JAAS_CONFIG: BrokerSetting<String> = key(
+    "sasl.jaas.config",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The JAAS login module and users for a mechanism, set as \
+     listener.name.NAME.MECHANISM.sasl.jaas.config.",
+)
+.typed();
+
+pub const SASL_MECHANISM_CONTROLLER_PROTOCOL: BrokerSetting<String> = key(
+    "sasl.mechanism.controller.protocol",
+    Kind::String,
+    Some("GSSAPI"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The SASL mechanism that this node uses to authenticate to controllers.",
+)
+.typed();
+
+pub const SASL_MECHANISM_INTER_BROKER_PROTOCOL: BrokerSetting<String> = key(
+    "sasl.mechanism.inter.broker.protocol",
+    Kind::String,
+    Some("GSSAPI"),
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The SASL mechanism that this node uses to authenticate to other brokers.",
+)
+.typed();
+
+pub const SASL_OAUTHBEARER_SUB_CLAIM_NAME: BrokerSetting<String> = key(
+    "sasl.oauthbearer.sub.claim.name",
+    Kind::String,
+    Some("sub"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The claim that contains a token's principal name.",
+)
+.typed();
+
+pub const SASL_SERVER_CALLBACK_HANDLER_CLASS: BrokerSetting<String> = key(
+    "sasl.server.callback.handler.class",
+    Kind::Class,
+    None,
+    Rule::OneOf(SERVER_HANDLERS),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The callback handler that verifies credentials; OAuthBearerValidatorCallbackHandler \
+     accepts only signed tokens.",
+)
+.typed();
+
+pub const SASL_SERVER_MAX_RECEIVE_SIZE: BrokerSetting<i64> = key(
+    "sasl.server.max.receive.size",
+    Kind::Int,
+    Some("524288"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The maximum size of a request before authentication completes.",
+)
+.typed();

@@ -3,7 +3,7 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
-use crate::config::schema_validation::REGISTRY_URL;
+use crate::config::BrokerSetting;
 
 /// Defines a setting of the registry client, which has no default and is read at startup.
 const fn client(name: &'static str, kind: Kind, rule: Rule, doc: &'static str) -> BrokerKey {
@@ -38,13 +38,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Rule::Any,
         "The bearer token for the schema registry.",
     ),
-    client(
-        REGISTRY_URL,
-        Kind::String,
-        Rule::Any,
-        "The comma-separated URLs of the schema registry that produced records are validated \
-         against; defaults to the registry that runs alongside the broker.",
-    ),
+    *CONFLUENT_SCHEMA_REGISTRY_URL.entry(),
     client(
         "confluent.ssl.cipher.suites",
         Kind::String,
@@ -131,14 +125,26 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Rule::Any,
         "The format of the trust store for the schema registry: JKS, PKCS12 or PEM.",
     ),
-    key(
-        "ottla.schema.validation.cache.ttl.ms",
-        Kind::Long,
-        Some("30000"),
-        Rule::AtLeast(100),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How long the broker trusts that a schema is registered before it asks the registry \
-         again; while the registry is unavailable, cached schemas do not expire.",
-    ),
+    *OTTLA_SCHEMA_VALIDATION_CACHE_TTL_MS.entry(),
 ];
+
+pub const CONFLUENT_SCHEMA_REGISTRY_URL: BrokerSetting<String> = client(
+    "confluent.schema.registry.url",
+    Kind::String,
+    Rule::Any,
+    "The comma-separated URLs of the schema registry that produced records are validated \
+     against; defaults to the registry that runs alongside the broker.",
+)
+.typed();
+
+pub const OTTLA_SCHEMA_VALIDATION_CACHE_TTL_MS: BrokerSetting<i64> = key(
+    "ottla.schema.validation.cache.ttl.ms",
+    Kind::Long,
+    Some("30000"),
+    Rule::AtLeast(100),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How long the broker trusts that a schema is registered before it asks the registry \
+     again; while the registry is unavailable, cached schemas do not expire.",
+)
+.typed();

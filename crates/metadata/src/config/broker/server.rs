@@ -3,18 +3,11 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, THREAD_SETTINGS_REASON, UpdateMode, key};
+use crate::config::{BrokerSetting, List};
 
 /// The settings in this category.
 pub(super) static KEYS: &[BrokerKey] = &[
-    key(
-        "auto.leader.rebalance.enable",
-        Kind::Boolean,
-        Some("true"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "Whether leadership automatically moves back to preferred replicas.",
-    ),
+    *AUTO_LEADER_REBALANCE_ENABLE.entry(),
     key(
         "background.threads",
         Kind::Int,
@@ -24,216 +17,29 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::None(THREAD_SETTINGS_REASON),
         "Kafka's number of threads for background tasks.",
     ),
-    key(
-        "broker.heartbeat.interval.ms",
-        Kind::Int,
-        Some("2000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The interval between a broker's heartbeats to the controller. If not set, brokers in \
-         a cluster send a heartbeat every 500 ms.",
-    ),
-    key(
-        "broker.id",
-        Kind::Int,
-        Some("-1"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The old name of node.id, which takes precedence.",
-    ),
-    key(
-        "broker.rack",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The rack of the broker, used to spread replicas.",
-    ),
-    key(
-        "broker.session.timeout.ms",
-        Kind::Int,
-        Some("9000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How long a broker can go without sending a heartbeat before the controller fences it. \
-         If not set, brokers that send a heartbeat every 500 ms are fenced after 2 s.",
-    ),
-    key(
-        "controlled.shutdown.enable",
-        Kind::Boolean,
-        Some("true"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "Whether a broker transfers partition leadership before it shuts down.",
-    ),
-    key(
-        "controller.quorum.bootstrap.servers",
-        Kind::List,
-        Some(""),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The endpoints used to discover the metadata quorum.",
-    ),
-    key(
-        "controller.quorum.voters",
-        Kind::List,
-        Some(""),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The voters of the metadata quorum, as id@host:port.",
-    ),
-    key(
-        "default.replication.factor",
-        Kind::Int,
-        Some("1"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The default replication factor for new topics.",
-    ),
-    key(
-        "delete.topic.enable",
-        Kind::Boolean,
-        Some("true"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "Whether topics may be deleted.",
-    ),
-    key(
-        "fetch.max.bytes",
-        Kind::Int,
-        Some("57671680"),
-        Rule::AtLeast(1024),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The maximum number of bytes in a fetch response.",
-    ),
-    key(
-        "initial.broker.registration.timeout.ms",
-        Kind::Int,
-        Some("60000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How long a starting broker tries to register with the controller.",
-    ),
-    key(
-        "leader.imbalance.check.interval.seconds",
-        Kind::Long,
-        Some("300"),
-        Rule::AtLeast(1),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How often the controller checks for partitions to move back to their preferred leader.",
-    ),
-    key(
-        "max.incremental.fetch.session.cache.slots",
-        Kind::Int,
-        Some("1000"),
-        Rule::AtLeast(0),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How many incremental fetch sessions are kept.",
-    ),
-    key(
-        "max.request.partition.size.limit",
-        Kind::Int,
-        Some("2000"),
-        Rule::AtLeast(1),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How many partitions one DescribeTopicPartitions response may hold.",
-    ),
-    key(
-        "metadata.log.dir",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The directory of the metadata log; the first of log.dirs when not set.",
-    ),
-    key(
-        "metadata.log.max.record.bytes.between.snapshots",
-        Kind::Long,
-        Some("20971520"),
-        Rule::AtLeast(1),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The number of bytes of new metadata records that triggers a snapshot.",
-    ),
-    key(
-        "metadata.log.max.snapshot.interval.ms",
-        Kind::Long,
-        Some("3600000"),
-        Rule::AtLeast(0),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The maximum time between metadata snapshots when little has changed; 0 disables \
-         time-based snapshots.",
-    ),
-    key(
-        "metadata.log.segment.bytes",
-        Kind::Int,
-        Some("1073741824"),
-        Rule::AtLeast(8388608),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The segment size of the metadata log.",
-    ),
-    key(
-        "metadata.log.segment.ms",
-        Kind::Long,
-        Some("604800000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The maximum time before a new metadata log segment is rolled.",
-    ),
-    key(
-        "metadata.max.idle.interval.ms",
-        Kind::Int,
-        Some("500"),
-        Rule::AtLeast(0),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How often an idle controller writes a no-op record, which shows that it is alive.",
-    ),
-    key(
-        "metadata.max.retention.bytes",
-        Kind::Long,
-        Some("104857600"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How many bytes of metadata log and snapshots are kept.",
-    ),
-    key(
-        "metadata.max.retention.ms",
-        Kind::Long,
-        Some("604800000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How long metadata log segments and snapshots are kept.",
-    ),
-    key(
-        "node.id",
-        Kind::Int,
-        None,
-        Rule::AtLeast(0),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The node's id, unique in the cluster.",
-    ),
+    *BROKER_HEARTBEAT_INTERVAL_MS.entry(),
+    *BROKER_ID.entry(),
+    *BROKER_RACK.entry(),
+    *BROKER_SESSION_TIMEOUT_MS.entry(),
+    *CONTROLLED_SHUTDOWN_ENABLE.entry(),
+    *CONTROLLER_QUORUM_BOOTSTRAP_SERVERS.entry(),
+    *CONTROLLER_QUORUM_VOTERS.entry(),
+    *DEFAULT_REPLICATION_FACTOR.entry(),
+    *DELETE_TOPIC_ENABLE.entry(),
+    *FETCH_MAX_BYTES.entry(),
+    *INITIAL_BROKER_REGISTRATION_TIMEOUT_MS.entry(),
+    *LEADER_IMBALANCE_CHECK_INTERVAL_SECONDS.entry(),
+    *MAX_INCREMENTAL_FETCH_SESSION_CACHE_SLOTS.entry(),
+    *MAX_REQUEST_PARTITION_SIZE_LIMIT.entry(),
+    *METADATA_LOG_DIR.entry(),
+    *METADATA_LOG_MAX_RECORD_BYTES_BETWEEN_SNAPSHOTS.entry(),
+    *METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS.entry(),
+    *METADATA_LOG_SEGMENT_BYTES.entry(),
+    *METADATA_LOG_SEGMENT_MS.entry(),
+    *METADATA_MAX_IDLE_INTERVAL_MS.entry(),
+    *METADATA_MAX_RETENTION_BYTES.entry(),
+    *METADATA_MAX_RETENTION_MS.entry(),
+    *NODE_ID.entry(),
     key(
         "ottla.console.avro.legacy.bytes.topics",
         Kind::String,
@@ -273,16 +79,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "Whether console users can export records to files.",
     ),
-    key(
-        "ottla.console.listener",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The address of the web console that runs alongside the broker, as host:port or \
-         https://host:port; the console is disabled if this is not set.",
-    ),
+    *OTTLA_CONSOLE_LISTENER.entry(),
     key(
         "ottla.console.masks",
         Kind::String,
@@ -321,17 +118,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "A space-separated list of the OpenID Connect scopes that the console requests; \
          defaults to openid.",
     ),
-    key(
-        "ottla.console.openid.url",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The OpenID Connect issuer that console users log in with, such as \
-         https://login.example.org/realms/shop; its tokens are passed to an OAUTHBEARER \
-         listener.",
-    ),
+    *OTTLA_CONSOLE_OPENID_URL.entry(),
     key(
         "ottla.console.registry.url",
         Kind::String,
@@ -379,66 +166,12 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
          with fsync, once they are on disk.",
     ),
-    key(
-        "ottla.http.listener",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The address of the HTTP metrics and health endpoints, as host:port or \
-         https://host:port; they are disabled if this is not set.",
-    ),
-    key(
-        "ottla.log.dir.placement",
-        Kind::String,
-        Some("partitions"),
-        Rule::OneOf(&["partitions", "bytes"]),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How the directory for a new log is chosen: partitions picks the directory with the \
-         fewest partitions, and bytes picks the directory with the most free space.",
-    ),
-    key(
-        "ottla.log.dir.reserve.bytes",
-        Kind::Long,
-        Some("8388608"),
-        Rule::Between(0, 1 << 31),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The space that each log directory and metadata.log.dir set aside for metadata changes \
-         and restarts on a full volume. At most 1/64 of the volume is used; 0 disables the reserve.",
-    ),
-    key(
-        "ottla.journal.file.bytes",
-        Kind::Long,
-        Some("67108864"),
-        Rule::Between(1 << 20, 1 << 31),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The size of each file in a log directory's write-ahead log (WAL), which is used with \
-         ottla.durability=fsync.",
-    ),
-    key(
-        "ottla.journal.files",
-        Kind::Int,
-        Some("4"),
-        Rule::Between(2, 1024),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The number of files in a log directory's write-ahead log (WAL); a file is reused once \
-         its records have been flushed to segments.",
-    ),
-    key(
-        "ottla.log.open.files.max",
-        Kind::Long,
-        Some("-1"),
-        Rule::AtLeast(-1),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The maximum number of open log files; -1 means half of the process's open file limit. \
-         Other files are opened on demand.",
-    ),
+    *OTTLA_HTTP_LISTENER.entry(),
+    *OTTLA_LOG_DIR_PLACEMENT.entry(),
+    *OTTLA_LOG_DIR_RESERVE_BYTES.entry(),
+    *OTTLA_JOURNAL_FILE_BYTES.entry(),
+    *OTTLA_JOURNAL_FILES.entry(),
+    *OTTLA_LOG_OPEN_FILES_MAX.entry(),
     key(
         "ottla.registry.config",
         Kind::String,
@@ -450,16 +183,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
          broker, in the format used by ottla registry, including its Kafka credentials and \
          client authentication.",
     ),
-    key(
-        "ottla.registry.listener",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The address of the schema registry that runs alongside the broker, as host:port or \
-         https://host:port; the registry is disabled if this is not set.",
-    ),
+    *OTTLA_REGISTRY_LISTENER.entry(),
     key(
         "ottla.sql.config",
         Kind::String,
@@ -471,63 +195,12 @@ pub(super) static KEYS: &[BrokerKey] = &[
          the format used by ottla sql-server, including its Kafka credentials and client \
          authentication.",
     ),
-    key(
-        "ottla.sql.listener",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The address of the SQL server that runs alongside the broker, as host:port or \
-         https://host:port; the server is disabled if this is not set.",
-    ),
-    key(
-        "process.roles",
-        Kind::List,
-        None,
-        Rule::ListOf { items: &["broker", "controller"], empty: false },
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "The roles of the node: broker, controller, or both.",
-    ),
-    key(
-        "replica.alter.log.dirs.io.max.bytes.per.second",
-        Kind::Long,
-        Some("9223372036854775807"),
-        Rule::AtLeast(0),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "The maximum total rate at which replicas are moved between log directories, in bytes \
-         per second.",
-    ),
-    key(
-        "replica.high.watermark.checkpoint.interval.ms",
-        Kind::Long,
-        Some("5000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How often high watermarks are checkpointed.",
-    ),
-    key(
-        "replica.lag.time.max.ms",
-        Kind::Long,
-        Some("30000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How long a follower can lag before it is removed from the ISR.",
-    ),
-    key(
-        "request.timeout.ms",
-        Kind::Int,
-        Some("30000"),
-        Rule::Any,
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How long the broker waits for a response from another node, or for a transaction \
-         state change to be replicated.",
-    ),
+    *OTTLA_SQL_LISTENER.entry(),
+    *PROCESS_ROLES.entry(),
+    *REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND.entry(),
+    *REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS.entry(),
+    *REPLICA_LAG_TIME_MAX_MS.entry(),
+    *REQUEST_TIMEOUT_MS.entry(),
     key(
         "unclean.leader.election.enable",
         Kind::Boolean,
@@ -538,13 +211,461 @@ pub(super) static KEYS: &[BrokerKey] = &[
         "Whether an out-of-sync replica can be elected leader as a last resort, which may lose \
          records.",
     ),
-    key(
-        "unclean.leader.election.interval.ms",
-        Kind::Long,
-        Some("300000"),
-        Rule::AtLeast(1),
-        UpdateMode::ReadOnly,
-        Effect::Full,
-        "How often the controller checks for partitions that need an unclean leader election.",
-    ),
+    *UNCLEAN_LEADER_ELECTION_INTERVAL_MS.entry(),
 ];
+
+pub const AUTO_LEADER_REBALANCE_ENABLE: BrokerSetting<bool> = key(
+    "auto.leader.rebalance.enable",
+    Kind::Boolean,
+    Some("true"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "Whether leadership automatically moves back to preferred replicas.",
+)
+.typed();
+
+pub const BROKER_HEARTBEAT_INTERVAL_MS: BrokerSetting<i64> = key(
+    "broker.heartbeat.interval.ms",
+    Kind::Int,
+    Some("2000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The interval between a broker's heartbeats to the controller. If not set, brokers in \
+     a cluster send a heartbeat every 500 ms.",
+)
+.typed();
+
+pub const BROKER_ID: BrokerSetting<i64> = key(
+    "broker.id",
+    Kind::Int,
+    Some("-1"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The old name of node.id, which takes precedence.",
+)
+.typed();
+
+pub const BROKER_RACK: BrokerSetting<String> = key(
+    "broker.rack",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The rack of the broker, used to spread replicas.",
+)
+.typed();
+
+pub const BROKER_SESSION_TIMEOUT_MS: BrokerSetting<i64> = key(
+    "broker.session.timeout.ms",
+    Kind::Int,
+    Some("9000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How long a broker can go without sending a heartbeat before the controller fences it. \
+     If not set, brokers that send a heartbeat every 500 ms are fenced after 2 s.",
+)
+.typed();
+
+pub const CONTROLLED_SHUTDOWN_ENABLE: BrokerSetting<bool> = key(
+    "controlled.shutdown.enable",
+    Kind::Boolean,
+    Some("true"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "Whether a broker transfers partition leadership before it shuts down.",
+)
+.typed();
+
+pub const CONTROLLER_QUORUM_BOOTSTRAP_SERVERS: BrokerSetting<List> = key(
+    "controller.quorum.bootstrap.servers",
+    Kind::List,
+    Some(""),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The endpoints used to discover the metadata quorum.",
+)
+.typed();
+
+pub const CONTROLLER_QUORUM_VOTERS: BrokerSetting<List> = key(
+    "controller.quorum.voters",
+    Kind::List,
+    Some(""),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The voters of the metadata quorum, as id@host:port.",
+)
+.typed();
+
+pub const DEFAULT_REPLICATION_FACTOR: BrokerSetting<i64> = key(
+    "default.replication.factor",
+    Kind::Int,
+    Some("1"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The default replication factor for new topics.",
+)
+.typed();
+
+pub const DELETE_TOPIC_ENABLE: BrokerSetting<bool> = key(
+    "delete.topic.enable",
+    Kind::Boolean,
+    Some("true"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "Whether topics may be deleted.",
+)
+.typed();
+
+pub const FETCH_MAX_BYTES: BrokerSetting<i64> = key(
+    "fetch.max.bytes",
+    Kind::Int,
+    Some("57671680"),
+    Rule::AtLeast(1024),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The maximum number of bytes in a fetch response.",
+)
+.typed();
+
+pub const INITIAL_BROKER_REGISTRATION_TIMEOUT_MS: BrokerSetting<i64> = key(
+    "initial.broker.registration.timeout.ms",
+    Kind::Int,
+    Some("60000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How long a starting broker tries to register with the controller.",
+)
+.typed();
+
+pub const LEADER_IMBALANCE_CHECK_INTERVAL_SECONDS: BrokerSetting<i64> = key(
+    "leader.imbalance.check.interval.seconds",
+    Kind::Long,
+    Some("300"),
+    Rule::AtLeast(1),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How often the controller checks for partitions to move back to their preferred leader.",
+)
+.typed();
+
+pub const MAX_INCREMENTAL_FETCH_SESSION_CACHE_SLOTS: BrokerSetting<i64> = key(
+    "max.incremental.fetch.session.cache.slots",
+    Kind::Int,
+    Some("1000"),
+    Rule::AtLeast(0),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How many incremental fetch sessions are kept.",
+)
+.typed();
+
+pub const MAX_REQUEST_PARTITION_SIZE_LIMIT: BrokerSetting<i64> = key(
+    "max.request.partition.size.limit",
+    Kind::Int,
+    Some("2000"),
+    Rule::AtLeast(1),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How many partitions one DescribeTopicPartitions response may hold.",
+)
+.typed();
+
+pub const METADATA_LOG_DIR: BrokerSetting<String> = key(
+    "metadata.log.dir",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The directory of the metadata log; the first of log.dirs when not set.",
+)
+.typed();
+
+pub const METADATA_LOG_MAX_RECORD_BYTES_BETWEEN_SNAPSHOTS: BrokerSetting<i64> = key(
+    "metadata.log.max.record.bytes.between.snapshots",
+    Kind::Long,
+    Some("20971520"),
+    Rule::AtLeast(1),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The number of bytes of new metadata records that triggers a snapshot.",
+)
+.typed();
+
+pub const METADATA_LOG_MAX_SNAPSHOT_INTERVAL_MS: BrokerSetting<i64> = key(
+    "metadata.log.max.snapshot.interval.ms",
+    Kind::Long,
+    Some("3600000"),
+    Rule::AtLeast(0),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The maximum time between metadata snapshots when little has changed; 0 disables \
+     time-based snapshots.",
+)
+.typed();
+
+pub const METADATA_LOG_SEGMENT_BYTES: BrokerSetting<i64> = key(
+    "metadata.log.segment.bytes",
+    Kind::Int,
+    Some("1073741824"),
+    Rule::AtLeast(8388608),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The segment size of the metadata log.",
+)
+.typed();
+
+pub const METADATA_LOG_SEGMENT_MS: BrokerSetting<i64> = key(
+    "metadata.log.segment.ms",
+    Kind::Long,
+    Some("604800000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The maximum time before a new metadata log segment is rolled.",
+)
+.typed();
+
+pub const METADATA_MAX_IDLE_INTERVAL_MS: BrokerSetting<i64> = key(
+    "metadata.max.idle.interval.ms",
+    Kind::Int,
+    Some("500"),
+    Rule::AtLeast(0),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How often an idle controller writes a no-op record, which shows that it is alive.",
+)
+.typed();
+
+pub const METADATA_MAX_RETENTION_BYTES: BrokerSetting<i64> = key(
+    "metadata.max.retention.bytes",
+    Kind::Long,
+    Some("104857600"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How many bytes of metadata log and snapshots are kept.",
+)
+.typed();
+
+pub const METADATA_MAX_RETENTION_MS: BrokerSetting<i64> = key(
+    "metadata.max.retention.ms",
+    Kind::Long,
+    Some("604800000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How long metadata log segments and snapshots are kept.",
+)
+.typed();
+
+pub const NODE_ID: BrokerSetting<Option<i64>> = key(
+    "node.id",
+    Kind::Int,
+    None,
+    Rule::AtLeast(0),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The node's id, unique in the cluster.",
+)
+.typed();
+
+pub const OTTLA_CONSOLE_LISTENER: BrokerSetting<String> = key(
+    "ottla.console.listener",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The address of the web console that runs alongside the broker, as host:port or \
+     https://host:port; the console is disabled if this is not set.",
+)
+.typed();
+
+pub const OTTLA_CONSOLE_OPENID_URL: BrokerSetting<String> = key(
+    "ottla.console.openid.url",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The OpenID Connect issuer that console users log in with, such as \
+     https://login.example.org/realms/shop; its tokens are passed to an OAUTHBEARER \
+     listener.",
+)
+.typed();
+
+pub const OTTLA_HTTP_LISTENER: BrokerSetting<String> = key(
+    "ottla.http.listener",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The address of the HTTP metrics and health endpoints, as host:port or \
+     https://host:port; they are disabled if this is not set.",
+)
+.typed();
+
+pub const OTTLA_LOG_DIR_PLACEMENT: BrokerSetting<String> = key(
+    "ottla.log.dir.placement",
+    Kind::String,
+    Some("partitions"),
+    Rule::OneOf(&["partitions", "bytes"]),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How the directory for a new log is chosen: partitions picks the directory with the \
+     fewest partitions, and bytes picks the directory with the most free space.",
+)
+.typed();
+
+pub const OTTLA_LOG_DIR_RESERVE_BYTES: BrokerSetting<i64> = key(
+    "ottla.log.dir.reserve.bytes",
+    Kind::Long,
+    Some("8388608"),
+    Rule::Between(0, 1 << 31),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The space that each log directory and metadata.log.dir set aside for metadata changes \
+     and restarts on a full volume. At most 1/64 of the volume is used; 0 disables the reserve.",
+)
+.typed();
+
+pub const OTTLA_JOURNAL_FILE_BYTES: BrokerSetting<i64> = key(
+    "ottla.journal.file.bytes",
+    Kind::Long,
+    Some("67108864"),
+    Rule::Between(1 << 20, 1 << 31),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The size of each file in a log directory's write-ahead log (WAL), which is used with \
+     ottla.durability=fsync.",
+)
+.typed();
+
+pub const OTTLA_JOURNAL_FILES: BrokerSetting<i64> = key(
+    "ottla.journal.files",
+    Kind::Int,
+    Some("4"),
+    Rule::Between(2, 1024),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The number of files in a log directory's write-ahead log (WAL); a file is reused once \
+     its records have been flushed to segments.",
+)
+.typed();
+
+pub const OTTLA_LOG_OPEN_FILES_MAX: BrokerSetting<i64> = key(
+    "ottla.log.open.files.max",
+    Kind::Long,
+    Some("-1"),
+    Rule::AtLeast(-1),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The maximum number of open log files; -1 means half of the process's open file limit. \
+     Other files are opened on demand.",
+)
+.typed();
+
+pub const OTTLA_REGISTRY_LISTENER: BrokerSetting<String> = key(
+    "ottla.registry.listener",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The address of the schema registry that runs alongside the broker, as host:port or \
+     https://host:port; the registry is disabled if this is not set.",
+)
+.typed();
+
+pub const OTTLA_SQL_LISTENER: BrokerSetting<String> = key(
+    "ottla.sql.listener",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The address of the SQL server that runs alongside the broker, as host:port or \
+     https://host:port; the server is disabled if this is not set.",
+)
+.typed();
+
+pub const PROCESS_ROLES: BrokerSetting<List> = key(
+    "process.roles",
+    Kind::List,
+    None,
+    Rule::ListOf { items: &["broker", "controller"], empty: false },
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The roles of the node: broker, controller, or both.",
+)
+.typed();
+
+pub const REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND: BrokerSetting<i64> = key(
+    "replica.alter.log.dirs.io.max.bytes.per.second",
+    Kind::Long,
+    Some("9223372036854775807"),
+    Rule::AtLeast(0),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "The maximum total rate at which replicas are moved between log directories, in bytes \
+     per second.",
+)
+.typed();
+
+pub const REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS: BrokerSetting<i64> = key(
+    "replica.high.watermark.checkpoint.interval.ms",
+    Kind::Long,
+    Some("5000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How often high watermarks are checkpointed.",
+)
+.typed();
+
+pub const REPLICA_LAG_TIME_MAX_MS: BrokerSetting<i64> = key(
+    "replica.lag.time.max.ms",
+    Kind::Long,
+    Some("30000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How long a follower can lag before it is removed from the ISR.",
+)
+.typed();
+
+pub const REQUEST_TIMEOUT_MS: BrokerSetting<i64> = key(
+    "request.timeout.ms",
+    Kind::Int,
+    Some("30000"),
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How long the broker waits for a response from another node, or for a transaction \
+     state change to be replicated.",
+)
+.typed();
+
+pub const UNCLEAN_LEADER_ELECTION_INTERVAL_MS: BrokerSetting<i64> = key(
+    "unclean.leader.election.interval.ms",
+    Kind::Long,
+    Some("300000"),
+    Rule::AtLeast(1),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "How often the controller checks for partitions that need an unclean leader election.",
+)
+.typed();

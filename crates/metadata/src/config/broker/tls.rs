@@ -6,6 +6,7 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
+use crate::config::BrokerSetting;
 
 /// Why Java-specific TLS settings have no effect.
 const JAVA: &str = "it selects a Java implementation";
@@ -40,16 +41,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "The enabled TLS cipher suites, by their Java names; empty enables all secure suites.",
     ),
-    key(
-        "ssl.client.auth",
-        Kind::String,
-        Some("none"),
-        Rule::OneOf(&["required", "requested", "none"]),
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "Whether clients must present a certificate. Without a listener prefix, this applies \
-         to SSL listeners but not to SASL_SSL listeners.",
-    ),
+    *SSL_CLIENT_AUTH.entry(),
     key(
         "ssl.enabled.protocols",
         Kind::List,
@@ -59,15 +51,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "The enabled TLS versions.",
     ),
-    key(
-        "ssl.endpoint.identification.algorithm",
-        Kind::String,
-        Some("https"),
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "Whether this node checks the host names of the nodes that it connects to: https, or empty for no check.",
-    ),
+    *SSL_ENDPOINT_IDENTIFICATION_ALGORITHM.entry(),
     key(
         "ssl.engine.factory.class",
         Kind::Class,
@@ -77,15 +61,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::Full,
         "The SSL engine factory class; only Kafka's default class is supported.",
     ),
-    key(
-        "ssl.key.password",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The password of the private key.",
-    ),
+    *SSL_KEY_PASSWORD.entry(),
     key(
         "ssl.keymanager.algorithm",
         Kind::String,
@@ -95,51 +71,11 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::None(JAVA),
         "The Java key manager algorithm.",
     ),
-    key(
-        "ssl.keystore.certificate.chain",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The node's certificate chain, in PEM format.",
-    ),
-    key(
-        "ssl.keystore.key",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The node's private key, in PEM format.",
-    ),
-    key(
-        "ssl.keystore.location",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The file with the node's private key and certificates.",
-    ),
-    key(
-        "ssl.keystore.password",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The key store password, which is not used with PEM.",
-    ),
-    key(
-        "ssl.keystore.type",
-        Kind::String,
-        Some("JKS"),
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The format of the key store: JKS, PKCS12 or PEM.",
-    ),
+    *SSL_KEYSTORE_CERTIFICATE_CHAIN.entry(),
+    *SSL_KEYSTORE_KEY.entry(),
+    *SSL_KEYSTORE_LOCATION.entry(),
+    *SSL_KEYSTORE_PASSWORD.entry(),
+    *SSL_KEYSTORE_TYPE.entry(),
     key(
         "ssl.principal.mapping.rules",
         Kind::String,
@@ -185,40 +121,140 @@ pub(super) static KEYS: &[BrokerKey] = &[
         Effect::None(JAVA),
         "The Java trust manager algorithm.",
     ),
-    key(
-        "ssl.truststore.certificates",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The trusted certificates, in PEM format.",
-    ),
-    key(
-        "ssl.truststore.location",
-        Kind::String,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The file that contains the trusted certificates.",
-    ),
-    key(
-        "ssl.truststore.password",
-        Kind::Password,
-        None,
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The trust store password, which is not used with PEM.",
-    ),
-    key(
-        "ssl.truststore.type",
-        Kind::String,
-        Some("JKS"),
-        Rule::Any,
-        UpdateMode::PerBroker,
-        Effect::Full,
-        "The format of the trust store: JKS, PKCS12 or PEM.",
-    ),
+    *SSL_TRUSTSTORE_CERTIFICATES.entry(),
+    *SSL_TRUSTSTORE_LOCATION.entry(),
+    *SSL_TRUSTSTORE_PASSWORD.entry(),
+    *SSL_TRUSTSTORE_TYPE.entry(),
 ];
+
+pub const SSL_CLIENT_AUTH: BrokerSetting<String> = key(
+    "ssl.client.auth",
+    Kind::String,
+    Some("none"),
+    Rule::OneOf(&["required", "requested", "none"]),
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "Whether clients must present a certificate. Without a listener prefix, this applies \
+     to SSL listeners but not to SASL_SSL listeners.",
+)
+.typed();
+
+pub const SSL_ENDPOINT_IDENTIFICATION_ALGORITHM: BrokerSetting<String> = key(
+    "ssl.endpoint.identification.algorithm",
+    Kind::String,
+    Some("https"),
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "Whether this node checks the host names of the nodes that it connects to: https, or empty for no check.",
+).typed();
+
+pub const SSL_KEY_PASSWORD: BrokerSetting<String> = key(
+    "ssl.key.password",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The password of the private key.",
+)
+.typed();
+
+pub const SSL_KEYSTORE_CERTIFICATE_CHAIN: BrokerSetting<String> = key(
+    "ssl.keystore.certificate.chain",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The node's certificate chain, in PEM format.",
+)
+.typed();
+
+pub const SSL_KEYSTORE_KEY: BrokerSetting<String> = key(
+    "ssl.keystore.key",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The node's private key, in PEM format.",
+)
+.typed();
+
+pub const SSL_KEYSTORE_LOCATION: BrokerSetting<String> = key(
+    "ssl.keystore.location",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The file with the node's private key and certificates.",
+)
+.typed();
+
+pub const SSL_KEYSTORE_PASSWORD: BrokerSetting<String> = key(
+    "ssl.keystore.password",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The key store password, which is not used with PEM.",
+)
+.typed();
+
+pub const SSL_KEYSTORE_TYPE: BrokerSetting<String> = key(
+    "ssl.keystore.type",
+    Kind::String,
+    Some("JKS"),
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The format of the key store: JKS, PKCS12 or PEM.",
+)
+.typed();
+
+pub const SSL_TRUSTSTORE_CERTIFICATES: BrokerSetting<String> = key(
+    "ssl.truststore.certificates",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The trusted certificates, in PEM format.",
+)
+.typed();
+
+pub const SSL_TRUSTSTORE_LOCATION: BrokerSetting<String> = key(
+    "ssl.truststore.location",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The file that contains the trusted certificates.",
+)
+.typed();
+
+pub const SSL_TRUSTSTORE_PASSWORD: BrokerSetting<String> = key(
+    "ssl.truststore.password",
+    Kind::Password,
+    None,
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The trust store password, which is not used with PEM.",
+)
+.typed();
+
+pub const SSL_TRUSTSTORE_TYPE: BrokerSetting<String> = key(
+    "ssl.truststore.type",
+    Kind::String,
+    Some("JKS"),
+    Rule::Any,
+    UpdateMode::PerBroker,
+    Effect::Full,
+    "The format of the trust store: JKS, PKCS12 or PEM.",
+)
+.typed();

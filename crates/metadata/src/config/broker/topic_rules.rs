@@ -5,54 +5,62 @@ use ottla_settings::{Effect, Kind, Rule, Value};
 
 use super::balancer::check_patterns;
 use super::{BrokerKey, UpdateMode, key};
-use crate::config::{Notice, ServerConfig};
-
-pub const NAME_PATTERN: &str = "ottla.topic.name.pattern";
-pub const PARTITIONS_MAX: &str = "ottla.topic.partitions.max";
-pub const PROTECTED: &str = "ottla.topic.protected";
-pub const REPLICATION_FACTOR_MIN: &str = "ottla.topic.replication.factor.min";
+use crate::config::broker::PROCESS_ROLES;
+use crate::config::{BrokerSetting, List, Notice, ServerConfig};
 
 /// The settings in this category. No default restricts anything.
 pub(super) static KEYS: &[BrokerKey] = &[
-    key(
-        NAME_PATTERN,
-        Kind::String,
-        Some(""),
-        Rule::Own(check_pattern),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "A regular expression that the whole name of a new topic must match, or empty to allow \
-         any name.",
-    ),
-    key(
-        PARTITIONS_MAX,
-        Kind::Int,
-        Some("2147483647"),
-        Rule::AtLeast(1),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "The maximum number of partitions that a topic can be created with or expanded to.",
-    ),
-    key(
-        PROTECTED,
-        Kind::List,
-        Some(""),
-        Rule::Own(check_patterns),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "Regular expressions for the whole names of topics that cannot be deleted.",
-    ),
-    key(
-        REPLICATION_FACTOR_MIN,
-        Kind::Short,
-        Some("1"),
-        Rule::AtLeast(1),
-        UpdateMode::ClusterWide,
-        Effect::Full,
-        "The minimum replication factor of new topics and partitions, below which a reassignment \
-         cannot remove replicas.",
-    ),
+    *OTTLA_TOPIC_NAME_PATTERN.entry(),
+    *OTTLA_TOPIC_PARTITIONS_MAX.entry(),
+    *OTTLA_TOPIC_PROTECTED.entry(),
+    *OTTLA_TOPIC_REPLICATION_FACTOR_MIN.entry(),
 ];
+
+pub const OTTLA_TOPIC_NAME_PATTERN: BrokerSetting<String> = key(
+    "ottla.topic.name.pattern",
+    Kind::String,
+    Some(""),
+    Rule::Own(check_pattern),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "A regular expression that the whole name of a new topic must match, or empty to allow \
+     any name.",
+)
+.typed();
+
+pub const OTTLA_TOPIC_PARTITIONS_MAX: BrokerSetting<i64> = key(
+    "ottla.topic.partitions.max",
+    Kind::Int,
+    Some("2147483647"),
+    Rule::AtLeast(1),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "The maximum number of partitions that a topic can be created with or expanded to.",
+)
+.typed();
+
+pub const OTTLA_TOPIC_PROTECTED: BrokerSetting<List> = key(
+    "ottla.topic.protected",
+    Kind::List,
+    Some(""),
+    Rule::Own(check_patterns),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "Regular expressions for the whole names of topics that cannot be deleted.",
+)
+.typed();
+
+pub const OTTLA_TOPIC_REPLICATION_FACTOR_MIN: BrokerSetting<i64> = key(
+    "ottla.topic.replication.factor.min",
+    Kind::Short,
+    Some("1"),
+    Rule::AtLeast(1),
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "The minimum replication factor of new topics and partitions, below which a reassignment \
+     cannot remove replicas.",
+)
+.typed();
 
 fn check_pattern(_name: &str, value: &Value) -> Result<(), String> {
     let Value::Text(pattern) = value else { return Ok(()) };
@@ -78,8 +86,8 @@ pub fn names_topic_rule(message: &str) -> bool {
 /// Returns a warning if rules are configured on a node that can never enforce them.
 pub(in crate::config) fn unenforced_warning(config: &ServerConfig) -> Option<Notice> {
     let names = KEYS.iter().map(|entry| entry.key.name);
-    let configured: Vec<&str> = names.filter(|name| config.is_configured(name)).collect();
-    (!configured.is_empty() && config.list("process.roles") == ["broker"]).then(|| {
+    let configured: Vec<&str> = names.filter(|name| config.values().contains_key(*name)).collect();
+    (!configured.is_empty() && config.list(PROCESS_ROLES) == ["broker"]).then(|| {
         Notice::Warn(format!(
             "only controllers enforce topic rules, so these settings have no effect on this node: \
              {}; hint: set them on every controller, or with kafka-configs.sh --entity-type \
@@ -97,11 +105,11 @@ mod tests {
     #[test]
     fn invalid_rules_prevent_startup() {
         for (name, value, reason) in [
-            (NAME_PATTERN, "(a", "missing closing )"),
-            (PROTECTED, "a,b{1,2}", "commas separate the expressions"),
-            (PARTITIONS_MAX, "0", "at least 1"),
-            (REPLICATION_FACTOR_MIN, "0", "at least 1"),
-            (REPLICATION_FACTOR_MIN, "three", "Not a number"),
+            (OTTLA_TOPIC_NAME_PATTERN.name(), "(a", "missing closing )"),
+            (OTTLA_TOPIC_PROTECTED.name(), "a,b{1,2}", "commas separate the expressions"),
+            (OTTLA_TOPIC_PARTITIONS_MAX.name(), "0", "at least 1"),
+            (OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), "0", "at least 1"),
+            (OTTLA_TOPIC_REPLICATION_FACTOR_MIN.name(), "three", "Not a number"),
         ] {
             let invalid = ServerConfig::new(parse(&format!("{name}={value}"))).expect_err(value);
             let message = invalid[0].to_string();
@@ -112,9 +120,9 @@ mod tests {
     #[test]
     fn rules_on_a_node_without_the_controller_role_are_a_warning() {
         for (roles, is_warned) in [("broker", true), ("broker,controller", false)] {
-            let file = format!("process.roles={roles}\n{NAME_PATTERN}=a{{1,2}}");
+            let file = format!("process.roles={roles}\n{OTTLA_TOPIC_NAME_PATTERN}=a{{1,2}}");
             let (_, notices) = ServerConfig::new(parse(&file)).expect("valid");
-            let found = matches!(&notices[..], [Notice::Warn(text)] if text.contains(NAME_PATTERN));
+            let found = matches!(&notices[..], [Notice::Warn(text)] if text.contains(OTTLA_TOPIC_NAME_PATTERN.name()));
             assert_eq!(found, is_warned, "{notices:?}");
         }
     }

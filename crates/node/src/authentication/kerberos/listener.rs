@@ -7,6 +7,7 @@ use ottla_connection::security::kerberos::environment;
 use ottla_kerberos::gss::{AcceptError, Acceptor, Service};
 use ottla_kerberos::{Config, Keytab, PrincipalName};
 use ottla_metadata::config::ListenerValues;
+use ottla_metadata::config::broker::SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES;
 use ottla_security::jaas::LoginModule;
 use ottla_security::kerberos::{LocalNameError, LocalNameRules, LoginOptions, SERVICE_NAME};
 use ottla_security::sasl::{LoginError, Mechanism};
@@ -15,8 +16,6 @@ use parking_lot::Mutex;
 use super::keytab_file::KeytabFile;
 use crate::authentication::sasl::SaslParts;
 use crate::error::StartError;
-
-const RULES: &str = "sasl.kerberos.principal.to.local.rules";
 
 /// The settings that are read only at startup.
 const FIXED_SETTINGS: [&str; 4] = [
@@ -86,15 +85,18 @@ impl KerberosListener {
             );
         }
         let default_realm = config.default_realm.as_deref().unwrap_or(own.realm()).to_owned();
-        if setting(values, RULES) != values.text(RULES) {
+        if setting(values, SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES.name())
+            != values.text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES)
+        {
             tracing::warn!(
-                "as in Apache Kafka, {RULES} is ignored with the prefix of a mechanism; hint: remove \
-                 `gssapi.` from its name"
+                "as in Apache Kafka, {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES} is ignored with \
+                 the prefix of a mechanism; hint: remove `gssapi.` from its name"
             );
         }
-        let text = values.text(RULES).unwrap_or_default();
-        let rules =
-            LocalNameRules::parse(&text).map_err(|error| StartError::config(RULES, error))?;
+        let text = values.text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES).unwrap_or_default();
+        let rules = LocalNameRules::parse(&text).map_err(|error| {
+            StartError::config(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES.name(), error)
+        })?;
         Ok(Self {
             name: name.to_owned(),
             principal,
@@ -143,7 +145,7 @@ impl KerberosListener {
                 "for an enterprise name, run kinit -E with -C, or log in with the account's name"
                     .to_owned()
             } else {
-                format!("add a rule to the server's {RULES}")
+                format!("add a rule to the server's {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES}")
             };
             let message =
                 format!("Authentication failed with SASL mechanism GSSAPI: {error}; hint: {hint}");
@@ -154,12 +156,16 @@ impl KerberosListener {
     /// Returns the rules, including dynamic changes.
     fn current_rules(&self) -> Arc<LocalNameRules> {
         let values = (self.parts.values)();
-        let text = values.and_then(|values| values.listener(&self.name).text(RULES));
+        let text = values.and_then(|values| {
+            values.listener(&self.name).text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES)
+        });
         let mut latest = self.rules.lock();
         if let Some(text) = text.filter(|text| *text != latest.0) {
             match LocalNameRules::parse(&text) {
                 Ok(rules) => latest.1 = Arc::new(rules),
-                Err(error) => tracing::error!(%error, "the previous {RULES} stay in use"),
+                Err(error) => {
+                    tracing::error!(%error, "the previous {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES} stay in use")
+                }
             }
             latest.0 = text;
         }
@@ -185,8 +191,14 @@ impl KerberosListener {
                 ));
             }
         }
-        let rules = LocalNameRules::parse(&proposed.text(RULES).unwrap_or_default());
-        rules.map(drop).map_err(|error| format!("Invalid value for configuration {RULES}: {error}"))
+        let rules = LocalNameRules::parse(
+            &proposed.text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES).unwrap_or_default(),
+        );
+        rules.map(drop).map_err(|error| {
+            format!(
+                "Invalid value for configuration {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES}: {error}"
+            )
+        })
     }
 
     /// Checks that the keytab file is readable and has a key for this listener.
@@ -209,5 +221,5 @@ fn own_principal<'a>(
 }
 
 fn setting(values: &ListenerValues<'_>, key: &str) -> Option<String> {
-    values.for_mechanism(Mechanism::Gssapi.name(), key)
+    values.for_mechanism_by_name(Mechanism::Gssapi.name(), key)
 }

@@ -16,6 +16,7 @@ use futures_util::future::{join, join_all};
 use ottla_balancer::{Cluster, Directory, DirectoryMove};
 use ottla_connection::{ConnectionOptions, ExpectedPeer, Network, PeerConnection};
 use ottla_ids::NodeId;
+use ottla_metadata::config::broker::INTER_BROKER_LISTENER_NAME;
 use ottla_metadata::{BrokerImage, Endpoint, MetadataImage};
 use ottla_raft::Address;
 use ottla_replicas::BrokerListener;
@@ -104,7 +105,7 @@ pub(super) struct Measurements {
 impl BrokerAccess {
     pub fn new(node: NodeContext<'_>, listener: BrokerListener) -> Self {
         let has_credentials = node.membership.is_broker;
-        let configured = node.config.text("inter.broker.listener.name").unwrap_or_default();
+        let configured = node.config.text(INTER_BROKER_LISTENER_NAME).unwrap_or_default();
         Self {
             network: Arc::clone(&node.environment.network) as _,
             options: ConnectionOptions {

@@ -4,7 +4,7 @@
 use std::path::Path;
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::{ServerConfig, broker};
 use ottla_wire::Uuid;
 use ottla_world::disk::replace_file;
 use ottla_world::{Disk, Random};
@@ -24,7 +24,7 @@ pub(crate) const KRAFT_VERSION: i16 = 1;
 /// Returns the name of the listener used between controllers.
 #[must_use]
 pub fn listener_name(config: &ServerConfig) -> String {
-    let mut names = config.list("controller.listener.names").into_iter();
+    let mut names = config.list(broker::CONTROLLER_LISTENER_NAMES).into_iter();
     names.next().unwrap_or_else(|| "CONTROLLER".to_owned())
 }
 
@@ -32,7 +32,8 @@ pub fn listener_name(config: &ServerConfig) -> String {
 #[must_use]
 pub fn own_voter(config: &ServerConfig, id: NodeId, directory: Uuid) -> Voter {
     let name = listener_name(config);
-    let listed = [config.list("advertised.listeners"), config.list("listeners")].concat();
+    let listed =
+        [config.list(broker::ADVERTISED_LISTENERS), config.list(broker::LISTENERS)].concat();
     let address = listed.iter().find_map(|listener| {
         let (listed, address) = listener.split_once("://")?;
         let (host, port) = address.rsplit_once(':')?;
@@ -65,7 +66,7 @@ impl MetadataFormat<'_> {
         let failed =
             |error: &dyn std::error::Error| StartError::directory_failed(self.directory, error);
         let directory_id = self.directory_id(disk, random)?;
-        let is_static = !self.config.list("controller.quorum.voters").is_empty();
+        let is_static = !self.config.list(broker::CONTROLLER_QUORUM_VOTERS).is_empty();
         if is_static || disk.exists(&log).map_err(|error| failed(&error))? {
             return Ok(());
         }

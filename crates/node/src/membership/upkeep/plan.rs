@@ -15,7 +15,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use ottla_ids::NodeId;
-use ottla_metadata::decommission::{self, Decommission, RETIRED, Stage};
+use ottla_metadata::config::broker::OTTLA_RETIRED_DIRECTORIES;
+use ottla_metadata::decommission::{self, Decommission, Stage};
 use ottla_metadata::{BrokerImage, ConfigResource, MetadataImage};
 use ottla_raft::{Address, ReplicaKey};
 use ottla_wire::Uuid;
@@ -360,7 +361,9 @@ impl Round<'_> {
     ) -> Result<Option<Step>, String> {
         if stage == Stage::Done {
             let is_reused = decommission::is_registered(self.image, id);
-            return Ok(is_reused.then(|| Step::DeleteSettings(id, vec![RETIRED.to_owned()])));
+            return Ok(is_reused.then(|| {
+                Step::DeleteSettings(id, vec![OTTLA_RETIRED_DIRECTORIES.name().to_owned()])
+            }));
         }
         // The balancer moves the replicas and reports its own obstacles.
         if decommission::replica_count(self.image, id) > 0 {
@@ -408,7 +411,9 @@ impl Round<'_> {
             return Ok(Some(Step::UnregisterController(id)));
         }
         let settings = self.image.configs.get(&ConfigResource::broker(id)).into_iter();
-        let names = settings.flat_map(|values| values.keys()).filter(|name| *name != RETIRED);
+        let names = settings
+            .flat_map(|values| values.keys())
+            .filter(|name| *name != OTTLA_RETIRED_DIRECTORIES.name());
         Ok(Some(Step::DeleteSettings(id, names.cloned().collect())))
     }
 }

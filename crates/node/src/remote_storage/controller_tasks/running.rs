@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_diskless::{LogStore, LogStoreDependencies};
+use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
 use ottla_metadata::{MetadataDelta, MetadataImage, TopicChangeKind};
 use ottla_object_store::ObjectStore;
 use tokio::sync::{Notify, watch};
@@ -59,7 +60,7 @@ impl ControllerTasks {
         if membership.may_have_peers {
             let failovers =
                 Failovers::new(node_id, Arc::clone(&store), Arc::clone(quorum), &environment.jobs);
-            let grace = millis(config.long("broker.session.timeout.ms")).min(GRACE_MAX);
+            let grace = millis(config.long(BROKER_SESSION_TIMEOUT_MS)).min(GRACE_MAX);
             tasks.spawn(failovers.run(images.subscribe(), grace));
         }
         let file = config.values().clone();

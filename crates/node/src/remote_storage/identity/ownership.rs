@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::tiering::STORE_URL;
+use ottla_metadata::config::broker::{OTTLA_REMOTE_STORAGE_REPLACE_ID, OTTLA_REMOTE_STORAGE_URL};
 use ottla_object_store::{ObjectStore, StoreError};
 
 use super::contents::{BucketOwner, SAME_ID};
@@ -14,9 +14,6 @@ use super::recorded::RecordedIdentity;
 use crate::quorum::QuorumHandle;
 use crate::remote_storage::images::{IMAGES, StoredImage};
 use crate::remote_storage::tiering::needs_bucket;
-
-/// The setting that lets an operator abandon a bucket.
-pub(super) const REPLACE_ID: &str = "ottla.remote.storage.replace.id";
 
 /// The value of that setting for a cluster with no recorded ID.
 const NO_ID: &str = "none";
@@ -64,7 +61,7 @@ pub(super) struct OwnershipChecker {
     pub first: Arc<MetadataImage>,
     pub quorum: Arc<QuorumHandle>,
     pub is_standalone: bool,
-    /// The value of [`REPLACE_ID`].
+    /// The value of `ottla.remote.storage.replace.id`.
     pub replaces: Option<String>,
 }
 
@@ -158,8 +155,9 @@ impl OwnershipChecker {
         Ownership::Rejected(Rejection {
             detail: format!("{url} belongs to {owner}"),
             hint: format!(
-                "to bring that cluster back, empty this node's log directories and run `ottla storage restore --from \
-                 {url}`; otherwise set {STORE_URL} to this cluster's own bucket, or to an empty prefix for a new cluster"
+                "to bring that cluster back, empty this node's log directories and run `ottla \
+                 storage restore --from {url}`; otherwise set {OTTLA_REMOTE_STORAGE_URL} to this \
+                 cluster's own bucket, or to an empty prefix for a new cluster"
             ),
             stops_node: self.first.topics.is_empty(),
         })
@@ -177,8 +175,10 @@ impl OwnershipChecker {
         Ownership::Rejected(Rejection {
             detail: format!("{} {detail}", self.url()),
             hint: format!(
-                "check {STORE_URL} and the endpoint, and that a directory is mounted; if the bucket is permanently lost, \
-                 or was never written to, start all nodes with {REPLACE_ID}={id} to continue without the records that only the bucket had"
+                "check {OTTLA_REMOTE_STORAGE_URL} and the endpoint, and that a directory is \
+                 mounted; if the bucket is permanently lost, or was never written to, start all \
+                 nodes with {OTTLA_REMOTE_STORAGE_REPLACE_ID}={id} to continue without the \
+                 records that only the bucket had"
             ),
             stops_node: false,
         })

@@ -1,7 +1,7 @@
 //! The bucket's ID in the metadata log. It is stored as a cluster-wide broker setting, because
 //! Apache Kafka and earlier releases preserve such settings even if they do not recognize the name.
 
-use ottla_metadata::config::tiering::STORE_ID;
+use ottla_metadata::config::broker::OTTLA_REMOTE_STORAGE_ID;
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::incremental_alter_configs_request::{
@@ -27,7 +27,8 @@ pub(crate) enum RecordedIdentity {
 impl RecordedIdentity {
     pub(crate) fn from_image(image: &MetadataImage) -> Self {
         let values = image.configs.get(&ConfigResource::all_brokers());
-        let Some(value) = values.and_then(|values| values.get(STORE_ID)) else {
+        let Some(value) = values.and_then(|values| values.get(OTTLA_REMOTE_STORAGE_ID.name()))
+        else {
             return Self::Nothing;
         };
         match value.strip_prefix(CREATING) {
@@ -51,7 +52,7 @@ impl RecordedIdentity {
         };
         ConfigRecord {
             resource_type: ResourceType::Broker.code(),
-            name: STORE_ID.to_owned(),
+            name: OTTLA_REMOTE_STORAGE_ID.name().to_owned(),
             value,
             ..Default::default()
         }
@@ -90,6 +91,6 @@ impl RecordedIdentity {
             Ok(_) => unreachable!("the controller's response type matches the request"),
             Err(code) => code.name().to_owned(),
         };
-        Err(format!("cannot record {STORE_ID}: {reason}"))
+        Err(format!("cannot record {OTTLA_REMOTE_STORAGE_ID}: {reason}"))
     }
 }

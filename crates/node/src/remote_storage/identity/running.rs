@@ -5,7 +5,9 @@ use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::tiering::SYSTEM_ENABLE;
+use ottla_metadata::config::broker::{
+    OTTLA_REMOTE_STORAGE_REPLACE_ID, REMOTE_LOG_STORAGE_SYSTEM_ENABLE,
+};
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobKind};
 use ottla_wire::Uuid;
@@ -16,7 +18,7 @@ use tokio::time::{sleep, timeout};
 
 use super::guarded::{CREATION_PENDING, IdentityGuard};
 use super::object::Identity;
-use super::ownership::{Ownership, OwnershipChecker, REPLACE_ID, Rejection, Step};
+use super::ownership::{Ownership, OwnershipChecker, Rejection, Step};
 use super::recorded::RecordedIdentity;
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
@@ -77,14 +79,14 @@ impl IdentityCheck {
             node_id: node.node_id,
             random: Arc::clone(&node.environment.random),
             ownership: sender,
-            stopper: node.config.flag(SYSTEM_ENABLE).then(|| stopper.clone()),
+            stopper: node.config.flag(REMOTE_LOG_STORAGE_SYSTEM_ENABLE).then(|| stopper.clone()),
             job: node.environment.jobs.job(&CHECK),
             log_throttle: LogThrottle::default(),
         };
         let cluster_id = cluster_id.to_owned();
         let quorum = Arc::clone(quorum);
         let is_standalone = node.membership.is_standalone;
-        let replaces = node.config.text(REPLACE_ID).map(str::to_owned);
+        let replaces = node.config.text(OTTLA_REMOTE_STORAGE_REPLACE_ID).map(str::to_owned);
         let mut tasks = JoinSet::new();
         tasks.spawn(async move {
             let mut state = quorum.state();

@@ -9,7 +9,8 @@ use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
-use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, is_diskless};
+use ottla_metadata::config::broker::OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS;
+use ottla_metadata::config::tiering::is_diskless;
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_object_store::ObjectStore;
 use ottla_wire::Uuid;
@@ -64,7 +65,8 @@ impl NewPartitions {
             .map_err(|_| "the metadata has no such partition")?;
         let own = image.topics.by_id(topic_id).and_then(|topic| image.configs.topic(&topic.name));
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, &image);
-        if !own.is_some_and(|own| is_diskless(own)) || values.duration(SNAPSHOT_INTERVAL).is_none()
+        if !own.is_some_and(|own| is_diskless(own))
+            || values.duration(OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS).is_none()
         {
             return Ok(());
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::tiering::SNAPSHOT_INTERVAL;
+use ottla_metadata::config::broker::OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS;
 use ottla_metadata::config::{BrokerValues, Values};
 use ottla_object_store::ObjectStore;
 use ottla_supervision::{Job, JobKind};
@@ -176,7 +176,7 @@ impl Task {
             heartbeat::delete(self.store.as_ref()).await?;
             tracing::info!(
                 images,
-                "deleted the metadata images, because {SNAPSHOT_INTERVAL} is -1"
+                "deleted the metadata images, because {OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS} is -1"
             );
         }
         *purged_at = Some(Instant::now());
@@ -204,6 +204,6 @@ impl Task {
             return Duty::Idle;
         }
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, &self.quorum.image());
-        values.duration(SNAPSHOT_INTERVAL).map_or(Duty::Purge, Duty::Write)
+        values.duration(OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS).map_or(Duty::Purge, Duty::Write)
     }
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_log::{DescriptorCache, Log, LogDirectory, OffsetsByPartition};
 use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::OTTLA_LOG_OPEN_FILES_MAX;
 use ottla_wire::Uuid;
 use ottla_world::disk::{DirEntry, read_file, replace_file};
 use ottla_world::{Disk, Random};
@@ -85,7 +86,7 @@ impl Directories {
         {
             require_empty(disk.as_ref(), path, &paths)?;
         }
-        let open_files_max = descriptors_for_logs(config.long("ottla.log.open.files.max"));
+        let open_files_max = descriptors_for_logs(config.long(OTTLA_LOG_OPEN_FILES_MAX));
         let descriptors = Arc::new(DescriptorCache::new(open_files_max));
         let mut all = Vec::new();
         for path in &paths {

@@ -10,6 +10,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_log::{Log, LogDirectory, TieringConfig};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::is_enabled;
+use ottla_metadata::config::topic::REMOTE_STORAGE_ENABLE;
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_replicas::SettingsSource;
 use ottla_tiered::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
@@ -128,7 +129,7 @@ impl Source<'_> {
         }
         // A topic whose tiering was turned off may have segments that are yet to be deleted.
         let own = self.lost.configs.topic(&partition.topic);
-        if !own.is_some_and(|own| own.contains_key("remote.storage.enable")) {
+        if !own.is_some_and(|own| own.contains_key(REMOTE_STORAGE_ENABLE.name())) {
             return Ok(());
         }
         // A damaged list does not stop the restore, because each segment has a manifest that describes it.

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::tiering::STORE_ID;
+use ottla_metadata::config::broker::{CONTROLLER_QUORUM_VOTERS, OTTLA_REMOTE_STORAGE_ID};
 use ottla_metadata::{
     ApplyError, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType, directory,
 };
@@ -79,7 +79,7 @@ impl SingleNode {
         match record {
             MetadataRecord::RegisterBroker(_) | MetadataRecord::RegisterController(_) => None,
             MetadataRecord::Config(config) if !keeps_setting(&config, self.node_id) => None,
-            MetadataRecord::Config(config) if config.name == STORE_ID => None,
+            MetadataRecord::Config(config) if config.name == OTTLA_REMOTE_STORAGE_ID.name() => None,
             MetadataRecord::Partition(lost) => {
                 let PartitionRecord { topic_id, partition_id, .. } = lost;
                 let (directory, leader_epoch) =
@@ -157,7 +157,7 @@ pub(super) fn write_log(
     image: &MetadataImage,
 ) -> Result<(), BoxError> {
     let mut quorum = QuorumRecords::default();
-    if config.list("controller.quorum.voters").is_empty() {
+    if config.list(CONTROLLER_QUORUM_VOTERS).is_empty() {
         let voters = [own_voter(config, node_id, directory.id)];
         let first = bootstrap::voters(bootstrap::KRAFT_VERSION, &voters, &listener_name(config), 0)
             .map_err(|error| error.to_string())?;

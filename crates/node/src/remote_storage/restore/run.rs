@@ -7,7 +7,7 @@ use ottla_diskless::{LogStore, LogStoreDependencies};
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::tiering::{SNAPSHOT_INTERVAL, STORE_URL};
+use ottla_metadata::config::broker::{OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS, OTTLA_REMOTE_STORAGE_URL};
 use ottla_object_store::{ObjectStore, StoreError};
 use ottla_replicas::SettingsSource;
 use ottla_tiered::METADATA_TOPIC;
@@ -63,7 +63,7 @@ impl<'a> Restore<'a> {
             require_single_node(config, node_id, network.as_ref())?;
         }
         let store = segment_store(config, open_store)?
-            .ok_or_else(|| StartError::config(STORE_URL, "is not set"))?;
+            .ok_or_else(|| StartError::config(OTTLA_REMOTE_STORAGE_URL.name(), "is not set"))?;
         if !self.is_dry_run && !self.is_forced {
             require_stopped(store.as_ref(), clock.now_ms()).await?;
         }
@@ -195,8 +195,8 @@ async fn newest_image(store: &dyn ObjectStore) -> Result<(String, MetadataImage)
     let Some(newest) = images.last() else {
         let detail = format!("{} has no image of a cluster's metadata", store.url(""));
         return Err(StartError::new("cannot find a cluster to restore", detail).hint(format!(
-            "specify the lost cluster's {STORE_URL}, including its prefix; a cluster with \
-             {SNAPSHOT_INTERVAL}=-1 cannot be restored"
+            "specify the lost cluster's {OTTLA_REMOTE_STORAGE_URL}, including its prefix; a \
+             cluster with {OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS}=-1 cannot be restored"
         )));
     };
     let url = store.url(&newest.key());

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use ottla_ids::BrokerEpoch;
-use ottla_metadata::config::tiering::{DISKLESS_ENABLE, SNAPSHOT_ENABLE};
+use ottla_metadata::config::topic::{OTTLA_DISKLESS_ENABLE, OTTLA_REMOTE_SNAPSHOT_ENABLE};
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_world::Disk;
 use ottla_world::memory::{Faults, MemoryDisk};
@@ -22,7 +22,8 @@ impl Host {
 
     /// Enables diskless mode as the controller does, with a new leader epoch.
     fn switch_on(&mut self, leader: i32) {
-        let records = [config("t", DISKLESS_ENABLE, Some("true")), self.election(leader, false)];
+        let records =
+            [config("t", OTTLA_DISKLESS_ENABLE.name(), Some("true")), self.election(leader, false)];
         self.fixture.apply(records);
     }
 
@@ -100,7 +101,7 @@ async fn emptied_log_that_missed_an_unclean_election_is_rebuilt() {
 
 /// Returns a stopped broker whose three records are in a snapshot.
 async fn lost_host() -> Host {
-    let host = Host::new(&[(SNAPSHOT_ENABLE, "true")]);
+    let host = Host::new(&[(OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), "true")]);
     host.produce(3).await;
     sleep(OUTAGE).await;
     host.fixture.partitions().stop_remote_storage().await;

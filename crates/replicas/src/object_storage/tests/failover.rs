@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Isolation;
-use ottla_metadata::config::tiering::{DISKLESS_ENABLE, SNAPSHOT_ENABLE};
+use ottla_metadata::config::topic::{OTTLA_DISKLESS_ENABLE, OTTLA_REMOTE_SNAPSHOT_ENABLE};
 use ottla_object_store::Faults;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
@@ -145,7 +145,7 @@ async fn failover_completes_after_diskless_is_disabled() {
         let host = Host::new(&DISKLESS);
         host.produce(3).await;
         host.bucket.store.start_outage(OUTAGE);
-        let off = is_off_before.then(|| config("t", DISKLESS_ENABLE, None));
+        let off = is_off_before.then(|| config("t", OTTLA_DISKLESS_ENABLE.name(), None));
         let mut next = host.successor(MemoryDisk::new(2), off.as_slice());
         sleep(OUTAGE / 2).await;
         next.switch_off();
@@ -162,7 +162,7 @@ async fn unfinished_switch_of_a_large_log_continues_while_serving() {
     for _ in 0..34 {
         host.partition.append(large.clone(), append(1)).expect("a leader");
     }
-    host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
+    host.fixture.apply([config("t", OTTLA_DISKLESS_ENABLE.name(), Some("true"))]);
     let host = host.restart().await;
     host.bucket.store.set_faults(Faults { delay_max: OUTAGE / 1000, ..Faults::default() });
     host.partition.serving_unblocked().await;
@@ -212,7 +212,7 @@ async fn acknowledged_records_survive_leaders_on_a_store_that_fails() {
 
 #[tokio::test(start_paused = true)]
 async fn replacement_log_resumes_its_recovery_after_a_restart() {
-    let host = Host::new(&[(SNAPSHOT_ENABLE, "true")]);
+    let host = Host::new(&[(OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), "true")]);
     host.produce(3).await;
     sleep(OUTAGE).await;
     assert_eq!(host.stored_end().await, Some(3));

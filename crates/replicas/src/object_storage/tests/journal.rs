@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
-use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_metadata::config::topic::OTTLA_DISKLESS_ENABLE;
 use ottla_wire::ErrorCode;
 use ottla_world::memory::MemoryDisk;
 use tokio::time::{sleep, timeout};
@@ -83,7 +83,7 @@ async fn switch_on_acknowledges_by_the_disk_until_the_store_has_caught_up() {
     let mut host = Host::new(&[]);
     host.produce(3).await;
     host.bucket.store.start_outage(OUTAGE);
-    host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
+    host.fixture.apply([config("t", OTTLA_DISKLESS_ENABLE.name(), Some("true"))]);
     sleep(OUTAGE / 2).await;
     assert_eq!(host.partition.is_acknowledged(&host.append(), -1), Ok(true));
     assert_eq!((host.report().unclaimed, host.report().claimed), (1, 0));
@@ -102,7 +102,7 @@ async fn switch_off_releases_waiters_with_the_next_epoch_and_needs_no_store() {
     host.produce(1).await;
     host.bucket.store.start_outage(OUTAGE);
     let appended = host.append();
-    host.fixture.apply([config("t", DISKLESS_ENABLE, Some("false"))]);
+    host.fixture.apply([config("t", OTTLA_DISKLESS_ENABLE.name(), Some("false"))]);
     sleep(OUTAGE / 4).await;
     assert_eq!(
         host.partition.is_acknowledged(&appended, -1),
@@ -122,7 +122,7 @@ async fn records_between_off_and_on_survive_the_old_claim() {
     host.switch_off();
     host.produce(2).await;
     host.bucket.store.start_outage(OUTAGE);
-    host.fixture.apply([config("t", DISKLESS_ENABLE, Some("true"))]);
+    host.fixture.apply([config("t", OTTLA_DISKLESS_ENABLE.name(), Some("true"))]);
     let host = host.restart().await;
     host.served().await;
     assert_eq!(host.high_watermark(), 4);

@@ -19,7 +19,7 @@ use ottla_diskless::{LogStore, LogStoreDependencies, StoredLog};
 use ottla_ids::BrokerEpoch;
 use ottla_log::AppendInfo;
 use ottla_metadata::MetadataDelta;
-use ottla_metadata::config::tiering::DISKLESS_ENABLE;
+use ottla_metadata::config::topic::OTTLA_DISKLESS_ENABLE;
 use ottla_wire::Uuid;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_world::memory::{ManualClock, MemoryDisk, SeededRandom};
@@ -29,7 +29,7 @@ use crate::Partition;
 use crate::fixture::remote::{Bucket, wait_until};
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 
-const DISKLESS: [(&str, &str); 1] = [(DISKLESS_ENABLE, "true")];
+const DISKLESS: [(&str, &str); 1] = [(OTTLA_DISKLESS_ENABLE.name(), "true")];
 /// Longer than every timeout, but shorter than the limit of [`wait_until`].
 const OUTAGE: Duration = Duration::from_secs(1200);
 
@@ -92,7 +92,8 @@ impl Host {
 
     /// Disables diskless mode as the controller does, with a new leader epoch.
     fn switch_off(&mut self) {
-        let records = [config("t", DISKLESS_ENABLE, None), self.election(BROKER, false)];
+        let records =
+            [config("t", OTTLA_DISKLESS_ENABLE.name(), None), self.election(BROKER, false)];
         self.fixture.apply(records);
     }
 

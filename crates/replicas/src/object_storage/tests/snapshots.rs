@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use ottla_metadata::config::tiering::SNAPSHOT_ENABLE;
+use ottla_metadata::config::topic::OTTLA_REMOTE_SNAPSHOT_ENABLE;
 use tokio::time::{Instant, sleep};
 
 use super::{Host, OUTAGE};
 use crate::fixture::config;
 use crate::fixture::remote::wait_until;
 
-const SNAPSHOTS: [(&str, &str); 1] = [(SNAPSHOT_ENABLE, "true")];
+const SNAPSHOTS: [(&str, &str); 1] = [(OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), "true")];
 /// Slightly longer than the default interval.
 const INTERVAL: Duration = Duration::from_secs(61);
 
@@ -35,9 +35,9 @@ async fn topic_setting_enables_and_disables_snapshots() {
     host.append();
     sleep(INTERVAL).await;
     assert_eq!(host.bucket.store.requests(), 0);
-    host.fixture.apply([config("t", SNAPSHOT_ENABLE, Some("true"))]);
+    host.fixture.apply([config("t", OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), Some("true"))]);
     sleep(INTERVAL).await;
-    host.fixture.apply([config("t", SNAPSHOT_ENABLE, None)]);
+    host.fixture.apply([config("t", OTTLA_REMOTE_SNAPSHOT_ENABLE.name(), None)]);
     host.append();
     sleep(2 * INTERVAL).await;
     assert_eq!(host.stored_end().await, Some(1));

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use ottla_ids::{BrokerEpoch, NodeId};
-use ottla_metadata::config::broker::membership::AUTO_FORMAT;
+use ottla_metadata::config::broker::OTTLA_AUTO_FORMAT;
 use ottla_metadata::{MetadataImage, PartitionImage, directory};
 use ottla_wire::messages::AssignReplicasToDirsRequest;
 use ottla_wire::messages::assign_replicas_to_dirs_request::{
@@ -39,7 +39,7 @@ impl ReplicaManager {
         let actual = self.directory_to_report(partition, image);
         let replica = partition.key();
         let is_active = self.cluster.image().broker(own).is_some_and(|broker| broker.is_active());
-        let auto_format = self.settings.file.get(AUTO_FORMAT);
+        let auto_format = self.settings.file.get(OTTLA_AUTO_FORMAT.name());
         let formats_itself =
             auto_format.is_some_and(|value| value.trim().eq_ignore_ascii_case("true"));
         if !formats_itself

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 
 use ottla_log::WalSize;
 use ottla_metadata::config::cordoned::cordons;
-use ottla_metadata::config::{BrokerValues, list_items};
+use ottla_metadata::config::{BrokerValues, broker, list_items};
 use ottla_metadata::image::directory;
 use ottla_wire::{TopicPartition, Uuid};
 use parking_lot::Mutex;
@@ -43,15 +43,15 @@ impl DirectorySettings {
     #[must_use]
     pub fn from_config(values: &BrokerValues) -> Self {
         Self {
-            placement: match values.text("ottla.log.dir.placement").as_deref() {
+            placement: match values.text(broker::OTTLA_LOG_DIR_PLACEMENT).as_deref() {
                 Some("bytes") => Placement::Bytes,
                 _ => Placement::Logs,
             },
             wal: WalSize {
-                files: values.size("ottla.journal.files"),
-                file_bytes: values.size("ottla.journal.file.bytes") as u64,
+                files: values.size(broker::OTTLA_JOURNAL_FILES),
+                file_bytes: values.size(broker::OTTLA_JOURNAL_FILE_BYTES) as u64,
             },
-            recovery_threads: values.size("num.recovery.threads.per.data.dir"),
+            recovery_threads: values.size(broker::NUM_RECOVERY_THREADS_PER_DATA_DIR),
         }
     }
 }
@@ -138,10 +138,10 @@ impl ReplicaManager {
             log_store.configure(values);
         }
         if let Some(fetchers) = self.fetchers.get() {
-            let count = values.number("num.replica.fetchers").unwrap_or(1);
+            let count = values.number(broker::NUM_REPLICA_FETCHERS).unwrap_or(1);
             fetchers.resize(usize::try_from(count).unwrap_or(1));
         }
-        let cordoned = values.text("cordoned.log.dirs").unwrap_or_default();
+        let cordoned = values.text(broker::CORDONED_LOG_DIRS).unwrap_or_default();
         let cordoned: Vec<String> = list_items(&cordoned).map(str::to_owned).collect();
         self.cordon(&cordoned);
     }

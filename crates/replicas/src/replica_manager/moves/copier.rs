@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ottla_log::Log;
 use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::broker::REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND;
 use ottla_world::{Clock, Worker, worker};
 use parking_lot::Mutex;
 
@@ -75,7 +76,7 @@ impl Copiers {
 
     /// Applies `replica.alter.log.dirs.io.max.bytes.per.second`.
     pub fn configure(&self, values: &BrokerValues) {
-        let rate = values.number("replica.alter.log.dirs.io.max.bytes.per.second");
+        let rate = values.number(REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND);
         let bytes_per_second_max = rate.unwrap_or(NO_LIMIT);
         self.shared.bytes_per_second_max.store(bytes_per_second_max, Ordering::Relaxed);
     }

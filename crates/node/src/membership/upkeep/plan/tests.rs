@@ -1,6 +1,6 @@
 //! Runs the planner against a small model of the quorum and the metadata.
 
-use ottla_metadata::decommission::REQUESTED;
+use ottla_metadata::config::broker::OTTLA_DECOMMISSION;
 use ottla_metadata::version::METADATA_VERSION;
 use ottla_metadata::{MetadataVersion, ResourceType};
 use ottla_wire::messages::register_controller_record::ControllerEndpoint;
@@ -114,7 +114,7 @@ impl Cluster {
         match step {
             Step::AddVoter(key) => assert!(self.voters.insert(*key)),
             Step::RemoveVoter(key) => assert!(self.voters.remove(key)),
-            Step::Retire(id, _) => self.set(*id, RETIRED, Some("")),
+            Step::Retire(id, _) => self.set(*id, OTTLA_RETIRED_DIRECTORIES.name(), Some("")),
             Step::UnregisterBroker(_) => panic!("there are no brokers"),
             Step::UnregisterController(id) => {
                 let record =
@@ -165,7 +165,7 @@ fn decommissioned_voter_gets_a_successor_and_is_unregistered_after_it_exits() {
     for keeps_voters in [true, false] {
         let mut cluster = Cluster::new(5, keeps_voters);
         let id = NodeId(1);
-        cluster.set(id, REQUESTED, Some("true"));
+        cluster.set(id, OTTLA_DECOMMISSION.name(), Some("true"));
         let retire = Step::Retire(id, [key(1, 1).directory_id].into());
         let handover = [retire, Step::AddVoter(key(4, 1)), Step::RemoveVoter(key(1, 1))];
         assert_eq!(cluster.run(10), handover);
@@ -175,7 +175,7 @@ fn decommissioned_voter_gets_a_successor_and_is_unregistered_after_it_exits() {
         cluster.fetched_ms.clear();
         cluster.running.remove(&key(1, 1));
         assert_eq!(cluster.run(3), []);
-        let delete = Step::DeleteSettings(id, vec![REQUESTED.to_owned()]);
+        let delete = Step::DeleteSettings(id, vec![OTTLA_DECOMMISSION.name().to_owned()]);
         assert_eq!(cluster.run(10), [Step::UnregisterController(id), delete]);
     }
 }
@@ -184,7 +184,7 @@ fn decommissioned_voter_gets_a_successor_and_is_unregistered_after_it_exits() {
 fn decommission_stays_cancelable_while_the_quorum_needs_the_voter() {
     let mut cluster = Cluster::new(3, true);
     cluster.running.remove(&key(2, 1));
-    cluster.set(NodeId(1), REQUESTED, Some("true"));
+    cluster.set(NodeId(1), OTTLA_DECOMMISSION.name(), Some("true"));
     assert_eq!(cluster.run(100), []);
     assert!(cluster.obstacles[&NodeId(1)].contains("not be a majority"));
     cluster.running.insert(key(2, 1));
@@ -210,7 +210,7 @@ fn quorum_keeps_its_size_whatever_the_number_of_bootstrap_addresses() {
         let mut cluster = Cluster::new(7, keeps_voters);
         let seeds = (1..=addresses).map(|id| Address { host: format!("host-{id}"), port: 1 });
         cluster.planner.policy.seeds = seeds.collect();
-        cluster.set(NodeId(3), REQUESTED, Some("true"));
+        cluster.set(NodeId(3), OTTLA_DECOMMISSION.name(), Some("true"));
         cluster.run(10);
         assert_eq!(cluster.voters, [key(1, 1), key(2, 1), key(4, 1)].into());
     }
@@ -220,7 +220,7 @@ fn quorum_keeps_its_size_whatever_the_number_of_bootstrap_addresses() {
 fn controller_that_died_before_the_last_election_is_retired_with_any_directory() {
     let mut cluster = Cluster::new(4, true);
     cluster.running.remove(&key(4, 1));
-    cluster.set(NodeId(4), REQUESTED, Some("true"));
+    cluster.set(NodeId(4), OTTLA_DECOMMISSION.name(), Some("true"));
     let retire = Step::Retire(NodeId(4), [decommission::UNKNOWN_DIRECTORY].into());
     assert_eq!(cluster.run(1), [retire]);
 }
