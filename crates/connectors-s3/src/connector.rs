@@ -29,7 +29,10 @@ impl S3Sink {
     ) -> Result<(SinkConfig, Arc<dyn ObjectStore>), ConnectError> {
         let settings = definition().parse(properties)?;
         let store = store_settings(properties, &settings, &self.environment)?.open();
-        Ok((SinkConfig::new(properties, &settings)?, store.map_err(ConnectError::config)?))
+        Ok((
+            SinkConfig::new(properties, &settings)?,
+            store.map_err(|error| ConnectError::config(error.to_string()))?,
+        ))
     }
 }
 

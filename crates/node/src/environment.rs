@@ -6,7 +6,7 @@ use std::sync::Arc;
 use ottla_broker::log_levels::LogLevels;
 use ottla_broker::request::Interceptor;
 use ottla_connection::Tcp;
-use ottla_object_store::{ObjectStore, StoreSettings};
+use ottla_object_store::{ObjectStore, OpenError, StoreSettings};
 use ottla_supervision::JobMonitor;
 use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk};
 
@@ -14,7 +14,7 @@ use crate::network::HostNetwork;
 
 /// Opens an object store without sending a request, or explains why the settings are invalid.
 pub type StoreOpener =
-    Arc<dyn Fn(&StoreSettings) -> Result<Arc<dyn ObjectStore>, String> + Send + Sync>;
+    Arc<dyn Fn(&StoreSettings) -> Result<Arc<dyn ObjectStore>, OpenError> + Send + Sync>;
 
 /// A node's disk, clock, randomness, network, object storage, log levels and job monitor.
 #[derive(Clone)]

@@ -28,6 +28,7 @@ use crate::StoreSettings;
 use crate::bucket::endpoint::percent_encoded;
 use crate::bucket::http::{self, Connections};
 use crate::bucket::service::{Client, Listing, Service, retry_config};
+use crate::open_error::OpenError;
 use crate::store::PAGE_OBJECTS;
 
 /// The largest page that Azure returns.
@@ -44,7 +45,7 @@ pub(crate) struct Azure {
 }
 
 impl Azure {
-    pub(crate) fn open(authority: &str, settings: &StoreSettings) -> Result<Self, String> {
+    pub(crate) fn open(authority: &str, settings: &StoreSettings) -> Result<Self, OpenError> {
         let container = Container::parse(authority)?;
         let access = Access::choose(&container, settings)?;
         let address = format!("{}/{}", access.endpoint, container.name);
@@ -55,7 +56,7 @@ impl Azure {
             .with_allow_http(true)
             .with_retry(retry_config())
             .with_http_connector(connections.clone());
-        let client = access.add_to(builder)?.build().map_err(|error| error.to_string())?;
+        let client = access.add_to(builder)?.build()?;
         Ok(Self {
             client,
             connections,

@@ -23,6 +23,7 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutMode};
 
 use self::service::{Client, Listing, Service};
+use crate::open_error::OpenError;
 use crate::store::check_key;
 use crate::{Object, ObjectStore, Page, StoreError};
 
@@ -41,9 +42,9 @@ impl std::fmt::Debug for Bucket {
 }
 
 impl Bucket {
-    pub(crate) fn new(service: impl Service, prefix: &str) -> Result<Self, String> {
+    pub(crate) fn new(service: impl Service, prefix: &str) -> Result<Self, OpenError> {
         let prefix = prefix.trim_matches('/');
-        Path::parse(prefix).map_err(|error| error.to_string())?;
+        Path::parse(prefix)?;
         let prefix = if prefix.is_empty() { String::new() } else { format!("{prefix}/") };
         Ok(Self { root: service.url(), service: Box::new(service), prefix })
     }

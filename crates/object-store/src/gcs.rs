@@ -17,6 +17,7 @@ use crate::bucket::endpoint::{self, check_name};
 use crate::bucket::http::{Connections, failure};
 use crate::bucket::service::{Client, Service, retry_config};
 use crate::bucket::unfinished::UnfinishedUploads;
+use crate::open_error::OpenError;
 
 const PUBLIC_ENDPOINT: &str = "https://storage.googleapis.com";
 
@@ -34,7 +35,7 @@ pub(crate) struct Gcs {
 }
 
 impl Gcs {
-    pub(crate) fn open(name: &str, settings: &StoreSettings) -> Result<Self, String> {
+    pub(crate) fn open(name: &str, settings: &StoreSettings) -> Result<Self, OpenError> {
         check_name("bucket", name)?;
         let endpoint = settings.effective_endpoint().unwrap_or(PUBLIC_ENDPOINT);
         let endpoint = endpoint::parse("Google Cloud Storage", endpoint)?;
@@ -50,7 +51,7 @@ impl Gcs {
             CredentialSource::Token(token) => builder.with_bearer_token(token),
             CredentialSource::MetadataServer => builder,
         };
-        let client = builder.build().map_err(|error| error.to_string())?;
+        let client = builder.build()?;
         let address = format!("{endpoint}/{name}");
         let uploads = UnfinishedUploads::new(connections, address, "storage.multipartUploads.list");
         Ok(Self { client, uploads, name: name.to_owned() })
@@ -84,7 +85,7 @@ enum CredentialSource {
 }
 
 impl CredentialSource {
-    fn choose(settings: &StoreSettings, endpoint: &str) -> Result<Self, String> {
+    fn choose(settings: &StoreSettings, endpoint: &str) -> Result<Self, OpenError> {
         let environment = &settings.environment;
         let named = settings.gcs_credentials_path.as_deref();
         if let Some(path) = named.or_else(|| environment.get("GOOGLE_APPLICATION_CREDENTIALS")) {
@@ -92,9 +93,7 @@ impl CredentialSource {
         }
         if let Some(token) = environment.get("GOOGLE_OAUTH_ACCESS_TOKEN").map(str::trim) {
             if !token.chars().all(|character| character.is_ascii_graphic()) {
-                return Err(
-                    "GOOGLE_OAUTH_ACCESS_TOKEN contains spaces or non-ASCII characters".into()
-                );
+                return Err(OpenError::InvalidAccessToken);
             }
             return Ok(Self::Token(token.to_owned()));
         }
@@ -108,27 +107,24 @@ impl CredentialSource {
             return Self::from_file(&path.to_string_lossy());
         }
         if environment.get("NO_GCE_CHECK").is_some_and(|value| value.eq_ignore_ascii_case("true")) {
-            return Err("there are no credentials for Google Cloud Storage: set \
-                        GOOGLE_APPLICATION_CREDENTIALS to the key file of a service account"
-                .to_owned());
+            return Err(OpenError::NoGoogleCredentials);
         }
         Ok(Self::MetadataServer)
     }
 
     /// Checks the file first, so that no error quotes its contents.
-    fn from_file(path: &str) -> Result<Self, String> {
+    fn from_file(path: &str) -> Result<Self, OpenError> {
         if path.trim_start().starts_with('{') {
-            return Err("expected the path of Google's credentials file, not its contents".into());
+            return Err(OpenError::InlineCredentials);
         }
-        let bytes = std::fs::read(path)
-            .map_err(|error| format!("cannot read the credentials file {path}: {error}"))?;
+        let bytes = std::fs::read(path).map_err(|error| OpenError::UnreadableCredentials {
+            path: path.to_owned(),
+            source: error,
+        })?;
         let file: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
         match file["type"].as_str() {
             Some("service_account" | "authorized_user") => Ok(Self::File(path.to_owned())),
-            _ => Err(format!(
-                "{path} is not a JSON credentials file of the type service_account or authorized_user; \
-                 workload identity federation (external_account) is not supported"
-            )),
+            _ => Err(OpenError::UnsupportedCredentials { path: path.to_owned() }),
         }
     }
 }

@@ -19,12 +19,14 @@ mod bucket;
 mod gcs;
 mod local_directory;
 mod memory;
+mod open_error;
 mod s3;
 mod settings;
 mod store;
 mod upload;
 
 pub use memory::{Faults, MemoryStore};
+pub use open_error::OpenError;
 pub use settings::{
     AzureCredentials, Credentials, Encryption, Environment, Secret, StoreSettings, URL_FORMS,
 };

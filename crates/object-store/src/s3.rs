@@ -15,6 +15,7 @@ use crate::bucket::endpoint::{self, check_name};
 use crate::bucket::http::Connections;
 use crate::bucket::service::{Client, Service, retry_config};
 use crate::bucket::unfinished::UnfinishedUploads;
+use crate::open_error::OpenError;
 use crate::{Encryption, StoreSettings};
 
 pub(crate) struct S3 {
@@ -25,7 +26,7 @@ pub(crate) struct S3 {
 }
 
 impl S3 {
-    pub(crate) fn open(name: &str, settings: &StoreSettings) -> Result<Self, String> {
+    pub(crate) fn open(name: &str, settings: &StoreSettings) -> Result<Self, OpenError> {
         let region = settings.effective_region().to_owned();
         check_name("bucket", name)?;
         check_name("region", &region)?;
@@ -43,7 +44,7 @@ impl S3 {
             .with_retry(retry_config())
             .with_http_connector(connections.clone());
         let builder = encrypted(credentials::add(builder, settings)?, settings.encryption.as_ref());
-        let client = builder.and_then(AmazonS3Builder::build).map_err(|error| error.to_string())?;
+        let client = builder.and_then(AmazonS3Builder::build)?;
         let uploads = UnfinishedUploads::new(connections, address, "s3:ListBucketMultipartUploads");
         Ok(Self { client, uploads, name: name.to_owned(), region })
     }
@@ -68,7 +69,7 @@ impl Service for S3 {
 }
 
 /// Returns a bucket's HTTP URL.
-fn address(bucket: &str, settings: &StoreSettings) -> Result<String, String> {
+fn address(bucket: &str, settings: &StoreSettings) -> Result<String, OpenError> {
     let region = settings.effective_region();
     let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
     let amazon = format!("https://s3.{region}.{domain}");

@@ -10,6 +10,7 @@ use crate::azure::{self, Azure};
 use crate::bucket::Bucket;
 use crate::gcs::Gcs;
 use crate::local_directory::LocalDirectory;
+use crate::open_error::OpenError;
 use crate::s3::S3;
 
 /// The supported URL formats, for use in messages.
@@ -178,9 +179,8 @@ impl StoreSettings {
     ///
     /// # Errors
     /// Returns a message that describes the invalid setting.
-    pub fn open(&self) -> Result<Arc<dyn ObjectStore>, String> {
-        let kind =
-            self.kind().ok_or_else(|| format!("the object storage URL must be {URL_FORMS}"))?;
+    pub fn open(&self) -> Result<Arc<dyn ObjectStore>, OpenError> {
+        let kind = self.kind().ok_or(OpenError::UnknownScheme)?;
         self.check_settings_apply_to(kind)?;
         let (authority, path) = self.authority_and_path();
         Ok(match kind {
@@ -210,10 +210,10 @@ impl StoreSettings {
 
     /// Rejects settings meant for a different provider, so that users do not rely on encryption or
     /// credentials that are ignored.
-    fn check_settings_apply_to(&self, kind: Kind) -> Result<(), String> {
+    fn check_settings_apply_to(&self, kind: Kind) -> Result<(), OpenError> {
         let is_other_cloud = matches!(kind, Kind::Azure | Kind::Gcs);
         if is_other_cloud && self.url.contains('?') {
-            return Err("the object storage URL must have no query string; a SAS token is a separate setting".into());
+            return Err(OpenError::QueryString);
         }
         let misplaced = [
             (is_other_cloud && self.region.is_some(), "a region", "s3"),
@@ -227,9 +227,7 @@ impl StoreSettings {
             (kind != Kind::Gcs && self.gcs_credentials_path.is_some(), "a credentials file", "gs"),
         ];
         match misplaced.into_iter().find(|(is_set, ..)| *is_set) {
-            Some((_, setting, scheme)) => {
-                Err(format!("{setting} is set, which applies only to {scheme}:// URLs"))
-            }
+            Some((_, setting, scheme)) => Err(OpenError::MisplacedSetting { setting, scheme }),
             None => Ok(()),
         }
     }

@@ -69,7 +69,7 @@ pub(super) fn ignored_settings(config: &ServerConfig) -> Vec<&str> {
     PluginSettings::new(config, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX).others(&read)
 }
 
-fn unusable(reason: String) -> StartError {
+fn unusable(reason: impl std::fmt::Display) -> StartError {
     StartError::new("cannot use remote storage", reason)
 }
 

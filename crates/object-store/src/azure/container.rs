@@ -1,9 +1,7 @@
 //! Parses container URLs in the format of Hadoop's Azure drivers.
 
 use crate::bucket::endpoint::check_name;
-
-const FORM: &str =
-    "the URL of an Azure container must be abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX";
+use crate::open_error::OpenError;
 
 pub(crate) struct Container {
     pub name: String,
@@ -14,27 +12,21 @@ pub(crate) struct Container {
 
 impl Container {
     /// Parses `CONTAINER@ACCOUNT.dfs.SUFFIX` or `CONTAINER@ACCOUNT.blob.SUFFIX`.
-    pub(crate) fn parse(authority: &str) -> Result<Self, String> {
-        let (name, host) = authority.split_once('@').ok_or(FORM)?;
-        let (account, domain) = host.split_once('.').ok_or(FORM)?;
+    pub(crate) fn parse(authority: &str) -> Result<Self, OpenError> {
+        let (name, host) = authority.split_once('@').ok_or(OpenError::InvalidContainerUrl)?;
+        let (account, domain) = host.split_once('.').ok_or(OpenError::InvalidContainerUrl)?;
         let suffix = domain.strip_prefix("dfs.").or_else(|| domain.strip_prefix("blob."));
-        let suffix = suffix.filter(|suffix| check_name("domain", suffix).is_ok()).ok_or(FORM)?;
+        let suffix = suffix
+            .filter(|suffix| check_name("domain", suffix).is_ok())
+            .ok_or(OpenError::InvalidContainerUrl)?;
         let is_plain =
             |character: char| character.is_ascii_lowercase() || character.is_ascii_digit();
         if !(3..=24).contains(&account.len()) || !account.chars().all(is_plain) {
-            return Err(
-                "the name of a storage account must consist of 3 to 24 lowercase letters and \
-                 digits"
-                    .into(),
-            );
+            return Err(OpenError::InvalidAccountName);
         }
         let is_word = |word: &str| !word.is_empty() && word.chars().all(is_plain);
         if !(3..=63).contains(&name.len()) || !name.split('-').all(is_word) {
-            return Err(
-                "the name of a container must consist of 3 to 63 lowercase letters, digits and \
-                 single hyphens"
-                    .into(),
-            );
+            return Err(OpenError::InvalidContainerName);
         }
         Ok(Self { name: name.to_owned(), account: account.to_owned(), suffix: suffix.to_owned() })
     }

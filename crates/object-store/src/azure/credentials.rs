@@ -10,6 +10,7 @@ use object_store::azure::{
 
 use super::Container;
 use crate::bucket::endpoint::{self, check_name};
+use crate::open_error::OpenError;
 use crate::{AzureCredentials, Environment, Secret, StoreSettings};
 
 const CONNECTION_STRING: &str = "AZURE_STORAGE_CONNECTION_STRING";
@@ -30,7 +31,7 @@ impl<'a> Access<'a> {
     pub(super) fn choose(
         container: &Container,
         settings: &'a StoreSettings,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, OpenError> {
         let environment = &settings.environment;
         let mut endpoint = settings.endpoint.as_deref();
         let mut credentials = settings.azure_credentials.clone();
@@ -42,12 +43,14 @@ impl<'a> Access<'a> {
             if field(text, "AccountName").is_none_or(|name| name == container.account) {
                 endpoint = endpoint.or(field(text, "BlobEndpoint"));
                 let own = secret(field(text, "AccountKey"), field(text, "SharedAccessSignature"));
-                let missing =
-                    || format!("{CONNECTION_STRING} has no AccountKey or SharedAccessSignature");
-                credentials =
-                    Some(credentials.or(own).or_else(from_variables).ok_or_else(missing)?);
+                credentials = Some(
+                    credentials
+                        .or(own)
+                        .or_else(from_variables)
+                        .ok_or(OpenError::IncompleteConnectionString)?,
+                );
             } else if credentials.is_none() {
-                return Err(format!("{CONNECTION_STRING} is not for the account {account}"));
+                return Err(OpenError::OtherAccount { account: account.clone() });
             }
         }
         let credentials = credentials.or_else(from_variables);
@@ -59,20 +62,18 @@ impl<'a> Access<'a> {
     pub(super) fn add_to(
         self,
         builder: MicrosoftAzureBuilder,
-    ) -> Result<MicrosoftAzureBuilder, String> {
+    ) -> Result<MicrosoftAzureBuilder, OpenError> {
         let builder = builder.with_endpoint(self.endpoint.clone());
         let credential = match &self.credentials {
             Some(AzureCredentials::AccountKey(Secret(key))) => {
                 let key = AzureAccessKey::try_new(key.trim());
-                AzureCredential::AccessKey(key.map_err(|_| "the account key is not valid Base64")?)
+                AzureCredential::AccessKey(key.map_err(|_| OpenError::InvalidAccountKey)?)
             }
             Some(AzureCredentials::SasToken(Secret(token))) => {
                 let pairs = split_sas(token.trim()).ok().filter(|pairs| {
                     pairs.iter().any(|(name, _)| name == "sig") && !token.contains("://")
                 });
-                let form =
-                    "a SAS token must be the query string of a SAS URL, such as sv=…&sp=…&sig=…";
-                AzureCredential::SASToken(pairs.ok_or(form)?)
+                AzureCredential::SASToken(pairs.ok_or(OpenError::InvalidSasToken)?)
             }
             None => return self.add_identity(builder),
         };
@@ -84,13 +85,9 @@ impl<'a> Access<'a> {
     fn add_identity(
         &self,
         mut builder: MicrosoftAzureBuilder,
-    ) -> Result<MicrosoftAzureBuilder, String> {
+    ) -> Result<MicrosoftAzureBuilder, OpenError> {
         if self.endpoint.starts_with("http://") {
-            return Err(
-                "an http:// endpoint for Azure Blob Storage needs an account key or a SAS \
-                 token: set AZURE_STORAGE_KEY"
-                    .to_owned(),
-            );
+            return Err(OpenError::IdentityWithoutTls);
         }
         let variable = |name| self.environment.get(name);
         // Reject an incomplete configuration, for which the library would fall back to the
@@ -99,7 +96,7 @@ impl<'a> Access<'a> {
             [CLIENT_SECRET, TOKEN_FILE].into_iter().find(|name| variable(name).is_some())
             && (variable(CLIENT_ID).is_none() || variable(TENANT_ID).is_none())
         {
-            return Err(format!("{proof} requires {CLIENT_ID} and {TENANT_ID}"));
+            return Err(OpenError::IncompleteIdentity { proof });
         }
         if let Some(tenant) = variable(TENANT_ID) {
             check_name("tenant", tenant)?;
@@ -150,7 +147,7 @@ mod tests {
             let variables = [(CONNECTION_STRING, text.as_str()), ("AZURE_STORAGE_KEY", "a2V5")];
             let mut settings = StoreSettings::new(URL, Environment::new(variables));
             settings.azure_credentials = credentials;
-            settings.open().map(drop)
+            settings.open().map(drop).map_err(|error| error.to_string())
         };
         for credentials in [secret(Some("a2V5"), None), secret(None, Some("sig=a")), None] {
             let error = open("account", credentials).unwrap_err();

@@ -4,12 +4,14 @@
 use hyper::Uri;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
 
+use crate::open_error::OpenError;
+
 /// Characters that must be percent-encoded in a signed query.
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Normalizes an endpoint URL so that it has a scheme and no trailing slash. The error does not
 /// quote the input, which may contain a secret.
-pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
+pub(crate) fn parse(service: &'static str, text: &str) -> Result<String, OpenError> {
     let text = text.trim();
     let (scheme, rest) = text.split_once("://").unwrap_or(("https", text));
     let rest = rest.trim_end_matches('/');
@@ -17,22 +19,16 @@ pub(crate) fn parse(service: &str, text: &str) -> Result<String, String> {
     let is_plain = matches!(scheme, "http" | "https") && !rest.contains(['@', '?', '#']);
     let is_valid = endpoint.parse::<Uri>().is_ok() && url::Url::parse(&endpoint).is_ok();
     if !is_plain || rest.is_empty() || !is_valid {
-        return Err(format!(
-            "the endpoint of {service} must be http://HOST:PORT or https://HOST, without \
-             credentials"
-        ));
+        return Err(OpenError::InvalidEndpoint { service });
     }
     Ok(endpoint)
 }
 
 /// Rejects a name that cannot be part of a host name or a path.
-pub(crate) fn check_name(what: &str, name: &str) -> Result<(), String> {
+pub(crate) fn check_name(what: &'static str, name: &str) -> Result<(), OpenError> {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "-._".contains(character);
     if !name.starts_with(char::is_alphanumeric) || !name.chars().all(is_plain) {
-        return Err(format!(
-            "the name of a {what} must start with a letter or digit and contain only letters, \
-             digits, - . and _"
-        ));
+        return Err(OpenError::InvalidName { what });
     }
     Ok(())
 }

@@ -6,6 +6,7 @@ use object_store::StaticCredentialProvider;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential};
 
 use super::profile::Profile;
+use crate::open_error::OpenError;
 use crate::{Credentials, Secret, StoreSettings};
 
 /// Environment variables that configure a credential service.
@@ -30,7 +31,7 @@ const ROLES: [&str; 3] = [
 pub(super) fn add(
     mut builder: AmazonS3Builder,
     settings: &StoreSettings,
-) -> Result<AmazonS3Builder, String> {
+) -> Result<AmazonS3Builder, OpenError> {
     let environment = &settings.environment;
     let configured = settings.credentials.clone();
     if let Some(fixed) = configured.or_else(|| access_key(|name| environment.get(name))) {
@@ -44,10 +45,7 @@ pub(super) fn add(
     if is_instance_off.is_some_and(|value| value.eq_ignore_ascii_case("true"))
         && ROLES.iter().all(|name| environment.get(name).is_none())
     {
-        return Err(
-            "there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
-                .to_owned(),
-        );
+        return Err(OpenError::NoS3Credentials);
     }
     for (name, key) in SERVICES {
         if let Some(value) = environment.get(name) {
@@ -69,12 +67,12 @@ pub(super) fn access_key<'v>(value: impl Fn(&str) -> Option<&'v str>) -> Option<
 
 /// Converts an access key for the library, checking that its ID and token are valid in HTTP
 /// headers.
-pub(super) fn for_signing(credentials: Credentials) -> Result<AwsCredential, String> {
+pub(super) fn for_signing(credentials: Credentials) -> Result<AwsCredential, OpenError> {
     let Credentials { key_id, secret, session_token } = credentials;
     let token = session_token.map(|token| token.0);
     let mut in_headers = key_id.chars().chain(token.as_deref().unwrap_or_default().chars());
     if !in_headers.all(|character| character.is_ascii_graphic()) {
-        return Err("the access key for S3 contains spaces or non-ASCII characters".to_owned());
+        return Err(OpenError::InvalidAccessKey);
     }
     Ok(AwsCredential { key_id, secret_key: secret.0, token })
 }
@@ -98,7 +96,8 @@ mod tests {
             let mut settings = StoreSettings::new("s3://bucket", environment);
             settings.credentials =
                 configured.and_then(|configured| access_key(|_| Some(configured)));
-            let builder = add(AmazonS3Builder::new(), &settings)?;
+            let builder =
+                add(AmazonS3Builder::new(), &settings).map_err(|error| error.to_string())?;
             let client =
                 builder.with_bucket_name("bucket").with_http_connector(Connections::default());
             let client = client.build().expect("valid");

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 
 use super::credentials::{access_key, for_signing};
 use crate::Environment;
+use crate::open_error::OpenError;
 
 /// How long an access key is cached before the file is reloaded.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5);
@@ -35,7 +36,7 @@ struct Cached {
 impl Profile {
     /// Reads the profile. Returns `None` if the default profile has no access key. An explicitly
     /// named profile without a key is an error, so that a different identity is never used instead.
-    pub(super) fn open(environment: &Environment) -> Result<Option<Self>, String> {
+    pub(super) fn open(environment: &Environment) -> Result<Option<Self>, OpenError> {
         let path = environment
             .get("AWS_SHARED_CREDENTIALS_FILE")
             .map(str::to_owned)
@@ -49,10 +50,10 @@ impl Profile {
             return Ok(Some(Self { path, name, cached: Mutex::new(cached) }));
         }
         match named {
-            Some(profile) => Err(format!(
-                "the profile {profile} has no aws_access_key_id and aws_secret_access_key in {}",
-                path.as_deref().unwrap_or("~/.aws/credentials")
-            )),
+            Some(profile) => Err(OpenError::IncompleteProfile {
+                profile: profile.to_owned(),
+                path: path.unwrap_or_else(|| "~/.aws/credentials".to_owned()),
+            }),
             None => Ok(None),
         }
     }
@@ -80,11 +81,13 @@ impl CredentialProvider for Profile {
     }
 }
 
-fn read(path: &str, name: &str) -> Result<Option<AwsCredential>, String> {
+fn read(path: &str, name: &str) -> Result<Option<AwsCredential>, OpenError> {
     let text = match std::fs::read_to_string(path) {
         Ok(text) => text,
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(format!("cannot read {path}: {error}")),
+        Err(error) => {
+            return Err(OpenError::UnreadableProfiles { path: path.to_owned(), source: error });
+        }
     };
     let values = section(&text, name);
     access_key(|name| values.get(name).copied()).map(for_signing).transpose()

@@ -32,7 +32,7 @@ fn settings_of_s3_do_not_reach_other_clouds_or_their_readers() {
         assert_eq!(settings.effective_endpoint(), None);
         assert_eq!(settings.iceberg_properties(None).into_keys().collect::<Vec<_>>(), expected);
         settings.encryption = Some(Encryption::Managed);
-        assert!(settings.open().expect_err(url).contains("only to s3://"));
+        assert!(settings.open().expect_err(url).to_string().contains("only to s3://"));
     }
 }
 
@@ -61,7 +61,7 @@ fn config_errors_do_not_reveal_secrets() {
         ("gs://bucket", (credentials, r#"{"private_key":"hush"}"#), "not its contents"),
         ("gs://bucket", (credentials, path), "service_account"),
     ] {
-        let error = settings(url, &[variable]).open().expect_err(expected);
+        let error = settings(url, &[variable]).open().expect_err(expected).to_string();
         assert!(error.contains(expected) && !error.contains("hush"), "{expected}: {error}");
     }
 }
