@@ -16,6 +16,7 @@ pub mod avro;
 mod bounds;
 mod conversion;
 mod decoder;
+mod error;
 mod evolve;
 mod json_schema;
 mod layout;
@@ -33,6 +34,8 @@ use ottla_registry::schema::ParsedSchema;
 use ottla_registry::schema::avro::binary::TopLevelBytes;
 
 use self::decoder::Decoders;
+use self::error::RowError;
+pub use self::error::SchemaError;
 pub use self::layout::{Columns, ERROR, KAFKA, initial_schema};
 use self::layout::{Layout, error_field, value_field};
 pub use self::legacy::{LAST_LEGACY_ID, LEGACY_AVRO_BYTES, has_legacy_avro_bytes, last_legacy_id};
@@ -114,28 +117,29 @@ impl RowConverter {
                 Some(bytes()),
             ));
         }
-        self.decode(record).unwrap_or_else(|reason| {
+        self.decode(record).unwrap_or_else(|error| {
+            let reason = error.to_string();
             let error = Value::Struct(vec![Value::String(reason.clone()), bytes()]);
             RecordEffect::Bad(self.columns.built_in_row(&mut self.bad, record, Some(error)), reason)
         })
     }
 
-    fn decode(&mut self, record: &Record<'_>) -> Result<RecordEffect, String> {
-        let framed = framed(record).ok_or("the value does not begin with the id of a schema")?;
-        let with_schema_id = |reason: &str| format!("schema {}: {reason}", framed.id);
+    fn decode(&mut self, record: &Record<'_>) -> Result<RecordEffect, RowError> {
+        let framed = framed(record).ok_or(RowError::NoSchemaId)?;
+        let with_schema_id = |error| RowError::InSchema { id: framed.id, source: Box::new(error) };
         let decoders = match self.schemas.get_mut(&framed.id) {
             Some(Ok(decoders)) => decoders,
-            Some(Err(reason)) => return Err(with_schema_id(reason)),
-            None => return Err(with_schema_id("it was not looked up")),
+            Some(Err(reason)) => return Err(with_schema_id(RowError::Lookup(reason.clone()))),
+            None => return Err(with_schema_id(RowError::NotLookedUp)),
         };
         let top_level_bytes = TopLevelBytes::from_legacy(self.has_legacy_avro_bytes);
         let decoded = decoders.decode(framed, &self.columns, top_level_bytes);
-        match decoded.map_err(|reason| with_schema_id(&reason))? {
+        match decoded.map_err(with_schema_id)? {
             Some((layout, values)) => {
                 self.columns.row(layout, record, values).map(RecordEffect::Row)
             }
             None if record.key.is_some() => Ok(RecordEffect::Deletion),
-            None => Err("a deletion without a key names no row".to_owned()),
+            None => Err(RowError::DeletionWithoutKey),
         }
     }
 }

@@ -42,6 +42,6 @@ pub use files::FileIo;
 pub use memory::MemoryPool;
 pub use metadata::{AppliedCommit, Commit, CommitError, TableMetadata};
 pub use ottla_iceberg_progress::{History, Incidents, LastRecord, PartitionHistory, Progress};
-pub use partitioning::PartitionBy;
+pub use partitioning::{PartitionBy, PartitioningError};
 pub use record::{Mode, Record, Source, WriteMode};
 pub use writer::{Writer, WriterOptions};

@@ -19,6 +19,15 @@ const TIMESTAMP: &str = "kafka.timestamp";
 
 const HOUR_MICROS: i64 = 60 * 60 * 1_000_000;
 
+/// Why a table cannot be partitioned as its topic requests.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum PartitioningError {
+    #[error("the table has no column {column}")]
+    NoSuchColumn { column: String },
+    #[error("the type of the column {column} is not supported by {partitioning}")]
+    UnsupportedType { column: String, partitioning: String },
+}
+
 /// The value of `ottla.iceberg.partition.by`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PartitionBy {
@@ -90,12 +99,19 @@ impl PartitionBy {
     ///
     /// # Errors
     /// Fails if the source column is missing or has an unsupported type.
-    pub(crate) fn spec(&self, columns: &[Field], specs: &Specs) -> Result<BoundSpec, String> {
+    pub(crate) fn spec(
+        &self,
+        columns: &[Field],
+        specs: &Specs,
+    ) -> Result<BoundSpec, PartitioningError> {
         let is_source = |name: &str, _: &Field| name == self.column;
         let (path, source) = find_column(columns, "", &is_source)
-            .ok_or_else(|| format!("the table has no column {}", self.column))?;
+            .ok_or_else(|| PartitioningError::NoSuchColumn { column: self.column.clone() })?;
         let kind = self.transform.result_type(&source.kind).ok_or_else(|| {
-            format!("the type of the column {} is not supported by {self}", self.column)
+            PartitioningError::UnsupportedType {
+                column: self.column.clone(),
+                partitioning: self.to_string(),
+            }
         })?;
         // A primitive column has no nested fields and no column has a dot in its name, so this name
         // cannot collide with a column name.

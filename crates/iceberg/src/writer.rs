@@ -65,7 +65,7 @@ use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
 use crate::memory::{MemoryPool, Reservation};
 use crate::metadata::{Commit, Requirement, Schema, TableMetadata, Update};
-use crate::partitioning::{BoundSpec, PartitionBy, Specs};
+use crate::partitioning::{BoundSpec, PartitionBy, PartitioningError, Specs};
 use crate::progress;
 use crate::record::{Mode, Record, Source, WriteMode};
 use crate::snapshot::SnapshotBuilder;
@@ -376,7 +376,7 @@ impl Writer {
 
     /// Returns the reason why the most recent rows could not be partitioned as configured.
     #[must_use]
-    pub fn partitioning_error(&self) -> Option<&str> {
+    pub fn partitioning_error(&self) -> Option<&PartitioningError> {
         self.pending.partitioning_error()
     }
 

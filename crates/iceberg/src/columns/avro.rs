@@ -10,6 +10,7 @@ use ottla_registry::schema::avro::AvroSchema;
 use ottla_registry::schema::avro::binary::{Node, Value as Avro};
 use serde_json::Number;
 
+use super::error::SchemaError;
 use super::legacy::LegacyColumns;
 pub use super::plan::DecodeStep;
 use super::plan::temporal_value;
@@ -17,7 +18,7 @@ use crate::metadata::Type;
 
 /// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
 /// fields.
-pub fn plan(schema: &AvroSchema) -> Result<(Type, DecodeStep), String> {
+pub fn plan(schema: &AvroSchema) -> Result<(Type, DecodeStep), SchemaError> {
     super::plan::plan(&Model::from_avro(schema), LegacyColumns::default())
 }
 

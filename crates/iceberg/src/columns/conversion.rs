@@ -12,13 +12,14 @@ use ottla_java::decimal::Decimal;
 use ottla_registry::decoding::Budget;
 use serde::{Deserialize, Serialize};
 
+use super::error::RowError;
 use crate::metadata::{Field, Primitive};
 
 /// Iceberg's maximum decimal precision.
 pub const PRECISION_MAX: u8 = 38;
 
 /// Maximum digit count and scale for a decimal. PostgreSQL's `numeric` has up to 147,455 digits.
-const DIGITS_MAX: usize = 150_000;
+pub(super) const DIGITS_MAX: usize = 150_000;
 
 /// The key under which a writer schema field stores its conversion. It never reaches the table
 /// metadata.
@@ -114,13 +115,12 @@ impl Conversion {
     }
 
     /// Converts a value for a column of the converted type.
-    pub fn apply(self, value: Value, budget: &mut Budget) -> Result<Value, String> {
+    pub fn apply(self, value: Value, budget: &mut Budget) -> Result<Value, RowError> {
         match (self, value) {
             (_, Value::Null) => Ok(Value::Null),
             (Self::Time | Self::Json, value) => Ok(value),
             (Self::Timestamp, Value::String(text)) => {
-                let invalid = || format!("{text:.100} is not a timestamp with an offset");
-                zoned_micros(&text).map(Value::Long).ok_or_else(invalid)
+                zoned_micros(&text).map(Value::Long).ok_or(RowError::InvalidTimestamp { text })
             }
             (Self::Base64, value) => bytes(value).map(Value::Bytes),
             (Self::DateParts, Value::Struct(parts)) => date(&parts),
@@ -132,10 +132,11 @@ impl Conversion {
                     budget.spend(text.len())?;
                     return Ok(Value::String(text));
                 };
-                let too_long = || format!("a value does not fit decimal({precision}, {scale})");
-                unscaled(&number, precision, scale).map(Value::Decimal).ok_or_else(too_long)
+                unscaled(&number, precision, scale)
+                    .map(Value::Decimal)
+                    .ok_or(RowError::DecimalOverflow { precision, scale })
             }
-            _ => Err(MISMATCH.to_owned()),
+            _ => Err(RowError::WrongLogicalType),
         }
     }
 
@@ -151,13 +152,13 @@ impl Conversion {
     }
 
     /// Prepares a value for a legacy column of the underlying type.
-    pub fn apply_legacy(self, value: Value) -> Result<Value, String> {
+    pub fn apply_legacy(self, value: Value) -> Result<Value, RowError> {
         match (self, value) {
             (Self::Time, Value::Long(micros)) if !(0..DAY_MICROS).contains(&micros) => {
-                Err(format!("{micros} microseconds are out of the range of a time"))
+                Err(RowError::TimeOutOfRange { micros })
             }
             (Self::Decimal(Encoding::Digits, _), Value::String(digits)) => {
-                digits.parse().map(Value::Double).map_err(|_| MISMATCH.to_owned())
+                digits.parse().map(Value::Double).map_err(|_| RowError::WrongLogicalType)
             }
             (_, value) => Ok(value),
         }
@@ -167,7 +168,6 @@ impl Conversion {
 const TIME_DOC: &str = "Microseconds since midnight";
 const DECIMAL_DOC: &str = "Decimal number";
 const JSON_DOC: &str = "JSON text";
-const MISMATCH: &str = "the value is not of its logical type";
 
 /// Returns a column's `doc` if it was written by a [`Conversion`].
 pub fn conversion_doc(column: &Field) -> Option<&str> {
@@ -197,34 +197,33 @@ fn integer(value: &Value) -> Option<i64> {
 }
 
 /// Returns binary data, which is a Base64 string in JSON.
-fn bytes(value: Value) -> Result<Vec<u8>, String> {
+fn bytes(value: Value) -> Result<Vec<u8>, RowError> {
     match value {
         Value::Bytes(bytes) => Ok(bytes),
-        Value::String(text) => STANDARD.decode(text).map_err(|_| "invalid Base64".to_owned()),
-        _ => Err(MISMATCH.to_owned()),
+        Value::String(text) => STANDARD.decode(text).map_err(|_| RowError::InvalidBase64),
+        _ => Err(RowError::WrongLogicalType),
     }
 }
 
-fn decimal(value: Value, encoding: Encoding, digits: Digits) -> Result<Decimal, String> {
-    let too_long = || format!("a decimal has more than {DIGITS_MAX} digits");
+fn decimal(value: Value, encoding: Encoding, digits: Digits) -> Result<Decimal, RowError> {
     let (unscaled, scale) = match (encoding, value) {
         (Encoding::Digits, Value::String(text)) if text.len() > DIGITS_MAX => {
-            return Err(too_long());
+            return Err(RowError::TooManyDigits);
         }
         (Encoding::Digits, Value::String(text)) => {
-            return Decimal::parse(&text).ok_or_else(too_long);
+            return Decimal::parse(&text).ok_or(RowError::TooManyDigits);
         }
         (Encoding::Struct { value, scale }, Value::Struct(mut parts)) => {
             let scale = parts.get(scale).and_then(integer).and_then(|scale| scale.try_into().ok());
-            let value = parts.get_mut(value).ok_or(MISMATCH)?;
+            let value = parts.get_mut(value).ok_or(RowError::WrongLogicalType)?;
             (bytes(std::mem::replace(value, Value::Null))?, scale)
         }
         (_, value) => (bytes(value)?, digits.scale),
     };
-    let scale: i32 = scale.ok_or(MISMATCH)?;
+    let scale: i32 = scale.ok_or(RowError::WrongLogicalType)?;
     // A byte holds more than two digits.
     if unscaled.len() > DIGITS_MAX / 2 || scale.unsigned_abs() as usize > DIGITS_MAX {
-        return Err(too_long());
+        return Err(RowError::TooManyDigits);
     }
     Ok(Decimal::new(BigInt::from_signed_bytes_be(&unscaled), scale))
 }
@@ -239,22 +238,22 @@ fn unscaled(number: &Decimal, precision: u8, scale: u8) -> Option<i128> {
     (digits.unsigned_abs() < 10_u128.pow(precision.into())).then_some(digits)
 }
 
-fn integers<const N: usize>(parts: &[Value]) -> Result<[i64; N], String> {
+fn integers<const N: usize>(parts: &[Value]) -> Result<[i64; N], RowError> {
     let numbers: Option<Vec<i64>> = parts.iter().map(integer).collect();
     let numbers = numbers.filter(|numbers| numbers.iter().all(|one| i32::try_from(*one).is_ok()));
-    numbers.and_then(|numbers| numbers.try_into().ok()).ok_or_else(|| MISMATCH.to_owned())
+    numbers.and_then(|numbers| numbers.try_into().ok()).ok_or(RowError::WrongLogicalType)
 }
 
-fn date(parts: &[Value]) -> Result<Value, String> {
+fn date(parts: &[Value]) -> Result<Value, RowError> {
     let [year, month, day] = integers(parts)?;
     if [year, month, day] == [0; 3] {
         return Ok(Value::Null);
     }
     let number = checked_days(year, month, day).and_then(|number| number.try_into().ok());
-    number.map(Value::Int).ok_or_else(|| format!("{year}-{month}-{day} is not a complete date"))
+    number.map(Value::Int).ok_or(RowError::IncompleteDate { year, month, day })
 }
 
-fn time(parts: &[Value]) -> Result<Value, String> {
+fn time(parts: &[Value]) -> Result<Value, RowError> {
     let [hours, minutes, seconds, nanos] = integers(parts)?;
     Ok(Value::Long((hours * 3600 + minutes * 60 + seconds) * SECOND_MICROS + nanos / 1000))
 }

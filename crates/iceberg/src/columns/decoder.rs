@@ -9,6 +9,7 @@ use ottla_registry::schema::ParsedSchema;
 use ottla_registry::schema::avro::binary::{self, Reader, TopLevelBytes};
 use prost_reflect::MessageDescriptor;
 
+use super::error::{RowError, SchemaError};
 use super::layout::{Columns, Layout, VALUE};
 use super::legacy::LegacyColumns;
 use super::{avro, json_schema, protobuf};
@@ -55,9 +56,9 @@ impl Decoders {
         framed: Framed<'_>,
         columns: &Columns,
         top_level_bytes: TopLevelBytes,
-    ) -> Result<Option<(&mut Layout, Vec<Value>)>, String> {
+    ) -> Result<Option<(&mut Layout, Vec<Value>)>, RowError> {
         let (message, bytes) = match self.schema {
-            ParsedSchema::Protobuf(_) => framed.message().ok_or("the value names no message")?,
+            ParsedSchema::Protobuf(_) => framed.message().ok_or(RowError::NoMessageIndexes)?,
             _ => (Vec::new(), framed.data()),
         };
         let decoder = match self.by_message.entry(message) {
@@ -85,7 +86,7 @@ impl Decoder {
         message: &[usize],
         is_envelope: bool,
         columns: &Columns,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, SchemaError> {
         let (kind, format) = match schema {
             ParsedSchema::Avro(schema) => avro::plan(schema)
                 .map(|(kind, step)| (kind, Format::Avro(schema.layout().clone(), step)))?,
@@ -94,7 +95,7 @@ impl Decoder {
                 json_schema::plan(schema, legacy).map(|(kind, step)| (kind, Format::Json(step)))?
             }
             ParsedSchema::Protobuf(schema) => {
-                let missing = || format!("there is no message at {message:?}");
+                let missing = || SchemaError::NoSuchMessage { indexes: message.to_vec() };
                 let message = schema.message_at(message).ok_or_else(missing)?;
                 let kind = protobuf::plan(schema, &message)?;
                 (kind.clone(), Format::Protobuf(message, kind))
@@ -118,11 +119,11 @@ fn into_fields(field: Field) -> Vec<Field> {
 }
 
 impl Format {
-    fn read(&self, bytes: &[u8], top_level_bytes: TopLevelBytes) -> Result<Value, String> {
+    fn read(&self, bytes: &[u8], top_level_bytes: TopLevelBytes) -> Result<Value, RowError> {
         match self {
             Self::Avro(layout, step) => {
                 let mut reader = Reader::new(layout, bytes, top_level_bytes);
-                reader.read_all(|node| avro::value(step, node)).map_err(|error| error.to_string())
+                reader.read_all(|node| avro::value(step, node)).map_err(RowError::InvalidAvro)
             }
             Self::Json(step) => json_schema::read(step, bytes),
             Self::Protobuf(message, kind) => protobuf::read(message, kind, bytes),
@@ -131,26 +132,28 @@ impl Format {
 }
 
 impl Envelope {
-    fn find(fields: &[Field]) -> Result<Self, String> {
-        let vacant = |name: &str| {
-            let missing = || format!("it is not Debezium's envelope, which has a field {name}");
-            fields.iter().position(|field| field.name == name).ok_or_else(missing)
+    fn find(fields: &[Field]) -> Result<Self, SchemaError> {
+        let vacant = |name: &'static str| {
+            fields
+                .iter()
+                .position(|field| field.name == name)
+                .ok_or(SchemaError::NotAnEnvelope { name })
         };
         Ok(Self { operation: vacant("op")?, after: vacant("after")? })
     }
 
     /// Returns the row after the change, or `None` if it was deleted.
-    fn unwrap_row(self, envelope: Value) -> Result<Option<Value>, String> {
+    fn unwrap_row(self, envelope: Value) -> Result<Option<Value>, RowError> {
         let Value::Struct(mut values) = envelope else {
-            return Err("the envelope is null".to_owned());
+            return Err(RowError::NullEnvelope);
         };
         let after = std::mem::replace(&mut values[self.after], Value::Null);
         match (&values[self.operation], after) {
             (Value::String(operation), _) if operation == "d" => Ok(None),
             (Value::String(operation), Value::Null) => {
-                Err(format!("operation {operation} has no row, and is not applied"))
+                Err(RowError::OperationWithoutRow { operation: operation.clone() })
             }
-            (_, Value::Null) => Err("the envelope has no operation and no row".to_owned()),
+            (_, Value::Null) => Err(RowError::EmptyEnvelope),
             (_, after) => Ok(Some(after)),
         }
     }

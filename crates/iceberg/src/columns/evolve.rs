@@ -77,8 +77,8 @@ fn extend_struct(
             forms.iter().position(|form| is_free && form.fits(&columns[index], last_legacy_id))
         };
         let (index, form) = match find(columns, &field.name, reserved, form_for) {
-            Ok(found) => found,
-            Err(name) => {
+            ColumnSearch::Found { index, form } => (index, form),
+            ColumnSearch::Vacant { name } => {
                 columns.push(new_column(&name, &forms[0], last_id));
                 (columns.len() - 1, 0)
             }
@@ -97,29 +97,34 @@ fn new_column(name: &str, form: &ColumnForm, last_id: &mut i32) -> Field {
     column
 }
 
+enum ColumnSearch {
+    Found { index: usize, form: usize },
+    Vacant { name: String },
+}
+
 /// Finds the first of the columns `name`, `name__2`, `name__3` … for which `form_for` returns a
-/// form, and returns the column and form indexes. If there is none, the error holds the first such
+/// form, and returns the column and form indexes. If there is none, returns the first such
 /// name that is neither used nor reserved.
 fn find(
     columns: &[Field],
     field_name: &str,
     reserved: &[&str],
     form_for: impl Fn(usize) -> Option<usize>,
-) -> Result<(usize, usize), String> {
+) -> ColumnSearch {
     let plain = column_name(field_name);
     let mut name = plain.clone();
     let mut count = 1;
     loop {
         if let Some(index) = columns.iter().position(|column| column.name == name) {
             if let Some(form) = form_for(index) {
-                return Ok((index, form));
+                return ColumnSearch::Found { index, form };
             }
         } else {
             // Most engines reject a table with two names that differ only in case.
             let names = columns.iter().map(|column| column.name.as_str());
             if !names.chain(reserved.iter().copied()).any(|taken| equal_ignoring_case(taken, &name))
             {
-                return Err(name);
+                return ColumnSearch::Vacant { name };
             }
         }
         count += 1;

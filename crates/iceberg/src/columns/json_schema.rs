@@ -6,6 +6,7 @@ use ottla_java::json::Json;
 use ottla_registry::decoding::Budget;
 use ottla_registry::schema::json_schema::JsonSchema;
 
+use super::error::{RowError, SchemaError};
 use super::legacy::LegacyColumns;
 pub use super::plan::DecodeStep;
 use super::plan::temporal_value;
@@ -13,18 +14,20 @@ use crate::metadata::Type;
 
 /// Returns the column type and the decoding plan for a schema. Fails if the schema has too many
 /// fields.
-pub fn plan(schema: &JsonSchema, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeStep), String> {
-    super::plan::plan(schema.model().map_err(|error| error.to_string())?, legacy)
+pub fn plan(
+    schema: &JsonSchema,
+    legacy: LegacyColumns<'_>,
+) -> Result<(Type, DecodeStep), SchemaError> {
+    super::plan::plan(schema.model()?, legacy)
 }
 
-pub fn read(step: &DecodeStep, bytes: &[u8]) -> Result<Value, String> {
+pub fn read(step: &DecodeStep, bytes: &[u8]) -> Result<Value, RowError> {
     let mut budget = Budget::for_json(bytes)?;
-    let json = Json::parse_exact(bytes).map_err(|error| format!("invalid JSON: {error}"))?;
+    let json = Json::parse_exact(bytes).map_err(RowError::InvalidJson)?;
     value(step, json, &mut budget)
 }
 
-fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, String> {
-    let mismatch = || "the value is not of its schema's type".to_owned();
+fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, RowError> {
     budget.spend_values(1)?;
     Ok(match (step, json) {
         (DecodeStep::Wrapped(step), json) => Value::Struct(vec![value(step, json, budget)?]),
@@ -35,22 +38,22 @@ fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, St
         (DecodeStep::Json, json) => text(&json, budget)?,
         (DecodeStep::Boolean, Json::Boolean(flag)) => Value::Boolean(flag),
         (DecodeStep::Long, Json::Number(digits)) => {
-            Value::Long(integer(&digits).ok_or_else(mismatch)?)
+            Value::Long(integer(&digits).ok_or(RowError::WrongType)?)
         }
         (
             DecodeStep::Date | DecodeStep::Time(_) | DecodeStep::Timestamp(_),
             Json::Number(digits),
-        ) => temporal_value(step, integer(&digits).ok_or_else(mismatch)?)?,
+        ) => temporal_value(step, integer(&digits).ok_or(RowError::WrongType)?)?,
         (DecodeStep::Double, Json::Number(digits)) => {
             let number = digits.parse().ok().filter(|number: &f64| number.is_finite());
-            Value::Double(number.ok_or_else(mismatch)?)
+            Value::Double(number.ok_or(RowError::WrongType)?)
         }
         // Connect's converter writes non-finite doubles as strings.
         (DecodeStep::Double, Json::String(text)) => match text.as_str() {
             "NaN" => Value::Double(f64::NAN),
             "Infinity" => Value::Double(f64::INFINITY),
             "-Infinity" => Value::Double(f64::NEG_INFINITY),
-            _ => return Err(mismatch()),
+            _ => return Err(RowError::WrongType),
         },
         (DecodeStep::String, Json::String(text)) | (DecodeStep::Digits, Json::Number(text)) => {
             budget.spend(text.len())?;
@@ -72,7 +75,7 @@ fn value(step: &DecodeStep, json: Json, budget: &mut Budget) -> Result<Value, St
             }
             Value::Map(entries)
         }
-        _ => return Err(mismatch()),
+        _ => return Err(RowError::WrongType),
     })
 }
 
@@ -81,7 +84,7 @@ fn record(
     keeps_additional: bool,
     members: Vec<(String, Json)>,
     budget: &mut Budget,
-) -> Result<Value, String> {
+) -> Result<Value, RowError> {
     budget.spend_values(fields.len().saturating_sub(members.len()))?;
     let mut values = vec![Value::Null; fields.len() + usize::from(keeps_additional)];
     let mut additional = Vec::new();
@@ -89,8 +92,7 @@ fn record(
         if let Some((index, _, step)) = fields.get_full(&name)
             && belongs_in_field(step, &json)
         {
-            values[index] =
-                value(step, json, budget).map_err(|reason| format!("{name}: {reason}"))?;
+            values[index] = value(step, json, budget).map_err(|error| error.in_field(&name))?;
             continue;
         }
         budget.spend_values(1)?;
@@ -135,7 +137,7 @@ fn has_type(step: &DecodeStep, json: &Json) -> bool {
     }
 }
 
-fn text(json: &Json, budget: &mut Budget) -> Result<Value, String> {
+fn text(json: &Json, budget: &mut Budget) -> Result<Value, RowError> {
     let text = format!("{json:#}");
     budget.spend(text.len())?;
     Ok(Value::String(text))

@@ -6,6 +6,7 @@ use ottla_registry::decoding::Budget;
 use serde_json::json;
 
 use super::bounds::FIELDS_MAX;
+use super::error::{RowError, SchemaError};
 use super::evolve;
 use super::placement::Placement;
 use crate::metadata::{Field, Primitive, Schema, Type};
@@ -37,7 +38,7 @@ pub struct Layout {
     fields: Vec<Field>,
     /// False for built-in layouts, which must accept any record regardless of the limits.
     is_bounded: bool,
-    cached_placement: Option<(u64, Result<Placement, String>)>,
+    cached_placement: Option<(u64, Result<Placement, SchemaError>)>,
 }
 
 /// Returns the schema of a new table and its highest field ID.
@@ -132,7 +133,7 @@ impl Columns {
         layout: &mut Layout,
         record: &Record<'_>,
         mut values: Vec<Value>,
-    ) -> Result<Vec<Value>, String> {
+    ) -> Result<Vec<Value>, RowError> {
         let placement = match layout.cached_placement.take() {
             Some((version, placement)) if version == self.version => placement,
             _ => self.extend(layout),
@@ -142,7 +143,7 @@ impl Columns {
         let budget =
             if layout.is_bounded { Budget::for_input(length) } else { Budget::unlimited() };
         values.insert(0, kafka_value(record));
-        let placement = placement.as_ref().map_err(String::clone)?;
+        let placement = placement.as_ref().map_err(SchemaError::clone)?;
         self.written.clear();
         if let Placement::Struct { positions: indexes, .. } = placement {
             self.written.extend(indexes.iter().flatten().map(|(index, _)| *index));
@@ -160,13 +161,13 @@ impl Columns {
         self.row(layout, record, Vec::from_iter(value)).expect("built-in layouts have no limits")
     }
 
-    fn extend(&mut self, layout: &Layout) -> Result<Placement, String> {
+    fn extend(&mut self, layout: &Layout) -> Result<Placement, SchemaError> {
         let mut fields = self.fields.clone();
         let mut last_id = self.last_id;
         let placement =
             evolve::extend(&mut fields, &layout.fields, &mut last_id, self.last_legacy_id);
         if layout.is_bounded && last_id > self.last_id && last_id as usize > FIELDS_MAX {
-            return Err(format!("the table would have more than {FIELDS_MAX} fields"));
+            return Err(SchemaError::TooManyColumns);
         }
         self.replace(fields, last_id);
         Ok(placement)

@@ -5,6 +5,7 @@ use ottla_file_formats::parquet::Value;
 use ottla_registry::decoding::Budget;
 
 use super::conversion::{Conversion, is_placeholder};
+use super::error::RowError;
 use super::layout::DEFAULT_PLACEHOLDER;
 use crate::metadata::Primitive;
 
@@ -43,7 +44,7 @@ pub enum Placement {
 
 impl Placement {
     /// Maps a row to the table's columns. Fails if the result would exceed the budget.
-    pub fn map_row(&self, values: Vec<Value>, budget: Budget) -> Result<Vec<Value>, String> {
+    pub fn map_row(&self, values: Vec<Value>, budget: Budget) -> Result<Vec<Value>, RowError> {
         self.map_row_with_placeholder(values, budget, DEFAULT_PLACEHOLDER)
     }
 
@@ -54,7 +55,7 @@ impl Placement {
         values: Vec<Value>,
         mut budget: Budget,
         placeholder: &str,
-    ) -> Result<Vec<Value>, String> {
+    ) -> Result<Vec<Value>, RowError> {
         match self.map_value(Value::Struct(values), &mut budget, placeholder)? {
             Value::Struct(row) => Ok(row),
             _ => unreachable!("a struct always maps to a struct"),
@@ -66,7 +67,7 @@ impl Placement {
         value: Value,
         budget: &mut Budget,
         placeholder: &str,
-    ) -> Result<Value, String> {
+    ) -> Result<Value, RowError> {
         Ok(match (self, value) {
             (Self::Widened, Value::Int(number)) => Value::Long(number.into()),
             (Self::Widened, Value::Float(number)) => Value::Double(number.into()),
@@ -77,10 +78,10 @@ impl Placement {
                 Value::String(placeholder.to_owned())
             }
             (Self::Converted { name, conversion }, value) => {
-                conversion.apply(value, budget).map_err(|reason| format!("{name}: {reason}"))?
+                conversion.apply(value, budget).map_err(|error| error.in_field(name))?
             }
             (Self::Unconverted { name, conversion }, value) => {
-                conversion.apply_legacy(value).map_err(|reason| format!("{name}: {reason}"))?
+                conversion.apply_legacy(value).map_err(|error| error.in_field(name))?
             }
             (Self::Struct { width, positions: indexes }, Value::Struct(values)) => {
                 let mut mapped = vec![Value::Null; *width];
@@ -106,7 +107,7 @@ impl Placement {
                 budget.spend_values(entries.len().saturating_mul(*leaves))?;
                 let entry =
                     |(key, value)| Ok((key, placement.map_value(value, budget, placeholder)?));
-                Value::Map(entries.into_iter().map(entry).collect::<Result<_, String>>()?)
+                Value::Map(entries.into_iter().map(entry).collect::<Result<_, RowError>>()?)
             }
             (_, value) => value,
         })

@@ -13,6 +13,7 @@ use ottla_registry::schema::SchemaType;
 
 use super::bounds::{DEPTH_MAX, FIELDS_MAX};
 use super::conversion::{Conversion, Digits, Encoding, PRECISION_MAX};
+use super::error::{RowError, SchemaError};
 use super::layout::VALUE;
 use super::legacy::{LegacyColumns, Segment};
 use crate::metadata::{Field, Primitive, Type};
@@ -65,7 +66,7 @@ pub enum DecodeStep {
 }
 
 /// Returns the type of a schema's values and the step that reads them. Fails if the schema has too many fields.
-pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeStep), String> {
+pub fn plan(model: &Model, legacy: LegacyColumns<'_>) -> Result<(Type, DecodeStep), SchemaError> {
     // If merging objects exceeds the field limit, fall back to storing unions as JSON text.
     let planned = Planner::new(model, legacy, true)
         .plan(model.root())
@@ -144,7 +145,7 @@ impl<'a> Planner<'a> {
         self.model.format() == SchemaType::Json
     }
 
-    fn plan(&mut self, id: TypeId) -> Result<PlannedType, String> {
+    fn plan(&mut self, id: TypeId) -> Result<PlannedType, SchemaError> {
         let model = self.model;
         let declared = model.get(id);
         if let Kind::Union { branches, common } = &declared.kind {
@@ -174,7 +175,7 @@ impl<'a> Planner<'a> {
         planned
     }
 
-    fn container(&mut self, id: TypeId) -> Result<PlannedType, String> {
+    fn container(&mut self, id: TypeId) -> Result<PlannedType, SchemaError> {
         Ok(match self.model.kind(id) {
             Kind::Array(item) | Kind::Entries(item) => {
                 let PlannedType { kind, step, conversion } =
@@ -209,7 +210,7 @@ impl<'a> Planner<'a> {
         })
     }
 
-    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<PlannedType, String> {
+    fn plan_inner(&mut self, segment: Segment, id: TypeId) -> Result<PlannedType, SchemaError> {
         self.path.push(segment);
         let planned = self.plan(id);
         self.path.pop();
@@ -230,7 +231,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn record(&mut self, record: &Record) -> Result<PlannedType, String> {
+    fn record(&mut self, record: &Record) -> Result<PlannedType, SchemaError> {
         let mut members = Vec::with_capacity(record.fields.len());
         for field in &record.fields {
             let planned = self
@@ -245,8 +246,8 @@ impl<'a> Planner<'a> {
         &mut self,
         name: &str,
         is_conditional: bool,
-        plan: impl FnOnce(&mut Self) -> Result<PlannedType, String>,
-    ) -> Result<PlannedType, String> {
+        plan: impl FnOnce(&mut Self) -> Result<PlannedType, SchemaError>,
+    ) -> Result<PlannedType, SchemaError> {
         self.count_field()?;
         let was_conditional = self.is_conditional;
         self.is_conditional |= is_conditional;
@@ -267,7 +268,7 @@ impl<'a> Planner<'a> {
         &mut self,
         members: Vec<(Field, DecodeStep)>,
         has_additional_members: bool,
-    ) -> Result<PlannedType, String> {
+    ) -> Result<PlannedType, SchemaError> {
         let mut columns = Vec::with_capacity(members.len());
         let mut fields = IndexMap::with_capacity(members.len());
         for (column, step) in members {
@@ -286,7 +287,7 @@ impl<'a> Planner<'a> {
         Ok(PlannedType::new(Type::Struct { fields: columns }, step))
     }
 
-    fn field(&mut self, field: &model::Field) -> Result<PlannedType, String> {
+    fn field(&mut self, field: &model::Field) -> Result<PlannedType, SchemaError> {
         // The first declaration of a member decides whether it is a JSON string. Existing tables depend on that.
         let first = self.model.get(self.model.unwrap_nullable(field.first_declared).0);
         let is_untyped = first.is_loose || matches!(first.kind, Kind::Any);
@@ -296,10 +297,10 @@ impl<'a> Planner<'a> {
         self.plan(field.id)
     }
 
-    fn count_field(&mut self) -> Result<(), String> {
+    fn count_field(&mut self) -> Result<(), SchemaError> {
         self.fields += 1;
         if self.fields > FIELDS_MAX {
-            return Err(format!("the schema has more than {FIELDS_MAX} fields"));
+            return Err(SchemaError::TooManyFields);
         }
         Ok(())
     }
@@ -309,7 +310,7 @@ impl<'a> Planner<'a> {
         id: TypeId,
         branches: &[TypeId],
         common: Option<TypeId>,
-    ) -> Result<PlannedType, String> {
+    ) -> Result<PlannedType, SchemaError> {
         let model = self.model;
         let others = model.branches(id);
         match (model.format(), &others[..], common) {
@@ -327,7 +328,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    fn optional(&mut self, branches: &[TypeId]) -> Result<PlannedType, String> {
+    fn optional(&mut self, branches: &[TypeId]) -> Result<PlannedType, SchemaError> {
         let mut planned = PlannedType::new(Primitive::String, DecodeStep::Null);
         let mut steps = Vec::with_capacity(branches.len());
         for branch in branches {
@@ -342,7 +343,7 @@ impl<'a> Planner<'a> {
     }
 
     /// Plans a struct with a field for each branch, named after the branch's type.
-    fn union_struct(&mut self, ids: &[TypeId]) -> Result<PlannedType, String> {
+    fn union_struct(&mut self, ids: &[TypeId]) -> Result<PlannedType, SchemaError> {
         let mut fields = Vec::new();
         let mut branches = Vec::new();
         for id in ids {
@@ -482,8 +483,8 @@ fn is_string_or_null(json: &Json) -> bool {
 }
 
 /// Converts the number of a [`DecodeStep::Date`], [`DecodeStep::Time`] or [`DecodeStep::Timestamp`] to days or microseconds.
-pub fn temporal_value(step: &DecodeStep, number: i64) -> Result<Value, String> {
-    let out_of_range = |name: &str| format!("{number} is out of the range of a {name}");
+pub fn temporal_value(step: &DecodeStep, number: i64) -> Result<Value, RowError> {
+    let out_of_range = |name| RowError::OutOfRange { number, name };
     match step {
         DecodeStep::Time(unit) => {
             unit.to_micros(number).map(Value::Long).ok_or_else(|| out_of_range("time"))

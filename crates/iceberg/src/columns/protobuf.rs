@@ -9,18 +9,19 @@ use prost_reflect::{
     Value as Written,
 };
 
+use super::error::{RowError, SchemaError};
 use super::legacy::LegacyColumns;
 use crate::metadata::{Primitive, Type};
 
 /// Returns the column type for a message. Fails if the message has too many fields.
-pub fn plan(schema: &ProtobufSchema, message: &MessageDescriptor) -> Result<Type, String> {
+pub fn plan(schema: &ProtobufSchema, message: &MessageDescriptor) -> Result<Type, SchemaError> {
     super::plan::plan(&Model::from_protobuf(message, Some(schema)), LegacyColumns::default())
         .map(|(kind, _)| kind)
 }
 
 /// Reads a message whose type is `kind`.
-pub fn read(message: &MessageDescriptor, kind: &Type, bytes: &[u8]) -> Result<Value, String> {
-    read_message(&decode_message(message.clone(), bytes)?, kind)
+pub fn read(message: &MessageDescriptor, kind: &Type, bytes: &[u8]) -> Result<Value, RowError> {
+    read_message(&decode_message(message.clone(), bytes).map_err(RowError::InvalidProtobuf)?, kind)
 }
 
 /// Returns the key and value fields of a map field.
@@ -30,7 +31,7 @@ fn entry(field: &FieldDescriptor) -> Option<(FieldDescriptor, FieldDescriptor)> 
     Some((entry.get_field(1)?, entry.get_field(2)?))
 }
 
-fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, String> {
+fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, RowError> {
     let descriptor = message.descriptor();
     if let Some(field) = wrapped_field(&descriptor) {
         return read_value(&message.get_field(&field), &field, kind);
@@ -46,21 +47,21 @@ fn read_message(message: &DynamicMessage, kind: &Type) -> Result<Value, String> 
             values.collect::<Result<_, _>>().map(Value::Struct)
         }
         Type::Primitive(Primitive::Timestamptz) => {
-            micros(message).map(Value::Long).ok_or_else(|| "a timestamp is out of range".to_owned())
+            micros(message).map(Value::Long).ok_or(RowError::TimestampOutOfRange)
         }
         _ => {
             let options = SerializeOptions::new().use_proto_field_name(true);
             let mut text = Vec::new();
             let mut serializer = serde_json::Serializer::new(&mut text);
             let written = message.serialize_with_options(&mut serializer, &options);
-            written.map_err(|error| error.to_string())?;
+            written?;
             Ok(Value::String(String::from_utf8_lossy(&text).into_owned()))
         }
     }
 }
 
-fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result<Value, String> {
-    let mismatch = || format!("field {} is not of its type", field.name());
+fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result<Value, RowError> {
+    let mismatch = || RowError::WrongFieldType { name: field.name().to_owned() };
     Ok(match written {
         Written::Bool(flag) => Value::Boolean(*flag),
         Written::I32(number) => Value::Int(*number),
@@ -95,7 +96,7 @@ fn read_value(written: &Written, field: &FieldDescriptor, kind: &Type) -> Result
                 let name = read_value(&name.clone().into(), &key_field, key)?;
                 Ok((name, read_value(item, &value_field, value)?))
             });
-            Value::Map(entries.collect::<Result<_, String>>()?)
+            Value::Map(entries.collect::<Result<_, RowError>>()?)
         }
     })
 }

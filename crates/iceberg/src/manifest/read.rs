@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 
 use ottla_file_formats::avro::Reader;
 use ottla_file_formats::parquet::Value;
+use ottla_registry::decoding::Mismatch;
+use ottla_registry::schema::InvalidSchema;
 use ottla_registry::schema::avro::AvroSchema;
 use ottla_registry::schema::avro::binary::{Reader as DatumReader, TopLevelBytes};
 
 use super::{DataFile, EntryStatus, Manifest, ManifestEntry, PartitionSummary};
-use crate::columns::avro;
+use crate::columns::{SchemaError, avro};
 use crate::error::Error;
 use crate::files::FileIo;
 use crate::metadata::{Snapshot, Type};
@@ -17,6 +19,21 @@ use crate::partitioning::{Partition, PartitionValue};
 
 /// Maximum Avro block size. Some writers put a whole manifest into one block.
 const BLOCK_BYTES_MAX: usize = 256 << 20;
+
+/// Why a manifest or a manifest list is invalid.
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error(transparent)]
+    Container(#[from] ottla_file_formats::Error),
+    #[error(transparent)]
+    InvalidSchema(#[from] InvalidSchema),
+    #[error(transparent)]
+    UnsupportedSchema(#[from] SchemaError),
+    #[error("{0}")]
+    Record(Box<Mismatch>),
+    #[error("a record lacks a field")]
+    MissingField,
+}
 
 /// Reads a snapshot's manifest list.
 pub async fn read_list(files: &dyn FileIo, snapshot: &Snapshot) -> Result<Vec<Manifest>, Error> {
@@ -40,20 +57,20 @@ pub async fn read_entries(
 fn records<T>(
     bytes: &[u8],
     convert: impl Fn(TypedValue<'_>) -> Option<T>,
-) -> Result<Vec<T>, String> {
-    let reader = Reader::new(bytes, BLOCK_BYTES_MAX).map_err(|error| error.to_string())?;
-    let schema = AvroSchema::parse(reader.schema(), &[], false).map_err(|error| error.0)?;
+) -> Result<Vec<T>, ReadError> {
+    let reader = Reader::new(bytes, BLOCK_BYTES_MAX)?;
+    let schema = AvroSchema::parse(reader.schema(), &[], false)?;
     let (kind, step) = avro::plan(&schema)?;
     let mut records = Vec::new();
     for block in reader {
-        let block = block.map_err(|error| error.to_string())?;
+        let block = block?;
         let mut rest = block.bytes.as_slice();
         for _ in 0..block.count {
             let mut datum = DatumReader::new(schema.layout(), rest, TopLevelBytes::LengthPrefixed);
             let value = datum.read_prefix(|node| avro::value(&step, node));
-            let value = value.map_err(|error| error.to_string())?;
+            let value = value.map_err(ReadError::Record)?;
             rest = datum.rest();
-            records.push(convert(TypedValue(&kind, &value)).ok_or("a record lacks a field")?);
+            records.push(convert(TypedValue(&kind, &value)).ok_or(ReadError::MissingField)?);
         }
     }
     Ok(records)

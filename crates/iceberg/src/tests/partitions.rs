@@ -80,7 +80,10 @@ fn rows_that_cannot_be_partitioned_are_kept_without_a_partition() {
     let without_column = fixture.avro(&[("n", json!("int"))]);
     fixture.send_parts(&[&without_column, &longs(&[1])]);
     fixture.commit();
-    assert_eq!(fixture.writer.partitioning_error(), Some("the table has no column region"));
+    assert_eq!(
+        fixture.writer.partitioning_error().unwrap().to_string(),
+        "the table has no column region"
+    );
 
     let with_column = fixture.avro(&[("region", json!("string"))]);
     fixture.send_parts(&[&with_column, &text("east")]);
@@ -93,7 +96,14 @@ fn rows_that_cannot_be_partitioned_are_kept_without_a_partition() {
     fixture.partition_by("day(region)");
     fixture.send_parts(&[&with_column, &text("east")]);
     fixture.commit();
-    assert!(fixture.writer.partitioning_error().unwrap().contains("not supported by day(region)"));
+    assert!(
+        fixture
+            .writer
+            .partitioning_error()
+            .unwrap()
+            .to_string()
+            .contains("not supported by day(region)")
+    );
     assert_eq!(fixture.rows().len(), 4);
 }
 

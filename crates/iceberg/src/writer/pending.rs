@@ -10,7 +10,9 @@ use crate::data_file::{DATA_FILE_SUFFIX, OpenFile};
 use crate::error::Error;
 use crate::files::{FileIo, NameGenerator};
 use crate::manifest::DataFile;
-use crate::partitioning::{BoundSpec, Partition, PartitionBy, PartitionValue, Specs};
+use crate::partitioning::{
+    BoundSpec, Partition, PartitionBy, PartitionValue, PartitioningError, Specs,
+};
 
 /// The size at which an open file is uploaded. Compaction creates larger files later.
 const FILE_BYTES_MAX: usize = 32 << 20;
@@ -38,7 +40,7 @@ pub struct PendingFiles {
     partition_by: Option<PartitionBy>,
     specs: Specs,
     /// The cached spec for `partition_by`, with the column version that it was computed for.
-    spec: Option<(u64, Result<BoundSpec, String>)>,
+    spec: Option<(u64, Result<BoundSpec, PartitioningError>)>,
     /// The version of the columns in all open files.
     version: u64,
     open: BTreeMap<Partition, OpenEntry>,
@@ -128,9 +130,9 @@ impl PendingFiles {
     }
 
     /// Returns the error from the last call to [`PendingFiles::spec`], if any rows have been written.
-    pub fn partitioning_error(&self) -> Option<&str> {
+    pub fn partitioning_error(&self) -> Option<&PartitioningError> {
         let (_, spec) = self.spec.as_ref().filter(|_| self.pushed_rows > 0)?;
-        spec.as_ref().err().map(String::as_str)
+        spec.as_ref().err()
     }
 
     /// Returns the memory used by the open files.

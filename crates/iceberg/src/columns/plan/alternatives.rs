@@ -7,10 +7,11 @@ use indexmap::IndexMap;
 use ottla_registry::model::{Kind, Model, Record, Type, TypeId};
 
 use super::{DEPTH_MAX, DecodeStep, PlannedType, Planner, Primitive, is_string_or_null};
+use crate::columns::error::SchemaError;
 
 impl Planner<'_> {
     /// Plans a union. It is stored as JSON text if a legacy column already holds it in that form.
-    pub(super) fn alternatives(&mut self, id: TypeId) -> Result<PlannedType, String> {
+    pub(super) fn alternatives(&mut self, id: TypeId) -> Result<PlannedType, SchemaError> {
         if self.has_legacy_string() {
             return Ok(PlannedType::json());
         }
@@ -32,7 +33,7 @@ impl Planner<'_> {
 
     /// Plans a value that may have any of `types`, none of which is a union. `id` is used if the
     /// value is stored as JSON text.
-    fn common_type(&mut self, id: TypeId, types: &[TypeId]) -> Result<PlannedType, String> {
+    fn common_type(&mut self, id: TypeId, types: &[TypeId]) -> Result<PlannedType, SchemaError> {
         let model = self.model;
         if let [first, others @ ..] = types
             && others.iter().all(|other| is_same_scalar(model.get(*first), model.get(*other)))
@@ -61,7 +62,7 @@ impl Planner<'_> {
     }
 
     /// Plans a struct with the members of all records.
-    fn merge(&mut self, records: &[&Record]) -> Result<PlannedType, String> {
+    fn merge(&mut self, records: &[&Record]) -> Result<PlannedType, SchemaError> {
         let mut declarations: IndexMap<&str, Vec<TypeId>> = IndexMap::new();
         for field in records.iter().flat_map(|record| &record.fields) {
             declarations.entry(field.name.as_str()).or_default().push(field.id);
