@@ -8,6 +8,8 @@
 use ottla_ids::NodeId;
 use ottla_metadata::{LeaderRecovery, MetadataImage, PartitionImage};
 
+use crate::http::NotReady;
+
 /// Maximum number of partitions that a reason names.
 const NAMES_MAX: usize = 5;
 
@@ -16,10 +18,10 @@ const NAMES_MAX: usize = 5;
 ///
 /// # Errors
 /// Returns a description of what is lagging.
-pub(crate) fn check_replicas(image: &MetadataImage, broker: NodeId) -> Result<(), String> {
+pub(crate) fn check_replicas(image: &MetadataImage, broker: NodeId) -> Result<(), NotReady> {
     // The partitions that wait for this broker have no leader until it is unfenced.
     if image.broker(broker).is_none_or(|registration| registration.fenced) {
-        return Err("the broker is fenced".to_owned());
+        return Err(NotReady::Fenced);
     }
     let mut lagging = image.topics.iter().flat_map(|topic| {
         let partitions = topic.partitions.iter();
@@ -31,11 +33,7 @@ pub(crate) fn check_replicas(image: &MetadataImage, broker: NodeId) -> Result<()
     if names.is_empty() {
         return Ok(());
     }
-    let rest = match lagging.count() {
-        0 => String::new(),
-        count => format!(" and {count} more"),
-    };
-    Err(format!("these replicas have not caught up: {}{rest}", names.join(", ")))
+    Err(NotReady::ReplicasLagging { names, others: lagging.count() })
 }
 
 fn is_lagging(partition: &PartitionImage, broker: NodeId) -> bool {
@@ -74,7 +72,7 @@ mod tests {
         for record in &records {
             image.apply(record).expect("a valid record");
         }
-        check_replicas(&image, NodeId(1))
+        check_replicas(&image, NodeId(1)).map_err(|error| error.to_string())
     }
 
     fn partition(leader: i32, replicas: &[i32], isr: &[i32]) -> PartitionRecord {

@@ -15,8 +15,7 @@ use ottla_world::worker;
 use crate::authentication::{AuthCounters, ListenerAuthentication};
 use crate::catch_up;
 use crate::controller::balancer::BalancerLink;
-use crate::http::{HealthSource, MetricsFuture};
-use crate::membership::CUT_OFF;
+use crate::http::{HealthSource, MetricsFuture, NotReady};
 use crate::network::NodeLimits;
 use crate::process_metrics::ProcessMetrics;
 use crate::quorum::{QuorumHandle, metrics};
@@ -50,18 +49,18 @@ impl HealthSource for NodeHealth {
         Box::pin(self.page())
     }
 
-    fn ready(&self) -> Result<(), String> {
+    fn ready(&self) -> Result<(), NotReady> {
         if !self.ready.load(Ordering::Acquire) {
-            return Err("the broker is starting or stopping".to_owned());
+            return Err(NotReady::NotRunning);
         }
         let Some(broker) = &self.broker else { return Ok(()) };
         match broker.replicas.stood_down().first() {
-            Some(partition) => Err(format!("{CUT_OFF} of {partition}")),
+            Some(partition) => Err(NotReady::CutOff { partition: partition.to_string() }),
             None => Ok(()),
         }
     }
 
-    fn caught_up(&self) -> Result<(), String> {
+    fn caught_up(&self) -> Result<(), NotReady> {
         if !self.has_caught_up.load(Ordering::Acquire) {
             self.check_catch_up()?;
             self.has_caught_up.store(true, Ordering::Release);
@@ -84,13 +83,13 @@ impl NodeHealth {
         health
     }
 
-    fn check_catch_up(&self) -> Result<(), String> {
+    fn check_catch_up(&self) -> Result<(), NotReady> {
         if self.quorum.state().borrow().first_image.is_none() {
-            return Err("the metadata log has not caught up with the active controller".to_owned());
+            return Err(NotReady::MetadataLagging);
         }
         let Some(broker) = &self.broker else { return Ok(()) };
         if broker.replicas.loading_progress().any(|progress| progress.remaining_logs > 0) {
-            return Err("logs are being recovered".to_owned());
+            return Err(NotReady::Recovering);
         }
         catch_up::check_replicas(&broker.image(), self.node_id)
     }

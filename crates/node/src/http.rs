@@ -23,6 +23,24 @@ use axum::routing::get;
 use ottla_http_server::{Address, HttpListener, HttpServer, Https};
 
 use crate::error::{LIST_SOCKETS, StartError};
+use crate::membership::CUT_OFF;
+
+/// Why a node is not ready, or has not caught up.
+#[derive(Debug, thiserror::Error)]
+pub enum NotReady {
+    #[error("the broker is starting or stopping")]
+    NotRunning,
+    #[error("{CUT_OFF} of {partition}")]
+    CutOff { partition: String },
+    #[error("the metadata log has not caught up with the active controller")]
+    MetadataLagging,
+    #[error("logs are being recovered")]
+    Recovering,
+    #[error("the broker is fenced")]
+    Fenced,
+    #[error("these replicas have not caught up: {}{}", .names.join(", "), and_more(*.others))]
+    ReplicasLagging { names: Vec<String>, others: usize },
+}
 
 /// A future that yields the metrics page. Collection is asynchronous because it queries the
 /// coordinators.
@@ -37,13 +55,13 @@ pub trait HealthSource: Send + Sync + 'static {
     ///
     /// # Errors
     /// Returns a human-readable reason why the node is not ready.
-    fn ready(&self) -> Result<(), String>;
+    fn ready(&self) -> Result<(), NotReady>;
 
     /// Succeeds if the node has caught up with the cluster at some time since its start.
     ///
     /// # Errors
     /// Returns a human-readable description of what is still lagging.
-    fn caught_up(&self) -> Result<(), String>;
+    fn caught_up(&self) -> Result<(), NotReady>;
 }
 
 /// The data source, which is missing while the node starts.
@@ -137,7 +155,7 @@ async fn ready(State(source): State<SharedSource>, uri: Uri) -> Response {
     }
     match outcome {
         Ok(()) => "ready\n".into_response(),
-        Err(reason) => unavailable(&reason),
+        Err(reason) => unavailable(&reason.to_string()),
     }
 }
 
@@ -149,6 +167,10 @@ fn requires_catch_up(uri: &Uri) -> bool {
 
 fn unavailable(reason: &str) -> Response {
     (StatusCode::SERVICE_UNAVAILABLE, format!("{reason}\n")).into_response()
+}
+
+fn and_more(count: usize) -> String {
+    if count == 0 { String::new() } else { format!(" and {count} more") }
 }
 
 #[cfg(test)]
@@ -167,12 +189,12 @@ mod tests {
             Box::pin(std::future::ready("connections 60\n# EOF\n".to_owned()))
         }
 
-        fn ready(&self) -> Result<(), String> {
-            if self.0.load(Ordering::Relaxed) { Ok(()) } else { Err("starting".to_owned()) }
+        fn ready(&self) -> Result<(), NotReady> {
+            if self.0.load(Ordering::Relaxed) { Ok(()) } else { Err(NotReady::NotRunning) }
         }
 
-        fn caught_up(&self) -> Result<(), String> {
-            Err("lagging".to_owned())
+        fn caught_up(&self) -> Result<(), NotReady> {
+            Err(NotReady::Fenced)
         }
     }
 
@@ -202,12 +224,12 @@ mod tests {
         assert!(get(&server, "/healthz").await.ends_with("ok\n"));
         let not_ready = get(&server, "/readyz").await;
         assert!(not_ready.starts_with("HTTP/1.1 503"), "{not_ready}");
-        assert!(not_ready.ends_with("starting\n"), "{not_ready}");
+        assert!(not_ready.ends_with("starting or stopping\n"), "{not_ready}");
         health.0.store(true, Ordering::Relaxed);
         let ready = get(&server, "/readyz").await;
         assert!(ready.starts_with("HTTP/1.1 200"), "{ready}");
         for path in ["/readyz?caught-up", "/readyz?verbose&caught-up="] {
-            assert!(get(&server, path).await.ends_with("lagging\n"), "{path}");
+            assert!(get(&server, path).await.ends_with("fenced\n"), "{path}");
         }
         assert!(get(&server, "/else").await.starts_with("HTTP/1.1 404"));
         assert!(server.url().starts_with("http://127.0.0.1:"));

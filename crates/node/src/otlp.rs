@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use axum::http::Uri;
+use axum::http::uri::InvalidUri;
 use bytes::Bytes;
 use ottla_broker::metrics::clients::ExportQueue;
 use ottla_http_client::{HttpClient, Request, StatusCode, header};
@@ -48,6 +49,17 @@ const RETRIABLE_STATUSES: [StatusCode; 4] = [
 const CONTENT_ERROR_STATUSES: [StatusCode; 2] =
     [StatusCode::BAD_REQUEST, StatusCode::PAYLOAD_TOO_LARGE];
 
+/// Why a collector's URL is invalid.
+#[derive(Debug, thiserror::Error)]
+enum UrlError {
+    #[error(transparent)]
+    Malformed(#[from] InvalidUri),
+    #[error("the URL must begin with http:// or https://")]
+    Scheme,
+    #[error("the URL must have a host and must not contain a username or password")]
+    Authority,
+}
+
 /// A client for the collector.
 pub(crate) struct Collector {
     url: Uri,
@@ -77,18 +89,16 @@ impl Collector {
         })
     }
 
-    fn from_url(url: &str) -> Result<Self, String> {
-        let parse = |url: &str| url.parse::<Uri>().map_err(|error| error.to_string());
+    fn from_url(url: &str) -> Result<Self, UrlError> {
+        let parse = |url: &str| url.parse::<Uri>();
         let mut url = parse(url)?;
         let (Some(scheme @ ("http" | "https")), Some(authority)) =
             (url.scheme_str(), url.authority())
         else {
-            return Err("the URL must begin with http:// or https://".to_owned());
+            return Err(UrlError::Scheme);
         };
         if authority.host().is_empty() || authority.as_str().contains('@') {
-            return Err(
-                "the URL must have a host and must not contain a username or password".to_owned()
-            );
+            return Err(UrlError::Authority);
         }
         if url.path() == "/" && url.query().is_none() {
             url = parse(&format!("{scheme}://{authority}/v1/metrics"))?;

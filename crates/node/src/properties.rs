@@ -12,6 +12,17 @@ use ottla_world::disk::{read_file, replace_file};
 const FILE_NAME: &str = "meta.properties";
 const FILE_BYTES_MAX: u64 = 64 * 1024;
 
+/// Why a `meta.properties` file is invalid.
+#[derive(Debug, thiserror::Error)]
+enum ParseError {
+    #[error("malformed line {0:?}")]
+    MalformedLine(String),
+    #[error("unknown version {0:?}")]
+    UnknownVersion(String),
+    #[error("node id {0:?} is not a number")]
+    InvalidNodeId(String),
+}
+
 /// Contents of `meta.properties`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MetaProperties {
@@ -36,7 +47,9 @@ impl MetaProperties {
             Err(error) => return Err(io_error("read", &path)(error)),
         };
         let text = String::from_utf8_lossy(&bytes);
-        MetaProperties::parse(&text).map(Some).map_err(|detail| Error::Corrupt { path, detail })
+        MetaProperties::parse(&text)
+            .map(Some)
+            .map_err(|error| Error::Corrupt { path, detail: error.to_string() })
     }
 
     /// Returns true if the directory's `meta.properties` has version 0, which only a broker with
@@ -46,23 +59,23 @@ impl MetaProperties {
         String::from_utf8_lossy(&bytes).lines().any(|line| line.trim() == "version=0")
     }
 
-    fn parse(text: &str) -> Result<MetaProperties, String> {
+    fn parse(text: &str) -> Result<MetaProperties, ParseError> {
         let mut properties = MetaProperties::default();
         for line in text.lines().map(str::trim) {
             if line.is_empty() || line.starts_with(['#', '!']) {
                 continue;
             }
             let Some((key, value)) = line.split_once('=') else {
-                return Err(format!("malformed line {line:?}"));
+                return Err(ParseError::MalformedLine(line.to_owned()));
             };
             let value = value.trim();
             match key.trim() {
                 "version" if value == "0" || value == "1" => {}
-                "version" => return Err(format!("unknown version {value:?}")),
+                "version" => return Err(ParseError::UnknownVersion(value.to_owned())),
                 "cluster.id" => properties.cluster_id = Some(value.to_owned()),
                 "node.id" | "broker.id" => {
                     let node_id =
-                        value.parse().map_err(|_| format!("node id {value:?} is not a number"))?;
+                        value.parse().map_err(|_| ParseError::InvalidNodeId(value.to_owned()))?;
                     properties.node_id = Some(node_id);
                 }
                 "directory.id" => properties.directory_id = Some(value.to_owned()),

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt as _;
-use ottla_iceberg_progress::Progress;
+use ottla_iceberg_progress::{ParseError, Progress};
 use ottla_ids::LeaderEpoch;
 use ottla_log::TablePosition;
 use ottla_metadata::MetadataImage;
@@ -53,6 +53,19 @@ const READ: JobKind = JobKind {
            ottla.remote.storage.url and the bucket.",
     grace: Duration::from_mins(1),
 };
+
+/// Why a table's progress cannot be read.
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error("{OTTLA_REMOTE_STORAGE_URL} is not set")]
+    NoStore,
+    #[error(transparent)]
+    Store(StoreError),
+    #[error(transparent)]
+    Malformed(ParseError),
+    #[error("the request for {key} has timed out")]
+    TimedOut { key: String },
+}
 
 /// The background task. It ends when this value is dropped.
 pub(crate) struct TableProgress(JoinHandle<()>);
@@ -148,7 +161,11 @@ impl Follower {
             match outcome {
                 Ok(progress) => self.tables.entry(topic).or_default().progress = Some(progress),
                 Err(error) => {
-                    tracing::debug!(topic, error, "cannot read the progress of an Iceberg table")
+                    tracing::debug!(
+                        topic,
+                        error = error.to_string(),
+                        "cannot read the progress of an Iceberg table"
+                    )
                 }
             }
         }
@@ -183,18 +200,16 @@ fn commit_intervals(image: &MetadataImage) -> BTreeMap<String, Duration> {
 async fn read(
     store: Option<Arc<dyn ObjectStore>>,
     topic: String,
-) -> (String, Result<Progress, String>) {
+) -> (String, Result<Progress, ReadError>) {
     let Some(store) = store else {
-        return (topic, Err(format!("{OTTLA_REMOTE_STORAGE_URL} is not set")));
+        return (topic, Err(ReadError::NoStore));
     };
     let key = Progress::published_key(&topic);
     let outcome = match timeout(READ_INTERVAL_MAX, store.get(&key)).await {
-        Ok(Ok(bytes)) => {
-            Progress::parse(&store.url(&key), &bytes).map_err(|error| error.to_string())
-        }
+        Ok(Ok(bytes)) => Progress::parse(&store.url(&key), &bytes).map_err(ReadError::Malformed),
         Ok(Err(StoreError::NotFound { .. })) => Ok(Progress::default()),
-        Ok(Err(error)) => Err(error.to_string()),
-        Err(_) => Err(format!("the request for {key} has timed out")),
+        Ok(Err(error)) => Err(ReadError::Store(error)),
+        Err(_) => Err(ReadError::TimedOut { key }),
     };
     (topic, outcome)
 }

@@ -16,7 +16,9 @@ pub(super) fn credentials(
 ) -> Result<Vec<UserScramCredentialRecord>, EarlyExit> {
     let records: Vec<_> = arguments
         .iter()
-        .map(|argument| parse(argument, &OsRandom).map_err(EarlyExit::error))
+        .map(|argument| {
+            parse(argument, &OsRandom).map_err(|error| EarlyExit::error(error.to_string()))
+        })
         .collect::<Result<_, EarlyExit>>()?;
     if !records.is_empty() && version < FIRST_VERSION {
         let message = "SCRAM is only supported in metadata.version 3.5-IV2 or later.";

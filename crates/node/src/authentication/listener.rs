@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use ottla_metadata::config::broker::SSL_CLIENT_AUTH;
+use ottla_metadata::config::broker::{SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES, SSL_CLIENT_AUTH};
 use ottla_metadata::config::{BrokerValues, ListenerValues};
-use ottla_tls::ServerTls;
+use ottla_security::kerberos::LocalNameError;
+use ottla_tls::{ServerTls, TlsError};
 
 use super::counters::AuthCounters;
 use super::kerberos::KerberosListener;
@@ -13,6 +14,28 @@ use super::sasl::{SaslListener, SaslParts};
 use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
 use crate::error::StartError;
 use crate::network::Endpoint;
+
+/// Why a dynamic update of a listener's settings is rejected.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UpdateError {
+    #[error(
+        "{key} cannot be updated dynamically for listener {listener}; hint: change the \
+         configuration file and restart the node"
+    )]
+    FixedKerberosSetting { key: &'static str, listener: String },
+    #[error("Invalid value for configuration {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES}: {0}")]
+    InvalidRules(#[source] LocalNameError),
+    #[error(
+        "Configs cannot be updated dynamically for existing listener ListenerName({listener}), \
+         restart broker or create a new listener for update"
+    )]
+    FixedSetting { listener: String },
+    #[error(
+        "Validation of dynamic config update of SSLFactory failed: \
+         org.apache.kafka.common.config.ConfigException: {0}"
+    )]
+    Tls(#[source] TlsError),
+}
 
 /// A listener's TLS and SASL state.
 pub(crate) struct ListenerAuthentication {
@@ -95,7 +118,7 @@ impl ListenerAuthentication {
         &self,
         current: &BrokerValues,
         proposed: &BrokerValues,
-    ) -> Result<(), String> {
+    ) -> Result<(), UpdateError> {
         let prefix = format!("listener.name.{}.", self.name.to_lowercase());
         let mut names = current.names().into_iter().chain(proposed.names());
         let is_fixed = |name: &str| {
@@ -103,11 +126,7 @@ impl ListenerAuthentication {
                 && current.layers().first_value(name) != proposed.layers().first_value(name)
         };
         if names.any(is_fixed) {
-            return Err(format!(
-                "Configs cannot be updated dynamically for existing listener ListenerName({}), restart broker or create \
-                 a new listener for update",
-                self.name
-            ));
+            return Err(UpdateError::FixedSetting { listener: self.name.clone() });
         }
         let values = proposed.listener(&self.name);
         if let Some(kerberos) = self.kerberos() {
@@ -117,12 +136,7 @@ impl ListenerAuthentication {
         if self.stores.is_unchanged(&values) && !tls.has_changed_files() {
             return Ok(());
         }
-        tls.check(&|key| setting(&values, self.protocol, key)).map_err(|error| {
-            format!(
-                "Validation of dynamic config update of SSLFactory failed: \
-                 org.apache.kafka.common.config.ConfigException: {error}"
-            )
-        })
+        tls.check(&|key| setting(&values, self.protocol, key)).map_err(UpdateError::Tls)
     }
 }
 

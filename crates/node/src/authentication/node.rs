@@ -229,7 +229,10 @@ impl NodeAuthentication {
         Box::new(move |proposed| {
             let Some(image) = image.get() else { return Ok(()) };
             let now = BrokerValues::new(Arc::clone(&file), node_id, &image());
-            listeners.iter().try_for_each(|listener| listener.validate(&now, proposed))?;
+            listeners
+                .iter()
+                .try_for_each(|listener| listener.validate(&now, proposed))
+                .map_err(|error| error.to_string())?;
             // Setting the same path again signals that the file has changed.
             changed.notify_one();
             Ok(())

@@ -3,17 +3,18 @@
 //! A token signed with an unknown key triggers a refresh. Authentication fails until the refresh
 //! completes, and clients retry.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use arc_swap::ArcSwap;
-use ottla_http_client::Endpoint;
+use ottla_http_client::{Endpoint, StatusCode};
 use ottla_metadata::config::broker::SASL_SERVER_CALLBACK_HANDLER_CLASS;
 use ottla_metadata::config::{ListenerValues, without_logins};
 use ottla_security::jaas::{JaasError, LoginModule};
 use ottla_security::oauth::{
-    GroupsClaim, KeySet, Token, TokenError, TokenSettings, UnsecuredSettings,
+    GroupsClaim, KeySet, KeySetError, Token, TokenError, TokenSettings, UnsecuredSettings,
 };
 use ottla_security::sasl::Mechanism;
 use ottla_supervision::{Job, JobKind};
@@ -23,7 +24,7 @@ use ottla_world::Disk;
 use ottla_world::disk::read_file;
 use ottla_world::worker::spawn_blocking;
 use tokio::sync::Notify;
-use tokio::task::AbortHandle;
+use tokio::task::{AbortHandle, JoinError};
 use tokio::time::{sleep, timeout};
 
 use super::sasl::SaslParts;
@@ -48,6 +49,23 @@ const UNKNOWN_KEY_FETCH_INTERVAL: Duration = Duration::from_secs(2);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 const FILE_BYTES_MAX: u64 = 1 << 20;
+
+/// Why the keys cannot be fetched.
+#[derive(Debug, thiserror::Error)]
+enum FetchError {
+    #[error(transparent)]
+    Read(#[from] io::Error),
+    #[error(transparent)]
+    Interrupted(#[from] JoinError),
+    #[error("the file is not valid UTF-8")]
+    NotUtf8,
+    #[error("{0}")]
+    Request(String),
+    #[error("the server answered {0}")]
+    Status(StatusCode),
+    #[error(transparent)]
+    Malformed(#[from] KeySetError),
+}
 
 /// A listener's token validator.
 pub(super) enum TokenValidator {
@@ -166,7 +184,7 @@ impl Keys {
                     Err(error) => {
                         tracing::warn!(
                             url = source.url,
-                            error,
+                            error = error.to_string(),
                             "cannot fetch the token signing keys, will retry"
                         );
                         drop(keys);
@@ -233,25 +251,23 @@ impl KeySource {
         })
     }
 
-    async fn fetch(&self) -> Result<KeySet, String> {
+    async fn fetch(&self) -> Result<KeySet, FetchError> {
         let text = match &self.location {
             KeyLocation::File(path, disk) => {
                 let path = path.clone();
                 let disk = Arc::clone(disk);
                 let reading = move || read_file(disk.as_ref(), &path, FILE_BYTES_MAX);
-                let read = spawn_blocking(reading).await;
-                let bytes = read.map_err(|error| error.to_string())?;
-                String::from_utf8(bytes.map_err(|error| error.to_string())?)
-                    .map_err(|_| "the file is not valid UTF-8".to_owned())?
+                let bytes = spawn_blocking(reading).await??;
+                String::from_utf8(bytes).map_err(|_| FetchError::NotUtf8)?
             }
             KeyLocation::Http(endpoint) => {
-                let response = endpoint.get().await?;
+                let response = endpoint.get().await.map_err(FetchError::Request)?;
                 if !response.status().is_success() {
-                    return Err(format!("the server answered {}", response.status()));
+                    return Err(FetchError::Status(response.status()));
                 }
                 response.into_body()
             }
         };
-        KeySet::parse(&text).map_err(|error| error.to_string())
+        Ok(KeySet::parse(&text)?)
     }
 }

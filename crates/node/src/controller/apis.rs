@@ -33,6 +33,7 @@ use ottla_wire::{ApiKey, EncodeError, ErrorCode, Writer};
 use crate::audit::CollectionLease;
 use crate::membership::envelope::{EnvelopeError, unwrap_request};
 use crate::membership::{Liveness, SeedReport};
+use crate::network::RequestError;
 use crate::quorum::QuorumHandle;
 
 /// Per-request memory limit for decoded array elements.
@@ -75,9 +76,9 @@ impl ControllerApis {
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Option<Frame>, String> {
+    ) -> Result<Option<Frame>, RequestError> {
         let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
-        let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
+        let start = decode_request_header(&mut reader)?;
         let api = start.api_key;
         let version = start.header.request_api_version;
         let address = ReplyTo { api, version, correlation_id: start.header.correlation_id };
@@ -90,7 +91,7 @@ impl ControllerApis {
                 };
                 return ReplyTo { version: 0, ..address }.reply(&error_response.into()).map(Some);
             }
-            return Err(format!("version {version} of {api} is not supported"));
+            return Err(RequestError::UnsupportedVersion { api, version });
         }
         // Without a local broker, the controller handles the request as it would a forwarded
         // request.
@@ -98,7 +99,7 @@ impl ControllerApis {
             return call_broker(broker, connection, frame.clone(), api).await.map(Some);
         }
         let body = RequestBody::decode(api, &mut reader, version)
-            .map_err(|error| format!("malformed {api} request, version {version}: {error}"))?;
+            .map_err(|error| RequestError::MalformedVersion { api, version, source: error })?;
         let sender = connection.requester(&client_id);
         let is_node_request = is_node_api(api);
         if is_node_request && let Some(denial) = self.gate.denial_response(&body, version, sender) {
@@ -121,7 +122,7 @@ impl ControllerApis {
                 if SeedReport::is_asked_for(&request.unknown_tagged_fields) {
                     let state = self.quorum.state().borrow().clone();
                     let report = SeedReport::from_quorum(self.node_id, &self.cluster_id, &state);
-                    let field = report.field().map_err(|error| error.to_string())?;
+                    let field = report.field()?;
                     described.unknown_tagged_fields.push(field);
                 }
                 described.into()
@@ -151,8 +152,7 @@ impl ControllerApis {
                     Ok(response) | Err((_, Some(response))) => response,
                     Err((ErrorCode::NotController, None)) => return Ok(None),
                     Err((code, None)) => {
-                        let code = code.name();
-                        return Err(format!("the controller could not process {api}: {code}"));
+                        return Err(RequestError::Controller { api, code });
                     }
                 }
             }
@@ -244,7 +244,10 @@ impl ControllerApis {
 
     /// Passes a forwarded request to the controller. Any error other than `NOT_CONTROLLER` closes
     /// the client's connection.
-    async fn handle_envelope(&self, request: &EnvelopeRequest) -> Result<EnvelopeResponse, String> {
+    async fn handle_envelope(
+        &self,
+        request: &EnvelopeRequest,
+    ) -> Result<EnvelopeResponse, RequestError> {
         let error = |code: ErrorCode| EnvelopeResponse {
             error_code: code.code(),
             ..EnvelopeResponse::default()
@@ -259,7 +262,7 @@ impl ControllerApis {
         let inner = match unwrap_request(request) {
             Ok(inner) => inner,
             Err(EnvelopeError::Sender(code)) => return Ok(error(code)),
-            Err(malformed) => return Err(format!("malformed envelope: {malformed}")),
+            Err(malformed) => return Err(RequestError::MalformedEnvelope(malformed.into())),
         };
         let body = inner.body.clone();
         let version = inner.version;
@@ -290,9 +293,9 @@ pub(crate) async fn call_broker(
     connection: &Arc<Connection>,
     frame: Bytes,
     api: ApiKey,
-) -> Result<Frame, String> {
+) -> Result<Frame, RequestError> {
     let Completion::Ready(outcome) = broker.handle(connection, frame).await else {
-        return Err(format!("{api} is not supported on {}", connection.listener));
+        return Err(RequestError::WrongListener { api, listener: connection.listener.clone() });
     };
     match outcome {
         RequestOutcome::Reply { size, chunks } => {
@@ -302,16 +305,14 @@ pub(crate) async fn call_broker(
                 match chunk {
                     ResponseChunk::Bytes(bytes) => framed.extend_from_slice(&bytes),
                     ResponseChunk::File(_) => {
-                        return Err(format!(
-                            "{api} cannot return records on a controller listener"
-                        ));
+                        return Err(RequestError::ReturnsRecords { api });
                     }
                 }
             }
             Ok(framed.freeze())
         }
-        RequestOutcome::NoResponse => Err(format!("{api} has no response")),
-        RequestOutcome::Close(reason) => Err(reason),
+        RequestOutcome::NoResponse => Err(RequestError::NoResponse { api }),
+        RequestOutcome::Close(reason) => Err(RequestError::ClosedByBroker { reason }),
     }
 }
 
@@ -341,7 +342,7 @@ pub(crate) struct ReplyTo {
 }
 
 impl ReplyTo {
-    pub(crate) fn reply(self, response: &ResponseBody) -> Result<Frame, String> {
+    pub(crate) fn reply(self, response: &ResponseBody) -> Result<Frame, RequestError> {
         let Self { api, version, correlation_id } = self;
         let mut writer = Writer::contiguous(256);
         let written: Result<(), EncodeError> = write_frame(&mut writer, |writer| {
@@ -350,7 +351,7 @@ impl ReplyTo {
         });
         match written {
             Ok(()) => Ok(writer.into_bytes()),
-            Err(error) => Err(format!("the response to {api} can't be encoded: {error}")),
+            Err(error) => Err(RequestError::Encode { api, source: error }),
         }
     }
 }

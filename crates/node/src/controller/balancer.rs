@@ -299,8 +299,7 @@ impl<'a> Term<'a> {
             if let Err(error) = self.brokers.place_log(basis, item).await {
                 tracing::warn!(
                     partition = %item.partition,
-                    broker = item.broker.0,
-                    error,
+                    broker = item.broker.0, error = error.to_string(),
                     "the balancer cannot choose a new replica's directory, so the broker may use a \
                      fuller one"
                 );
@@ -319,7 +318,7 @@ impl<'a> Term<'a> {
         for partition in &actions.cancels {
             if moves.contains_key(partition) {
                 let error = "the controller has not canceled the move".to_owned();
-                errors.push((partition.to_string(), error));
+                errors.push((partition.to_string(), error.to_string()));
             } else {
                 tracing::info!(%partition, "the balancer has canceled one of its moves");
             }
@@ -329,7 +328,7 @@ impl<'a> Term<'a> {
             if image.topics.id_of(topic) == basis.topics.id_of(topic)
                 && let Err(error) = self.brokers.move_log(&image, item).await
             {
-                errors.push((item.partition.to_string(), error));
+                errors.push((item.partition.to_string(), error.to_string()));
             }
         }
         errors

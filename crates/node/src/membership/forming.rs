@@ -33,7 +33,7 @@ use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
 pub(crate) use self::apis::FormingApis;
-use self::decision::{Decision, Forming, SeedResponse};
+use self::decision::{Decision, Forming, SeedError, SeedResponse};
 use self::report::Member;
 pub(crate) use self::report::SeedReport;
 use super::admission::CANNOT_JOIN;
@@ -265,22 +265,22 @@ async fn poll_seed(
         connection.call(&request, version, REQUEST_TIMEOUT).await
     };
     let response = exchange.await.map_err(|error| match error.authentication() {
-        Some(_) if options.security.tokens.kerberos().is_none() => format!(
-            "{error}; a new cluster has no SCRAM users yet, so its seeds need PLAIN or certificates"
-        ),
-        _ => error.to_string(),
+        Some(_) if options.security.tokens.kerberos().is_none() => {
+            SeedError::Authentication(Arc::new(error))
+        }
+        _ => SeedError::Connection(Arc::new(error)),
     })?;
     let code = ErrorCode::from_code(response.error_code);
     if code == ErrorCode::ClusterAuthorizationFailed {
-        return Err("this node's principal needs the Alter permission on the cluster".to_owned());
+        return Err(SeedError::NotAuthorized);
     }
     if code != ErrorCode::None {
         let message = response.error_message.as_deref().unwrap_or(code.message());
-        return Err(format!("{}: {message}", code.name()));
+        return Err(SeedError::Rejected { code, message: message.to_owned() });
     }
     match SeedReport::find(&response.unknown_tagged_fields) {
         Ok(Some(report)) => Ok(report),
-        Ok(None) if response.cluster_id.is_empty() => Err("it reports no cluster ID".to_owned()),
+        Ok(None) if response.cluster_id.is_empty() => Err(SeedError::NoClusterId),
         // Apache Kafka and earlier releases are always formatted by hand, with a final cluster ID.
         Ok(None) => Ok(SeedReport::Member(Member {
             node_id: None,
@@ -288,6 +288,6 @@ async fn poll_seed(
             has_elected: true,
             first_voters: Vec::new(),
         })),
-        Err(error) => Err(format!("its response is malformed: {error}")),
+        Err(error) => Err(SeedError::Malformed(error)),
     }
 }

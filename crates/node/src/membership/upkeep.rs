@@ -60,6 +60,14 @@ const SEEDS_JOB: JobKind = JobKind {
     grace: Duration::from_secs(60),
 };
 
+/// The error that the controller returned for a step.
+#[derive(Debug, thiserror::Error)]
+#[error("{}", .message.as_deref().unwrap_or(.code.message()))]
+struct StepError {
+    code: ErrorCode,
+    message: Option<String>,
+}
+
 /// The obstacle to each node's next step, and when it appeared.
 pub(crate) type Obstacles = BTreeMap<NodeId, (String, Instant)>;
 
@@ -156,7 +164,7 @@ impl Upkeep {
             match outcome {
                 Ok(()) => tracing::info!("membership change completed: {step}"),
                 Err(reason) => {
-                    tracing::debug!(reason, "cannot {step}, will retry");
+                    tracing::debug!(reason = reason.to_string(), "cannot {step}, will retry");
                     plan.obstacles.insert(step.node_id(), format!("cannot {step}: {reason}"));
                 }
             }
@@ -193,9 +201,10 @@ impl Upkeep {
         }
     }
 
-    async fn execute(&self, image: &MetadataImage, step: &Step) -> Result<(), String> {
+    async fn execute(&self, image: &MetadataImage, step: &Step) -> Result<(), StepError> {
         let (request, version) = request(image, step);
-        let response = self.send(request, version).await.map_err(|code| code.message())?;
+        let response =
+            self.send(request, version).await.map_err(|code| StepError { code, message: None })?;
         let (code, message) = match response {
             ResponseBody::AddRaftVoter(body) => (body.error_code, body.error_message),
             ResponseBody::RemoveRaftVoter(body) => (body.error_code, body.error_message),
@@ -209,7 +218,7 @@ impl Upkeep {
         };
         match ErrorCode::from_code(code) {
             ErrorCode::None => Ok(()),
-            code => Err(message.unwrap_or_else(|| code.message().to_owned())),
+            code => Err(StepError { code, message }),
         }
     }
 

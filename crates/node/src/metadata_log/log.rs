@@ -15,12 +15,13 @@ use ottla_log::{
 };
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{METADATA_LOG_SEGMENT_BYTES, METADATA_LOG_SEGMENT_MS};
-use ottla_metadata::{MetadataImage, Provenance, Replayer};
+use ottla_metadata::{ApplyError, MetadataImage, Provenance, Replayer};
 use ottla_raft::{ElectionState, LogIndex, LogPosition, VoterSet};
 use ottla_supervision::JobMonitor;
 use ottla_time::MonotonicMillis;
+use ottla_wire::DecodeError;
 use ottla_wire::messages::MetadataRecord;
-use ottla_wire::records::{BatchBuilder, BatchOptions, BatchView, Batches};
+use ottla_wire::records::{BatchBuilder, BatchError, BatchOptions, BatchView, Batches};
 use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
 
@@ -48,6 +49,17 @@ pub(crate) const BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 /// Maximum size of a metadata batch, as in Kafka.
 pub(crate) const APPEND_BYTES_MAX: i32 = 8 * 1024 * 1024;
+
+/// Why a batch cannot be decoded to metadata records.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum InvalidBatch {
+    #[error(transparent)]
+    Batch(#[from] BatchError),
+    #[error("the record at offset {offset} has no value")]
+    NoValue { offset: i64 },
+    #[error(transparent)]
+    Record(#[from] DecodeError),
+}
 
 /// The current wall-clock time, for timestamps, and monotonic time, for deadlines.
 #[derive(Clone, Copy, Debug)]
@@ -437,7 +449,7 @@ impl MetadataLog {
         &self,
         mut next: i64,
         end: i64,
-        mut replay: impl FnMut(Vec<(i64, MetadataRecord)>, Provenance) -> Result<(), String>,
+        mut replay: impl FnMut(Vec<(i64, MetadataRecord)>, Provenance) -> Result<(), ApplyError>,
     ) -> Result<u64, LogError> {
         let mut replayed_bytes = 0;
         while next < end {
@@ -453,14 +465,14 @@ impl MetadataLog {
                 if !header.attributes.is_control() {
                     let offset = header.base_offset;
                     let failed = |detail: String| LogError::Apply { offset, detail };
-                    let mut records = decode(&batch).map_err(failed)?;
+                    let mut records = decode(&batch).map_err(|error| failed(error.to_string()))?;
                     records.retain(|(offset, _)| *offset >= next);
                     let provenance = Provenance {
                         offset: header.last_offset(),
                         epoch: LeaderEpoch(header.partition_leader_epoch),
                         timestamp_ms: header.max_timestamp,
                     };
-                    replay(records, provenance).map_err(failed)?;
+                    replay(records, provenance).map_err(|error| failed(error.to_string()))?;
                 }
                 replayed_bytes += batch.bytes().len() as u64;
                 next = header.last_offset() + 1;
@@ -581,15 +593,15 @@ pub(super) fn decode_known(batch: &ottla_wire::records::Batch) -> Vec<MetadataRe
 /// Decodes a batch's records, with their offsets.
 pub(crate) fn decode(
     batch: &ottla_wire::records::Batch,
-) -> Result<Vec<(i64, MetadataRecord)>, String> {
-    let records = batch.records(BATCH_BYTES_MAX).map_err(|error| error.to_string())?;
+) -> Result<Vec<(i64, MetadataRecord)>, InvalidBatch> {
+    let records = batch.records(BATCH_BYTES_MAX)?;
     let mut decoded = Vec::new();
     for record in records.iter() {
-        let record = record.map_err(|error| error.to_string())?;
+        let record = record?;
         let Some(value) = record.value else {
-            return Err(format!("the record at offset {} has no value", record.offset));
+            return Err(InvalidBatch::NoValue { offset: record.offset });
         };
-        let (message, _) = MetadataRecord::decode(&value).map_err(|error| error.to_string())?;
+        let (message, _) = MetadataRecord::decode(&value)?;
         decoded.push((record.offset, message));
     }
     Ok(decoded)

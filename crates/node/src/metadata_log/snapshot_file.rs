@@ -349,12 +349,12 @@ pub(crate) fn parse(file: Bytes, id: SnapshotId) -> Result<Snapshot, LogError> {
         let batch = batch.map_err(|error| failed(error.to_string()))?;
         batch.check_crc().map_err(|error| failed(error.to_string()))?;
         if !batch.view().header().attributes.is_control() {
-            let records = decode(&batch).map_err(|detail| {
+            let records = decode(&batch).map_err(|error| {
                 // A newer version may have written unknown record types. Feature levels come first,
                 // so they can explain the failure.
                 let known = decode_known(&batch);
                 let levels = levels_of(snapshot.records.iter().chain(&known));
-                first_unsupported(levels).map_or_else(|| failed(detail), LogError::from)
+                first_unsupported(levels).map_or_else(|| failed(error.to_string()), LogError::from)
             })?;
             snapshot.records.extend(records.into_iter().map(|(_, record)| record));
             continue;

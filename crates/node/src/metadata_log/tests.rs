@@ -75,7 +75,7 @@ impl LoadedLog {
         let end = log.end();
         log.replay(next_offset, end, |records, provenance| {
             let records = records.iter().map(|(_, record)| record);
-            replayer.apply_batch(records, provenance).map(|_| ()).map_err(|error| error.to_string())
+            replayer.apply_batch(records, provenance).map(|_| ())
         })
         .map_err(|error| error.to_string())?;
         Ok(Self { disk: Arc::clone(disk), log, replayer, jobs, clock, now_ms })

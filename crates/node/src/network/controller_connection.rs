@@ -11,6 +11,7 @@ use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason}
 use super::halves::{Incoming, Outgoing, write_all};
 use super::listener::Service;
 use super::read_buffer::ReadBuffer;
+use super::request_error::RequestError;
 use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
 use super::socket::Socket;
@@ -30,7 +31,7 @@ impl ControllerService {
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Option<Bytes>, String> {
+    ) -> Result<Option<Bytes>, RequestError> {
         match self {
             Self::Forming(apis) => apis.handle(&frame),
             Self::Running(apis) => apis.handle(connection, frame).await,
@@ -90,9 +91,9 @@ impl Service for ControllerService {
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, RequestError> {
         let response = self.handle(connection, frame).await?;
-        response.ok_or_else(|| "the controller has shut down".to_owned())
+        response.ok_or(RequestError::ShutDown)
     }
 }
 
@@ -132,7 +133,7 @@ impl ControllerConnection<'_> {
             .apis
             .handle(&self.connection, frame)
             .await
-            .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason)))?
+            .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason.to_string())))?
             .ok_or(Disconnect::Close(CloseReason::Closed))?;
         Ok(write_all(writer, &response, idle).await?)
     }

@@ -33,6 +33,7 @@ use super::endpoint::Endpoint;
 use super::handshake_slots::HandshakeSlots;
 use super::host::{HostNetwork, SocketOptions};
 use super::limits::Limits;
+use super::request_error::RequestError;
 use super::secured::{self, AuthenticatedConnection};
 use super::socket::{Listener, Socket};
 use crate::authentication::{AuthOutcome, ListenerAuthentication, SecurityProtocol};
@@ -146,7 +147,7 @@ pub(super) trait Service: Clone + Send + Sync + 'static {
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> impl Future<Output = Result<Bytes, String>> + Send;
+    ) -> impl Future<Output = Result<Bytes, RequestError>> + Send;
 }
 
 impl Service for Arc<Broker> {
@@ -180,7 +181,7 @@ impl Service for Arc<Broker> {
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Bytes, String> {
+    ) -> Result<Bytes, RequestError> {
         call_broker(self, connection, frame, ApiKey::ApiVersions).await
     }
 }

@@ -23,6 +23,7 @@
 //! - `descriptors`: divides file descriptors between connections and logs
 //! - `budget`: limits the total size of requests in memory
 //! - `fixture`: test fixtures
+
 mod budget;
 mod connection;
 mod connection_rates;
@@ -41,6 +42,7 @@ pub(crate) mod loopback;
 mod node_limits;
 mod pipeline;
 mod read_buffer;
+mod request_error;
 mod response_times;
 mod sasl;
 mod secured;
@@ -58,5 +60,6 @@ pub use limits::Limits;
 pub use listener::{BoundListener, Network, NetworkOptions};
 pub(crate) use listener::{SecuredListeners, serve_while_forming};
 pub(crate) use node_limits::NodeLimits;
+pub(crate) use request_error::RequestError;
 pub use simulated::SimulatedConnection;
 pub use socket::Listener;

@@ -20,6 +20,7 @@ use super::halves::{Incoming, Outgoing, write_all};
 use super::handshake_slots::HandshakeSlot;
 use super::listener::Service;
 use super::read_buffer::ReadBuffer;
+use super::request_error::RequestError;
 use crate::audit::LoginAudit;
 use crate::authentication::{AuthOutcome, SaslListener};
 
@@ -103,8 +104,9 @@ impl SaslAuthenticator {
             slot.record_activity();
             if self.is_api_versions(&frame) {
                 let result = service.handle_one(&self.connection, frame).await;
-                let response = result
-                    .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason)))?;
+                let response = result.map_err(|reason| {
+                    Disconnect::Close(CloseReason::InvalidRequest(reason.to_string()))
+                })?;
                 write_all(writer, &response, wait_max).await?;
             } else {
                 self.serve(&frame, writer, wait_max).await?;
@@ -158,7 +160,7 @@ impl SaslAuthenticator {
             if let Some(audit) = &mut self.audit {
                 audit.observe_request(frame);
             }
-            self.handle_request(frame).unwrap_or_else(SaslAction::Close)
+            self.handle_request(frame).unwrap_or_else(|error| SaslAction::Close(error.to_string()))
         };
         self.audit_step(&action, is_due);
         if self.is_reauthentication && is_due && self.session.login().is_some() {
@@ -213,44 +215,42 @@ impl SaslAuthenticator {
         }
     }
 
-    fn handle_request(&mut self, frame: &Bytes) -> Result<SaslAction, String> {
+    fn handle_request(&mut self, frame: &Bytes) -> Result<SaslAction, RequestError> {
         let mut reader = Reader::bounded(frame, ELEMENT_BYTES_MAX);
-        let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
+        let start = decode_request_header(&mut reader)?;
         let api = start.api_key;
         let version = start.header.request_api_version;
         let request = ReplyTo { api, version, correlation_id: start.header.correlation_id };
         if !api.versions().contains(&version) {
-            return Err(format!("version {version} of {api} is not supported"));
+            return Err(RequestError::UnsupportedVersion { api, version });
         }
-        let malformed = |error: &dyn std::fmt::Display| format!("malformed {api} request: {error}");
+        let malformed = |error| RequestError::Malformed { api, source: error };
         let settings = &self.listener.settings;
         let now_ms = self.listener.now_ms();
         match api {
             ApiKey::SaslHandshake => {
-                let body = SaslHandshakeRequest::decode(&mut reader, version)
-                    .map_err(|error| malformed(&error))?;
+                let body = SaslHandshakeRequest::decode(&mut reader, version).map_err(malformed)?;
                 let nonce = self.listener.nonce();
                 request.respond(self.session.handshake(settings, &body, version, nonce, now_ms))
             }
             ApiKey::SaslAuthenticate => {
-                let body = SaslAuthenticateRequest::decode(&mut reader, version)
-                    .map_err(|error| malformed(&error))?;
+                let body =
+                    SaslAuthenticateRequest::decode(&mut reader, version).map_err(malformed)?;
                 let accounts = self.listener.as_ref();
                 request.respond(self.session.authenticate(settings, accounts, &body, now_ms))
             }
             ApiKey::ApiVersions if self.session.expects_message() => {
                 let error_code = ErrorCode::IllegalSaslState.code();
                 let response = ApiVersionsResponse { error_code, ..Default::default() };
-                request.respond(Answer::RespondAndClose(response, unexpected(api)))
+                request.respond(Answer::RespondAndClose(
+                    response,
+                    RequestError::DuringHandshake { api }.to_string(),
+                ))
             }
             _ if self.session.login().is_some() => Ok(SaslAction::Expire),
-            api => Err(unexpected(api)),
+            api => Err(RequestError::DuringHandshake { api }),
         }
     }
-}
-
-fn unexpected(api: ApiKey) -> String {
-    format!("Unexpected Kafka request of type {api} during SASL handshake.")
 }
 
 /// The request that a response belongs to.
@@ -262,7 +262,10 @@ struct ReplyTo {
 }
 
 impl ReplyTo {
-    fn respond<Response: Message>(self, result: Answer<Response>) -> Result<SaslAction, String> {
+    fn respond<Response: Message>(
+        self,
+        result: Answer<Response>,
+    ) -> Result<SaslAction, RequestError> {
         Ok(match result {
             Answer::Respond(response) => SaslAction::Respond(self.frame(&response)?),
             Answer::RespondAndClose(response, reason) => {
@@ -272,14 +275,14 @@ impl ReplyTo {
         })
     }
 
-    fn frame(self, response: &impl Message) -> Result<Bytes, String> {
+    fn frame(self, response: &impl Message) -> Result<Bytes, RequestError> {
         let Self { api, version, correlation_id } = self;
         let mut writer = Writer::contiguous(256);
         write_frame(&mut writer, |writer| {
             encode_response_header(writer, api, version, correlation_id)?;
             response.encode(writer, version)
         })
-        .map_err(|error| format!("the response to {api} can't be encoded: {error}"))?;
+        .map_err(|error| RequestError::Encode { api, source: error })?;
         Ok(writer.into_bytes())
     }
 }

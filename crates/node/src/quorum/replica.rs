@@ -729,7 +729,7 @@ fn replay(
 ) -> Result<u64, LogError> {
     log.replay(start, end, |records, provenance| {
         let records = records.iter().map(|(_, record)| record);
-        publisher.commit(records, provenance).map_err(|error| error.to_string())
+        publisher.commit(records, provenance)
     })
 }
 

@@ -19,6 +19,7 @@ mod plugin;
 mod prefixed;
 mod requests;
 mod restore;
+mod settings_error;
 mod store;
 mod tiering;
 

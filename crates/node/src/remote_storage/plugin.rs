@@ -4,6 +4,8 @@ use std::str::FromStr;
 
 use ottla_metadata::config::{BrokerSetting, ServerConfig};
 
+use super::settings_error::SettingsError;
+
 /// A plugin's settings, looked up by name without the prefix.
 #[derive(Clone, Copy)]
 pub(super) struct PluginSettings<'a> {
@@ -32,10 +34,12 @@ impl<'a> PluginSettings<'a> {
     ///
     /// # Errors
     /// Returns a message if the value has the wrong type.
-    pub fn parsed<T: FromStr>(self, name: &str) -> Result<Option<T>, String> {
+    pub fn parsed<T: FromStr>(self, name: &str) -> Result<Option<T>, SettingsError> {
         let parse = |text: &str| {
-            let invalid =
-                |_| format!("Invalid value {text} for configuration {}", self.full_name(name));
+            let invalid = |_| SettingsError::InvalidValue {
+                name: self.full_name(name),
+                text: text.to_owned(),
+            };
             text.to_ascii_lowercase().parse().map_err(invalid)
         };
         self.text(name).map(parse).transpose()

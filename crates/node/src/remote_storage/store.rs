@@ -16,6 +16,7 @@ use ottla_object_store::{
 
 use super::plugin::PluginSettings;
 use super::prefixed::PrefixedStore;
+use super::settings_error::SettingsError;
 use crate::environment::StoreOpener;
 use crate::error::StartError;
 
@@ -76,22 +77,17 @@ fn unusable(reason: impl std::fmt::Display) -> StartError {
 fn settings_in(
     config: &ServerConfig,
     environment: Environment,
-) -> Result<Option<StoreSettings>, String> {
+) -> Result<Option<StoreSettings>, SettingsError> {
     let Some(url) = store_url(config) else { return Ok(None) };
     let keys = PluginSettings::new(config, REMOTE_LOG_STORAGE_MANAGER_IMPL_PREFIX);
     if keys.parsed(ENCRYPTION)? == Some(true) {
-        return Err(format!(
-            "{}=true is not supported: Ottla neither encrypts segments nor reads encrypted \
-             segments",
-            keys.full_name(ENCRYPTION)
-        ));
+        return Err(SettingsError::SegmentEncryption { name: keys.full_name(ENCRYPTION) });
     }
     if let Some(format) = keys.text(FORMAT).filter(|format| !format.eq_ignore_ascii_case("kafka")) {
-        return Err(format!(
-            "{}={format} is not supported: remote segments use Kafka's format; use \
-             ottla.iceberg.mode to create tables",
-            keys.full_name(FORMAT)
-        ));
+        return Err(SettingsError::SegmentFormat {
+            name: keys.full_name(FORMAT),
+            format: format.to_owned(),
+        });
     }
     let either =
         |own_key, other| own(config, own_key).or_else(|| keys.text(other)).map(str::to_owned);
@@ -136,36 +132,30 @@ fn own(config: &ServerConfig, setting: BrokerSetting<String>) -> Option<&str> {
     config.text(setting).filter(|value| !value.is_empty())
 }
 
-fn encryption(config: &ServerConfig) -> Result<Option<Encryption>, String> {
+fn encryption(config: &ServerConfig) -> Result<Option<Encryption>, SettingsError> {
     match (own(config, OTTLA_REMOTE_STORAGE_SSE), own(config, OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID))
     {
         (Some("aws:kms"), key_id) => Ok(Some(Encryption::Kms(key_id.map(str::to_owned)))),
-        (_, Some(_)) => Err(format!(
-            "{OTTLA_REMOTE_STORAGE_SSE_KMS_KEY_ID} requires {OTTLA_REMOTE_STORAGE_SSE}=aws:kms"
-        )),
+        (_, Some(_)) => Err(SettingsError::KeyWithoutKms),
         (Some("AES256"), None) => Ok(Some(Encryption::Managed)),
-        (Some(other), None) => {
-            Err(format!("{OTTLA_REMOTE_STORAGE_SSE} must be AES256 or aws:kms, not {other}"))
-        }
+        (Some(other), None) => Err(SettingsError::UnknownEncryption(other.to_owned())),
         (None, None) => Ok(None),
     }
 }
 
-fn azure_credentials(config: &ServerConfig) -> Result<Option<AzureCredentials>, String> {
+fn azure_credentials(config: &ServerConfig) -> Result<Option<AzureCredentials>, SettingsError> {
     let secret = |key| own(config, key).map(|text| Secret(text.to_owned()));
     match (
         secret(OTTLA_REMOTE_STORAGE_AZURE_ACCOUNT_KEY),
         secret(OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN),
     ) {
-        (Some(_), Some(_)) => Err(format!(
-            "set either {OTTLA_REMOTE_STORAGE_AZURE_ACCOUNT_KEY} or {OTTLA_REMOTE_STORAGE_AZURE_SAS_TOKEN}"
-        )),
+        (Some(_), Some(_)) => Err(SettingsError::ConflictingAzureCredentials),
         (Some(key), None) => Ok(Some(AzureCredentials::AccountKey(key))),
         (None, token) => Ok(token.map(AzureCredentials::SasToken)),
     }
 }
 
-fn credentials(keys: PluginSettings<'_>) -> Result<Option<Credentials>, String> {
+fn credentials(keys: PluginSettings<'_>) -> Result<Option<Credentials>, SettingsError> {
     let secret = |name| keys.text(name).map(|text| Secret(text.to_owned()));
     match (keys.text(KEY_ID), secret(SECRET)) {
         (Some(key_id), Some(key)) => Ok(Some(Credentials {
@@ -174,11 +164,10 @@ fn credentials(keys: PluginSettings<'_>) -> Result<Option<Credentials>, String> 
             session_token: secret(SESSION_TOKEN),
         })),
         (None, None) => Ok(None),
-        _ => Err(format!(
-            "{} and {} must be set together",
-            keys.full_name(KEY_ID),
-            keys.full_name(SECRET)
-        )),
+        _ => Err(SettingsError::IncompleteAccessKey {
+            id_name: keys.full_name(KEY_ID),
+            secret_name: keys.full_name(SECRET),
+        }),
     }
 }
 

@@ -18,6 +18,7 @@ use ottla_object_store::{ObjectStore, URL_FORMS};
 use ottla_replicas::{LogStoreParts, RemoteStorageParts, ReplicaManager};
 
 use super::plugin::PluginSettings;
+use super::settings_error::SettingsError;
 use super::store::{ignored_settings, segment_store};
 use crate::environment::{Environment, StoreOpener};
 use crate::error::StartError;
@@ -162,9 +163,10 @@ fn config_error(detail: impl std::fmt::Display) -> StartError {
     StartError::new("cannot start tiered storage", detail)
 }
 
-fn topic_config(config: &ServerConfig) -> Result<MetadataTopicConfig, String> {
+fn topic_config(config: &ServerConfig) -> Result<MetadataTopicConfig, SettingsError> {
     let keys = PluginSettings::new(config, REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX);
-    let count = |name| Ok::<_, String>(keys.parsed::<NonZeroU16>(name)?.map(NonZeroU16::get));
+    let count =
+        |name| Ok::<_, SettingsError>(keys.parsed::<NonZeroU16>(name)?.map(NonZeroU16::get));
     Ok(MetadataTopicConfig {
         partitions: count(PARTITIONS)?.map_or(PARTITIONS_DEFAULT, i32::from),
         replication: count(REPLICATION)?.map(|count| i16::try_from(count).unwrap_or(i16::MAX)),

@@ -13,7 +13,8 @@ use ottla_security::kerberos::{LocalNameError, LocalNameRules, LoginOptions, SER
 use ottla_security::sasl::{LoginError, Mechanism};
 use parking_lot::Mutex;
 
-use super::keytab_file::KeytabFile;
+use super::keytab_file::{KeytabError, KeytabFile};
+use crate::authentication::listener::UpdateError;
 use crate::authentication::sasl::SaslParts;
 use crate::error::StartError;
 
@@ -180,29 +181,21 @@ impl KerberosListener {
         &self,
         current: &ListenerValues<'_>,
         proposed: &ListenerValues<'_>,
-    ) -> Result<(), String> {
+    ) -> Result<(), UpdateError> {
         for (key, in_use) in FIXED_SETTINGS.into_iter().zip(&self.fixed_values) {
             let value = setting(proposed, key);
             if value != setting(current, key) && value != *in_use {
-                return Err(format!(
-                    "{key} cannot be updated dynamically for listener {}; hint: change the \
-                     configuration file and restart the node",
-                    self.name
-                ));
+                return Err(UpdateError::FixedKerberosSetting { key, listener: self.name.clone() });
             }
         }
         let rules = LocalNameRules::parse(
             &proposed.text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES).unwrap_or_default(),
         );
-        rules.map(drop).map_err(|error| {
-            format!(
-                "Invalid value for configuration {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES}: {error}"
-            )
-        })
+        rules.map(drop).map_err(UpdateError::InvalidRules)
     }
 
     /// Checks that the keytab file is readable and has a key for this listener.
-    pub(super) fn check_keytab(&self) -> Result<(), String> {
+    pub(super) fn check_keytab(&self) -> Result<(), KeytabError> {
         let keys = self.keytab.reload()?;
         own_principal(self.principal.as_ref(), &self.keytab, &keys).map(drop)
     }
@@ -213,10 +206,10 @@ fn own_principal<'a>(
     principal: Option<&'a PrincipalName>,
     file: &KeytabFile,
     keys: &'a Keytab,
-) -> Result<&'a PrincipalName, String> {
+) -> Result<&'a PrincipalName, KeytabError> {
     principal.or(keys.any_principal()).filter(|own| keys.contains(own)).ok_or_else(|| {
         let name = principal.map_or_else(|| "any principal".to_owned(), ToString::to_string);
-        format!("the keytab {} has no key for {name}; it has {keys}", file.path().display())
+        KeytabError::NoKey { path: file.path().to_owned(), name, keys: keys.to_string() }
     })
 }
 

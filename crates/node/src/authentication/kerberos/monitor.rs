@@ -81,7 +81,11 @@ pub(crate) fn spawn_keytab_monitor(listeners: Vec<Arc<KerberosListener>>, jobs: 
                 };
                 let name = &listener.name;
                 if let Some(error) = outcome.as_ref().err().filter(|_| !job.has_failed(name)) {
-                    tracing::warn!(listener = name, error, "the Kerberos keytab is unusable");
+                    tracing::warn!(
+                        listener = name,
+                        error = error.to_string(),
+                        "the Kerberos keytab is unusable"
+                    );
                 }
                 job.report(name, &outcome);
             }

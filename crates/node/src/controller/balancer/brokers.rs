@@ -55,6 +55,21 @@ const LATEST: i64 = -1;
 /// Maximum number of brokers that are reported individually as unreachable.
 const NOTICES_MAX: usize = 10;
 
+/// Why a request to a broker failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum BrokerError {
+    #[error("the broker has no listener {0}")]
+    NoListener(String),
+    #[error("a controller-only node has no credentials for the broker's listeners")]
+    NoCredentials,
+    #[error(transparent)]
+    Connection(#[from] ottla_connection::Error),
+    #[error("the broker's response is empty")]
+    EmptyResponse,
+    #[error("the broker returned {}", .0.name())]
+    Rejected(ErrorCode),
+}
+
 /// The means to connect to brokers.
 pub(super) struct BrokerAccess {
     network: Arc<dyn Network>,
@@ -122,7 +137,7 @@ impl BrokerAccess {
     }
 
     /// Returns the addresses to try, and whether they certainly include the inter-broker listener.
-    fn addresses(&self, broker: &BrokerImage) -> Result<(Vec<String>, bool), String> {
+    fn addresses(&self, broker: &BrokerImage) -> Result<(Vec<String>, bool), BrokerError> {
         let is_plaintext = |endpoint: &&Endpoint| endpoint.security_protocol == PLAINTEXT;
         let address = |Endpoint { host, port, .. }: &Endpoint| {
             host_and_port(&Address { host: host.clone(), port: *port })
@@ -132,7 +147,7 @@ impl BrokerAccess {
             return Ok((vec![address(named)], true));
         }
         if self.has_credentials {
-            return Err(format!("the broker has no listener {}", self.listener));
+            return Err(BrokerError::NoListener(self.listener.clone()));
         }
         let addresses: Vec<_> = broker.endpoints.iter().filter(is_plaintext).map(address).collect();
         let has_all = addresses.len() == broker.endpoints.len();
@@ -140,15 +155,18 @@ impl BrokerAccess {
     }
 
     /// Connects to the first of the broker's `addresses` that accepts.
-    async fn connect(&self, id: NodeId, addresses: &[String]) -> Result<PeerConnection, String> {
-        let mut failure =
-            "a controller-only node has no credentials for the broker's listeners".to_owned();
+    async fn connect(
+        &self,
+        id: NodeId,
+        addresses: &[String],
+    ) -> Result<PeerConnection, BrokerError> {
+        let mut failure = BrokerError::NoCredentials;
         for address in addresses {
             let expected = ExpectedPeer { cluster_id: self.cluster_id.clone(), node_id: id.0 };
             match PeerConnection::open(&*self.network, address, Some(expected), &self.options).await
             {
                 Ok(connection) => return Ok(connection),
-                Err(error) => failure = error.to_string(),
+                Err(error) => failure = error.into(),
             }
         }
         Err(failure)
@@ -235,7 +253,7 @@ impl<'a> Brokers<'a> {
         &mut self,
         image: &MetadataImage,
         item: &DirectoryMove,
-    ) -> Result<(), String> {
+    ) -> Result<(), BrokerError> {
         self.alter_directory(image, item).await.and_then(check)
     }
 
@@ -244,7 +262,7 @@ impl<'a> Brokers<'a> {
         &mut self,
         image: &MetadataImage,
         item: &DirectoryMove,
-    ) -> Result<(), String> {
+    ) -> Result<(), BrokerError> {
         match self.alter_directory(image, item).await? {
             // The broker has no such replica yet, and remembers the directory.
             code if code == ErrorCode::ReplicaNotAvailable.code() => Ok(()),
@@ -257,7 +275,7 @@ impl<'a> Brokers<'a> {
         &mut self,
         image: &MetadataImage,
         item: &DirectoryMove,
-    ) -> Result<i16, String> {
+    ) -> Result<i16, BrokerError> {
         let fenced = self.fenced.get_mut(&item.broker).map(|fenced| &mut fenced.peer);
         let peer = self.peers.get_mut(&item.broker).or(fenced);
         let (Some(broker), Some(peer)) = (image.broker(item.broker), peer) else {
@@ -276,7 +294,7 @@ impl<'a> Brokers<'a> {
         let request = AlterReplicaLogDirsRequest { dirs: vec![directory], ..Default::default() };
         let response = peer.call(self.access, broker, &request).await?;
         let mut results = response.results.iter().flat_map(|topic| &topic.partitions);
-        let result = results.next().ok_or("the broker's response is empty")?;
+        let result = results.next().ok_or(BrokerError::EmptyResponse)?;
         Ok(result.error_code)
     }
 }
@@ -305,7 +323,7 @@ impl Peer {
         &mut self,
         access: &BrokerAccess,
         broker: &BrokerImage,
-    ) -> Result<Arc<[Directory]>, String> {
+    ) -> Result<Arc<[Directory]>, BrokerError> {
         let request = DescribeLogDirsRequest { topics: None, ..DescribeLogDirsRequest::default() };
         let response = self.call(access, broker, &request).await?;
         check(response.error_code)?;
@@ -320,6 +338,7 @@ impl Peer {
                 self.error = None;
             }
             Err(error) => {
+                let error = error.to_string();
                 if self.error.is_none() {
                     let broker = broker.id.0;
                     tracing::warn!(broker, error, "the balancer cannot read a broker's log sizes");
@@ -359,7 +378,7 @@ impl Peer {
         access: &BrokerAccess,
         broker: &BrokerImage,
         request: &R,
-    ) -> Result<R::Response, String> {
+    ) -> Result<R::Response, BrokerError> {
         let (addresses, is_certain) = access.addresses(broker)?;
         let known = self
             .connection
@@ -378,7 +397,7 @@ impl Peer {
             let response = connection.call(request, version, TIMEOUT).await?;
             Ok::<_, ottla_connection::Error>(response)
         };
-        let response = exchange.await.map_err(|error| error.to_string())?;
+        let response = exchange.await?;
         self.connection = Some(connection);
         Ok(response)
     }
@@ -447,9 +466,9 @@ fn directory(result: DescribeLogDirsResult) -> Directory {
     directory
 }
 
-fn check(code: i16) -> Result<(), String> {
+fn check(code: i16) -> Result<(), BrokerError> {
     match ErrorCode::from_code(code) {
         ErrorCode::None => Ok(()),
-        code => Err(format!("the broker returned {}", code.name())),
+        code => Err(BrokerError::Rejected(code)),
     }
 }

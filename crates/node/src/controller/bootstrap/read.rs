@@ -72,7 +72,7 @@ fn read_records(disk: &dyn Disk, path: &Path) -> Result<Vec<MetadataRecord>, Sta
         let batch = batch.map_err(|error| corrupt(error.to_string()))?;
         batch.check_crc().map_err(|error| corrupt(error.to_string()))?;
         if !batch.view().header().attributes.is_control() {
-            let decoded = decode(&batch).map_err(corrupt)?;
+            let decoded = decode(&batch).map_err(|error| corrupt(error.to_string()))?;
             records.extend(decoded.into_iter().map(|(_, record)| record));
         }
     }

@@ -13,6 +13,37 @@ use ottla_world::Random;
 
 const SALT_BYTES: usize = 24;
 
+/// Why a SCRAM credential is invalid. The messages are Kafka's, and may quote a password.
+#[derive(Debug, thiserror::Error)]
+pub enum ScramError {
+    #[error("Failed to find equals sign in SCRAM argument '{0}'")]
+    NoMechanism(String),
+    #[error("The add-scram mechanism {0} is not supported.")]
+    UnsupportedMechanism(String),
+    #[error("No equals sign found in SCRAM component: {0}")]
+    MalformedComponent(String),
+    #[error("Failed to decode given salt: {0}")]
+    InvalidSalt(String),
+    #[error("Failed to parse iterations count: {0}")]
+    InvalidIterations(String),
+    #[error("Expected configuration string to start with [")]
+    NoOpeningBracket,
+    #[error("Expected configuration string to end with ]")]
+    NoClosingBracket,
+    #[error("You must supply 'name' to add-scram")]
+    NoName,
+    #[error("You must supply one of 'password' or 'saltedpassword' to add-scram")]
+    NoPassword,
+    #[error("You must supply 'salt' with 'saltedpassword' to add-scram")]
+    NoSalt,
+    #[error("Failed to decode given saltedPassword")]
+    InvalidSaltedPassword,
+    #[error("Unknown SCRAM configurations: {}", .0.join(", "))]
+    UnknownComponents(Vec<String>),
+    #[error("The 'iterations' value must be {bound} {limit} for add-scram using {mechanism}")]
+    IterationsOutOfRange { bound: &'static str, limit: i32, mechanism: String },
+}
+
 /// Splits a list of credentials that are separated by commas, semicolons or spaces.
 pub(crate) fn split(list: &str) -> Vec<&str> {
     let is_separator = |next: char| next.is_whitespace() || [',', ';'].contains(&next);
@@ -33,20 +64,18 @@ pub(crate) fn split(list: &str) -> Vec<&str> {
 ///
 /// # Errors
 /// Returns Kafka's error message, which may quote the input.
-pub fn parse(argument: &str, random: &dyn Random) -> Result<UserScramCredentialRecord, String> {
+pub fn parse(argument: &str, random: &dyn Random) -> Result<UserScramCredentialRecord, ScramError> {
     let argument = argument.trim();
-    let (name, rest) = argument
-        .split_once('=')
-        .ok_or_else(|| format!("Failed to find equals sign in SCRAM argument '{argument}'"))?;
+    let (name, rest) =
+        argument.split_once('=').ok_or_else(|| ScramError::NoMechanism(argument.to_owned()))?;
     let mechanism = ScramMechanism::from_name(name)
-        .ok_or_else(|| format!("The add-scram mechanism {name} is not supported."))?;
-    let rest = rest.strip_prefix('[').ok_or("Expected configuration string to start with [")?;
-    let rest = rest.strip_suffix(']').ok_or("Expected configuration string to end with ]")?;
+        .ok_or_else(|| ScramError::UnsupportedMechanism(name.to_owned()))?;
+    let rest = rest.strip_prefix('[').ok_or(ScramError::NoOpeningBracket)?;
+    let rest = rest.strip_suffix(']').ok_or(ScramError::NoClosingBracket)?;
     let mut parts = BTreeMap::new();
     for part in rest.split(',') {
-        let (key, value) = part
-            .split_once('=')
-            .ok_or_else(|| format!("No equals sign found in SCRAM component: {part}"))?;
+        let (key, value) =
+            part.split_once('=').ok_or_else(|| ScramError::MalformedComponent(part.to_owned()))?;
         let quoted = value.strip_prefix('"').and_then(|value| value.strip_suffix('"'));
         parts.insert(key, quoted.unwrap_or(value));
     }
@@ -57,17 +86,15 @@ fn record(
     mechanism: ScramMechanism,
     mut parts: BTreeMap<&str, &str>,
     random: &dyn Random,
-) -> Result<UserScramCredentialRecord, String> {
-    let user = parts.remove("name").ok_or("You must supply 'name' to add-scram")?;
+) -> Result<UserScramCredentialRecord, ScramError> {
+    let user = parts.remove("name").ok_or(ScramError::NoName)?;
     let salt = parts
         .remove("salt")
-        .map(|text| BASE64.decode(text).map_err(|_| format!("Failed to decode given salt: {text}")))
+        .map(|text| BASE64.decode(text).map_err(|_| ScramError::InvalidSalt(text.to_owned())))
         .transpose()?;
     let iterations = parts
         .remove("iterations")
-        .map(|text| {
-            text.parse::<i32>().map_err(|_| format!("Failed to parse iterations count: {text}"))
-        })
+        .map(|text| text.parse::<i32>().map_err(|_| ScramError::InvalidIterations(text.to_owned())))
         .transpose()?
         .unwrap_or(ITERATIONS_DEFAULT);
     let password = parts.remove("password");
@@ -75,28 +102,26 @@ fn record(
     let salted = match (password, salted) {
         (Some(_), _) => None,
         (None, None) => {
-            return Err(
-                "You must supply one of 'password' or 'saltedpassword' to add-scram".to_owned()
-            );
+            return Err(ScramError::NoPassword);
         }
         (None, Some(_)) if salt.is_none() => {
-            return Err("You must supply 'salt' with 'saltedpassword' to add-scram".to_owned());
+            return Err(ScramError::NoSalt);
         }
         // The value may be enough to authenticate, so it is omitted from the message.
         (None, Some(text)) => {
             let decoded = BASE64.decode(text);
-            Some(decoded.map_err(|_| "Failed to decode given saltedPassword".to_owned())?)
+            Some(decoded.map_err(|_| ScramError::InvalidSaltedPassword)?)
         }
     };
     if !parts.is_empty() {
-        let unknown: Vec<&str> = parts.into_keys().collect();
-        return Err(format!("Unknown SCRAM configurations: {}", unknown.join(", ")));
+        return Err(ScramError::UnknownComponents(parts.into_keys().map(str::to_owned).collect()));
     }
-    let constant = mechanism.name().replace('-', "_");
-    let out_of_range = |bound: &str, limit: i32| {
-        Err(format!(
-            "The 'iterations' value must be {bound} {limit} for add-scram using {constant}"
-        ))
+    let out_of_range = |bound, limit| {
+        Err(ScramError::IterationsOutOfRange {
+            bound,
+            limit,
+            mechanism: mechanism.name().replace('-', "_"),
+        })
     };
     if iterations < ITERATIONS_MIN {
         return out_of_range(">=", ITERATIONS_MIN);

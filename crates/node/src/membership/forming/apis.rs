@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 
 use super::report::SeedReport;
 use crate::controller::apis::{CONTROLLERS, ReplyTo};
+use crate::network::RequestError;
 
 /// Per-request memory limit for decoded array elements.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 1 << 20;
@@ -40,9 +41,9 @@ impl FormingApis {
     ///
     /// # Errors
     /// Returns the reason for rejecting the request and closing the connection.
-    pub(crate) fn handle(&self, frame: &Bytes) -> Result<Option<Bytes>, String> {
+    pub(crate) fn handle(&self, frame: &Bytes) -> Result<Option<Bytes>, RequestError> {
         let mut reader = Reader::bounded(frame, REQUEST_ELEMENT_BYTES_MAX);
-        let start = decode_request_header(&mut reader).map_err(|error| error.to_string())?;
+        let start = decode_request_header(&mut reader)?;
         let api = start.api_key;
         let version = start.header.request_api_version;
         let address = ReplyTo { api, version, correlation_id: start.header.correlation_id };
@@ -59,14 +60,14 @@ impl FormingApis {
             }
             ApiKey::DescribeCluster if is_supported => {
                 let body = RequestBody::decode(api, &mut reader, version)
-                    .map_err(|error| format!("malformed {api} request: {error}"))?;
+                    .map_err(|error| RequestError::Malformed { api, source: error })?;
                 let is_poll = matches!(&body, RequestBody::DescribeCluster(request)
                     if request.endpoint_type == CONTROLLERS
                         && SeedReport::is_asked_for(&request.unknown_tagged_fields));
                 if !is_poll {
                     return Ok(None);
                 }
-                let field = self.report.lock().field().map_err(|error| error.to_string())?;
+                let field = self.report.lock().field()?;
                 let response = DescribeClusterResponse {
                     endpoint_type: CONTROLLERS,
                     unknown_tagged_fields: vec![field],

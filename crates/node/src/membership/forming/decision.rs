@@ -30,17 +30,35 @@
 mod tests;
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use ottla_raft::{Address, ReplicaKey};
-use ottla_wire::Uuid;
+use ottla_wire::{DecodeError, ErrorCode, Uuid};
 use sha2::{Digest as _, Sha256};
 
 use super::report::{EmptySeed, Member, SeedReport};
 use crate::controller::bootstrap::Voter;
 use crate::quorum::host_and_port;
 
+/// Why a seed has given no report.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum SeedError {
+    #[error(transparent)]
+    Connection(Arc<ottla_connection::Error>),
+    #[error("{0}; a new cluster has no SCRAM users yet, so its seeds need PLAIN or certificates")]
+    Authentication(Arc<ottla_connection::Error>),
+    #[error("this node's principal needs the Alter permission on the cluster")]
+    NotAuthorized,
+    #[error("{}: {message}", .code.name())]
+    Rejected { code: ErrorCode, message: String },
+    #[error("it reports no cluster ID")]
+    NoClusterId,
+    #[error("its response is malformed: {0}")]
+    Malformed(DecodeError),
+}
+
 /// A seed's report, or the reason why there is none.
-pub(super) type SeedResponse = Result<SeedReport, String>;
+pub(super) type SeedResponse = Result<SeedReport, SeedError>;
 
 /// The outcome of a round.
 #[derive(Clone, Debug, PartialEq, Eq)]

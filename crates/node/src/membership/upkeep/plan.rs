@@ -29,6 +29,23 @@ const SILENCE_MS: i64 = 3_000;
 /// After this many consecutive failures to add a controller, other controllers take precedence.
 const FAILURES_MAX: u32 = 10;
 
+/// Why a decommission cannot continue.
+#[derive(Debug, thiserror::Error)]
+enum Obstacle {
+    #[error(
+        "node {id} is a voter in a static quorum; upgrade kraft.version to 1, or cancel the \
+         decommission"
+    )]
+    StaticQuorum { id: NodeId },
+    #[error(
+        "without node {id}, the running voters would not be a majority; start the other voters, \
+         or add a controller"
+    )]
+    NoMajority { id: NodeId },
+    #[error("node {id} is still running; stop it if it runs Apache Kafka or an earlier release")]
+    StillRunning { id: NodeId },
+}
+
 /// The active controller's settings.
 #[derive(Clone, Debug)]
 pub(super) struct Policy {
@@ -147,7 +164,7 @@ impl Planner {
         for (id, found) in &round.decommissions {
             match round.next_step(*id, found.stage, spare) {
                 Ok(step) => plan.steps.extend(step),
-                Err(obstacle) => drop(plan.obstacles.insert(*id, obstacle)),
+                Err(obstacle) => drop(plan.obstacles.insert(*id, obstacle.to_string())),
             }
         }
         if image.kraft_version > 0 {
@@ -358,7 +375,7 @@ impl Round<'_> {
         id: NodeId,
         stage: Stage,
         spare: Option<ReplicaKey>,
-    ) -> Result<Option<Step>, String> {
+    ) -> Result<Option<Step>, Obstacle> {
         if stage == Stage::Done {
             let is_reused = decommission::is_registered(self.image, id);
             return Ok(is_reused.then(|| {
@@ -371,16 +388,10 @@ impl Round<'_> {
         }
         let is_voter = self.voter(id).is_some();
         if is_voter && self.image.kraft_version == 0 {
-            return Err(format!(
-                "node {id} is a voter in a static quorum; upgrade kraft.version to 1, or cancel \
-                 the decommission"
-            ));
+            return Err(Obstacle::StaticQuorum { id });
         }
         if is_voter && !self.can_remove(id) && spare.is_none() {
-            return Err(format!(
-                "without node {id}, the running voters would not be a majority; start the other \
-                 voters, or add a controller"
-            ));
+            return Err(Obstacle::NoMajority { id });
         }
         let broker = self.image.broker(id);
         if stage == Stage::Draining {
@@ -400,9 +411,7 @@ impl Round<'_> {
             || self.replicas_of(id).any(|replica| replica.silent_ms < SILENCE_MS)
             || broker.is_some_and(|broker| !broker.fenced)
         {
-            return Err(format!(
-                "node {id} is still running; stop it if it runs Apache Kafka or an earlier release"
-            ));
+            return Err(Obstacle::StillRunning { id });
         }
         if broker.is_some() {
             return Ok(Some(Step::UnregisterBroker(id)));

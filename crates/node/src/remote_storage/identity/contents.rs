@@ -65,7 +65,11 @@ impl OwnershipChecker {
                 Ok(stored) => stored,
                 Err(reason) => {
                     let url = store.url(&image.key());
-                    tracing::warn!(url, reason, "damaged metadata image in object storage");
+                    tracing::warn!(
+                        url,
+                        reason = reason.to_string(),
+                        "damaged metadata image in object storage"
+                    );
                     continue;
                 }
             };

@@ -147,7 +147,10 @@ impl ObjectStore for GuardedStore {
         self.guard.admit_write(key).await?;
         if let Some(new_partitions) = &self.new_partitions {
             let admitted = new_partitions.admit(key).await;
-            admitted.map_err(|detail| StoreError::Failed { url: self.url(key), detail })?;
+            admitted.map_err(|error| StoreError::Failed {
+                url: self.url(key),
+                detail: error.to_string(),
+            })?;
         }
         self.store.put_if_absent(key, bytes).await
     }

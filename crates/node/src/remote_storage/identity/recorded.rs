@@ -14,6 +14,15 @@ use crate::quorum::QuorumHandle;
 const CREATING: &str = "creating:";
 const ALTER_CONFIGS_VERSION: i16 = 1;
 
+/// Why the identity cannot be recorded.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum RecordError {
+    #[error("cannot record {OTTLA_REMOTE_STORAGE_ID}: {message}")]
+    Rejected { message: String },
+    #[error("cannot record {OTTLA_REMOTE_STORAGE_ID}: {}", .0.name())]
+    Unavailable(ErrorCode),
+}
+
 /// The bucket identity as recorded in the metadata.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum RecordedIdentity {
@@ -64,7 +73,7 @@ impl RecordedIdentity {
         &self,
         previous: &Self,
         quorum: &QuorumHandle,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, RecordError> {
         // A newly elected controller may not have published its predecessor's last records yet. A
         // validate-only request completes only after they are published.
         self.request(quorum, true).await?;
@@ -74,23 +83,24 @@ impl RecordedIdentity {
         self.request(quorum, false).await.map(|()| true)
     }
 
-    async fn request(&self, quorum: &QuorumHandle, validate_only: bool) -> Result<(), String> {
+    async fn request(&self, quorum: &QuorumHandle, validate_only: bool) -> Result<(), RecordError> {
         let ConfigRecord { resource_type, name, value, .. } = self.to_record();
         let configs = vec![AlterableConfig { name, value, ..Default::default() }];
         let resources = vec![AlterConfigsResource { resource_type, configs, ..Default::default() }];
         let request =
             IncrementalAlterConfigsRequest { resources, validate_only, ..Default::default() };
-        let reason = match quorum.call_controller(request.into(), ALTER_CONFIGS_VERSION).await {
+        match quorum.call_controller(request.into(), ALTER_CONFIGS_VERSION).await {
             Ok(ResponseBody::IncrementalAlterConfigs(response)) => {
                 let mut results = response.responses.into_iter();
                 match results.find(|result| result.error_code != ErrorCode::None.code()) {
-                    Some(rejected) => rejected.error_message.unwrap_or_default(),
-                    None => return Ok(()),
+                    Some(rejected) => Err(RecordError::Rejected {
+                        message: rejected.error_message.unwrap_or_default(),
+                    }),
+                    None => Ok(()),
                 }
             }
             Ok(_) => unreachable!("the controller's response type matches the request"),
-            Err(code) => code.name().to_owned(),
-        };
-        Err(format!("cannot record {OTTLA_REMOTE_STORAGE_ID}: {reason}"))
+            Err(code) => Err(RecordError::Unavailable(code)),
+        }
     }
 }

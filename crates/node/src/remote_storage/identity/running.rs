@@ -225,7 +225,11 @@ impl Task {
         let outcome = match step {
             Step::ChooseId => {
                 let id = Uuid::from_bytes(random_id(self.random.as_ref())).to_string();
-                RecordedIdentity::Creating(id).replace(recorded, quorum).await.map(drop)
+                RecordedIdentity::Creating(id)
+                    .replace(recorded, quorum)
+                    .await
+                    .map(drop)
+                    .map_err(|error| error.to_string())
             }
             Step::WriteObject(id) => {
                 let metadata_offset = quorum.image().provenance.offset;
@@ -235,10 +239,10 @@ impl Task {
             Step::Confirm(id) => {
                 let replaced =
                     RecordedIdentity::Confirmed(id.clone()).replace(recorded, quorum).await;
-                if replaced == Ok(true) {
+                if matches!(replaced, Ok(true)) {
                     tracing::info!(id, "recorded the identity of the bucket");
                 }
-                replaced.map(drop)
+                replaced.map(drop).map_err(|error| error.to_string())
             }
         };
         match outcome {

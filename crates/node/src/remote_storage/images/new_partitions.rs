@@ -26,6 +26,15 @@ use crate::quorum::QuorumHandle;
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(10);
 const PUBLISH_INTERVAL: Duration = Duration::from_millis(2);
 
+/// Why a partition's first manifest cannot be written yet.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AdmissionError {
+    #[error("the metadata has no such partition")]
+    UnknownPartition,
+    #[error("the metadata has to be written first: {0}")]
+    Image(#[source] WriteError),
+}
+
 pub(crate) struct NewPartitions {
     quorum: Arc<QuorumHandle>,
     node_id: NodeId,
@@ -57,12 +66,12 @@ impl NewPartitions {
 
     /// Waits until the object with this key may be written, or returns the reason why it cannot be
     /// written yet.
-    pub(crate) async fn admit(&self, key: &str) -> Result<(), String> {
+    pub(crate) async fn admit(&self, key: &str) -> Result<(), AdmissionError> {
         let first = SnapshotObject::parse(key).filter(|object| object.manifest == Some(1));
         let Some(SnapshotObject { topic_id, index, .. }) = first else { return Ok(()) };
         let image = tokio::time::timeout(PUBLISH_TIMEOUT, self.image_with(topic_id, index))
             .await
-            .map_err(|_| "the metadata has no such partition")?;
+            .map_err(|_| AdmissionError::UnknownPartition)?;
         let own = image.topics.by_id(topic_id).and_then(|topic| image.configs.topic(&topic.name));
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, &image);
         if !own.is_some_and(|own| is_diskless(own))
@@ -78,7 +87,7 @@ impl NewPartitions {
         let image = self.quorum.image();
         match writer.write(Arc::clone(&image)).await {
             Ok(_) | Err(WriteError::Stale { .. }) => *stored = image,
-            Err(error) => return Err(format!("the metadata has to be written first: {error}")),
+            Err(error) => return Err(AdmissionError::Image(error)),
         }
         Ok(())
     }

@@ -4,11 +4,13 @@
 //! The latest image is the one with the highest offset, regardless of when it was written, so a
 //! late upload from a deposed controller cannot shadow it.
 
-use ottla_metadata::{MetadataImage, Provenance, Replayer};
+use ottla_metadata::{ApplyError, MetadataImage, Provenance, Replayer};
 use ottla_object_store::{ObjectStore, StoreError, list_all};
 use ottla_wire::Uuid;
 use ottla_world::worker::spawn_blocking;
+use tokio::task::JoinError;
 
+use crate::metadata_log::LogError;
 use crate::metadata_log::snapshot_file::{self, SnapshotId};
 use crate::remote_storage::requests::with_request_timeout;
 
@@ -22,6 +24,17 @@ pub(crate) const RESTORE_GAP: i64 = 1_000_000_000;
 /// Stands in for the images of a restored cluster that has snapshots disabled. It contains a
 /// metadata offset of that cluster, in decimal.
 const RESTORED_MARKER: &str = "metadata/restored";
+
+/// Why a stored image cannot be loaded.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ImageError {
+    #[error(transparent)]
+    Malformed(#[from] LogError),
+    #[error(transparent)]
+    Inconsistent(#[from] ApplyError),
+    #[error(transparent)]
+    Interrupted(#[from] JoinError),
+}
 
 /// Leaves evidence of this cluster in the bucket if it was restored. `offset` is its current
 /// metadata offset.
@@ -80,21 +93,19 @@ impl StoredImage {
     pub(crate) async fn read(
         &self,
         store: &dyn ObjectStore,
-    ) -> Result<Result<MetadataImage, String>, StoreError> {
+    ) -> Result<Result<MetadataImage, ImageError>, StoreError> {
         let key = self.key();
         let id = self.id;
         let bytes = with_request_timeout(store, &key, store.get(&key)).await?;
         let decode = move || {
-            let snapshot = snapshot_file::parse(bytes, id).map_err(|error| error.to_string())?;
+            let snapshot = snapshot_file::parse(bytes, id)?;
             let timestamp_ms = snapshot.timestamp_ms;
             let provenance = Provenance { offset: id.offset - 1, epoch: id.epoch, timestamp_ms };
             let mut replayer = Replayer::default();
-            replayer
-                .load_snapshot(&snapshot.records, provenance)
-                .map_err(|error| error.to_string())?;
+            replayer.load_snapshot(&snapshot.records, provenance)?;
             Ok(replayer.image().clone())
         };
-        Ok(spawn_blocking(decode).await.unwrap_or_else(|error| Err(error.to_string())))
+        Ok(spawn_blocking(decode).await.unwrap_or_else(|error| Err(ImageError::Interrupted(error))))
     }
 }
 

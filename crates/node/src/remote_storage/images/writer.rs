@@ -27,7 +27,7 @@ const BURST_MAX: Duration = Duration::from_secs(30);
 const BYTES_PER_SECOND: u64 = 100_000;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum WriteError {
+pub(crate) enum WriteError {
     #[error(transparent)]
     Store(#[from] StoreError),
     #[error("{0}")]

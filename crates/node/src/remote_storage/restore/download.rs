@@ -17,7 +17,7 @@ use ottla_tiered::{FoundSegment, FoundSegments, PartitionId, RemoteSegment};
 use ottla_wire::TopicPartition;
 
 use super::gaps::gaps;
-use super::listing::SnapshotDirectories;
+use super::listing::{LostManifest, SnapshotDirectories};
 use super::records::BoxError;
 
 /// Maximum attempts per partition on transient object storage errors, and the backoff between
@@ -112,7 +112,7 @@ impl Source<'_> {
         let described = match self.snapshot_dirs.has_manifest(partition) {
             Ok(true) => self.logs.describe(partition).await.map_err(DownloadError::from),
             Ok(false) => Ok(None),
-            Err(key) => Err(DownloadError::Damage(format!(
+            Err(LostManifest { key }) => Err(DownloadError::Damage(format!(
                 "{} has lost its manifest",
                 self.store.url(&key)
             ))),

@@ -10,6 +10,12 @@ use ottla_wire::{TopicIdPartition, Uuid};
 
 use crate::remote_storage::images::{SNAPSHOTS, SnapshotObject};
 
+/// A snapshot directory that has pieces but no manifest.
+#[derive(Debug)]
+pub(super) struct LostManifest {
+    pub key: String,
+}
+
 /// Whether each snapshot directory has a manifest, by topic ID and partition.
 pub(super) struct SnapshotDirectories(BTreeMap<TopicIdPartition, bool>);
 
@@ -28,10 +34,10 @@ impl SnapshotDirectories {
 
     /// Returns true if a partition has a manifest. A leader writes a manifest before its first
     /// piece, so pieces without a manifest are an error, reported as the directory's key.
-    pub(super) fn has_manifest(&self, partition: &PartitionId) -> Result<bool, String> {
+    pub(super) fn has_manifest(&self, partition: &PartitionId) -> Result<bool, LostManifest> {
         let PartitionId { topic_id, partition, .. } = *partition;
         match self.0.get(&TopicIdPartition::new(topic_id, partition)) {
-            Some(false) => Err(format!("{SNAPSHOTS}{topic_id}/{partition}/")),
+            Some(false) => Err(LostManifest { key: format!("{SNAPSHOTS}{topic_id}/{partition}/") }),
             listed => Ok(listed.is_some()),
         }
     }

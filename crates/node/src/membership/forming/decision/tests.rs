@@ -31,7 +31,7 @@ fn conflicts_between_seeds_are_named_and_nothing_is_proposed() {
     let own = node(key(0, 0), 2);
     let with_user = Forming::new(key(1, 1), own.seeds.clone(), [(1, "admin")].into_iter());
     for (other, expected) in [
-        (Err("refused".to_owned()), "host-1:9093 does not respond (refused)"),
+        (Err(SeedError::NoClusterId), "host-1:9093 does not respond (it reports no cluster ID)"),
         (Ok(node(key(1, 1), 3).report()), "host-1:9093 has different seeds"),
         (Ok(node(key(0, 1), 2).report()), "both have node.id=0"),
         (Ok(own.report()), "are the same node"),
@@ -56,7 +56,7 @@ fn node_with_the_id_of_a_running_seed_exits() {
 fn one_seed_with_a_cluster_is_enough_to_join_unless_another_contradicts_it() {
     let mut forming = node(key(5, 5), 2);
     let joined = Decision::Format { cluster_id: "a".to_owned(), voters: Vec::new() };
-    assert_eq!(forming.finish_round(&[Err("refused".to_owned()), member(1, "a", true)]), joined);
+    assert_eq!(forming.finish_round(&[Err(SeedError::NoClusterId), member(1, "a", true)]), joined);
     let decision = forming.finish_round(&[member(0, "b", true), member(1, "a", true)]);
     assert!(matches!(decision, Decision::Wait(why) if why.contains("one cluster")));
 }
@@ -125,7 +125,7 @@ impl Model {
     fn poll(&self, from: usize, seed: usize) -> SeedResponse {
         let machine = &self.machines[seed];
         if machine.side != self.machines[from].side {
-            return Err("partitioned".to_owned());
+            return Err(SeedError::NoClusterId);
         }
         let Some(formatted) = &machine.formatted else {
             return Ok(machine.process.forming.report());
