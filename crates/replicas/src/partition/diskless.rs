@@ -28,7 +28,7 @@ use super::Partition;
 use super::leadership::Role;
 use super::settings::SnapshotSettings;
 use super::state::PartitionState;
-use super::storage_state::{JournalProgress, StorageTaskSpec};
+use super::storage_state::{JournalProgress, Phase, StorageTaskSpec};
 use crate::object_storage::UploadHandle;
 use crate::waiters::{Waiter, WakeCondition};
 
@@ -154,7 +154,7 @@ impl Partition {
     /// Returns the offset up to which records are in the journal, or `None` if acknowledgments do
     /// not wait for the journal.
     pub(crate) fn journaled_end_offset(&self) -> Option<i64> {
-        self.state.lock().stored.journaling.as_ref().map(|journaling| journaling.end)
+        self.state.lock().stored.journaling().map(|journaling| journaling.end)
     }
 
     /// Returns the number of bytes waiting to be uploaded to the journal.
@@ -239,7 +239,7 @@ impl LeaderLogHandle {
 
     /// Returns true if acknowledgments wait for the journal.
     pub fn waits_for_journal(&self) -> bool {
-        self.state().is_ok_and(|state| state.stored.journaling.is_some())
+        self.state().is_ok_and(|state| state.stored.journaling().is_some())
     }
 
     /// Makes acknowledgments wait for the journal from now on.
@@ -249,7 +249,7 @@ impl LeaderLogHandle {
     pub fn enable_journaling(&self, uploads: UploadHandle) -> Result<(), Error> {
         let mut state = self.state()?;
         let PartitionState { log, stored, .. } = &mut *state;
-        if stored.journaling.is_none() {
+        if let Phase::Leading(led) = stored.phase {
             let log =
                 log.as_ref().filter(|_| stored.settings.is_diskless).ok_or(Error::Cancelled)?;
             // A failover may truncate the log, even below its high watermark.
@@ -260,7 +260,7 @@ impl LeaderLogHandle {
             };
             let journaling =
                 JournalProgress { end, log_start, recovered_end: 0, unjournaled_bytes: 0, uploads };
-            stored.journaling = Some(Box::new(journaling));
+            stored.phase = Phase::Journaling(led, Box::new(journaling));
         }
         Ok(())
     }
@@ -269,7 +269,7 @@ impl LeaderLogHandle {
     pub fn mark_snapshot_full(&self) {
         if let Ok(mut state) = self.state() {
             let is_untiered = state.log.as_ref().is_some_and(|log| log.tiering().is_none());
-            state.stored.has_full_snapshot = is_untiered;
+            state.stored.set_has_full_snapshot(is_untiered);
         }
     }
 
@@ -306,7 +306,7 @@ impl LeaderLogHandle {
 
     fn state(&self) -> Result<CriticalGuard<'_, PartitionState>, Error> {
         let state = self.partition.state.lock();
-        if state.stored.led_epoch == Some(self.leader_epoch) {
+        if state.stored.led_epoch().is_some_and(|led| led.leader_epoch == self.leader_epoch) {
             Ok(state)
         } else {
             Err(Error::Cancelled)
@@ -333,7 +333,7 @@ impl LeaderLog for LeaderLogHandle {
         let partition = &self.partition;
         let Ok(mut state) = self.state() else { return };
         let PartitionState { log: Some(log), stored: known, .. } = &mut *state else { return };
-        let Some(journaling) = &mut known.journaling else { return };
+        let Phase::Journaling(_, journaling) = &mut known.phase else { return };
         let start_has_moved = stored.log_start > journaling.log_start;
         journaling.advance(stored);
         let end = journaling.end;

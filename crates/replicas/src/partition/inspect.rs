@@ -70,7 +70,7 @@ impl Partition {
             offsets: log.offsets(),
             local_log_start: log.local_log_start_offset(),
             synced_end: knows_synced_end.then(|| log.durable_end()),
-            journaled_end: state.stored.journaling.as_ref().map(|journal| journal.end),
+            journaled_end: state.stored.journaling().map(|journal| journal.end),
             generation: self.generation(),
             directory: self.directory(),
             rewrites: log.rewrites(),

@@ -64,16 +64,30 @@ pub(super) struct ObjectStorageState {
     pub has_been_diskless: bool,
     /// True while object storage may contain acknowledged records that are missing from the log.
     pub needs_recovery: bool,
+    pub phase: Phase,
+}
+
+/// A replica's relation to object storage. The phases of a leader outlive the leadership until
+/// another broker leads, because a clean shutdown resigns before the final snapshot.
+#[derive(Debug, Default)]
+pub(super) enum Phase {
+    /// The replica writes nothing to object storage.
+    #[default]
+    Idle,
+    /// This broker is the latest leader, and acknowledgments do not wait for object storage.
+    Leading(LedEpoch),
+    /// This broker is the latest leader, and acknowledgments wait for the journal.
+    Journaling(LedEpoch, Box<JournalProgress>),
+}
+
+/// The last epoch in which this broker was the leader.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct LedEpoch {
+    pub leader_epoch: LeaderEpoch,
     /// True if this leader has committed a snapshot that depends on no remote segments, and the log
     /// has not been tiered since. A snapshot in progress cannot depend on any either, because a
     /// leader writes one snapshot at a time.
     pub has_full_snapshot: bool,
-    /// The last epoch in which this broker was the leader, provided that no other broker has led
-    /// since. It outlives the leadership, because a clean shutdown resigns before the final
-    /// snapshot.
-    pub led_epoch: Option<LeaderEpoch>,
-    /// Set while acknowledgments wait for the journal.
-    pub journaling: Option<Box<JournalProgress>>,
 }
 
 /// The part of a log that is in object storage.
@@ -113,12 +127,13 @@ impl ObjectStorageState {
         let has_nothing = election.is_unclean && self.is_new;
         self.needs_recovery |=
             !election.is_reelection && (self.settings.is_diskless || has_nothing);
-        if self.needs_recovery || !self.settings.is_diskless {
-            self.journaling = None;
-        }
-        self.has_full_snapshot = false;
+        let keeps_journaling = self.settings.is_diskless && !self.needs_recovery;
+        let led = LedEpoch { leader_epoch: election.leader_epoch, has_full_snapshot: false };
+        self.phase = match std::mem::take(&mut self.phase) {
+            Phase::Journaling(_, progress) if keeps_journaling => Phase::Journaling(led, progress),
+            _ => Phase::Leading(led),
+        };
         self.is_new = false;
-        self.led_epoch = Some(election.leader_epoch);
         self.needs_recovery
     }
 
@@ -126,7 +141,7 @@ impl ObjectStorageState {
     pub fn on_recovered(&mut self) {
         assert!(self.needs_recovery, "a recovery completes only once: {self:?}");
         self.needs_recovery = false;
-        if let Some(journaling) = &mut self.journaling {
+        if let Phase::Journaling(_, journaling) = &mut self.phase {
             journaling.recovered_end = journaling.end;
         }
     }
@@ -143,44 +158,63 @@ impl ObjectStorageState {
             self.needs_recovery = false;
         }
         if leader.is_valid() || !has_served {
-            self.led_epoch = None;
-            self.journaling = None;
+            self.phase = Phase::Idle;
+        }
+    }
+
+    /// Returns the last epoch that this broker led, unless another broker has led since.
+    pub fn led_epoch(&self) -> Option<LedEpoch> {
+        match self.phase {
+            Phase::Idle => None,
+            Phase::Leading(led) | Phase::Journaling(led, _) => Some(led),
+        }
+    }
+
+    /// Returns the journal's progress if acknowledgments wait for the journal.
+    pub fn journaling(&self) -> Option<&JournalProgress> {
+        match &self.phase {
+            Phase::Journaling(_, progress) => Some(progress),
+            Phase::Idle | Phase::Leading(_) => None,
+        }
+    }
+
+    /// Records whether the leader's latest snapshot is independent of remote segments.
+    pub fn set_has_full_snapshot(&mut self, is_full: bool) {
+        if let Phase::Leading(led) | Phase::Journaling(led, _) = &mut self.phase {
+            led.has_full_snapshot = is_full;
         }
     }
 
     /// Returns the work that this replica is currently responsible for.
     pub fn task_spec(&self) -> Option<StorageTaskSpec> {
-        assert!(
-            self.journaling.is_none() || self.led_epoch.is_some(),
-            "only a leader waits for the journal: {self:?}"
-        );
-        let is_diskless = self.settings.is_diskless || self.journaling.is_some();
+        let is_diskless = self.settings.is_diskless || self.journaling().is_some();
         let snapshots_enabled = self.settings.snapshots_enabled || is_diskless;
-        let leader_epoch = self.led_epoch.filter(|_| snapshots_enabled || self.needs_recovery)?;
+        let leader_epoch =
+            self.led_epoch().filter(|_| snapshots_enabled || self.needs_recovery)?.leader_epoch;
         Some(StorageTaskSpec { leader_epoch, snapshots_enabled, is_diskless })
     }
 
     /// Returns the offset up to which object storage allows acknowledgments, or `i64::MAX` if they
     /// do not wait for the journal.
     pub fn acknowledged_end(&self) -> i64 {
-        self.journaling.as_ref().map_or(i64::MAX, |journaling| journaling.end)
+        self.journaling().map_or(i64::MAX, |journaling| journaling.end)
     }
 
     /// Returns the offset up to which records may be committed although the ISR is below its
     /// minimum. Otherwise, records that consumers have read could be unavailable after a failover.
     pub fn recovered_end(&self) -> i64 {
-        self.journaling.as_ref().map_or(0, |journaling| journaling.recovered_end)
+        self.journaling().map_or(0, |journaling| journaling.recovered_end)
     }
 
     /// Returns the log start offset in object storage. A failover cannot bring back records below
     /// it.
     pub fn log_start(&self) -> i64 {
-        self.journaling.as_ref().map_or(i64::MAX, |journaling| journaling.log_start)
+        self.journaling().map_or(i64::MAX, |journaling| journaling.log_start)
     }
 
     /// Requests an upload after `bytes` bytes were appended or the log start offset changed.
     pub fn request_upload(&mut self, bytes: u64) {
-        if let Some(journaling) = &mut self.journaling {
+        if let Phase::Journaling(_, journaling) = &mut self.phase {
             journaling.unjournaled_bytes += bytes;
             journaling.uploads.wake();
         }
@@ -198,6 +232,6 @@ impl ObjectStorageState {
 
     /// Returns the number of bytes waiting to be uploaded to the journal.
     pub fn unjournaled_bytes(&self) -> u64 {
-        self.journaling.as_ref().map_or(0, |journaling| journaling.unjournaled_bytes)
+        self.journaling().map_or(0, |journaling| journaling.unjournaled_bytes)
     }
 }

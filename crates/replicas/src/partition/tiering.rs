@@ -101,7 +101,9 @@ impl Partition {
         if let Some(log) = state.log.as_mut().filter(|_| self.cluster.has_store()) {
             log.allow_tiering();
         }
-        state.stored.has_full_snapshot &= topic.tiering.is_none();
+        if topic.tiering.is_some() {
+            state.stored.set_has_full_snapshot(false);
+        }
         let changed = state.log.as_mut().filter(|log| log.tiering() != topic.tiering.as_ref());
         let outcome = changed.map(|log| log.set_tiering(topic.tiering));
         drop(state);
@@ -132,7 +134,7 @@ impl Partition {
         state.deletes_on_disable
             && state.log.as_ref().is_some_and(|log| log.tiering().is_none())
             && state.stored.task_spec().is_some_and(|task_spec| task_spec.snapshots_enabled)
-            && !state.stored.has_full_snapshot
+            && state.stored.led_epoch().is_some_and(|led| !led.has_full_snapshot)
     }
 
     /// Makes this leader write a snapshot without waiting for the interval.
