@@ -5,6 +5,7 @@ use md5::{Digest as _, Md5};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, invalid};
 use ottla_connect_api::data::{Schema, SchemaType, Value};
+use ottla_connectors_common::hex::to_hex;
 use sha1::Sha1;
 use sha2::{Sha256, Sha384, Sha512};
 
@@ -100,7 +101,7 @@ impl Hash {
         } else {
             data.extend(text.as_bytes())
         }
-        self.algorithm.digest(&data).iter().map(|byte| format!("{byte:02x}")).collect()
+        to_hex(&self.algorithm.digest(&data))
     }
 }
 

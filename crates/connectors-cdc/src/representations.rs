@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ottla_connect_api::config::Settings;
 use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::{Field, Schema, SchemaType, Value, logical};
+use ottla_connectors_common::hex::to_hex;
 
 use crate::keys::mode;
 
@@ -151,9 +152,7 @@ impl BinaryMode {
             BinaryMode::Bytes => Value::Bytes(Bytes::copy_from_slice(bytes)),
             BinaryMode::Base64 => Value::String(BASE64_STANDARD.encode(bytes)),
             BinaryMode::Base64UrlSafe => Value::String(BASE64_URL_SAFE.encode(bytes)),
-            BinaryMode::Hex => {
-                Value::String(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
-            }
+            BinaryMode::Hex => Value::String(to_hex(bytes)),
         }
     }
 }

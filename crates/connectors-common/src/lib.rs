@@ -11,7 +11,6 @@
 //! - [`time`], [`instants`], [`zone`]: SQL dates and times, ISO 8601 timestamps and time zones
 //! - [`hex`]: hexadecimal strings
 
-pub mod hex;
 pub mod instants;
 pub mod keys;
 pub mod outbound;
@@ -22,6 +21,8 @@ pub mod tolerance;
 pub mod topics;
 pub mod transforms;
 pub mod zone;
+
+pub use ottla_java::hex;
 
 /// The version that all built-in connectors report: the Kafka release that they are compatible with.
 pub const VERSION: &str = "4.4.0";

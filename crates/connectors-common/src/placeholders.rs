@@ -11,7 +11,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::invalid;
 use ottla_connect_api::data::{Schema, SchemaType, Struct, Value, logical, long_decimal};
 
-use crate::hex::from_hex;
+use crate::hex::{from_hex, to_hex};
 
 /// Debezium's default placeholder.
 pub const PLACEHOLDER: &str = "__debezium_unavailable_value";
@@ -41,7 +41,7 @@ pub struct Placeholders {
 
 impl Placeholders {
     pub fn new(placeholder: &str) -> Placeholders {
-        let hex = placeholder.bytes().map(|byte| format!("{byte:02x}")).collect();
+        let hex = to_hex(placeholder.as_bytes());
         Placeholders {
             encoded: [
                 BASE64_STANDARD.encode(placeholder),

@@ -6,6 +6,7 @@
 //! - [`heap`]: how `PriorityQueue` breaks ties
 //! - [`number`]: formatting and parsing of `double` and `float`
 //! - [`decimal`]: `BigDecimal` formatting, rounding and arithmetic
+//! - [`hex`]: hexadecimal strings
 //! - [`json`]: JSON with Jackson's ordering and formatting
 //! - [`calendar`]: date arithmetic
 //! - [`date_pattern`]: `DateTimeFormatter` and `SimpleDateFormat` patterns
@@ -22,6 +23,7 @@ pub mod decimal;
 pub mod duration;
 pub mod file_url;
 pub mod heap;
+pub mod hex;
 pub mod json;
 pub mod number;
 pub mod order;

@@ -10,6 +10,7 @@ use ottla_connect_api::config::Properties;
 use ottla_connect_api::convert::{Converter as _, JsonConverter};
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value};
 use ottla_connect_api::json::Json;
+use ottla_java::hex::to_hex;
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 use ottla_serializers::avro::{Form, TopLevelBytes, encode_payload};
 use ottla_serializers::protobuf;
@@ -78,14 +79,10 @@ fn differences<F: Format>(column: &str, shown: fn(&[u8]) -> String) -> Vec<Strin
     found
 }
 
-fn hexadecimal(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 #[test]
 fn avro_matches_confluents_converter() {
     assert_eq!(Avro::TYPE, SchemaType::Avro);
-    let found = differences::<Avro>("avro", hexadecimal);
+    let found = differences::<Avro>("avro", to_hex);
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
@@ -98,7 +95,7 @@ fn json_schema_matches_confluents_converter() {
 
 #[test]
 fn protobuf_matches_confluents_converter() {
-    let found = differences::<Protobuf>("protobuf", hexadecimal);
+    let found = differences::<Protobuf>("protobuf", to_hex);
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 

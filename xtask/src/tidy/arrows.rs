@@ -63,6 +63,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "tiered",
             "diskless",
             "supervision",
+            "java",
         ],
     ),
     (

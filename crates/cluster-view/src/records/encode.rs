@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use bytes::Bytes;
 use ottla_client::ConsumerRecord;
+use ottla_java::hex;
 use ottla_java::json::Json;
 use ottla_registry::schema::ParsedSchema;
 use ottla_registry::validation::Steps;
@@ -167,12 +168,7 @@ pub fn has_schema_id(record: &ConsumerRecord, field: Field) -> bool {
 }
 
 fn from_hex(text: &str) -> Option<Bytes> {
-    let digits: Vec<u32> = text
-        .chars()
-        .filter(|digit| !digit.is_whitespace())
-        .map(|digit| digit.to_digit(16))
-        .collect::<Option<_>>()?;
-    digits.chunks(2).map(|pair| u8::try_from(pair[0] * 16 + pair.get(1)?).ok()).collect()
+    hex::from_hex(&text.replace(char::is_whitespace, "")).map(Bytes::from)
 }
 
 #[cfg(test)]

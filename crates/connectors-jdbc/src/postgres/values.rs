@@ -3,6 +3,7 @@
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::DAY_MS;
 use ottla_connect_api::data::{Schema, SchemaType, Value, logical, long_decimal};
+use ottla_connectors_common::hex::to_hex;
 use ottla_connectors_common::time;
 
 use super::{literals, semantic};
@@ -111,7 +112,7 @@ fn plain_text(
             long_decimal::text(bytes, schema.scale().unwrap_or(0))
         }
         Value::Bytes(bytes) => {
-            let digits: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+            let digits = to_hex(bytes);
             format!("\\x{digits}")
         }
         Value::Decimal(decimal) => decimal.to_string(),

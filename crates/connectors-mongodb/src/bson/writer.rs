@@ -9,6 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use fancy_regex::Regex;
 use ottla_connect_api::data::calendar::DateTime;
 use ottla_connect_api::data::java_text::double_text;
+use ottla_connectors_common::hex::to_hex;
 
 use super::{Bson, Document};
 
@@ -99,8 +100,8 @@ fn write_scalar(out: &mut fmt::Formatter<'_>, value: &Bson, style: Style) -> fmt
         }
         (Bson::Symbol(text), _) => wrap("symbol", text),
         (Bson::Code(text), _) => wrap("code", text),
-        (Bson::ObjectId(id), Simplified) => write!(out, "\"{}\"", hexadecimal(id)),
-        (Bson::ObjectId(id), _) => wrap("oid", &hexadecimal(id)),
+        (Bson::ObjectId(id), Simplified) => write!(out, "\"{}\"", to_hex(id)),
+        (Bson::ObjectId(id), _) => wrap("oid", &to_hex(id)),
         (Bson::Date(ms), Legacy) => write!(out, r#"{{"$date": {ms}}}"#),
         (Bson::Date(ms), Simplified) => write!(out, "\"{}\"", date_text(*ms)),
         (Bson::Date(ms @ 0..=DATE_MS_MAX), Relaxed) => wrap("date", &date_text(*ms)),
@@ -136,10 +137,6 @@ fn write_scalar(out: &mut fmt::Formatter<'_>, value: &Bson, style: Style) -> fmt
         (Bson::MaxKey, _) => out.write_str(r#"{"$maxKey": 1}"#),
         _ => out.write_str("null"),
     }
-}
-
-fn hexadecimal(id: &[u8; 12]) -> String {
-    format!("{:024x}", id.iter().fold(0, |number, byte| number << 8 | u128::from(*byte)))
 }
 
 /// Formats a date as ISO 8601 in UTC, without trailing zeros in the fraction.

@@ -178,11 +178,6 @@ impl Connection {
         Ok(Some(RawRow::read(&self.row, self.column_count)?))
     }
 
-    /// Returns true if [`next_row`](Self::next_row) will not wait.
-    pub fn has_buffered_row(&self) -> bool {
-        self.expected != Expected::Row || self.packets.has_buffered()
-    }
-
     /// Closes the connection gracefully. The server rolls back any open transaction.
     pub async fn close(mut self) {
         if self.expected == Expected::Nothing {

@@ -117,11 +117,6 @@ impl Packets {
         }
     }
 
-    /// Returns true if [`read`](Self::read) will not wait.
-    pub fn has_buffered(&self) -> bool {
-        self.whole_frame().is_some_and(|size| size < FULL_FRAME)
-    }
-
     /// Returns the next packet if it has been received completely.
     pub fn buffered(&mut self) -> Result<Option<Bytes>, MySqlError> {
         while let Some(size) = self.whole_frame() {

@@ -7,7 +7,6 @@ const NULL: u8 = 0xfb;
 
 /// Column flags.
 const NOT_NULL: u16 = 1;
-const PRIMARY_KEY: u16 = 2;
 const UNSIGNED: u16 = 32;
 const ENUM: u16 = 256;
 const AUTO_INCREMENT: u16 = 512;
@@ -143,10 +142,6 @@ impl Column {
     /// as binary data.
     pub fn is_binary(&self) -> bool {
         self.collation == 63
-    }
-
-    pub fn is_primary_key(&self) -> bool {
-        self.flags & PRIMARY_KEY != 0
     }
 
     pub fn is_auto_increment(&self) -> bool {

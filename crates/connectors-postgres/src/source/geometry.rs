@@ -8,7 +8,7 @@ use ottla_connect_api::data::{Field, Schema, SchemaType, Struct, Value};
 use ottla_connectors_cdc::representations::{
     geometry_schema, optional, point_schema, required, shape_schema,
 };
-use ottla_connectors_common::hex::from_hex;
+use ottla_connectors_common::hex::{from_hex, to_hex};
 
 /// PostGIS type names.
 const POSTGIS: [&str; 2] = ["geometry", "geography"];
@@ -187,7 +187,7 @@ pub fn text(shape: &Struct, column: &str) -> Option<String> {
             points.pop();
             Some(format!("({})", points.join(",")))
         }
-        _ => Some(binary.iter().map(|byte| format!("{byte:02x}")).collect()),
+        _ => Some(to_hex(binary)),
     }
 }
 

@@ -1,6 +1,7 @@
 //! Jetty's password formats: plaintext, `MD5:` hashes and `OBF:` obfuscation.
 
 use md5::Md5;
+use ottla_java::hex::from_hex;
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 
@@ -20,6 +21,7 @@ impl Password {
     pub fn parse(text: &str) -> Result<Self, String> {
         if let Some(hash) = text.strip_prefix("MD5:") {
             return from_hex(hash)
+                .filter(|digest| digest.len() == 16)
                 .map(Self::Md5)
                 .ok_or_else(|| "MD5: needs 32 hexadecimal digits".to_owned());
         }
@@ -45,13 +47,6 @@ impl Password {
             Self::Md5(hash) => Md5::digest(provided.as_bytes()).as_slice().ct_eq(hash).into(),
         }
     }
-}
-
-fn from_hex(text: &str) -> Option<Vec<u8>> {
-    let digits: Option<Vec<u8>> =
-        text.chars().map(|digit| Some(digit.to_digit(16)? as u8)).collect();
-    let digits = digits.filter(|digits| digits.len() == 32)?;
-    Some(digits.chunks(2).map(|pair| (pair[0] << 4) | pair[1]).collect())
 }
 
 /// Decodes an `OBF:` password.

@@ -8,6 +8,7 @@
 use base64::Engine as _;
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use ottla_file_formats::parquet::Value;
+use ottla_java::hex::to_hex;
 use serde_json::json;
 
 /// Debezium's placeholder in an array of UUIDs: the name-based UUID of the default placeholder
@@ -30,7 +31,7 @@ impl Placeholder {
             text.to_owned(),
             BASE64_STANDARD.encode(text),
             BASE64_URL_SAFE.encode(text),
-            text.bytes().map(|byte| format!("{byte:02x}")).collect(),
+            to_hex(text.as_bytes()),
             json!(text).to_string(),
             json!({ text: text }).to_string(),
         ];

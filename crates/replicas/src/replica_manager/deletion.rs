@@ -9,6 +9,7 @@
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
+use ottla_java::hex::to_hex;
 use ottla_log::Log;
 use ottla_metadata::LeaderRecovery;
 use ottla_metadata::config::tiering::is_diskless;
@@ -227,5 +228,5 @@ impl ReplicaManager {
 pub(super) fn unique_suffix(random: &dyn Random) -> String {
     let mut bytes = [0; 16];
     random.fill(&mut bytes);
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
+    to_hex(&bytes)
 }

@@ -1,5 +1,7 @@
 //! Formats distinguished names according to RFC 2253, as Java does.
 
+use ottla_java::hex::to_hex;
+
 use super::der::{Element, Elements, OBJECT_ID, SEQUENCE, dotted, within};
 
 const UTF8_STRING: u8 = 0x0c;
@@ -36,7 +38,7 @@ fn part(part: Element<'_>) -> String {
         let value = fields.next()?;
         Some(match (keyword(&object_id), string(value)) {
             (Some(keyword), Some(text)) => format!("{keyword}={}", escaped(&text)),
-            (keyword, _) => format!("{}=#{}", keyword.unwrap_or(&object_id), hex(value.whole)),
+            (keyword, _) => format!("{}=#{}", keyword.unwrap_or(&object_id), to_hex(value.whole)),
         })
     });
     attributes.collect::<Vec<_>>().join("+")
@@ -95,8 +97,4 @@ fn escaped(text: &str) -> String {
         escaped.push(letter);
     }
     escaped
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

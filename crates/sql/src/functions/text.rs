@@ -6,6 +6,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use md5::{Digest, Md5};
+use ottla_java::hex::to_hex;
 
 use super::pattern_cache::regex;
 use super::{CallResult, FunctionContext, FunctionRegistry, integer_arg, string_arg};
@@ -96,7 +97,7 @@ fn register_case_conversions(functions: &mut FunctionRegistry) {
     functions.add_strict("CHR", "STRING", "STRING", |a| Ok(unescape(string_arg(a, 0))));
     functions.add_strict("MD5", "STRING", "STRING", |a| {
         let hash = Md5::digest(string_arg(a, 0).as_bytes());
-        Ok(Datum::string(hash.iter().map(|byte| format!("{byte:02x}")).collect::<String>()))
+        Ok(Datum::string(to_hex(&hash)))
     });
 }
 
@@ -376,7 +377,7 @@ fn decode(text: &str, encoding: &str) -> Result<Vec<u8>, String> {
 
 fn encode(bytes: &[u8], encoding: &str) -> Result<String, String> {
     match &encoding.to_lowercase()[..] {
-        "hex" => Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect()),
+        "hex" => Ok(to_hex(bytes)),
         "utf8" => Ok(String::from_utf8_lossy(bytes).into_owned()),
         "ascii" => {
             let character =

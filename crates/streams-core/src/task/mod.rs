@@ -7,7 +7,6 @@ mod context;
 mod final_result_tests;
 #[cfg(test)]
 mod foreign_key_tests;
-mod heap;
 mod id;
 mod meters;
 mod node;

@@ -3,8 +3,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
+use ottla_java::heap::Heap;
+
 use super::context::ProcessorContext;
-use super::heap::TimeHeap;
 use crate::error::Result;
 
 /// Which time drives a punctuation.
@@ -43,11 +44,11 @@ pub(crate) struct Schedule {
 }
 
 /// Punctuations of a single type, ordered by due time.
-pub(crate) struct Punctuations(TimeHeap<Schedule>);
+pub(crate) struct Punctuations(Heap<i64, Schedule>);
 
 impl Punctuations {
     pub fn new() -> Self {
-        Self(TimeHeap::new())
+        Self(Heap::default())
     }
 
     pub fn add(&mut self, first: i64, schedule: Schedule) {
@@ -57,7 +58,7 @@ impl Punctuations {
     /// Removes and returns the next due punctuation with its due time, skipping canceled
     /// punctuations.
     pub fn take_due(&mut self, now: i64) -> Option<(i64, Schedule)> {
-        while self.0.peek_time().is_some_and(|time| time <= now) {
+        while self.0.peek().is_some_and(|time| *time <= now) {
             match self.0.pop() {
                 Some((_, schedule)) if schedule.handle.is_cancelled() => {}
                 due => return due,

@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use ottla_java::heap::Heap;
+
 use super::context::{NO_NODE, ProcessorContext};
-use super::heap::TimeHeap;
 use super::meters::{MetricsReader, Stopwatch};
 use super::node::{Node, NodeRole, SourceNode, SourceTopics};
 use super::observed_times::ObservedTimes;
@@ -31,7 +32,7 @@ pub struct Task {
     state: TaskState,
     queues: Vec<RecordQueue>,
     /// The non-empty queues, ordered by the timestamp of their head record.
-    next: TimeHeap<usize>,
+    next: Heap<i64, usize>,
     offsets: Offsets,
     /// The last added record's topic, and that topic's queue.
     last_topic: Option<(Arc<str>, usize)>,
@@ -54,7 +55,7 @@ impl Task {
                 _ => Vec::new(),
             })
             .collect();
-        let next = TimeHeap::new();
+        let next = Heap::default();
         let last_topic = None;
         let last_offset = None;
         Self { nodes, state, queues, next, offsets: Offsets::new(), last_topic, last_offset }
@@ -260,7 +261,7 @@ impl Task {
             self.queues.retain(|queue| topics.contains(&queue.topic));
             self.offsets.retain(|(topic, _), _| topics.contains(topic));
             self.last_offset = self.last_offset.take().filter(|(topic, ..)| topics.contains(topic));
-            self.next = TimeHeap::new();
+            self.next = Heap::default();
             for (id, queue) in self.queues.iter().enumerate() {
                 if let Some(head) = &queue.head {
                     self.next.push(head.timestamp(), id);
@@ -356,7 +357,7 @@ impl Task {
     /// Returns the timestamp of the next record, -1 if that record is corrupt, or `None` if no
     /// record is buffered.
     pub fn next_timestamp(&self) -> Option<i64> {
-        self.next.peek_time()
+        self.next.peek().copied()
     }
 
     /// Returns a lower bound for the next record's timestamp, considering both buffered and

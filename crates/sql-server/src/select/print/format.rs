@@ -3,6 +3,7 @@
 use std::fmt;
 
 use ottla_http_server::check_json_size;
+use ottla_java::hex::to_hex;
 use ottla_java::number::double_text;
 use ottla_registry::framing::{Framed, SchemaId};
 use ottla_registry::schema::SchemaType;
@@ -198,7 +199,7 @@ impl Encoding {
                 i64::from_be_bytes(bytes.try_into().ok()?).to_string()
             }
             Self::Double => double_text(f64::from_be_bytes(bytes.try_into().ok()?)),
-            Self::Bytes => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+            Self::Bytes => to_hex(bytes),
         })
     }
 }
