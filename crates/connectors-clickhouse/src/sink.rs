@@ -13,6 +13,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::outbound::{AttemptError, Backoff};
 use ottla_connectors_common::routing::{TopicRouting, own_positions};
 use sha2::{Digest as _, Sha256};
@@ -30,17 +31,10 @@ const SKIP_MISSING: &str = "suppressTableExistenceException";
 pub struct ClickHouseSink;
 
 impl Connector for ClickHouseSink {
-    fn class(&self) -> &'static str {
-        "com.clickhouse.kafka.connect.ClickHouseSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "com.clickhouse.kafka.connect.sink.ClickHouseSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "com.clickhouse.kafka.connect.ClickHouseSinkConnector",
+        task_class = "com.clickhouse.kafka.connect.sink.ClickHouseSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         definition()

@@ -1,6 +1,7 @@
 //! Code shared by the built-in connectors. It depends on no particular connector or database.
 //!
 //! # Layout
+//! - [`descriptor!`]: a connector's class names and version
 //! - [`keys`]: helpers that define and read settings
 //! - [`outbound`]: sockets, TLS and retries for the connectors' clients
 //! - [`topics`]: creates the topics that a connector needs
@@ -11,6 +12,7 @@
 //! - [`time`], [`instants`], [`zone`]: SQL dates and times, ISO 8601 timestamps and time zones
 //! - [`hex`]: hexadecimal strings
 
+mod descriptor;
 pub mod instants;
 pub mod keys;
 pub mod outbound;

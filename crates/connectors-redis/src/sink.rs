@@ -9,6 +9,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SinkConnector, SinkPartition, SinkTask,
 };
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::outbound::{Address, Backoff};
 use ottla_connectors_common::placeholders::{PLACEHOLDER, Placeholders};
 use ottla_connectors_common::routing::TopicRouting;
@@ -27,17 +28,10 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 pub struct RedisSink;
 
 impl Connector for RedisSink {
-    fn class(&self) -> &'static str {
-        "com.redis.kafka.connect.RedisSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "com.redis.kafka.connect.sink.RedisSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "com.redis.kafka.connect.RedisSinkConnector",
+        task_class = "com.redis.kafka.connect.sink.RedisSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         definition()

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::descriptor;
 use ottla_object_store::{Environment, ObjectStore};
 
 use crate::access;
@@ -37,17 +38,10 @@ impl S3Sink {
 }
 
 impl Connector for S3Sink {
-    fn class(&self) -> &'static str {
-        "io.confluent.connect.s3.S3SinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.connect.s3.S3SinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.connect.s3.S3SinkConnector",
+        task_class = "io.confluent.connect.s3.S3SinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         definition()

@@ -11,6 +11,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::keys::unsupported;
 use tokio::time::Instant;
 
@@ -27,17 +28,10 @@ const BATCH_MAX: u64 = 1000;
 pub struct Datagen;
 
 impl Connector for Datagen {
-    fn class(&self) -> &'static str {
-        "io.confluent.kafka.connect.datagen.DatagenConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.kafka.connect.datagen.DatagenTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.kafka.connect.datagen.DatagenConnector",
+        task_class = "io.confluent.kafka.connect.datagen.DatagenTask",
+    );
 
     fn config(&self) -> ConfigDef {
         ConfigDef::new([

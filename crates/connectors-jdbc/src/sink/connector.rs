@@ -5,6 +5,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::routing::own_positions;
 use tokio::time::{Instant, sleep_until};
 
@@ -30,17 +31,10 @@ pub struct AivenJdbcSink;
 pub struct DebeziumJdbcSink;
 
 impl Connector for JdbcSink {
-    fn class(&self) -> &'static str {
-        "io.confluent.connect.jdbc.JdbcSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.connect.jdbc.sink.JdbcSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.connect.jdbc.JdbcSinkConnector",
+        task_class = "io.confluent.connect.jdbc.sink.JdbcSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         config::definition(Vendor::Confluent)
@@ -60,17 +54,10 @@ impl Connector for JdbcSink {
 }
 
 impl Connector for AivenJdbcSink {
-    fn class(&self) -> &'static str {
-        "io.aiven.connect.jdbc.JdbcSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.aiven.connect.jdbc.sink.JdbcSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.aiven.connect.jdbc.JdbcSinkConnector",
+        task_class = "io.aiven.connect.jdbc.sink.JdbcSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         config::definition(Vendor::Aiven)
@@ -90,17 +77,10 @@ impl Connector for AivenJdbcSink {
 }
 
 impl Connector for DebeziumJdbcSink {
-    fn class(&self) -> &'static str {
-        "io.debezium.connector.jdbc.JdbcSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.debezium.connector.jdbc.JdbcSinkConnectorTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.debezium.connector.jdbc.JdbcSinkConnector",
+        task_class = "io.debezium.connector.jdbc.JdbcSinkConnectorTask",
+    );
 
     fn config(&self) -> ConfigDef {
         debezium::config::definition()

@@ -5,6 +5,7 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
 use ottla_connect_warnings::inherit;
+use ottla_connectors_common::descriptor;
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -25,17 +26,10 @@ pub struct JdbcSource;
 pub struct AivenJdbcSource;
 
 impl Connector for JdbcSource {
-    fn class(&self) -> &'static str {
-        "io.confluent.connect.jdbc.JdbcSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.connect.jdbc.source.JdbcSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.connect.jdbc.JdbcSourceConnector",
+        task_class = "io.confluent.connect.jdbc.source.JdbcSourceTask",
+    );
 
     fn config(&self) -> ConfigDef {
         config::definition(Vendor::Confluent)
@@ -73,17 +67,10 @@ impl SourceConnector for JdbcSource {
 }
 
 impl Connector for AivenJdbcSource {
-    fn class(&self) -> &'static str {
-        "io.aiven.connect.jdbc.JdbcSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.aiven.connect.jdbc.source.JdbcSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.aiven.connect.jdbc.JdbcSourceConnector",
+        task_class = "io.aiven.connect.jdbc.source.JdbcSourceTask",
+    );
 
     fn config(&self) -> ConfigDef {
         config::definition(Vendor::Aiven)

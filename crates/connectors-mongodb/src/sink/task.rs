@@ -11,6 +11,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, RecordPosition, SinkConnector, SinkPartition, SinkTask,
 };
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::keys::tolerates_errors;
 use ottla_connectors_common::outbound::Backoff;
 use ottla_connectors_common::routing::{TopicRouting, own_positions};
@@ -40,17 +41,10 @@ const DUPLICATE_KEY: i64 = 11000;
 pub struct MongoSink;
 
 impl Connector for MongoSink {
-    fn class(&self) -> &'static str {
-        "com.mongodb.kafka.connect.MongoSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "com.mongodb.kafka.connect.sink.MongoSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "com.mongodb.kafka.connect.MongoSinkConnector",
+        task_class = "com.mongodb.kafka.connect.sink.MongoSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         definition()

@@ -13,6 +13,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::keys::duration;
 
 use super::config::{SourceConfig, partition};
@@ -26,17 +27,10 @@ use crate::client::{Deployment, SECRET_KEYS};
 pub struct MongoSource;
 
 impl Connector for MongoSource {
-    fn class(&self) -> &'static str {
-        "com.mongodb.kafka.connect.MongoSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "com.mongodb.kafka.connect.source.MongoSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "com.mongodb.kafka.connect.MongoSourceConnector",
+        task_class = "com.mongodb.kafka.connect.source.MongoSourceTask",
+    );
 
     fn config(&self) -> ConfigDef {
         definition()

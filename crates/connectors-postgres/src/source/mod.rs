@@ -57,6 +57,7 @@ use ottla_connect_api::{
     SourceRecord, SourceTask,
 };
 use ottla_connectors_cdc::signals::TableLists;
+use ottla_connectors_common::descriptor;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 
@@ -72,17 +73,10 @@ const BATCHES_MAX: usize = 2;
 pub struct PostgresSource;
 
 impl Connector for PostgresSource {
-    fn class(&self) -> &'static str {
-        "io.debezium.connector.postgresql.PostgresConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.debezium.connector.postgresql.PostgresConnectorTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.debezium.connector.postgresql.PostgresConnector",
+        task_class = "io.debezium.connector.postgresql.PostgresConnectorTask",
+    );
 
     fn config(&self) -> ConfigDef {
         keys::definition()

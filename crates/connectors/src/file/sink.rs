@@ -9,6 +9,7 @@ use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
 use ottla_connect_warnings::skipped;
+use ottla_connectors_common::descriptor;
 use tokio::task::spawn_blocking;
 
 use super::{FILE, file_key, one_task};
@@ -20,17 +21,10 @@ const BYTES_WARNING: &str = "a value of type bytes was written as a placeholder,
 pub struct FileStreamSink;
 
 impl Connector for FileStreamSink {
-    fn class(&self) -> &'static str {
-        "org.apache.kafka.connect.file.FileStreamSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "org.apache.kafka.connect.file.FileStreamSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "org.apache.kafka.connect.file.FileStreamSinkConnector",
+        task_class = "org.apache.kafka.connect.file.FileStreamSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         ConfigDef::new([file_key("File to append to. Defaults to standard output.")])

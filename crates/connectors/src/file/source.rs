@@ -13,6 +13,7 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
 use ottla_connect_warnings::{inherit_blocking, resolve, warn};
+use ottla_connectors_common::descriptor;
 use tokio::sync::mpsc;
 
 use super::content::Fingerprint;
@@ -64,17 +65,10 @@ pub trait LineReader: Send {
 pub struct FileStreamSource;
 
 impl Connector for FileStreamSource {
-    fn class(&self) -> &'static str {
-        "org.apache.kafka.connect.file.FileStreamSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "org.apache.kafka.connect.file.FileStreamSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "org.apache.kafka.connect.file.FileStreamSourceConnector",
+        task_class = "org.apache.kafka.connect.file.FileStreamSourceTask",
+    );
 
     fn config(&self) -> ConfigDef {
         ConfigDef::new([

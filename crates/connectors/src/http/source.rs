@@ -20,6 +20,7 @@ use ottla_connect_api::json::Json;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceTask,
 };
+use ottla_connectors_common::descriptor;
 
 use self::config::SourceConfig;
 use self::offset::Offset;
@@ -30,17 +31,10 @@ use super::text::problems;
 pub struct HttpSource;
 
 impl Connector for HttpSource {
-    fn class(&self) -> &'static str {
-        "com.github.castorm.kafka.connect.http.HttpSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "com.github.castorm.kafka.connect.http.HttpSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "com.github.castorm.kafka.connect.http.HttpSourceConnector",
+        task_class = "com.github.castorm.kafka.connect.http.HttpSourceTask",
+    );
 
     fn config(&self) -> ConfigDef {
         config::definition()

@@ -24,6 +24,7 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
 use ottla_connect_warnings::{self as warnings, inherit};
+use ottla_connectors_common::descriptor;
 use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::{AbortHandle, JoinSet};
@@ -113,17 +114,10 @@ fn keys() -> Vec<ConfigKey> {
 }
 
 impl Connector for MirrorCheckpoint {
-    fn class(&self) -> &'static str {
-        "org.apache.kafka.connect.mirror.MirrorCheckpointConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "org.apache.kafka.connect.mirror.MirrorCheckpointTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "org.apache.kafka.connect.mirror.MirrorCheckpointConnector",
+        task_class = "org.apache.kafka.connect.mirror.MirrorCheckpointTask",
+    );
 
     fn has_key(&self, _name: &str) -> bool {
         // Each MirrorMaker connector receives all of the flow's settings, including client

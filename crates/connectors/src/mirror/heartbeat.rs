@@ -11,6 +11,7 @@ use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
+use ottla_connectors_common::descriptor;
 use tokio::time::{Instant, sleep_until};
 
 use super::policy::HEARTBEATS;
@@ -21,17 +22,10 @@ use super::{formats, internal_topics, offsets};
 pub struct MirrorHeartbeat;
 
 impl Connector for MirrorHeartbeat {
-    fn class(&self) -> &'static str {
-        "org.apache.kafka.connect.mirror.MirrorHeartbeatConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "org.apache.kafka.connect.mirror.MirrorHeartbeatTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "org.apache.kafka.connect.mirror.MirrorHeartbeatConnector",
+        task_class = "org.apache.kafka.connect.mirror.MirrorHeartbeatTask",
+    );
 
     fn has_key(&self, _name: &str) -> bool {
         // Each MirrorMaker connector receives all of the flow's settings, including client

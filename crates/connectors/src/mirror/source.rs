@@ -17,6 +17,7 @@ use ottla_connect_api::{
     SourceRecord, SourceTask,
 };
 use ottla_connect_warnings as warnings;
+use ottla_connectors_common::descriptor;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -104,17 +105,10 @@ fn keys() -> Vec<ConfigKey> {
 }
 
 impl Connector for MirrorSource {
-    fn class(&self) -> &'static str {
-        "org.apache.kafka.connect.mirror.MirrorSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "org.apache.kafka.connect.mirror.MirrorSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "org.apache.kafka.connect.mirror.MirrorSourceConnector",
+        task_class = "org.apache.kafka.connect.mirror.MirrorSourceTask",
+    );
 
     fn has_key(&self, _name: &str) -> bool {
         // Each MirrorMaker connector receives all of the flow's settings, including client

@@ -8,6 +8,7 @@ use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::data::Value;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::descriptor;
 use tokio::time::Instant;
 
 use super::config::{CLIENT_ID, ClientConfig, is_text, sink_definition};
@@ -27,17 +28,10 @@ const INDIVIDUAL_ATTEMPTS: usize = 3;
 pub struct MqttSink;
 
 impl Connector for MqttSink {
-    fn class(&self) -> &'static str {
-        "io.confluent.connect.mqtt.MqttSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.connect.mqtt.MqttSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.connect.mqtt.MqttSinkConnector",
+        task_class = "io.confluent.connect.mqtt.MqttSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         sink_definition()

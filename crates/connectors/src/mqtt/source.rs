@@ -16,6 +16,7 @@ use ottla_connect_api::{
     SourceRecord, SourceTask,
 };
 use ottla_connect_warnings::inherit;
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::tolerance::Tolerance;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
@@ -35,17 +36,10 @@ const ACK_TIMEOUT: Duration = Duration::from_millis(500);
 pub struct MqttSource;
 
 impl Connector for MqttSource {
-    fn class(&self) -> &'static str {
-        "io.confluent.connect.mqtt.MqttSourceConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.connect.mqtt.MqttSourceTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.connect.mqtt.MqttSourceConnector",
+        task_class = "io.confluent.connect.mqtt.MqttSourceTask",
+    );
 
     fn config(&self) -> ConfigDef {
         source_definition()

@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_connect_api::config::{ConfigDef, ConfigKey, ConfigType, Properties, Settings, checks};
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::keys::{
     self, flag, invalid_setting, is_set_to, non_empty_text, number, required, required_text, text,
     unsupported,
@@ -27,17 +28,10 @@ const RENEW_ON: &str = "oauth2.token.renew.on.status.codes";
 pub struct AivenHttpSink;
 
 impl Connector for AivenHttpSink {
-    fn class(&self) -> &'static str {
-        "io.aiven.kafka.connect.http.HttpSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.aiven.kafka.connect.http.HttpSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.aiven.kafka.connect.http.HttpSinkConnector",
+        task_class = "io.aiven.kafka.connect.http.HttpSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         ConfigDef::new(own_keys().into_iter().chain(common_keys()).chain(TLS.keys()))

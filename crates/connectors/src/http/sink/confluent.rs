@@ -4,6 +4,7 @@
 use ottla_connect_api::config::{ConfigDef, ConfigKey, Properties, Settings, checks};
 use ottla_connect_api::convert::JsonConverter;
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
+use ottla_connectors_common::descriptor;
 use ottla_connectors_common::keys::{
     self, flag, invalid_setting, is_set_to, non_empty_text, number, required, required_text, text,
     unsupported,
@@ -31,17 +32,10 @@ const DEFAULT_RETRIES_MAX: u64 = 10;
 pub struct ConfluentHttpSink;
 
 impl Connector for ConfluentHttpSink {
-    fn class(&self) -> &'static str {
-        "io.confluent.connect.http.HttpSinkConnector"
-    }
-
-    fn task_class(&self) -> &'static str {
-        "io.confluent.connect.http.HttpSinkTask"
-    }
-
-    fn version(&self) -> &'static str {
-        ottla_connectors_common::VERSION
-    }
+    descriptor!(
+        class = "io.confluent.connect.http.HttpSinkConnector",
+        task_class = "io.confluent.connect.http.HttpSinkTask",
+    );
 
     fn config(&self) -> ConfigDef {
         let keys = request_keys().into_iter().chain(auth_keys()).chain(common_keys());
