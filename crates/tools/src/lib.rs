@@ -28,6 +28,7 @@ pub mod delegation_tokens;
 pub mod delete_records;
 pub mod dump_log;
 pub mod get_offsets;
+mod group_tools;
 pub mod groups;
 mod json;
 mod local_time;

@@ -6,8 +6,8 @@ use ottla_tool_options::connect;
 use ottla_tool_options::options::{EarlyExit, Options, finish};
 use ottla_tool_options::output;
 
-use super::error::{GroupCommandError, print_error};
 use super::{delete, describe, list, options, reset};
+use crate::group_tools::error::{GroupCommandError, print_error};
 
 /// Runs the tool.
 pub fn run(arguments: &[String]) -> ExitCode {

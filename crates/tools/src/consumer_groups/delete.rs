@@ -9,8 +9,11 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
-use super::error::{GroupCommandError, format_api_error, print_error, report_undeleted};
-use super::{list, partitions};
+use super::list;
+use crate::group_tools::error::{
+    GroupCommandError, format_api_error, print_error, report_undeleted,
+};
+use crate::group_tools::partitions;
 
 /// The maximum number of partitions per describe response.
 const PAGE_SIZE: i32 = 2_000;

@@ -7,9 +7,10 @@ use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, CommittedOffset, GroupDescription, GroupMember, OffsetSpec};
 use ottla_tool_options::options::{EarlyExit, Options};
 
-use super::error::{GroupCommandError, print_error};
 use super::tables::{self, Columns, MemberRow, OffsetRow, StateRow};
-use super::{explanation, list, partitions};
+use super::{explanation, list};
+use crate::group_tools::error::{GroupCommandError, print_error};
+use crate::group_tools::partitions;
 
 /// Runs the action.
 pub(super) async fn describe(

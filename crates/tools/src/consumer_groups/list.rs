@@ -1,11 +1,11 @@
 //! `--list`: lists consumer groups with their types and states.
 
 use ottla_client::admin::{Admin, GroupListing, GroupsFilter};
-use ottla_java::order::sort_as_hash_map;
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use super::error::GroupCommandError;
+use crate::group_tools::error::GroupCommandError;
+use crate::group_tools::listing::{self, canonical_name, filter};
 
 /// Possible consumer group states.
 const STATES: [&str; 7] = [
@@ -28,14 +28,7 @@ pub(super) async fn groups(
 ) -> Result<Vec<GroupListing>, GroupCommandError> {
     let types = if types.is_empty() { TYPES.map(str::to_owned).to_vec() } else { types };
     let protocol_types = vec![String::new(), "consumer".to_owned()];
-    let filter = GroupsFilter { states, types, protocol_types };
-    let (mut groups, errors) =
-        admin.list_groups(&filter).await.map_err(GroupCommandError::wrapped)?;
-    if let Some(error) = errors.into_iter().next() {
-        return Err(GroupCommandError::wrapped(error));
-    }
-    sort_as_hash_map(&mut groups, |group| &group.group_id);
-    Ok(groups)
+    listing::groups(admin, &GroupsFilter { states, types, protocol_types }).await
 }
 
 /// Returns the group IDs selected by `--group` or `--all-groups`.
@@ -47,13 +40,7 @@ pub(super) async fn selected_groups(
         let groups = groups(admin, Vec::new(), Vec::new()).await?;
         return Ok(groups.into_iter().map(|group| group.group_id).collect());
     }
-    let mut selected: Vec<String> = Vec::new();
-    for group in options.values("group") {
-        if !selected.contains(group) {
-            selected.push(group.clone());
-        }
-    }
-    Ok(selected)
+    Ok(listing::distinct_groups(options))
 }
 
 /// Runs the action.
@@ -86,36 +73,4 @@ pub(super) async fn list(admin: &Admin, options: &Options<'_>) -> Result<(), Gro
         output::line(row(&group.group_id, group_type, canonical_name(&STATES, &group.state)))?;
     }
     Ok(())
-}
-
-/// Returns the name with Kafka's capitalization; brokers send some names in lowercase.
-fn canonical_name<'a>(names: &[&'a str], name: &str) -> &'a str {
-    names.iter().find(|known| known.eq_ignore_ascii_case(name)).copied().unwrap_or("Unknown")
-}
-
-/// Parses an option's comma-separated names and normalizes their capitalization.
-fn filter(
-    options: &Options<'_>,
-    option: &str,
-    valid: &[&str],
-    singular: &str,
-    plural: &str,
-) -> Result<Vec<String>, GroupCommandError> {
-    let specified = options
-        .value(option)
-        .map_err(|exit| GroupCommandError::Usage(exit.err.trim().to_owned()))?;
-    let Some(specified) = specified.filter(|specified| !specified.is_empty()) else {
-        return Ok(Vec::new());
-    };
-    let names = specified.split(',').map(str::trim);
-    let known: Option<Vec<String>> = names
-        .map(|name| valid.iter().find(|known| known.eq_ignore_ascii_case(name)))
-        .map(|name| name.map(|name| (*name).to_owned()))
-        .collect();
-    known.ok_or_else(|| {
-        GroupCommandError::Usage(format!(
-            "Invalid {singular} list '{specified}'. Valid {plural} are: {}",
-            valid.join(", ")
-        ))
-    })
 }

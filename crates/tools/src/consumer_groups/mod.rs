@@ -8,17 +8,14 @@
 //! - `tables`, `explanation`: the output of `describe`, for Kafka's options and for Ottla's
 //!   extensions
 //! - `csv`: offset files
-//! - `error`: errors, worded as in the Apache tool
 
 mod command;
 mod csv;
 pub(crate) mod delete;
 mod describe;
-pub(crate) mod error;
 mod explanation;
 mod list;
 mod options;
-pub(crate) mod partitions;
 pub(crate) mod reset;
 mod tables;
 

@@ -2,6 +2,10 @@
 
 use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
+use crate::group_tools::options::{
+    check_exclusive, check_execution, check_views, declare_relative_resets, declare_resets,
+};
+
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of consumer groups.";
 
@@ -90,41 +94,8 @@ fn reset_options(parser: &mut Parser) {
         "dry-run",
         "Output offset reset information without executing the operation. Supported operation: reset-offsets.",
     );
-    parser
-        .flag("execute", "Execute the offset reset operation. Supported operation: reset-offsets.");
-    parser.flag(
-        "export",
-        "Generate offset reset information in CSV format for export to a file. Supported operation: reset-offsets.",
-    );
-    parser
-        .value("to-offset", "Reset offsets to a specific offset.")
-        .described_as("offset")
-        .value_type("Long");
-    parser
-        .value("from-file", "Reset offsets to values defined in CSV file.")
-        .described_as("path to CSV file");
-    parser
-        .value(
-            "to-datetime",
-            "Reset offsets to offset from datetime. Format: 'YYYY-MM-DDThh:mm:ss.sss'",
-        )
-        .described_as("datetime");
-    parser
-        .value(
-            "by-duration",
-            "Reset offsets by duration from current timestamp. Format: 'PnDTnHnMnS'",
-        )
-        .described_as("duration");
-    parser.flag("to-earliest", "Reset offsets to earliest offset.");
-    parser.flag("to-latest", "Reset offsets to latest offset.");
-    parser.flag("to-current", "Reset offsets to current offset.");
-    parser
-        .value(
-            "shift-by",
-            "Reset offsets shifting current offset by 'n', where 'n' can be positive or negative.",
-        )
-        .described_as("number-of-offsets")
-        .value_type("Long");
+    declare_resets(parser);
+    declare_relative_resets(parser);
 }
 
 fn describe_options(parser: &mut Parser) {
@@ -210,11 +181,7 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
         if lacks_group {
             return Err(needs_group("describe"));
         }
-        if ["members", "offsets", "state"].iter().filter(|name| options.has(name)).count() > 1 {
-            return Err(options.usage(
-                "Option [describe] takes at most one of these options: [members], [offsets], [state]",
-            ));
-        }
+        check_views(options, &["members", "offsets", "state"])?;
         for (option, excluded) in [
             ("rebalances", &["members", "offsets", "state", "expiry", "rates"][..]),
             ("expiry", &["members", "state"]),
@@ -245,11 +212,7 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
         if lacks_group {
             return Err(needs_group("reset-offsets"));
         }
-        for scenario in SCENARIOS {
-            let others: Vec<&str> =
-                SCENARIOS.into_iter().filter(|other| *other != scenario).collect();
-            options.forbid_with(scenario, &others)?;
-        }
+        check_exclusive(options, &SCENARIOS)?;
     }
     options.forbid_with("group", &["all-groups"])?;
     options.forbid_with("group", &["list"])?;
@@ -262,18 +225,13 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
 }
 
 fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
-    match (options.has("dry-run"), options.has("execute")) {
-        (true, true) => {
-            Err(options.usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]"))
-        }
-        (false, false) => {
-            ottla_tool_options::output::warn(
-                "No action will be performed as the --execute option is missing. In version 5.0, this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if you are scripting this command and want to keep the current default behavior without prompting.",
-            );
-            Ok(())
-        }
-        _ => Ok(()),
+    if options.has("dry-run") || options.has("execute") {
+        return check_execution(options);
     }
+    ottla_tool_options::output::warn(
+        "No action will be performed as the --execute option is missing. In version 5.0, this command will require either --dry-run or --execute to be specified. You should add the --dry-run option explicitly if you are scripting this command and want to keep the current default behavior without prompting.",
+    );
+    Ok(())
 }
 
 /// Returns the error for `--reset-offsets` without a reset scenario.

@@ -13,9 +13,10 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::csv::{self, Line};
-use super::error::{GroupCommandError, print_error};
-use super::{list, options as rules, partitions};
+use super::{list, options as rules};
 use crate::datetime;
+use crate::group_tools::error::{GroupCommandError, print_error};
+use crate::group_tools::partitions;
 
 /// A group's new offsets.
 pub(crate) type ResetPlan = Vec<(TopicPartition, i64)>;

@@ -6,7 +6,7 @@ use ottla_tool_options::connect;
 use ottla_tool_options::options::{EarlyExit, Options, finish};
 
 use super::{delete, describe, list, options, redrive, reset};
-use crate::consumer_groups::error::{GroupCommandError, print_error};
+use crate::group_tools::error::{GroupCommandError, print_error};
 
 /// Runs the tool.
 pub fn run(arguments: &[String]) -> ExitCode {

@@ -7,7 +7,7 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
 use super::list;
-use crate::consumer_groups::error::{GroupCommandError, print_error, report_undeleted};
+use crate::group_tools::error::{GroupCommandError, print_error, report_undeleted};
 
 /// The package of the Java exceptions that the tool prints.
 const ERRORS_PACKAGE: &str = "org.apache.kafka.common.errors";

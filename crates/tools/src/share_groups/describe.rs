@@ -7,7 +7,7 @@ use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
 use super::{list, tables};
-use crate::consumer_groups::error::{GroupCommandError, print_error};
+use crate::group_tools::error::{GroupCommandError, print_error};
 
 /// Runs the action.
 pub(super) async fn describe(

@@ -2,6 +2,8 @@
 
 use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
+use crate::group_tools::options::{check_exclusive, check_execution, check_views, declare_resets};
+
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of share groups.";
 
@@ -72,28 +74,7 @@ fn reset_options(parser: &mut Parser) {
         "dry-run",
         "Output offset reset information without executing the operation. Supported operation: reset-offsets.",
     );
-    parser
-        .flag("execute", "Execute the offset reset operation. Supported operation: reset-offsets.");
-    parser.flag(
-        "export",
-        "Generate offset reset information in CSV format for export to a file. Supported operation: reset-offsets.",
-    );
-    parser
-        .value("to-offset", "Reset offsets to a specific offset.")
-        .described_as("offset")
-        .value_type("Long");
-    parser
-        .value("from-file", "Reset offsets to values defined in CSV file.")
-        .described_as("path to CSV file");
-    parser
-        .value(
-            "to-datetime",
-            "Reset offsets to offset from datetime. Format: 'YYYY-MM-DDThh:mm:ss.sss'",
-        )
-        .described_as("datetime");
-    parser.flag("to-earliest", "Reset offsets to earliest offset.");
-    parser.flag("to-latest", "Reset offsets to latest offset.");
-    parser.flag("to-current", "Reset offsets to current offset.");
+    declare_resets(parser);
 }
 
 fn describe_options(parser: &mut Parser) {
@@ -173,11 +154,7 @@ fn check_describe(options: &Options<'_>, has_group: bool) -> Result<(), EarlyExi
         let message = "Option [describe] takes one of these options: [all-groups], [group]";
         return Err(options.usage(message));
     }
-    if ["members", "offsets", "state"].iter().filter(|name| options.has(name)).count() > 1 {
-        return Err(options.usage(
-            "Option [describe] takes at most one of these options: [members], [offsets], [state]",
-        ));
-    }
+    check_views(options, &["members", "offsets", "state"])?;
     if options.has_value("state") {
         return Err(options.usage("Option [describe] does not take a value for [state]"));
     }
@@ -186,11 +163,7 @@ fn check_describe(options: &Options<'_>, has_group: bool) -> Result<(), EarlyExi
 
 fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
     let reject = |message: &str| Err(options.usage(&format!("Option [reset-offsets] {message}")));
-    match (options.has("dry-run"), options.has("execute")) {
-        (true, true) => return reject("only accepts one of [execute] and [dry-run]"),
-        (false, false) => return reject("takes the option: [execute] or [dry-run]"),
-        _ => {}
-    }
+    check_execution(options)?;
     if !options.has("group") {
         return reject("takes the option: [group]");
     }
@@ -200,10 +173,7 @@ fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
             names.sort();
             return reject(&format!("takes one of these options: {}", names.join(", ")));
         }
-        for name in names {
-            let others: Vec<&str> = names.iter().filter(|other| *other != name).copied().collect();
-            options.forbid_with(name, &others)?;
-        }
+        check_exclusive(options, names)?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use ottla_cluster_view::queues::{self, DEAD_LETTER_TOPIC};
 use ottla_tool_options::options::Options;
 use ottla_tool_options::output;
 
-use crate::consumer_groups::error::GroupCommandError;
+use crate::group_tools::error::GroupCommandError;
 use crate::table::table;
 
 /// Runs the action.

@@ -9,13 +9,13 @@ use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::{connect, output};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::error::GroupCommandError;
-use crate::consumer_groups::partitions;
 use crate::consumer_groups::reset::{
     ResetPlan, at_timestamp, check, clamp_to_log, expand_topic_arguments, format_csv, from_file,
     table,
 };
 use crate::datetime;
+use crate::group_tools::error::GroupCommandError;
+use crate::group_tools::partitions;
 
 /// Runs the action.
 pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {

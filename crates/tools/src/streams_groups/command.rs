@@ -6,7 +6,7 @@ use ottla_tool_options::connect;
 use ottla_tool_options::options::{EarlyExit, Options, finish};
 
 use super::{delete, describe, list, options, reset};
-use crate::consumer_groups::error::GroupCommandError;
+use crate::group_tools::error::GroupCommandError;
 
 /// Runs the tool.
 pub fn run(arguments: &[String]) -> ExitCode {

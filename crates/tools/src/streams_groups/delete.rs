@@ -11,8 +11,8 @@ use ottla_tool_options::output;
 
 use super::{describe, internal_topics, list};
 use crate::consumer_groups::delete::{delete_partition_offsets, named_partitions};
-use crate::consumer_groups::error::{GroupCommandError, report_undeleted};
-use crate::consumer_groups::partitions;
+use crate::group_tools::error::{GroupCommandError, report_undeleted};
+use crate::group_tools::partitions;
 
 /// Deletes empty groups and, if requested, their internal topics.
 pub(super) async fn delete_groups(

@@ -10,8 +10,8 @@ use ottla_tool_options::options::{EarlyExit, Options};
 
 use super::tables::{self, OffsetRow};
 use super::{list, topology};
-use crate::consumer_groups::error::{GroupCommandError, print_error, print_notice};
-use crate::consumer_groups::partitions;
+use crate::group_tools::error::{GroupCommandError, print_error, print_notice};
+use crate::group_tools::partitions;
 
 /// Topology description statuses: stored by the plugin, not stored, or unreadable.
 const AVAILABLE: i8 = 3;

@@ -7,9 +7,7 @@ use ottla_client::ApiError;
 use ottla_client::admin::{Admin, StreamsGroupDescription, TopicRef};
 use ottla_wire::ErrorCode;
 
-use crate::consumer_groups::error::{
-    GroupCommandError, format_api_error, print_error, print_notice,
-};
+use crate::group_tools::error::{GroupCommandError, format_api_error, print_error, print_notice};
 
 /// Returns the names of the application's input topics.
 pub(super) fn input_topics(description: &StreamsGroupDescription) -> BTreeSet<&str> {

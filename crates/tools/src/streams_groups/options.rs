@@ -2,6 +2,10 @@
 
 use ottla_tool_options::options::{EarlyExit, Options, Parser};
 
+use crate::group_tools::options::{
+    check_exclusive, check_execution, check_views, declare_relative_resets, declare_resets,
+};
+
 const ABOUT: &str =
     "This tool helps to list, describe, delete and manage the offsets of streams groups.";
 
@@ -110,35 +114,6 @@ fn reset_options(parser: &mut Parser) {
          To define the scope, use --all-input-topics or --input-topic. The scope must be specified unless you use --from-file.\n\
          Fails if neither --dry-run nor --execute is specified.",
     );
-    parser
-        .value("to-offset", "Reset offsets to a specific offset.")
-        .described_as("offset")
-        .value_type("Long");
-    parser
-        .value("from-file", "Reset offsets to values defined in CSV file.")
-        .described_as("path to CSV file");
-    parser
-        .value(
-            "to-datetime",
-            "Reset offsets to offset from datetime. Format: 'YYYY-MM-DDThh:mm:ss.sss'",
-        )
-        .described_as("datetime");
-    parser
-        .value(
-            "by-duration",
-            "Reset offsets by duration from current timestamp. Format: 'PnDTnHnMnS'",
-        )
-        .described_as("duration");
-    parser.flag("to-earliest", "Reset offsets to earliest offset.");
-    parser.flag("to-latest", "Reset offsets to latest offset.");
-    parser.flag("to-current", "Reset offsets to current offset.");
-    parser
-        .value(
-            "shift-by",
-            "Reset offsets shifting current offset by 'n', where 'n' can be positive or negative.",
-        )
-        .described_as("number-of-offsets")
-        .value_type("Long");
     parser.value(
         "delete-internal-topic",
         "Delete specified internal topic of the streams group. Supported operation: reset-offsets.This option is applicable only when --execute is used.",
@@ -151,12 +126,8 @@ fn reset_options(parser: &mut Parser) {
         "dry-run",
         "Only show results without executing changes on streams group. Supported operation: reset-offsets.",
     );
-    parser
-        .flag("execute", "Execute the offset reset operation. Supported operation: reset-offsets.");
-    parser.flag(
-        "export",
-        "Generate offset reset information in CSV format for export to a file. Supported operation: reset-offsets.",
-    );
+    declare_resets(parser);
+    declare_relative_resets(parser);
 }
 
 /// Rejects invalid combinations of options, checking in the same order as the Apache tool.
@@ -172,12 +143,7 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
         if lacks_group {
             return Err(needs_group("describe"));
         }
-        let views = ["members", "offsets", "state", "topology"];
-        if views.iter().filter(|name| options.has(name)).count() > 1 {
-            return Err(options.usage(
-                "Option [describe] takes at most one of these options: [members], [offsets], [state], [topology]",
-            ));
-        }
+        check_views(options, &["members", "offsets", "state", "topology"])?;
         if options.has_value("state") {
             return Err(options.usage("Option [describe] does not take a value for [state]"));
         }
@@ -196,15 +162,11 @@ pub(super) fn check(options: &Options<'_>) -> Result<(), EarlyExit> {
         check_delete_offsets(options)?;
     }
     if options.has("reset-offsets") {
-        check_reset(options)?;
+        check_execution(options)?;
         if lacks_group {
             return Err(needs_group("reset-offsets"));
         }
-        for scenario in SCENARIOS {
-            let others: Vec<&str> =
-                SCENARIOS.into_iter().filter(|other| *other != scenario).collect();
-            options.forbid_with(scenario, &others)?;
-        }
+        check_exclusive(options, &SCENARIOS)?;
     }
     check_internal_topics(options)?;
     if (options.has("dry-run") || options.has("execute")) && !options.has("reset-offsets") {
@@ -237,18 +199,6 @@ fn check_delete_offsets(options: &Options<'_>) -> Result<(), EarlyExit> {
         )));
     }
     Ok(())
-}
-
-fn check_reset(options: &Options<'_>) -> Result<(), EarlyExit> {
-    match (options.has("dry-run"), options.has("execute")) {
-        (true, true) => {
-            Err(options.usage("Option [reset-offsets] only accepts one of [execute] and [dry-run]"))
-        }
-        (false, false) => {
-            Err(options.usage("Option [reset-offsets] takes the option: [execute] or [dry-run]"))
-        }
-        _ => Ok(()),
-    }
 }
 
 fn check_internal_topics(options: &Options<'_>) -> Result<(), EarlyExit> {

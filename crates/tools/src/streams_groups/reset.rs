@@ -1,7 +1,5 @@
 //! `--reset-offsets`: computes a group's new offsets, and commits them with `--execute`.
 
-use std::collections::BTreeSet;
-
 use ottla_client::TopicPartition;
 use ottla_client::admin::{Admin, StreamsGroupDescription};
 use ottla_java::order::sort_as_hash_map;
@@ -10,9 +8,11 @@ use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
 
 use super::{internal_topics, list};
-use crate::consumer_groups::error::{GroupCommandError, print_error};
-use crate::consumer_groups::partitions;
-use crate::consumer_groups::reset::{ResetPlan, format_csv, plan_and_commit, whole_topics};
+use crate::consumer_groups::reset::{
+    ResetPlan, expand_topic_arguments, format_csv, plan_and_commit,
+};
+use crate::group_tools::error::{GroupCommandError, print_error};
+use crate::group_tools::partitions;
 
 /// Runs the action.
 pub(super) async fn reset(admin: &Admin, options: &Options<'_>) -> Result<(), GroupCommandError> {
@@ -93,19 +93,12 @@ async fn scope(
             Err(GroupCommandError::Usage(message.to_owned()))
         };
     }
-    // A partition listed twice is reset only once.
-    let mut keys = BTreeSet::new();
-    let (listed, whole): (Vec<&String>, Vec<&String>) =
-        options.values("input-topic").iter().partition(|argument| argument.contains(':'));
-    for argument in listed {
-        keys.extend(partitions::parse(argument)?);
-    }
-    keys.extend(whole_topics(admin, &whole).await?);
+    let keys = expand_topic_arguments(admin, options.values("input-topic")).await?;
     if keys.iter().any(|key| !committed.contains_key(key)) {
         print_error(&format!("One or more topics are not part of the group '{group}'."))?;
         return Ok(Vec::new());
     }
-    Ok(keys.into_iter().collect())
+    Ok(keys)
 }
 
 /// Formats the plans in fixed-width columns.
