@@ -2,17 +2,14 @@
 //!
 //! # Layout
 //! - `collection`: brokers collect the events of controller-only nodes
-//! - `logins`: the events for one connection's authentication
 
 mod collection;
-mod logins;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use collection::CollectionLease;
 use collection::Collector;
-pub(crate) use logins::LoginAudit;
 use ottla_audit::ocsf::Origin;
 use ottla_audit::{Category, Lifecycle};
 use ottla_audit_recorder::{

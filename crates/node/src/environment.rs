@@ -6,11 +6,10 @@ use std::sync::Arc;
 use ottla_broker::log_levels::LogLevels;
 use ottla_broker::request::Interceptor;
 use ottla_connection::Tcp;
+use ottla_node_network::connections::HostNetwork;
 use ottla_object_store::{ObjectStore, OpenError, StoreSettings};
 use ottla_supervision::JobMonitor;
 use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk};
-
-use crate::network::HostNetwork;
 
 /// Opens an object store without sending a request, or explains why the settings are invalid.
 pub type StoreOpener =

@@ -2,10 +2,6 @@
 
 pub use ottla_http_server::StartError;
 
-/// A command that lists TCP sockets with their processes, for hints.
-pub(crate) const LIST_SOCKETS: &str =
-    if cfg!(target_os = "linux") { "ss -tanp" } else { "lsof -nP -iTCP" };
-
 /// Hint for a node whose principal is not authorized on the other nodes.
 pub(crate) const NODE_WITHOUT_PERMISSION: &str = "add this node's principal to super.users on every node; the controller logs show the \
      principal";

@@ -8,15 +8,15 @@ use std::time::Duration;
 use ottla_broker::{AuthorizingController, Broker, CoordinatorSnapshots};
 use ottla_coordinator_runtime::metrics::{MetricsWriter, render_page};
 use ottla_ids::NodeId;
+use ottla_node_network::authentication::{AuthCounters, ListenerAuthentication};
+use ottla_node_network::connections::NodeLimits;
 use ottla_supervision::JobMonitor;
 use ottla_supervision::panics::Scope;
 use ottla_world::worker;
 
-use crate::authentication::{AuthCounters, ListenerAuthentication};
 use crate::catch_up;
 use crate::controller::balancer::BalancerLink;
 use crate::http::{HealthSource, MetricsFuture, NotReady};
-use crate::network::NodeLimits;
 use crate::process_metrics::ProcessMetrics;
 use crate::quorum::{QuorumHandle, metrics};
 use crate::table_progress::TableReports;

@@ -21,8 +21,9 @@ use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use ottla_http_server::{Address, HttpListener, HttpServer, Https};
+use ottla_node_network::connections::LIST_SOCKETS;
 
-use crate::error::{LIST_SOCKETS, StartError};
+use crate::error::StartError;
 use crate::membership::CUT_OFF;
 
 /// Why a node is not ready, or has not caught up.

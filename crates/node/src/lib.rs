@@ -1,4 +1,4 @@
-//! The server process: configuration, listeners, the metadata log, startup and shutdown.
+//! The server process: configuration, the metadata log, startup and shutdown.
 //!
 //! # Layout
 //! - [`node`]: starts the components in sequence and stops them in reverse order
@@ -14,9 +14,7 @@
 //! - [`membership`]: roles, registration, heartbeats and the channel to the active controller
 //! - `metadata_source`: the broker's view of the metadata log and the controller
 //! - `relay`: publishes metadata on a dedicated thread
-//! - [`network`]: listeners and connections
-//! - [`authentication`]: TLS and SASL for listeners and for connections to other nodes
-//! - `audit`: the lifecycle of the audit log, login events, and the events of controllers
+//! - `audit`: the lifecycle of the audit log, and the events of controllers
 //! - `directories`: handles log directory failures and reports directories to the controller
 //! - `known_topics`: topic lookup for other services in this process
 //! - `remote_storage`: object storage configuration and the lifecycle of tiered storage
@@ -31,7 +29,6 @@
 //! - `fatal_error`: errors that shut down a running node
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 mod audit;
-pub mod authentication;
 mod catch_up;
 pub mod controller;
 mod directories;
@@ -44,7 +41,6 @@ mod known_topics;
 pub mod membership;
 pub mod metadata_log;
 mod metadata_source;
-pub mod network;
 pub mod node;
 mod otlp;
 mod process_metrics;
@@ -69,5 +65,6 @@ pub use known_topics::KnownTopics;
 pub use membership::{has_role, node_id};
 pub use node::{Node, inspect};
 pub use ottla_broker::log_levels::{LogLevels, ROOT};
+pub use ottla_node_network::{authentication, connections as network};
 pub use properties::MetaProperties;
 pub use remote_storage::{Restore, RestoreReport, store_settings};

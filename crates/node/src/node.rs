@@ -21,6 +21,12 @@ use ottla_broker::Broker;
 use ottla_http_server::tls_settings;
 use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerSetting, ServerConfig, broker};
+use ottla_node_network::authentication::{
+    AuthenticationParts, NodeAuthentication, PeerScope, SecurityProtocol,
+};
+use ottla_node_network::connections::{
+    BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
+};
 use ottla_object_store::ObjectStore;
 use ottla_replicas::BrokerListener;
 use ottla_schema_validation::RegistrySource;
@@ -30,7 +36,6 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
 use crate::audit::RunningAudit;
-use crate::authentication::{NodeAuthentication, SecurityProtocol};
 use crate::controller::balancer::Balancer;
 use crate::environment::Environment;
 use crate::error::StartError;
@@ -42,9 +47,6 @@ use crate::membership::{
     Departure, FormingParts, IdGuard, Membership, format_if_empty, node_id, require_controllers,
 };
 use crate::metadata_source::{MetadataSource, SourceParts};
-use crate::network::{
-    BoundListener, Endpoint, Endpoints, HostNetwork, NetworkOptions, NodeLimits, SocketOptions,
-};
 use crate::remote_storage::{Bucket, ControllerTasks, Tiering};
 use crate::reserve::Reserves;
 use crate::running_broker::{BrokerListeners, BrokerStart, RunningBroker};
@@ -167,14 +169,24 @@ impl Node {
         let http_server = start_http(&config).await?;
         let first = broker_bound.first().map(|bound| bound.endpoint.protocol);
         let node = NodeContext { config: &config, environment: &environment, node_id, membership };
-        let authentication = NodeAuthentication::load(&node, &endpoints)?;
-        let peers = authentication.peers(&config, &endpoints, membership)?;
+        let parts = AuthenticationParts {
+            clock: Arc::clone(&environment.clock),
+            random: Arc::clone(&environment.random),
+            disk: Arc::clone(&environment.disk),
+            jobs: environment.jobs.clone(),
+        };
+        let authentication = NodeAuthentication::load(&config, node_id, &endpoints, &parts)?;
+        let scope = PeerScope {
+            is_standalone: membership.is_standalone,
+            may_have_peers: membership.may_have_peers,
+        };
+        let peers = authentication.peers(&config, &endpoints, scope)?;
         let advertised = advertised(&endpoints.advertised, &broker_bound);
         let listening = listening(&advertised, broker_bound.iter().chain(&controller_bound));
         let controller_endpoints =
             self::advertised(&endpoints.advertised_controller, &controller_bound);
         let mut controller_bound = authentication.secure(controller_bound);
-        let limits = NodeLimits::new(node, &endpoints);
+        let limits = NodeLimits::new(&config, node_id, &endpoints, &environment.network);
         let network_options = network_options(&config, node_id);
         let forming = FormingParts {
             node,

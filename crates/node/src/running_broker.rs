@@ -16,6 +16,10 @@ use ottla_metadata::version::{
     TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_node_network::authentication::NodeAuthentication;
+use ottla_node_network::connections::{
+    BoundListener, Endpoint, Network, NetworkOptions, NodeLimits,
+};
 use ottla_replicas::{
     BrokerListener, DirectorySettings, FetcherConfig, LoadError, ReplicaManager,
     ReplicaManagerParts, SettingsSource,
@@ -25,7 +29,6 @@ use ottla_wire::messages::BrokerRegistrationRequest;
 use ottla_world::{Clock, Worker, worker};
 use tokio::task::JoinSet;
 
-use crate::authentication::NodeAuthentication;
 use crate::directories::DirectoryWatch;
 use crate::error::StartError;
 use crate::fatal_error::{FatalError, NodeStopper};
@@ -37,7 +40,6 @@ use crate::membership::{
 };
 use crate::metadata_log::Publish;
 use crate::metadata_source::MetadataSource;
-use crate::network::{BoundListener, Endpoint, Network, NetworkOptions, NodeLimits};
 use crate::node::{NodeContext, millis};
 use crate::otlp::{Collector, ForwarderHandle};
 use crate::quorum::QuorumHandle;

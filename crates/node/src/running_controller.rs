@@ -6,6 +6,7 @@ use std::time::Duration;
 use ottla_broker::{Broker, ControllerConfigs};
 use ottla_metadata::config::broker::UNSTABLE_API_VERSIONS_ENABLE;
 use ottla_metadata::version::{AUDIT_FEATURE, SUPPORTED_FEATURES};
+use ottla_node_network::connections::{Limits, Network, NetworkOptions, SecuredListeners};
 use ottla_wire::messages::ControllerRegistrationRequest;
 use tokio::task::JoinHandle;
 
@@ -14,7 +15,6 @@ use crate::controller::apis::ControllerApis;
 use crate::membership::registration::registration_request;
 use crate::membership::{Departure, IdGuard, Liveness, keep_registered, upkeep};
 use crate::metadata_source::{MetadataSource, SourceParts};
-use crate::network::{Limits, Network, NetworkOptions, SecuredListeners};
 use crate::node::NodeContext;
 
 /// How long a controller waits at shutdown for its last responses to be sent.
@@ -61,7 +61,7 @@ impl RunningController {
             audit: source.audit.cloned(),
             collection: CollectionLease::default(),
         });
-        let network = Network::for_controller(bound, &apis, limits, options);
+        let network = Network::for_controller(bound, Arc::clone(&apis) as _, limits, options);
         let needs_collector = source.audit.is_some() && !source.node.membership.is_broker;
         let registration = ControllerRegistrationRequest {
             controller_id: node_id.0,

@@ -16,6 +16,7 @@ use ottla_metadata::config::broker::{
     CORDONED_LOG_DIRS, LOG_DIRS, METADATA_LOG_DIR, OTTLA_AUTO_FORMAT, OTTLA_LOG_OPEN_FILES_MAX,
 };
 use ottla_metadata::config::{ServerConfig, cordoned};
+use ottla_node_network::connections::descriptors_for_logs;
 use ottla_replicas::OpenDirectory;
 use ottla_wire::Uuid;
 use ottla_world::{Disk, Random};
@@ -23,7 +24,6 @@ use ottla_world::{Disk, Random};
 pub(crate) use self::empty::EmptyStorage;
 use crate::error::StartError;
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
-use crate::network::descriptors_for_logs;
 use crate::properties::MetaProperties;
 use crate::remote_storage::reject_unfinished;
 

@@ -42,6 +42,7 @@ const COMPONENTS: &[&str] = &[
     "ottla_iceberg_server",
     "ottla_log",
     "ottla_node",
+    "ottla_node_network",
     "ottla_object_store",
     "ottla_registry_client",
     "ottla_registry_converters",

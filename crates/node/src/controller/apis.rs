@@ -7,16 +7,18 @@
 
 use std::sync::{Arc, OnceLock};
 
-use bytes::{Bytes, BytesMut};
+use async_trait::async_trait;
+use bytes::Bytes;
 use ottla_audit::Caller;
 use ottla_broker::audit::{Audit, Trigger, has_credential, send_unless_protected};
 use ottla_broker::metrics::jobs::job_failures;
 use ottla_broker::{
-    AuthorizingController, Broker, Completion, Connection, ControllerChannel as _,
-    ControllerConfigs, RequestOutcome, ResponseChunk, controller_api_versions, node_error,
+    AuthorizingController, Broker, Connection, ControllerChannel as _, ControllerConfigs,
+    controller_api_versions, node_error,
 };
 use ottla_connection::ControllerIdentity;
 use ottla_ids::NodeId;
+use ottla_node_network::connections::{ControllerHandler, RequestError, call_broker};
 use ottla_raft::SERVED_APIS;
 use ottla_supervision::JobMonitor;
 use ottla_wire::additions::{Addition as _, JobFailures};
@@ -33,7 +35,6 @@ use ottla_wire::{ApiKey, EncodeError, ErrorCode, Writer};
 use crate::audit::CollectionLease;
 use crate::membership::envelope::{EnvelopeError, unwrap_request};
 use crate::membership::{Liveness, SeedReport};
-use crate::network::RequestError;
 use crate::quorum::QuorumHandle;
 
 /// Per-request memory limit for decoded array elements.
@@ -66,13 +67,14 @@ pub(crate) struct ControllerApis {
 /// The response to a request, as a frame.
 type Frame = Bytes;
 
-impl ControllerApis {
+#[async_trait]
+impl ControllerHandler for ControllerApis {
     /// Handles one request frame. Returns `None` if the quorum has shut down on this node, so that
     /// the peer tries another node.
     ///
     /// # Errors
     /// Returns the reason for rejecting the request and closing the connection.
-    pub(crate) async fn handle(
+    async fn handle(
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
@@ -165,6 +167,20 @@ impl ControllerApis {
         address.reply(&response).map(Some)
     }
 
+    fn broker(&self) -> Option<&Broker> {
+        self.broker.get().map(|broker| &**broker)
+    }
+
+    fn audit(&self) -> Option<&Arc<Audit>> {
+        self.audit.as_ref()
+    }
+
+    fn connection_closed(&self, id: u64) {
+        self.liveness.connection_closed(id);
+    }
+}
+
+impl ControllerApis {
     /// Passes a client's request to `send`, and records it if auditing is enabled.
     async fn audited<F: Future<Output = Result<ResponseBody, ErrorCode>>>(
         &self,
@@ -284,35 +300,6 @@ impl ControllerApis {
             }
             Err(code) => error(code),
         })
-    }
-}
-
-/// Passes a request to the broker in this process.
-pub(crate) async fn call_broker(
-    broker: &Broker,
-    connection: &Arc<Connection>,
-    frame: Bytes,
-    api: ApiKey,
-) -> Result<Frame, RequestError> {
-    let Completion::Ready(outcome) = broker.handle(connection, frame).await else {
-        return Err(RequestError::WrongListener { api, listener: connection.listener.clone() });
-    };
-    match outcome {
-        RequestOutcome::Reply { size, chunks } => {
-            let mut framed = BytesMut::with_capacity(4 + size as usize);
-            framed.extend_from_slice(&size.to_be_bytes());
-            for chunk in chunks {
-                match chunk {
-                    ResponseChunk::Bytes(bytes) => framed.extend_from_slice(&bytes),
-                    ResponseChunk::File(_) => {
-                        return Err(RequestError::ReturnsRecords { api });
-                    }
-                }
-            }
-            Ok(framed.freeze())
-        }
-        RequestOutcome::NoResponse => Err(RequestError::NoResponse { api }),
-        RequestOutcome::Close(reason) => Err(RequestError::ClosedByBroker { reason }),
     }
 }
 

@@ -4,12 +4,12 @@ use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::AUTHORIZER_CLASS_NAME;
 use ottla_metadata::config::broker::authorizer::STANDARD_AUTHORIZER;
+use ottla_node_network::connections::Endpoint;
+use ottla_node_network::connections::loopback::{ADVERTISE_HOST, is_loopback};
 use ottla_wire::TopicPartition;
 
 use crate::error::StartError;
 use crate::metadata_log::feature_check::first_unsupported;
-use crate::network::Endpoint;
-use crate::network::loopback::{ADVERTISE_HOST, is_loopback};
 
 pub(super) const CANNOT_JOIN: &str = "cannot join the cluster";
 
@@ -131,7 +131,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::authentication::SecurityProtocol;
+    use ottla_node_network::authentication::SecurityProtocol;
 
     fn own() -> Endpoint {
         let name = "INTERNAL".to_owned();

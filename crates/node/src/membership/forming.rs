@@ -23,6 +23,10 @@ use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{
     CONTROLLER_QUORUM_VOTERS, OTTLA_AUTO_FORMAT, OTTLA_BOOTSTRAP_SCRAM,
 };
+use ottla_node_network::config::{bootstrap_servers, static_voters};
+use ottla_node_network::connections::{
+    Endpoints, Limits, NetworkOptions, SecuredListeners, serve_while_forming,
+};
 use ottla_raft::{Address, ReplicaKey};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
@@ -32,7 +36,7 @@ use ottla_world::Random;
 use parking_lot::Mutex;
 use tokio::time::{Instant, timeout};
 
-pub(crate) use self::apis::FormingApis;
+use self::apis::FormingApis;
 use self::decision::{Decision, Forming, SeedError, SeedResponse};
 use self::report::Member;
 pub(crate) use self::report::SeedReport;
@@ -42,10 +46,8 @@ use crate::controller::apis::CONTROLLERS;
 use crate::controller::bootstrap::{Voter, own_voter, scram};
 use crate::error::StartError;
 use crate::fatal_error::FatalError;
-use crate::network::{Endpoints, Limits, NetworkOptions, SecuredListeners, serve_while_forming};
 use crate::node::NodeContext;
 use crate::quorum::host_and_port;
-use crate::quorum::settings::{bootstrap_servers, static_voters};
 use crate::storage::EmptyStorage;
 use crate::waits::log_while_waiting;
 
@@ -245,7 +247,7 @@ async fn wait_for_cluster(
     tokio::select! {
         biased;
         formed = log_while_waiting(|| missing.lock().clone(), polling) => formed,
-        never = serve_while_forming(listeners, &apis, limits, options) => match never {},
+        never = serve_while_forming(listeners, Arc::clone(&apis) as _, limits, options) => match never {},
     }
 }
 

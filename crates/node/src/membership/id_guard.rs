@@ -21,18 +21,18 @@ use ottla_connection::{
 };
 use ottla_http_client::authority;
 use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_node_network::authentication::SecurityProtocol;
+use ottla_node_network::connections::Endpoint;
 use ottla_replicas::BrokerListener;
 use ottla_wire::Uuid;
 use ottla_wire::additions::Addition as _;
 use tokio::sync::OnceCell;
 use tokio::time::{sleep, timeout};
 
-use crate::authentication::SecurityProtocol;
 use crate::controller::bootstrap::listener_name;
 use crate::fatal_error::{FatalError, NodeStopper};
 use crate::metadata_log::Publish;
 use crate::metadata_source::SourceParts;
-use crate::network::Endpoint;
 use crate::quorum::QuorumHandle;
 use crate::storage::random_id;
 

@@ -43,14 +43,15 @@ pub(crate) use broker_registration::{BrokerRegistration, Heartbeats, RetryTimeou
 pub(crate) use controller_channel::ActiveControllerChannel;
 pub(crate) use controller_registration::keep_registered;
 pub(crate) use departure::Departure;
-pub(crate) use forming::{FormingApis, FormingParts, SeedReport, format_if_empty};
+pub(crate) use forming::{FormingParts, SeedReport, format_if_empty};
 pub(crate) use id_guard::{IdGuard, USE_ANOTHER_ID};
 pub(crate) use in_sync_changes::InSyncChanges;
 pub(crate) use isolation::{CUT_OFF, watch_isolation};
 pub(crate) use liveness::Liveness;
 pub(crate) use log_starts::LogStarts;
 pub(crate) use lost_replicas::report_lost_replicas;
+pub use ottla_node_network::config::has_role;
 pub(crate) use peer_listeners::wait_for_matching_listeners;
+pub use roles::node_id;
 pub(crate) use roles::{Membership, require_controllers};
-pub use roles::{has_role, node_id};
 pub(crate) use stalls::StallWatch;

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
+use ottla_node_network::connections::Endpoint;
+use ottla_node_network::connections::loopback::is_remote;
 use tokio::time::Instant;
 
 use super::admission::{check_listeners, check_reachable};
 use crate::error::StartError;
-use crate::network::Endpoint;
-use crate::network::loopback::is_remote;
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 

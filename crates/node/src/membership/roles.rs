@@ -8,12 +8,13 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{
     CONTROLLER_LISTENER_NAMES, CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, CONTROLLER_QUORUM_VOTERS,
-    NODE_ID, PROCESS_ROLES,
+    NODE_ID,
 };
+use ottla_node_network::authentication::protocol::ProtocolMap;
+use ottla_node_network::config::has_role;
+use ottla_node_network::connections::{Endpoint, Endpoints, HostNetwork};
 
-use crate::authentication::protocol::ProtocolMap;
 use crate::error::StartError;
-use crate::network::{Endpoint, Endpoints, HostNetwork};
 
 /// How a node participates in its cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,13 +40,6 @@ pub fn node_id(config: &ServerConfig) -> Result<NodeId, StartError> {
     i32::try_from(id).map(NodeId).map_err(|_| {
         StartError::config("node.id", "is larger than 2147483647").hint("choose a smaller id")
     })
-}
-
-/// Returns true if the node has the role. Without `process.roles`, a node has both roles.
-#[must_use]
-pub fn has_role(config: &ServerConfig, role: &str) -> bool {
-    let roles = config.list(PROCESS_ROLES);
-    roles.is_empty() || roles.iter().any(|one| one == role)
 }
 
 impl Membership {
@@ -227,7 +221,7 @@ mod tests {
 
     #[test]
     fn name_is_shared_if_it_has_addresses_besides_the_listeners() {
-        let protocol = crate::authentication::SecurityProtocol::Plaintext;
+        let protocol = ottla_node_network::authentication::SecurityProtocol::Plaintext;
         let listener = |host: &str| {
             [Endpoint { name: "C".to_owned(), host: host.to_owned(), port: 1, protocol }]
         };

@@ -22,6 +22,7 @@ use ottla_metadata::config::broker::{
 use ottla_metadata::config::{ServerConfig, Values};
 use ottla_metadata::decommission::{self, Decommission, DecommissionReport, Progress, Stage};
 use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_node_network::config::bootstrap_servers;
 use ottla_raft::ReplicaKey;
 use ottla_supervision::{Job, JobKind};
 use ottla_wire::ErrorCode;
@@ -37,7 +38,6 @@ use tokio::time::Instant;
 use self::plan::{Planner, Policy, Step};
 use crate::controller::bootstrap::listener_name;
 use crate::node::NodeContext;
-use crate::quorum::settings::bootstrap_servers;
 use crate::quorum::{QuorumHandle, QuorumState};
 
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);

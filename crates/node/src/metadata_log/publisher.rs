@@ -3,10 +3,8 @@
 use std::sync::Arc;
 
 use ottla_metadata::{ApplyError, MetadataDelta, MetadataImage, Provenance, Replayer};
+pub use ottla_node_network::Publish;
 use ottla_wire::messages::MetadataRecord;
-
-/// Receives each new image in order, along with the delta from the previous image.
-pub type Publish = Box<dyn FnMut(&Arc<MetadataImage>, &MetadataDelta) + Send>;
 
 /// The committed image, and its subscriber.
 pub struct Publisher {

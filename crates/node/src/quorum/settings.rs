@@ -1,13 +1,13 @@
 //! Builds the Raft settings (voters, addresses and timeouts) from a node's configuration.
 
-use ottla_ids::NodeId;
 use ottla_metadata::config::{ServerConfig, broker};
+use ottla_node_network::config::{bootstrap_servers, static_voters};
+use ottla_node_network::connections::Endpoint;
 use ottla_raft::{Address, Endpoints, QuorumConfig, ReplicaKey, Timeouts, VersionRange, VoterSet};
 
 use crate::controller::bootstrap::{listener_name, own_voter};
 use crate::error::StartError;
 use crate::membership::Membership;
-use crate::network::Endpoint;
 
 /// The supported kraft.version levels.
 const KRAFT_VERSIONS: VersionRange = VersionRange { min: 0, max: 1 };
@@ -78,35 +78,6 @@ fn endpoints(config: &ServerConfig, own: &LocalReplica<'_>) -> Endpoints {
     }
 }
 
-/// Parses `controller.quorum.bootstrap.servers`.
-pub(crate) fn bootstrap_servers(config: &ServerConfig) -> Result<Vec<Address>, StartError> {
-    let key = broker::CONTROLLER_QUORUM_BOOTSTRAP_SERVERS;
-    let servers = config.list(key);
-    let parsed = servers.iter().map(|server| {
-        address(server).ok_or_else(|| {
-            StartError::config(key.name(), format!("{server} is not in the form host:port"))
-                .hint("specify the addresses of the controllers, for example controller-1:9093")
-        })
-    });
-    parsed.collect()
-}
-
-/// Parses `controller.quorum.voters`.
-pub(crate) fn static_voters(config: &ServerConfig) -> Result<Vec<(NodeId, Address)>, StartError> {
-    let key = broker::CONTROLLER_QUORUM_VOTERS;
-    let voters = config.list(key);
-    let parsed = voters.iter().map(|voter| {
-        let parts = voter.split_once('@');
-        let parsed = parts.and_then(|(id, at)| Some((id.trim().parse().ok()?, address(at)?)));
-        parsed.ok_or_else(|| {
-            StartError::config(key.name(), format!("{voter} is not in the form id@host:port")).hint(
-                "specify the id and address of each controller, for example 1@controller-1:9093",
-            )
-        })
-    });
-    parsed.collect()
-}
-
 fn timeouts(config: &ServerConfig) -> Timeouts {
     let bytes = |setting| i32::try_from(config.long(setting)).unwrap_or(i32::MAX);
     Timeouts {
@@ -133,16 +104,9 @@ fn timeouts(config: &ServerConfig) -> Timeouts {
     }
 }
 
-/// Parses `host:port`; the host may be a bracketed IPv6 address.
-fn address(text: &str) -> Option<Address> {
-    let (host, port) = text.trim().rsplit_once(':')?;
-    let host = host.strip_prefix('[').and_then(|host| host.strip_suffix(']')).unwrap_or(host);
-    let port = port.parse().ok()?;
-    (!host.is_empty()).then(|| Address { host: host.to_owned(), port })
-}
-
 #[cfg(test)]
 mod tests {
+    use ottla_ids::NodeId;
     use ottla_metadata::config::properties::parse;
     use ottla_wire::Uuid;
 

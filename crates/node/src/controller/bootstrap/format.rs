@@ -5,6 +5,7 @@ use std::path::Path;
 
 use ottla_ids::NodeId;
 use ottla_metadata::config::{ServerConfig, broker};
+use ottla_node_network::config::listener_name;
 use ottla_wire::Uuid;
 use ottla_world::disk::replace_file;
 use ottla_world::{Disk, Random};
@@ -20,13 +21,6 @@ pub const FIRST_SNAPSHOT: &str = "00000000000000000000-0000000000.checkpoint";
 
 /// The `kraft.version` of a dynamic quorum, which stores its voter set in the log (KIP-853).
 pub(crate) const KRAFT_VERSION: i16 = 1;
-
-/// Returns the name of the listener used between controllers.
-#[must_use]
-pub fn listener_name(config: &ServerConfig) -> String {
-    let mut names = config.list(broker::CONTROLLER_LISTENER_NAMES).into_iter();
-    names.next().unwrap_or_else(|| "CONTROLLER".to_owned())
-}
 
 /// Describes this node as a voter, with the address of its controller listener.
 #[must_use]

@@ -1,9 +1,13 @@
 //! Serves the controller listeners of a node that has no cluster yet. No request changes the
 //! node's state.
 
+use std::sync::Arc;
+
+use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_broker::controller_api_versions;
+use ottla_broker::{Connection, controller_api_versions};
 use ottla_metadata::MetadataImage;
+use ottla_node_network::connections::{ControllerHandler, RequestError};
 use ottla_wire::additions::Addition as _;
 use ottla_wire::codec::Reader;
 use ottla_wire::header::decode_request_header;
@@ -13,7 +17,6 @@ use parking_lot::Mutex;
 
 use super::report::SeedReport;
 use crate::controller::apis::{CONTROLLERS, ReplyTo};
-use crate::network::RequestError;
 
 /// Per-request memory limit for decoded array elements.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 1 << 20;
@@ -35,14 +38,21 @@ impl FormingApis {
         *current = report;
         has_changed
     }
+}
 
+#[async_trait]
+impl ControllerHandler for FormingApis {
     /// Handles one request frame. Returns `None` for a request that needs a cluster, so that the
     /// peer tries another node.
     ///
     /// # Errors
     /// Returns the reason for rejecting the request and closing the connection.
-    pub(crate) fn handle(&self, frame: &Bytes) -> Result<Option<Bytes>, RequestError> {
-        let mut reader = Reader::bounded(frame, REQUEST_ELEMENT_BYTES_MAX);
+    async fn handle(
+        &self,
+        _: &Arc<Connection>,
+        frame: Bytes,
+    ) -> Result<Option<Bytes>, RequestError> {
+        let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
         let start = decode_request_header(&mut reader)?;
         let api = start.api_key;
         let version = start.header.request_api_version;

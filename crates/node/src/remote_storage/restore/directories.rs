@@ -11,6 +11,7 @@ use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_log::{DescriptorCache, Log, LogDirectory, OffsetsByPartition};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::OTTLA_LOG_OPEN_FILES_MAX;
+use ottla_node_network::connections::descriptors_for_logs;
 use ottla_wire::Uuid;
 use ottla_world::disk::{DirEntry, read_file, replace_file};
 use ottla_world::{Disk, Random};
@@ -18,7 +19,6 @@ use parking_lot::Mutex;
 
 use super::records::BoxError;
 use crate::error::StartError;
-use crate::network::descriptors_for_logs;
 use crate::properties::MetaProperties;
 use crate::storage::{configured_paths, directory_error, random_id};
 

@@ -4,6 +4,7 @@
 use std::fmt::Write as _;
 
 use ottla_connection::Security;
+use ottla_http_server::StartError;
 use ottla_metadata::config::broker::{
     SASL_ENABLED_MECHANISMS, SASL_MECHANISM_CONTROLLER_PROTOCOL,
     SASL_MECHANISM_INTER_BROKER_PROTOCOL,
@@ -17,7 +18,6 @@ use ottla_world::Disk;
 use super::jaas_file;
 use super::protocol::SecurityProtocol;
 use super::store_watch::StoreWatch;
-use crate::error::StartError;
 
 /// Settings that select the SASL mechanism for connections to brokers and to controllers.
 pub(crate) const BROKER_MECHANISM_KEY: &str = SASL_MECHANISM_INTER_BROKER_PROTOCOL.name();
@@ -98,7 +98,7 @@ impl PeerListener<'_> {
 }
 
 /// The key store and trust store for connections to other nodes.
-pub(crate) struct PeerStores {
+pub struct PeerStores {
     /// Name of the listener on the other nodes, in uppercase.
     pub listener: String,
     tls: ClientTls,

@@ -26,9 +26,10 @@ mod sasl;
 mod store_watch;
 mod token_keys;
 
-pub(crate) use counters::{AuthCounters, AuthOutcome};
+pub use counters::AuthCounters;
+pub(crate) use counters::AuthOutcome;
 pub use credentials::node_jaas_config;
-pub(crate) use listener::ListenerAuthentication;
-pub(crate) use node::NodeAuthentication;
+pub use listener::ListenerAuthentication;
+pub use node::{AuthenticationParts, NodeAuthentication, PeerScope};
 pub use protocol::{ProtocolMap, SecurityProtocol};
 pub(crate) use sasl::SaslListener;

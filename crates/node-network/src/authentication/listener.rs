@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use ottla_http_server::StartError;
 use ottla_metadata::config::broker::{SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES, SSL_CLIENT_AUTH};
 use ottla_metadata::config::{BrokerValues, ListenerValues};
 use ottla_security::kerberos::LocalNameError;
@@ -12,8 +13,7 @@ use super::kerberos::KerberosListener;
 use super::protocol::SecurityProtocol;
 use super::sasl::{SaslListener, SaslParts};
 use super::store_watch::{DYNAMIC_TLS_SETTINGS, StoreWatch};
-use crate::error::StartError;
-use crate::network::Endpoint;
+use crate::connections::Endpoint;
 
 /// Why a dynamic update of a listener's settings is rejected.
 #[derive(Debug, thiserror::Error)]
@@ -38,7 +38,7 @@ pub(crate) enum UpdateError {
 }
 
 /// A listener's TLS and SASL state.
-pub(crate) struct ListenerAuthentication {
+pub struct ListenerAuthentication {
     /// Listener name, in uppercase.
     pub(crate) name: String,
     pub(crate) protocol: SecurityProtocol,

@@ -6,12 +6,14 @@ use ottla_broker::accounts::delegation_tokens;
 use ottla_broker::metrics::history::CertificateSource;
 use ottla_broker::{Accounts as StoredAccounts, ConfigValidator};
 use ottla_connection::Security;
+use ottla_http_server::StartError;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{BrokerValues, ServerConfig, Values};
 use ottla_security::jaas::LoginFile;
 use ottla_supervision::JobMonitor;
 use ottla_wire::additions::Certificate;
+use ottla_world::{Clock, Disk, Random};
 use tokio::sync::Notify;
 
 use super::core_dumps;
@@ -24,19 +26,16 @@ use super::listener::ListenerAuthentication;
 use super::protocol::{ProtocolMap, SecurityProtocol};
 use super::reload::{StoreUsers, spawn_reload_task};
 use super::sasl::SaslParts;
-use crate::controller::bootstrap::listener_name;
-use crate::error::StartError;
-use crate::membership::Membership;
-use crate::metadata_log::Publish;
-use crate::network::{BoundListener, Endpoints, SecuredListeners};
-use crate::node::NodeContext;
+use crate::Publish;
+use crate::config::listener_name;
+use crate::connections::{BoundListener, Endpoints, SecuredListeners};
 
 /// Returns this node's current metadata image.
-pub(crate) type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
+pub type ImageSource = Arc<dyn Fn() -> Arc<MetadataImage> + Send + Sync>;
 
 /// TLS and SASL configuration for connections to other nodes.
 #[derive(Default)]
-pub(crate) struct PeerSecurity {
+pub struct PeerSecurity {
     /// For the inter-broker listener.
     pub brokers: Security,
     /// For the controller listener.
@@ -45,8 +44,25 @@ pub(crate) struct PeerSecurity {
     pub stores: Vec<PeerStores>,
 }
 
+/// The parts of a node's environment that authentication uses.
+pub struct AuthenticationParts {
+    pub clock: Arc<dyn Clock>,
+    pub random: Arc<dyn Random>,
+    pub disk: Arc<dyn Disk>,
+    pub jobs: JobMonitor,
+}
+
+/// Whether a node needs credentials for other nodes.
+#[derive(Clone, Copy, Debug)]
+pub struct PeerScope {
+    /// True if the node can start without credentials.
+    pub is_standalone: bool,
+    /// True if the node may connect to a controller listener.
+    pub may_have_peers: bool,
+}
+
 /// The authentication state for all of a node's listeners.
-pub(crate) struct NodeAuthentication {
+pub struct NodeAuthentication {
     node_id: NodeId,
     jaas_file: Option<Arc<LoginFile>>,
     file: Arc<Values>,
@@ -63,8 +79,12 @@ impl NodeAuthentication {
     ///
     /// # Errors
     /// A setting or a store is invalid.
-    pub(crate) fn load(node: &NodeContext<'_>, endpoints: &Endpoints) -> Result<Self, StartError> {
-        let NodeContext { config, environment, node_id, .. } = *node;
+    pub fn load(
+        config: &ServerConfig,
+        node_id: NodeId,
+        endpoints: &Endpoints,
+        environment: &AuthenticationParts,
+    ) -> Result<Self, StartError> {
         let file = Arc::new(config.values().clone());
         let image = Arc::<OnceLock<ImageSource>>::default();
         let known = Arc::clone(&image);
@@ -118,11 +138,11 @@ impl NodeAuthentication {
     ///
     /// # Errors
     /// The credentials are required but invalid.
-    pub(crate) fn peers(
+    pub fn peers(
         &self,
         config: &ServerConfig,
         endpoints: &Endpoints,
-        membership: Membership,
+        scope: PeerScope,
     ) -> Result<PeerSecurity, StartError> {
         let mut stores = Vec::new();
         let mut kerberos_peers = Vec::new();
@@ -134,7 +154,7 @@ impl NodeAuthentication {
                 self.listeners.iter().filter(|_| listener.mechanism_key == BROKER_MECHANISM_KEY);
             let own = candidates.find(|own| own.name == name).and_then(|own| own.tls.as_ref());
             match listener.security(&values, self.jaas_file.as_deref(), own) {
-                Err(error) if membership.is_standalone => {
+                Err(error) if scope.is_standalone => {
                     tracing::info!(
                         listener = name,
                         reason = error.detail,
@@ -159,7 +179,7 @@ impl NodeAuthentication {
             }
         };
         let mut peers = PeerSecurity::default();
-        if membership.may_have_peers {
+        if scope.may_have_peers {
             let name = &listener_name(config).to_ascii_uppercase();
             let protocol = ProtocolMap::new(config)?.protocol_for(name)?;
             let listener = PeerListener { name, protocol, mechanism_key: CONTROLLER_MECHANISM_KEY };
@@ -174,13 +194,13 @@ impl NodeAuthentication {
         }
         peers.stores = stores;
         let image = Arc::clone(&self.image);
-        spawn_ticket_monitor(kerberos_peers, image, membership.is_standalone, &self.jobs);
+        spawn_ticket_monitor(kerberos_peers, image, scope.is_standalone, &self.jobs);
         Ok(peers)
     }
 
     /// Makes SASL look up accounts in the metadata, and starts watching key stores, trust stores and
     /// keytabs for changes.
-    pub(crate) fn watch(&self, image: ImageSource, peers: Vec<PeerStores>) {
+    pub fn watch(&self, image: ImageSource, peers: Vec<PeerStores>) {
         // A node has one metadata log.
         let _ = self.image.set(Arc::clone(&image));
         let file = Arc::clone(&self.file);
@@ -193,13 +213,13 @@ impl NodeAuthentication {
     }
 
     /// Returns the authentication state of each listener.
-    pub(crate) fn listeners(&self) -> Vec<Arc<ListenerAuthentication>> {
+    pub fn listeners(&self) -> Vec<Arc<ListenerAuthentication>> {
         self.listeners.clone()
     }
 
     /// Returns a function that lists the listeners' current certificates, which can be replaced at
     /// runtime.
-    pub(crate) fn certificates(&self) -> CertificateSource {
+    pub fn certificates(&self) -> CertificateSource {
         let listeners = self.listeners();
         Box::new(move || {
             let certificates = listeners.iter().filter_map(|listener| {
@@ -211,7 +231,7 @@ impl NodeAuthentication {
     }
 
     /// Applies the dynamic configuration before clients connect.
-    pub(crate) fn apply(&self, image: &MetadataImage) {
+    pub fn apply(&self, image: &MetadataImage) {
         let values = BrokerValues::new(Arc::clone(&self.file), self.node_id, image);
         for listener in &self.listeners {
             // The reload task reports any failure.
@@ -220,7 +240,7 @@ impl NodeAuthentication {
     }
 
     /// Returns the validator for dynamic changes to this node's configuration.
-    pub(crate) fn validator(&self) -> ConfigValidator {
+    pub fn validator(&self) -> ConfigValidator {
         let file = Arc::clone(&self.file);
         let node_id = self.node_id;
         let image = Arc::clone(&self.image);
@@ -240,7 +260,7 @@ impl NodeAuthentication {
     }
 
     /// Wraps `publish` so that listeners apply configuration changes as soon as they are published.
-    pub(crate) fn wrap_publish(&self, mut publish: Publish) -> Publish {
+    pub fn wrap_publish(&self, mut publish: Publish) -> Publish {
         let changed = Arc::clone(&self.changed);
         Box::new(move |image, delta| {
             publish(image, delta);
@@ -251,7 +271,7 @@ impl NodeAuthentication {
     }
 
     /// Pairs each bound listener with its authentication state.
-    pub(crate) fn secure(&self, bound: Vec<BoundListener>) -> SecuredListeners {
+    pub fn secure(&self, bound: Vec<BoundListener>) -> SecuredListeners {
         let secured = bound.into_iter().map(|bound| {
             let own = self
                 .listeners

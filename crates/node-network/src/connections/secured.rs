@@ -13,11 +13,11 @@ use tokio::time::timeout;
 use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
 use super::handshake_slots::{HandshakeSlot, HandshakeSlots};
 use super::listener::Service;
+use super::login_audit::LoginAudit;
 use super::read_buffer::ReadBuffer;
 use super::sasl::SaslAuthenticator;
 use super::socket::Socket;
 use super::tls_stream::TlsStream;
-use crate::audit::LoginAudit;
 use crate::authentication::{AuthOutcome, ListenerAuthentication};
 
 /// Combined timeout for the TLS handshake and SASL authentication.

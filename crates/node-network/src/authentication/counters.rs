@@ -43,7 +43,7 @@ const ALL: [(AuthOutcome, &str, &str); 5] = [
 
 /// Per-listener authentication counters.
 #[derive(Debug, Default)]
-pub(crate) struct AuthCounters([AtomicU64; ALL.len()]);
+pub struct AuthCounters([AtomicU64; ALL.len()]);
 
 impl AuthCounters {
     /// Counts an authentication attempt.
@@ -52,7 +52,7 @@ impl AuthCounters {
     }
 
     /// Writes the counters for listeners that use TLS or SASL.
-    pub(crate) fn write(
+    pub fn write(
         metrics: &mut MetricsWriter<'_>,
         listeners: &[Arc<ListenerAuthentication>],
     ) -> fmt::Result {

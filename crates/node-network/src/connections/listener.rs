@@ -17,6 +17,7 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use ottla_broker::audit::Audit;
 use ottla_broker::{Broker, Connection, Mute};
+use ottla_http_server::StartError;
 use ottla_ids::NodeId;
 use ottla_security::Principal;
 use ottla_security::quota::Decision;
@@ -28,7 +29,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::connection::{self, CloseReason, ConnectionLimits};
-use super::controller_connection::ControllerService;
+use super::controller_connection::{ControllerHandler, call_broker};
 use super::endpoint::Endpoint;
 use super::handshake_slots::HandshakeSlots;
 use super::host::{HostNetwork, SocketOptions};
@@ -37,15 +38,16 @@ use super::request_error::RequestError;
 use super::secured::{self, AuthenticatedConnection};
 use super::socket::{Listener, Socket};
 use crate::authentication::{AuthOutcome, ListenerAuthentication, SecurityProtocol};
-use crate::controller::apis::{ControllerApis, call_broker};
-use crate::error::{LIST_SOCKETS, StartError};
-use crate::membership::FormingApis;
 
 /// Interval between warnings about connections that can't be accepted.
 const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Backoff after `accept` fails, for example because no file descriptor is free.
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// A command that lists TCP sockets with their processes, for hints.
+pub const LIST_SOCKETS: &str =
+    if cfg!(target_os = "linux") { "ss -tanp" } else { "lsof -nP -iTCP" };
 
 /// A bound listener that is not accepting connections yet.
 #[derive(Debug)]
@@ -204,7 +206,7 @@ pub struct NetworkOptions {
 }
 
 /// The bound listeners of a broker or controller, each with its authentication state.
-pub(crate) type SecuredListeners = Vec<(BoundListener, Arc<ListenerAuthentication>)>;
+pub type SecuredListeners = Vec<(BoundListener, Arc<ListenerAuthentication>)>;
 
 impl Network {
     /// Starts accepting connections on the bound listeners of a broker or controller.
@@ -239,7 +241,7 @@ impl Network {
 
     /// Serves a broker's listeners.
     #[must_use]
-    pub(crate) fn for_broker(
+    pub fn for_broker(
         bound: SecuredListeners,
         broker: &Arc<Broker>,
         limits: &Arc<Limits>,
@@ -250,13 +252,13 @@ impl Network {
 
     /// Serves a controller's listeners.
     #[must_use]
-    pub(crate) fn for_controller(
+    pub fn for_controller(
         bound: SecuredListeners,
-        apis: &Arc<ControllerApis>,
+        apis: Arc<dyn ControllerHandler>,
         limits: &Arc<Limits>,
         options: &NetworkOptions,
     ) -> Self {
-        Self::serve(bound, &ControllerService::Running(Arc::clone(apis)), limits, options)
+        Self::serve(bound, &apis, limits, options)
     }
 
     /// Stops accepting, and waits up to `wait_max` until every connection has finished its requests.
@@ -272,9 +274,9 @@ impl Network {
 
 /// Serves the controller listeners of a node that has no cluster yet. Dropping the future closes its
 /// connections, but the listeners stay bound for the controller.
-pub(crate) async fn serve_while_forming(
+pub async fn serve_while_forming(
     bound: &mut SecuredListeners,
-    apis: &Arc<FormingApis>,
+    apis: Arc<dyn ControllerHandler>,
     limits: &Arc<Limits>,
     options: &NetworkOptions,
 ) -> Infallible {
@@ -288,7 +290,7 @@ pub(crate) async fn serve_while_forming(
             slots: Arc::clone(&slots),
             node_id: options.node_id,
         };
-        let service = ControllerService::Forming(Arc::clone(apis));
+        let service = Arc::clone(&apis);
         let limits = Arc::clone(limits);
         accepting.push(accept(listener, guard, service, limits, Arc::clone(&connection_limits)));
     }

@@ -4,11 +4,10 @@
 use std::path::Path;
 
 use ottla_connection::security::kerberos::environment::jaas_property;
+use ottla_http_server::StartError;
 use ottla_security::jaas::{LoginFile, system_property};
 use ottla_world::Disk;
 use ottla_world::disk::read_file;
-
-use crate::error::StartError;
 
 /// The Java system property that specifies the file.
 const PROPERTY: &str = "java.security.auth.login.config";

@@ -4,14 +4,14 @@
 use std::cell::LazyCell;
 use std::fmt;
 
+use ottla_http_server::StartError;
 use ottla_metadata::config::{BrokerSetting, List, ServerConfig, broker};
 
 use super::host::HostNetwork;
 use super::loopback::Controllers;
 use crate::authentication::SecurityProtocol;
 use crate::authentication::protocol::ProtocolMap;
-use crate::error::StartError;
-use crate::membership::has_role;
+use crate::config::has_role;
 
 /// A listener address in the form `NAME://host:port`.
 #[derive(Clone, Debug, PartialEq, Eq)]

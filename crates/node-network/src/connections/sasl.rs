@@ -19,9 +19,9 @@ use super::connection::{CloseReason, Disconnect, RequestLimit};
 use super::halves::{Incoming, Outgoing, write_all};
 use super::handshake_slots::HandshakeSlot;
 use super::listener::Service;
+use super::login_audit::LoginAudit;
 use super::read_buffer::ReadBuffer;
 use super::request_error::RequestError;
-use crate::audit::LoginAudit;
 use crate::authentication::{AuthOutcome, SaslListener};
 
 const HANDSHAKE: i16 = ApiKey::SaslHandshake.number();

@@ -11,21 +11,25 @@ use ottla_metadata::{MetadataDelta, MetadataImage};
 
 use super::connection_rates::ThrottleTimes;
 use super::endpoint::{Endpoint, Endpoints};
+use super::host::HostNetwork;
 use super::limits::{Limits, ListenerNames};
-use crate::metadata_log::Publish;
-use crate::node::NodeContext;
+use crate::Publish;
 
 /// The limits for all of a node's listeners.
 #[derive(Clone, Debug)]
-pub(crate) struct NodeLimits {
+pub struct NodeLimits {
     pub broker: Arc<Limits>,
     pub controller: Arc<Limits>,
 }
 
 impl NodeLimits {
     /// Creates the limits from the static configuration, which applies until metadata is loaded.
-    pub fn new(node: NodeContext<'_>, endpoints: &Endpoints) -> Self {
-        let NodeContext { config, environment, node_id, .. } = node;
+    pub fn new(
+        config: &ServerConfig,
+        node_id: NodeId,
+        endpoints: &Endpoints,
+        network: &Arc<dyn HostNetwork>,
+    ) -> Self {
         let file = Arc::new(config.values().clone());
         let values = BrokerValues::new(file, node_id, &MetadataImage::empty());
         let names = |endpoints: &[Endpoint]| {
@@ -35,8 +39,8 @@ impl NodeLimits {
             ListenerNames::new(names(&endpoints.broker), Some(&endpoints.inter_broker));
         let controller_names = ListenerNames::new(names(&endpoints.controller), None);
         Self {
-            broker: Limits::new(&values, broker_names, Arc::clone(&environment.network)),
-            controller: Limits::new(&values, controller_names, Arc::clone(&environment.network)),
+            broker: Limits::new(&values, broker_names, Arc::clone(network)),
+            controller: Limits::new(&values, controller_names, Arc::clone(network)),
         }
     }
 

@@ -2,12 +2,11 @@
 
 use std::fmt;
 
+use ottla_http_server::StartError;
 use ottla_metadata::config::broker::{
     CONTROLLER_LISTENER_NAMES, LISTENER_SECURITY_PROTOCOL_MAP, LISTENERS,
 };
 use ottla_metadata::config::{ServerConfig, list_items};
-
-use crate::error::StartError;
 
 /// A listener's security protocol. The discriminants are Kafka's protocol IDs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -38,7 +38,8 @@ mod host;
 mod host_name;
 pub mod limits;
 mod listener;
-pub(crate) mod loopback;
+mod login_audit;
+pub mod loopback;
 mod node_limits;
 mod pipeline;
 mod read_buffer;
@@ -53,13 +54,15 @@ mod tls_stream;
 mod transfer;
 mod write_buffer;
 
-pub(crate) use descriptors::for_logs as descriptors_for_logs;
+pub use controller_connection::{ControllerHandler, call_broker};
+pub use descriptors::for_logs as descriptors_for_logs;
 pub use endpoint::{Endpoint, Endpoints};
 pub use host::{HostNetwork, SocketOptions};
 pub use limits::Limits;
-pub use listener::{BoundListener, Network, NetworkOptions};
-pub(crate) use listener::{SecuredListeners, serve_while_forming};
-pub(crate) use node_limits::NodeLimits;
-pub(crate) use request_error::RequestError;
+pub use listener::{
+    BoundListener, LIST_SOCKETS, Network, NetworkOptions, SecuredListeners, serve_while_forming,
+};
+pub use node_limits::NodeLimits;
+pub use request_error::RequestError;
 pub use simulated::SimulatedConnection;
 pub use socket::Listener;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_broker::Accounts as StoredAccounts;
+use ottla_http_server::StartError;
 use ottla_kerberos::PrincipalName;
 use ottla_kerberos::gss::{Acceptor, ReplayCache};
 use ottla_metadata::config::broker::{
@@ -24,7 +25,6 @@ use ottla_world::{Clock, Disk, Random};
 use super::counters::AuthCounters;
 use super::kerberos::KerberosListener;
 use super::token_keys::TokenValidator;
-use crate::error::StartError;
 
 /// Maximum number of characters to log from a token rejection reason.
 const REASON_CHARS_MAX: usize = 200;

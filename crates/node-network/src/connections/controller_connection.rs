@@ -3,9 +3,11 @@
 
 use std::sync::Arc;
 
-use bytes::Bytes;
+use async_trait::async_trait;
+use bytes::{Bytes, BytesMut};
 use ottla_broker::audit::Audit;
-use ottla_broker::{Broker, Connection};
+use ottla_broker::{Broker, Completion, Connection, RequestOutcome, ResponseChunk};
+use ottla_wire::ApiKey;
 
 use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
 use super::halves::{Incoming, Outgoing, write_all};
@@ -15,43 +17,41 @@ use super::request_error::RequestError;
 use super::sasl::SaslAuthenticator;
 use super::secured::{AuthenticatedConnection, Channel};
 use super::socket::Socket;
-use crate::controller::apis::ControllerApis;
-use crate::membership::FormingApis;
 
 /// The request handlers of a controller listener.
-#[derive(Clone)]
-pub(super) enum ControllerService {
-    /// The node has no cluster yet.
-    Forming(Arc<FormingApis>),
-    Running(Arc<ControllerApis>),
-}
-
-impl ControllerService {
+#[async_trait]
+pub trait ControllerHandler: Send + Sync {
+    /// Returns the response frame, or `None` to close the connection without a warning.
+    ///
+    /// # Errors
+    /// Returns the reason for closing the connection.
     async fn handle(
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Option<Bytes>, RequestError> {
-        match self {
-            Self::Forming(apis) => apis.handle(&frame),
-            Self::Running(apis) => apis.handle(connection, frame).await,
-        }
+    ) -> Result<Option<Bytes>, RequestError>;
+
+    /// Returns this node's broker, if it has one.
+    fn broker(&self) -> Option<&Broker> {
+        None
     }
+
+    /// Returns this node's audit log, if auditing is enabled.
+    fn audit(&self) -> Option<&Arc<Audit>> {
+        None
+    }
+
+    /// Reports that a connection has closed.
+    fn connection_closed(&self, _id: u64) {}
 }
 
-impl Service for ControllerService {
+impl Service for Arc<dyn ControllerHandler> {
     fn broker(&self) -> Option<&Broker> {
-        match self {
-            Self::Forming(_) => None,
-            Self::Running(apis) => apis.broker.get().map(|broker| &**broker),
-        }
+        self.as_ref().broker()
     }
 
     fn audit(&self) -> Option<&Arc<Audit>> {
-        match self {
-            Self::Forming(_) => None,
-            Self::Running(apis) => apis.audit.as_ref(),
-        }
+        self.as_ref().audit()
     }
 
     async fn serve(
@@ -76,14 +76,12 @@ impl Service for ControllerService {
     ) -> CloseReason {
         let AuthenticatedConnection { channel, read_buffer, connection, sasl } = opened;
         let id = connection.id;
-        let serving = ControllerConnection { apis: &self, connection, limits, read_buffer, sasl };
+        let serving = ControllerConnection { apis: &*self, connection, limits, read_buffer, sasl };
         let end = match channel {
             Channel::Plain(mut stream) => serving.run(stream.split()).await,
             Channel::Tls(mut stream) => serving.run(stream.split()).await,
         };
-        if let Self::Running(apis) = &self {
-            apis.liveness.connection_closed(id);
-        }
+        self.connection_closed(id);
         end
     }
 
@@ -98,7 +96,7 @@ impl Service for ControllerService {
 }
 
 struct ControllerConnection<'a> {
-    apis: &'a ControllerService,
+    apis: &'a dyn ControllerHandler,
     connection: Arc<Connection>,
     limits: Arc<ConnectionLimits>,
     read_buffer: ReadBuffer,
@@ -136,5 +134,34 @@ impl ControllerConnection<'_> {
             .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason.to_string())))?
             .ok_or(Disconnect::Close(CloseReason::Closed))?;
         Ok(write_all(writer, &response, idle).await?)
+    }
+}
+
+/// Passes a request to the broker in this process.
+pub async fn call_broker(
+    broker: &Broker,
+    connection: &Arc<Connection>,
+    frame: Bytes,
+    api: ApiKey,
+) -> Result<Bytes, RequestError> {
+    let Completion::Ready(outcome) = broker.handle(connection, frame).await else {
+        return Err(RequestError::WrongListener { api, listener: connection.listener.clone() });
+    };
+    match outcome {
+        RequestOutcome::Reply { size, chunks } => {
+            let mut framed = BytesMut::with_capacity(4 + size as usize);
+            framed.extend_from_slice(&size.to_be_bytes());
+            for chunk in chunks {
+                match chunk {
+                    ResponseChunk::Bytes(bytes) => framed.extend_from_slice(&bytes),
+                    ResponseChunk::File(_) => {
+                        return Err(RequestError::ReturnsRecords { api });
+                    }
+                }
+            }
+            Ok(framed.freeze())
+        }
+        RequestOutcome::NoResponse => Err(RequestError::NoResponse { api }),
+        RequestOutcome::Close(reason) => Err(RequestError::ClosedByBroker { reason }),
     }
 }

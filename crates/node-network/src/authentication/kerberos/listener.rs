@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use ottla_connection::security::kerberos::environment;
+use ottla_http_server::StartError;
 use ottla_kerberos::gss::{AcceptError, Acceptor, Service};
 use ottla_kerberos::{Config, Keytab, PrincipalName};
 use ottla_metadata::config::ListenerValues;
@@ -16,7 +17,6 @@ use parking_lot::Mutex;
 use super::keytab_file::{KeytabError, KeytabFile};
 use crate::authentication::listener::UpdateError;
 use crate::authentication::sasl::SaslParts;
-use crate::error::StartError;
 
 /// The settings that are read only at startup.
 const FIXED_SETTINGS: [&str; 4] = [

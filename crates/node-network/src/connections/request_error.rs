@@ -7,7 +7,7 @@ use ottla_wire::{ApiKey, DecodeError, EncodeError, ErrorCode};
 
 /// Why a request closes its connection instead of getting a response.
 #[derive(Debug, thiserror::Error)]
-pub(crate) enum RequestError {
+pub enum RequestError {
     #[error(transparent)]
     Header(#[from] HeaderError),
     #[error("malformed {api} request: {source}")]

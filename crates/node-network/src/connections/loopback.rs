@@ -2,19 +2,19 @@
 
 use std::net::IpAddr;
 
+use ottla_http_server::StartError;
 use ottla_metadata::config::ServerConfig;
 use ottla_raft::Address;
 
 use super::endpoint::Endpoint;
 use super::host::HostNetwork;
-use crate::error::StartError;
-use crate::quorum::settings::{bootstrap_servers, static_voters};
+use crate::config::{bootstrap_servers, static_voters};
 
 /// Hint for a node that advertises a loopback address to other hosts.
-pub(crate) const ADVERTISE_HOST: &str = "set advertised.listeners to a name or an address of this machine that the other nodes can reach";
+pub const ADVERTISE_HOST: &str = "set advertised.listeners to a name or an address of this machine that the other nodes can reach";
 
 /// Returns true for `localhost`, its usual aliases, and loopback addresses.
-pub(crate) fn is_loopback(host: &str) -> bool {
+pub fn is_loopback(host: &str) -> bool {
     is_localhost(host) || host.parse().is_ok_and(|address: IpAddr| address.is_loopback())
 }
 
@@ -24,7 +24,7 @@ fn is_localhost(host: &str) -> bool {
 }
 
 /// Returns true if `host` resolves, and only to addresses of other machines. This may block.
-pub(crate) fn is_remote(host: &str, network: &dyn HostNetwork) -> bool {
+pub fn is_remote(host: &str, network: &dyn HostNetwork) -> bool {
     let addresses = if is_loopback(host) { Vec::new() } else { network.addresses_of(host) };
     !addresses.is_empty() && !addresses.into_iter().any(|address| network.is_local(address))
 }
@@ -107,7 +107,7 @@ mod tests {
     use ottla_metadata::config::properties;
 
     use super::*;
-    use crate::network::{Endpoints, Listener, SocketOptions};
+    use crate::connections::{Endpoints, Listener, SocketOptions};
 
     /// A machine named `host-2` whose name does not resolve. Only `host-1` does.
     #[derive(Debug)]
