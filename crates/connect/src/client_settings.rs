@@ -7,6 +7,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
 
 use crate::settings::{WorkerConfig, with_prefix};
+use crate::worker_keys::BOOTSTRAP_SERVERS;
 
 /// About 24 days, the maximum value of a Java int. Kafka also uses the largest possible timeouts
 /// here.
@@ -91,8 +92,8 @@ fn layers(
     prefix: &str,
     connector: Option<&Properties>,
 ) -> BTreeMap<String, String> {
-    let servers = worker.properties.get("bootstrap.servers").cloned().unwrap_or_default();
-    let mut values = BTreeMap::from([("bootstrap.servers".to_owned(), servers)]);
+    let servers = worker.properties.get(BOOTSTRAP_SERVERS).cloned().unwrap_or_default();
+    let mut values = BTreeMap::from([(BOOTSTRAP_SERVERS.to_owned(), servers)]);
     let has_own_protocol = worker.properties.contains_key(&format!("{prefix}.security.protocol"));
     // Under the Principal policy, connectors must not inherit the worker's credentials.
     let withholds_credentials = !has_own_protocol

@@ -12,6 +12,7 @@ use ottla_settings::{Notice, Values, WithoutSecrets, review};
 use crate::client_settings::OverridePolicy;
 use crate::rest::{self, RestConfig};
 use crate::worker_keys;
+use crate::worker_keys::{BOOTSTRAP_SERVERS, PLUGIN_PATH};
 
 /// Prefixes of the settings that are passed on to clients, plugins and internal topics.
 const PREFIXES: [&str; 10] = [
@@ -159,7 +160,7 @@ impl WorkerConfig {
         });
         let mut properties = properties.clone();
         properties
-            .entry("bootstrap.servers".to_owned())
+            .entry(BOOTSTRAP_SERVERS.to_owned())
             .or_insert_with(|| "localhost:9092".to_owned());
         let policy = OverridePolicy::read(
             &settings.string("connector.client.config.override.policy"),
@@ -220,7 +221,7 @@ fn warnings(notices: &[Notice], properties: &Properties) -> Vec<String> {
         Notice::NoEffect { .. } => true,
     });
     let mut warnings: Vec<String> = notices.map(Notice::to_string).collect();
-    let directories = properties.get("plugin.path").map(String::as_str).unwrap_or_default();
+    let directories = properties.get(PLUGIN_PATH).map(String::as_str).unwrap_or_default();
     for directory in directories.split(',').map(str::trim).filter(|directory| !directory.is_empty())
     {
         if let Some(archive) = find_archive(directory.as_ref(), 2) {

@@ -24,6 +24,7 @@ use crate::rest::{Api, Handler, LogLevels, Loggers, Request, RestResponse, RestS
 use crate::runtime::Context;
 use crate::settings::{ClusterConfig, Mode, WorkerConfig};
 use crate::store::{OffsetStore, StatusStore};
+use crate::worker_keys::{BOOTSTRAP_SERVERS, PLUGIN_PATH};
 
 /// How long a health check waits for the worker to finish starting.
 const HEALTH_TIMEOUT: Duration = Duration::from_secs(10);
@@ -137,7 +138,7 @@ impl Worker {
         for warning in warnings {
             tracing::warn!("{warning}");
         }
-        let plugin_path = config.properties.get("plugin.path").map(String::as_str);
+        let plugin_path = config.properties.get(PLUGIN_PATH).map(String::as_str);
         let plugins = programs::add(plugins, plugin_path.unwrap_or_default()).await;
         // The health endpoint is available from this point on.
         let (ready, api) = watch::channel(None);
@@ -257,7 +258,7 @@ async fn admin(config: &WorkerConfig) -> Result<Admin, ConnectError> {
         Ok(_) => Ok(admin),
         Err(error) => {
             let servers =
-                config.properties.get("bootstrap.servers").map(String::as_str).unwrap_or_default();
+                config.properties.get(BOOTSTRAP_SERVERS).map(String::as_str).unwrap_or_default();
             Err(ConnectError::connect(format!(
                 "cannot reach the Kafka cluster at {servers}: {error}"
             )))

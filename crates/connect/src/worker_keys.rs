@@ -7,6 +7,10 @@ use ottla_settings::{Effect, Key, Rule};
 use crate::settings::{CREATES_INTERNAL_TOPICS, Mode};
 use crate::validation::PATHS;
 
+pub(crate) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
+
+pub(crate) const PLUGIN_PATH: &str = "plugin.path";
+
 const NO_JVM: &str = "there is no JVM";
 const READS_ON: &str = "a worker continues as soon as it has read the config topic";
 
@@ -16,7 +20,7 @@ const SIGNATURES: &[&str] = &["HmacSHA256"];
 /// Settings common to all workers.
 pub static COMMON_KEYS: &[Key] = &[
     Key::new(
-        "bootstrap.servers",
+        BOOTSTRAP_SERVERS,
         List,
         "Brokers to contact for the initial connection to the cluster.",
     )
@@ -71,7 +75,7 @@ pub static COMMON_KEYS: &[Key] = &[
     )
     .rule(Rule::AnyItems)
     .or(""),
-    Key::new("plugin.path", List, "Directories that contain connector programs.")
+    Key::new(PLUGIN_PATH, List, "Directories that contain connector programs.")
         .rule(Rule::AnyItems)
         .or(""),
     Key::new(

@@ -9,6 +9,8 @@ use ottla_connect_api::config::{
 
 use crate::server::{Server, URI};
 
+pub(crate) const REDIS_PORT: &str = "redis.port";
+
 /// The name of the TTL setting, and of the header that overrides it.
 pub const TIME_TO_LIVE: &str = "redis.key.ttl";
 
@@ -90,7 +92,7 @@ fn server_keys() -> Vec<ConfigKey> {
         )
         .or("localhost")
         .check(checks::non_empty),
-        ConfigKey::new("redis.port", ConfigType::Int, "Server port. Ignored if redis.uri is set.")
+        ConfigKey::new(REDIS_PORT, ConfigType::Int, "Server port. Ignored if redis.uri is set.")
             .or("6379")
             .check(checks::at_least_one),
         ConfigKey::new(

@@ -10,6 +10,8 @@ use ottla_connectors_common::outbound::{Address, client_tls};
 use ottla_tls::ClientTls;
 use percent_encoding::percent_decode_str;
 
+use crate::config::REDIS_PORT;
+
 pub const URI: &str = "redis.uri";
 const DEFAULT_PORT: u16 = 6379;
 const SENTINEL_PORT: u16 = 26379;
@@ -126,9 +128,9 @@ impl Server {
     /// An address is invalid, or the URI contradicts `redis.cluster`.
     pub fn new(uri: &str, settings: &Settings) -> Result<Server, ConnectError> {
         let mut server = if uri.is_empty() {
-            let port = settings.number("redis.port").unwrap_or_default();
+            let port = settings.number(REDIS_PORT).unwrap_or_default();
             let port = u16::try_from(port).map_err(|_| {
-                ConnectError::config(invalid("redis.port", &port.to_string(), "Not a port"))
+                ConnectError::config(invalid(REDIS_PORT, &port.to_string(), "Not a port"))
             })?;
             Server {
                 addresses: vec![Address { host: settings.string("redis.host"), port }],

@@ -7,6 +7,8 @@ use ottla_connect_api::config::{
 };
 use ottla_object_store::PART_BYTES_MIN;
 
+pub(crate) const PARTITION_DURATION_MS: &str = "partition.duration.ms";
+
 /// The base64-encoded customer encryption key, the only setting that is not in the definition.
 pub const CUSTOMER_KEY: &str = "s3.sse.customer.key";
 
@@ -217,7 +219,7 @@ fn name_keys() -> Vec<ConfigKey> {
             .importance(Importance::High)
             .check(|name, value| checks::one_of(name, value, &PARTITIONERS)),
         ConfigKey::new("partition.field.name", ConfigType::List, "Fields that FieldPartitioner partitions by. Use dots for nested fields.").or(""),
-        long("partition.duration.ms", "Time span covered by each TimeBasedPartitioner directory.").or("-1"),
+        long(PARTITION_DURATION_MS, "Time span covered by each TimeBasedPartitioner directory.").or("-1"),
         text("path.format", "Joda-Time pattern for TimeBasedPartitioner directories, such as 'year'=YYYY/'month'=MM.").or(""),
         text("locale", "Language of the names of months and days in path.format, which must be English.").or(""),
         text("timezone", "Time zone for directory names and rotate.schedule.interval.ms. Defaults to UTC.").or(""),

@@ -8,6 +8,7 @@ use ottla_connect_api::{ConnectError, RecordPosition, SinkPartition};
 use ottla_connectors_common::zone::Zone;
 use ottla_java::calendar::DAY_MS;
 
+use crate::keys::PARTITION_DURATION_MS;
 use crate::time::{PathFormat, ms_of};
 
 /// S3's maximum key length, minus room for the offset and extension.
@@ -228,7 +229,7 @@ impl DirectoryLayout {
                 };
             }
             Some("TimeBasedPartitioner") => (
-                settings.number("partition.duration.ms").unwrap_or_default(),
+                settings.number(PARTITION_DURATION_MS).unwrap_or_default(),
                 settings.string("path.format"),
             ),
             Some("HourlyPartitioner") => (DAY_MS / 24, format!("{days}{delimiter}'hour'=HH")),

@@ -7,6 +7,7 @@ use ottla_connect_api::json::Json;
 use super::{Herder, RestError, RestResult};
 use crate::plugins::ConnectorPlugin;
 use crate::store::{ConfigRecord, RestartRequest, RunState, TargetState, TaskId, records};
+use crate::validation::keys::CONNECTOR_CLASS;
 use crate::validation::{
     self, OverrideError, PATHS, Validation, is_disallowed_for_task, keeps_file, redacted_error,
 };
@@ -61,7 +62,7 @@ fn without_nulls(submitted: SubmittedConfig) -> Properties {
 impl Herder {
     /// Returns the plugin that `connector.class` selects.
     fn plugin(&self, config: &Properties) -> RestResult<&ConnectorPlugin> {
-        let Some(class) = config.get("connector.class").filter(|class| !class.trim().is_empty())
+        let Some(class) = config.get(CONNECTOR_CLASS).filter(|class| !class.trim().is_empty())
         else {
             return Err(RestError::bad_request("Connector config contains no connector type"));
         };
@@ -231,7 +232,7 @@ impl Herder {
     /// Rejects task configurations that name a file the connector may not access. If internal
     /// requests are unsigned, any client can submit task configurations.
     fn check_files(&self, config: &Properties, tasks: &[Properties]) -> RestResult<()> {
-        let class = config.get("connector.class").map(|class| class.trim()).unwrap_or_default();
+        let class = config.get(CONNECTOR_CLASS).map(|class| class.trim()).unwrap_or_default();
         let Some(plugin) = self.context.plugins.find(class) else { return Ok(()) };
         let resolve = |properties: &Properties| {
             self.context.resolve(properties).unwrap_or_else(|_| properties.clone())

@@ -16,6 +16,7 @@ use crate::client_settings;
 use crate::plugins::ConnectorPlugin;
 use crate::settings::ExactlyOnce;
 use crate::store::{ConnectorOffsets, OffsetPair, TargetState};
+use crate::validation::keys::CONNECTOR_CLASS;
 
 /// A partition and offset from a request. A missing field is represented as null.
 type SubmittedOffset = (Json, Json);
@@ -54,7 +55,7 @@ impl Herder {
     }
 
     pub(super) fn plugin_of(&self, config: &Properties) -> RestResult<&ConnectorPlugin> {
-        let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
+        let class = config.get(CONNECTOR_CLASS).map(String::as_str).unwrap_or_default();
         let plugin = self.context.plugins.find(class);
         plugin.ok_or_else(|| RestError::internal(self.context.plugins.unknown(class)))
     }

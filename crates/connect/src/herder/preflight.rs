@@ -11,6 +11,7 @@ use crate::plugins::ConnectorPlugin;
 use crate::redactor::Redactor;
 use crate::runtime::with_causes;
 use crate::store::{ConnectorOffsets, OFFSETS_TOPIC};
+use crate::validation::keys::CONNECTOR_CLASS;
 
 /// Time allowed for the checks. Many HTTP clients give up after 30 seconds.
 const PREFLIGHT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -28,10 +29,7 @@ impl Herder {
         config: &Properties,
     ) -> Problems {
         let unchecked = |reason: &str| {
-            vec![(
-                "connector.class".to_owned(),
-                format!("cannot check the configuration: {reason}"),
-            )]
+            vec![(CONNECTOR_CLASS.to_owned(), format!("cannot check the configuration: {reason}"))]
         };
         // A validation response has no place for warnings, so they are only logged.
         let warnings = Warnings::new(&format!("{name}-validation"));

@@ -5,6 +5,7 @@ use ottla_connect_api::json::Json;
 
 use super::{Herder, RestError, RestResult};
 use crate::store::{Configs, RunState, Status, TaskId, records};
+use crate::validation::keys::CONNECTOR_CLASS;
 
 fn task_id(connector: &str, task: usize) -> Json {
     Json::object([("connector", Json::from(connector)), ("task", (task as i64).into())])
@@ -30,7 +31,7 @@ fn task_status(task: usize, status: &Status) -> Json {
 impl Herder {
     /// Returns the connector type: `source`, `sink` or `unknown`.
     pub(super) fn kind(&self, config: &Properties) -> &'static str {
-        let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
+        let class = config.get(CONNECTOR_CLASS).map(String::as_str).unwrap_or_default();
         self.context.plugins.find(class).map_or("unknown", |plugin| plugin.kind())
     }
 

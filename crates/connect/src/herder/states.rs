@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use crate::runtime::Context;
 use crate::store::{Assignment, Configs, RunState, TargetState, Unit};
 use crate::validation::disallowed_file;
+use crate::validation::keys::CONNECTOR_CLASS;
 
 /// How long to wait for states to be published. This is enough for most connectors.
 const PUBLISH_TIMEOUT: Duration = Duration::from_secs(1);
@@ -32,7 +33,7 @@ pub(super) async fn task_configs(
     context: &Context,
     config: &Properties,
 ) -> Result<Vec<Properties>, ConnectError> {
-    let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
+    let class = config.get(CONNECTOR_CLASS).map(String::as_str).unwrap_or_default();
     let plugin = context
         .plugins
         .find(class)
@@ -111,7 +112,7 @@ impl StatePublisher {
                 (if is_paused { RunState::Paused } else { RunState::Running }, None)
             }
         };
-        let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
+        let class = config.get(CONNECTOR_CLASS).map(String::as_str).unwrap_or_default();
         let status = self.context.status(class, state, trace);
         let is_published = self.context.statuses.connector(name).is_some_and(|known| {
             (known.state, &known.trace, &known.worker_id)
@@ -126,7 +127,7 @@ impl StatePublisher {
     /// Warns about a connector that was created before the worker restricted file access. The
     /// connector keeps running, but its file would no longer be accepted.
     fn warn_if_file_disallowed(&self, name: &str, config: &Properties) {
-        let class = config.get("connector.class").map(String::as_str).unwrap_or_default();
+        let class = config.get(CONNECTOR_CLASS).map(String::as_str).unwrap_or_default();
         let plugin = self.context.plugins.find(class).filter(|_| self.assigned.is_some());
         let worker = &self.context.config;
         let disallowed = plugin.and_then(|plugin| disallowed_file(worker, plugin, config, config));

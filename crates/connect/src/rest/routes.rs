@@ -16,6 +16,7 @@ use crate::herder::{Herder, PutResult, RestError, RestResult, RestartResult};
 use crate::plugins::VERSION;
 use crate::store::{RestartRequest, TargetState, TaskId};
 use crate::validation;
+use crate::validation::keys::CONNECTOR_CLASS;
 
 /// Characters that must be percent-encoded in a `Location` URL.
 const LOCATION_ENCODE_SET: &AsciiSet = &CONTROLS
@@ -287,7 +288,7 @@ impl Api {
         let included = submitted
             .iter()
             .rev()
-            .find(|(key, _)| key == "connector.class")
+            .find(|(key, _)| key == CONNECTOR_CLASS)
             .and_then(|(_, class)| class.as_deref());
         if let Some(included) =
             included.filter(|included| !normal(included).ends_with(&normal(plugin)))

@@ -6,6 +6,7 @@ use ottla_connect_api::config::Properties;
 
 use super::TaskTarget;
 use crate::store::TaskId;
+use crate::validation::keys::CONNECTOR_CLASS;
 
 /// A task's configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -21,7 +22,7 @@ pub struct TaskSpec {
 impl TaskSpec {
     /// Returns the connector's class.
     pub fn class(&self) -> &str {
-        self.config.get("connector.class").map(String::as_str).unwrap_or_default()
+        self.config.get(CONNECTOR_CLASS).map(String::as_str).unwrap_or_default()
     }
 
     fn has_same_config(&self, other: &TaskSpec) -> bool {

@@ -10,6 +10,7 @@ use ottla_connect_api::config::{Properties, invalid};
 
 use crate::client_settings;
 use crate::settings::{WorkerConfig, with_prefix};
+use crate::validation::keys::TOPIC_CREATION_GROUPS;
 
 const DEFAULT: &str = "default";
 
@@ -43,7 +44,7 @@ impl TopicCreation {
         if !worker.creates_topics || !is_configured {
             return Ok(None);
         }
-        let names = config.get("topic.creation.groups").map(String::as_str).unwrap_or_default();
+        let names = config.get(TOPIC_CREATION_GROUPS).map(String::as_str).unwrap_or_default();
         let names =
             names.split(',').map(str::trim).filter(|name| !name.is_empty() && *name != DEFAULT);
         let groups = names.chain([DEFAULT]).map(|name| Group::new(config, name));

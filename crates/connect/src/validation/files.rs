@@ -12,6 +12,7 @@ use ottla_http_server::is_loopback;
 
 use crate::plugins::ConnectorPlugin;
 use crate::settings::WorkerConfig;
+use crate::validation::keys::CONNECTOR_CLASS;
 
 /// The worker setting that lists the files and directories that connectors may access.
 pub const PATHS: &str = "ottla.file.connectors.paths";
@@ -68,7 +69,7 @@ fn has_variable(worker: &WorkerConfig, written: &Properties, key: &str) -> bool 
 pub fn keeps_file(plugin: &ConnectorPlugin, before: &Properties, written: &Properties) -> bool {
     let connector = plugin.connector();
     let has_class = |config: &Properties| {
-        let class = config.get("connector.class");
+        let class = config.get(CONNECTOR_CLASS);
         class.is_some_and(|class| names::matches(connector.class(), class.trim()))
     };
     let has_file = |key: &str| before.get(key) == written.get(key);

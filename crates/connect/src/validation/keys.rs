@@ -10,6 +10,10 @@ use ottla_connect_api::convert::CONVERTERS;
 
 use crate::plugins::VERSION;
 
+pub(crate) const CONNECTOR_CLASS: &str = "connector.class";
+
+pub(crate) const TOPIC_CREATION_GROUPS: &str = "topic.creation.groups";
+
 const COMMON: &str = "Common";
 const ERRORS: &str = "Error Handling";
 
@@ -115,7 +119,7 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
         key("name", String, High, "Name of the connector, unique in the cluster.")
             .check(connector_name)
             .shown(COMMON, 1, Medium, "Connector name"),
-        key("connector.class", String, High, "Class name or alias of the connector.").shown(
+        key(CONNECTOR_CLASS, String, High, "Class name or alias of the connector.").shown(
             COMMON,
             2,
             Long,
@@ -226,7 +230,7 @@ pub fn source_keys(worker: Option<&Properties>) -> Vec<ConfigKey> {
     let mut keys = shared(worker);
     keys.extend([
         key(
-            "topic.creation.groups",
+            TOPIC_CREATION_GROUPS,
             ConfigType::List,
             Importance::Low,
             "Names of the topic creation groups, each with its own topic settings.",

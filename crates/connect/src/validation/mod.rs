@@ -8,7 +8,7 @@
 //! - `response`: JSON for definitions and results
 
 mod files;
-mod keys;
+pub(crate) mod keys;
 mod overrides;
 mod response;
 mod versions;
@@ -25,6 +25,7 @@ use ottla_connect_api::{SourceConnector, convert, unread};
 use crate::connector_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
 use crate::settings::{ExactlyOnce, WorkerConfig};
+use crate::validation::keys::CONNECTOR_CLASS;
 
 pub use files::{PATHS, disallowed_file, is_disallowed_for_task, keeps_file};
 pub use response::definitions;
@@ -113,7 +114,7 @@ pub fn validate(
     let is_own = |key: &ConfigKey| own.keys.iter().any(|one| one.name == key.name);
     let shared = ConfigDef::new(shared.into_iter().filter(|key| !is_own(key)));
     let mut validation = Validation {
-        class: config.get("connector.class").cloned().unwrap_or_default(),
+        class: config.get(CONNECTOR_CLASS).cloned().unwrap_or_default(),
         groups: groups.iter().map(|group| (*group).to_owned()).collect(),
         keys: shared.validate(config),
         converter_keys: Vec::new(),
@@ -211,7 +212,7 @@ impl Validation {
     /// setting, the problem is listed under `connector.class`.
     pub fn add_problem(&mut self, setting: &str, problem: String) {
         let is_defined = self.keys.iter().any(|key| key.key.name == setting);
-        self.add_error(if is_defined { setting } else { "connector.class" }, problem);
+        self.add_error(if is_defined { setting } else { CONNECTOR_CLASS }, problem);
     }
 
     /// Hides values that came from config providers, so that responses show only what the user
@@ -375,7 +376,7 @@ impl Validation {
         self.overrides.clear();
         self.converter_keys.clear();
         self.keys.iter_mut().for_each(|key| key.errors.clear());
-        self.add_error("connector.class", error.clone());
+        self.add_error(CONNECTOR_CLASS, error.clone());
         self.add_error(VERSION, error);
     }
 

@@ -8,6 +8,7 @@ use ottla_streams_core::dsl::StreamsBuilder;
 use super::create::{check_replacement, is_key_unwrapped};
 use super::planning::convert_to_sink_types;
 use super::properties::WithClause;
+use super::statement_plan::KSQL_OUTPUT_TOPIC_NAME_PREFIX;
 use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome};
 use crate::catalog::{Source, TopicFormat};
 use crate::error::{Error, Result, refuse};
@@ -112,7 +113,7 @@ impl Engine {
             planned.columns.iter().filter(|column| column.role == ColumnRole::Value).count();
         let is_value_unwrapped =
             self.is_value_unwrapped(&value, values, with_clause.boolean("WRAP_SINGLE_VALUE")?)?;
-        let prefix = self.setting("ksql.output.topic.name.prefix").unwrap_or_default();
+        let prefix = self.setting(KSQL_OUTPUT_TOPIC_NAME_PREFIX).unwrap_or_default();
         let topic =
             with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
         let mut format = TopicFormat {

@@ -17,6 +17,8 @@ use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
 pub(super) use registry::{PlannedRegistry, RecordingRegistry};
 
+pub(super) const KSQL_OUTPUT_TOPIC_NAME_PREFIX: &str = "ksql.output.topic.name.prefix";
+
 /// Prefixes of the settings that affect a statement's meaning. A query keeps the values that it was
 /// planned with. All other settings may change across restarts.
 const PLANNING_SETTINGS: [&str; 10] = [
@@ -25,7 +27,7 @@ const PLANNING_SETTINGS: [&str; 10] = [
     REPARTITION_WINDOWS,
     "ksql.nested.error.set.null",
     "ksql.new.query.planner.enabled",
-    "ksql.output.topic.name.prefix",
+    KSQL_OUTPUT_TOPIC_NAME_PREFIX,
     "ksql.persistence.default.format.",
     "ksql.persistence.wrap.single.values",
     "ksql.source.table.materialization.enabled",

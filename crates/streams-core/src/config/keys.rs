@@ -10,6 +10,8 @@ use super::StreamsConfig;
 use crate::assignor::HostInfo;
 use crate::error::{Error, Result};
 
+pub(super) const DSL_STORE_SUPPLIERS_CLASS: &str = "dsl.store.suppliers.class";
+
 const RELEASES: &[&str] = &[
     "2.4", "2.5", "2.6", "2.7", "2.8", "3.0", "3.1", "3.2", "3.3", "3.4", "3.5", "3.6", "3.7",
     "3.8", "3.9", "4.0", "4.1", "4.2", "4.3",
@@ -63,7 +65,7 @@ pub const KEYS: &[Key] = &[
         .or("org.apache.kafka.streams.errors.LogAndFailExceptionHandler"),
     Key::new("dsl.store.format", Text, "Format of DSL stores. `HEADERS` also stores record headers.")
         .or("DEFAULT").rule(OneOfAnyCase(&["HEADERS", "DEFAULT"])),
-    Key::new("dsl.store.suppliers.class", Class, "Built-in supplier class that selects the default store type.")
+    Key::new(DSL_STORE_SUPPLIERS_CLASS, Class, "Built-in supplier class that selects the default store type.")
         .or("org.apache.kafka.streams.state.BuiltInDslStoreSuppliers$RocksDBDslStoreSuppliers"),
     Key::new("enable.metrics.push", Boolean, "Lets the internal clients push metrics to brokers that request them.")
         .or("true"),

@@ -7,6 +7,7 @@ pub mod keys;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use self::keys::DSL_STORE_SUPPLIERS_CLASS;
 use crate::assignor::TaskAssignorRef;
 use crate::error::{Error, ErrorKind, Result};
 use crate::extractor::{self, TimestampExtractorRef};
@@ -144,7 +145,7 @@ impl StreamsConfig {
                 self.default_serde(part)?;
             }
         }
-        let key = "dsl.store.suppliers.class";
+        let key = DSL_STORE_SUPPLIERS_CLASS;
         if let Some(class) = self.get(key).filter(|class| !STORE_SUPPLIERS.contains(class)) {
             return Err(class_not_found(key, class));
         }
@@ -182,7 +183,7 @@ impl StreamsConfig {
 
     /// Returns true if the default store type is in-memory.
     pub(crate) fn stores_in_memory(&self) -> bool {
-        let suppliers = self.get("dsl.store.suppliers.class").unwrap_or_default();
+        let suppliers = self.get(DSL_STORE_SUPPLIERS_CLASS).unwrap_or_default();
         suppliers.ends_with("InMemoryDslStoreSuppliers")
             || self.get("default.dsl.store") == Some("in_memory")
     }
