@@ -1,12 +1,4 @@
 //! The audit log: known actions are compared with the events in the topic.
-//!
-//! # Layout
-//! - `events`: the events of one node, their filters, and kills
-//! - `protection`: attempts to change the topic or to forge events
-//! - `outages`: controller failover, controller-only nodes and an offline topic
-//! - `services`: the schema registry, Connect, SQL and the console
-//! - `effects`: what the events of those services say about a change
-//! - `enabling`: a standalone server whose brokers do not audit yet, or not all
 
 mod effects;
 mod enabling;

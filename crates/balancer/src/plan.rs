@@ -14,15 +14,6 @@
 //! has at most one move, and the moves are a shortest way to an even cluster. Starting any of them
 //! therefore leaves a cluster that is closer to being even, so they can start in any order, with a
 //! new plan in between. The same input always gives the same plan.
-//!
-//! # Layout
-//! - `broker_set`, `assignment`: the data structures, in which brokers, topics and partitions are
-//!   indexes
-//! - `level`, `search`, `shorten`: even out an assignment, of replicas or of leaders
-//! - `replicas`, `space`: where a replica may go
-//! - `repair`: goals 1 and 2
-//! - `disks`: goal 3
-//! - `leaders`, `traffic`: goal 5
 
 mod assignment;
 mod broker_set;

@@ -2,16 +2,6 @@
 //!
 //! A round depends on a snapshot of the cluster, on the [`Ledger`], and on timers that are kept only
 //! in memory. A new active controller restarts the timers, which can only delay a move.
-//!
-//! # Layout
-//! - `failures`: since when brokers and directories have been down
-//! - `history`: recent traffic and moves, for the goals that depend on bytes
-//! - `running`: the balancer's moves in progress, and when to cancel them
-//! - `progress`: destinations that copy nothing
-//! - `pause`: conditions under which nothing is evened out
-//! - `filling`: which brokers are new
-//! - `schedule`: the limit on concurrent moves
-//! - `directories`: the directories of new replicas
 
 mod directories;
 mod failures;

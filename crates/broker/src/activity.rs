@@ -1,10 +1,5 @@
 //! A bounded in-memory history of the admin changes, rejected requests and authentication failures
 //! that this broker has seen.
-//!
-//! # Layout
-//! - `requested`: describes a change, based on the request
-//! - `changes`: determines the outcome of a change, based on the response
-//! - `events`: a bounded queue of events of one kind
 
 mod changes;
 mod events;

@@ -2,17 +2,6 @@
 //!
 //! A node without `ottla.audit.enable` has no [`Audit`]. A controller-only node has one too, for
 //! the requests that it receives directly.
-//!
-//! # Layout
-//! - `changes`: records a change before and after it is made
-//! - `commits`: tells offset resets from consumers' commits
-//! - `description`: the resources and outcomes of a change
-//! - `rejection`: the responses to changes that cannot be recorded
-//! - `access`: denials, and produce, consume and describe events
-//! - `protection`: keeps clients from changing the topic
-//! - `reports`: accepts the events of standalone servers
-//! - `delivery`: writes events to the topic
-//! - `topic`: the requests that create and maintain the topic
 
 mod access;
 mod changes;

@@ -3,15 +3,6 @@
 //! This is the only code that applies `KAFKA_*` variables. It translates them into a properties
 //! file, and then replaces itself with an ordinary `ottla start`, so that signals reach the node
 //! directly. The subcommand is not listed in the help, because only the image calls it.
-//!
-//! # Layout
-//! - `settings`: combines the mounted file, the variables and the image's defaults
-//! - `variables`: the meaning of each variable name
-//! - `properties`: the escaping rules for values
-//! - `volumes`: the default log directory, and warnings about unused volumes
-//! - `storage`: formats new log directories and checks the cluster ID of existing ones
-//! - `load_balancer`: the address of a Kubernetes load balancer, for the Helm chart
-//! - `pod`: reuses the volume of a decommissioned node, for the Helm chart
 
 mod load_balancer;
 mod pod;

@@ -3,20 +3,6 @@
 //! Every operation returns one result per item, in request order. As in Kafka's admin client, when
 //! a controller, coordinator or leader moves, the operation looks it up again and retries until
 //! `default.api.timeout.ms` expires.
-//!
-//! # Layout
-//! - `topics`, `describe_topics`: creating, deleting and describing topics
-//! - `configs`: topic, broker and group configuration
-//! - `offsets`: looking up offsets and deleting records
-//! - `groups`, `group_description`, `streams_groups`, `group_offsets`: groups, their members and
-//!   committed offsets
-//! - `share_groups`: share groups and their start offsets
-//! - `log_dirs`, `producers`: log directories and producer state on individual brokers
-//! - `placement`, `quorum`: partition reassignment and leader election; the controller quorum
-//! - `transactions`: transactional IDs and hanging transactions
-//! - `cluster`, `features`: nodes, API versions and feature levels
-//! - `acls`, `scram`, `quotas`, `delegation_tokens`: permissions, credentials and quotas
-//! - `routing`: sending requests to the controller, a coordinator or partition leaders
 
 mod acls;
 mod cluster;

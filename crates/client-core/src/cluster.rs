@@ -4,18 +4,6 @@
 //! coordination, because brokers respond in order and a long poll must not delay a heartbeat. A
 //! third is opened only to check on a slow broker. This module interprets only the requests that
 //! routing needs: Metadata, FindCoordinator and ApiVersions.
-//!
-//! # Layout
-//! - `metadata`: a snapshot of brokers, topics and partitions (no I/O)
-//! - `refresh`: fetching metadata and rebootstrapping
-//! - `ages`: when each topic's metadata was fetched (no I/O)
-//! - `topic_ids`: detecting offsets of a topic that was deleted and created again
-//! - `coordinators`: group and transaction coordinator lookup
-//! - `liveness`: failing the requests to a broker that the cluster has removed
-//! - `pool`: connections per broker, with reconnect backoff
-//! - `retry`: retry limits and backoff
-//! - `target`: request targets and bootstrap addresses
-//! - `telemetry`: pushing client metrics
 
 mod ages;
 mod coordinators;

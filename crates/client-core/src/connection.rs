@@ -2,9 +2,6 @@
 //! type.
 //!
 //! This is a wrapper around `ottla-connection`, which servers use as well.
-//!
-//! # Layout
-//! - `versions`: the APIs and features that a broker supports
 
 mod versions;
 

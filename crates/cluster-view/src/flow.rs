@@ -1,11 +1,5 @@
 //! Data flow around a topic: the groups, queries and connectors that write or read it, and their
 //! upstream and downstream topics.
-//!
-//! # Layout
-//! - `sources`: queries the brokers, Connect workers and SQL server
-//! - `record_status`: the status of one record for each reader
-//! - `backlog`: records that a sink or query has not processed yet
-//! - `derived`: downstream records derived from a given record
 
 mod backlog;
 mod derived;

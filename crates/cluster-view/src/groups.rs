@@ -3,13 +3,6 @@
 //! Groups are described in batches per coordinator, so the number of requests scales with the
 //! number of brokers. If a broker times out, it is reported and the other brokers' groups are still
 //! returned.
-//!
-//! # Layout
-//! - `group`: a group and its position in each partition
-//! - `coordinator`: fetches the groups of one broker
-//! - `members`: fetches group members
-//! - `logs`: log offsets and time lag
-//! - [`reset`]: offset resets
 
 mod coordinator;
 mod group;

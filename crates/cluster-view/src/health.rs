@@ -3,14 +3,6 @@
 //! Each check gathers facts once, and the rules are pure functions of those facts. No state is kept
 //! between checks; trends come from the rates that brokers report. A source that does not respond
 //! or denies access is reported as a [`Gap`] and is never assumed to be healthy.
-//!
-//! # Layout
-//! - `facts`: the input of the rules
-//! - `gather`: collects the facts
-//! - `views`: finds brokers with stale metadata, which are not used as a source
-//! - `servers`: collects facts from the HTTP services
-//! - `finding`: the output of a rule
-//! - `rules`: the rules
 
 mod facts;
 mod finding;

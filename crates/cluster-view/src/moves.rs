@@ -3,7 +3,6 @@
 //! The controller executes a reassignment, so it continues even if the program that started it
 //! exits. All state is read back from the cluster, and nothing is stored elsewhere.
 //!
-//! # Layout
 //! This file starts and cancels reassignments and cordons brokers.
 //! - `placement`: brokers, their disks and their replicas
 //! - `progress`: bytes copied so far

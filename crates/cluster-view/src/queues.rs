@@ -1,14 +1,4 @@
 //! The dead-letter topics of share groups, for the console and the command-line tools.
-//!
-//! # Layout
-//! - [`redrive`]: sends dead-letter records back to their original partitions
-//! - `dead_letter`: maps dead-letter records to their origin
-//! - `originals`: decides what to send for a dead-letter record
-//! - `resend`: writes the records
-//! - `lookup`: topic and offset requests
-//! - `error`: the errors of a redrive
-//! - `reader`: reads records at specific offsets
-//! - `usability`: checks whether a topic can receive dead-letter records
 
 mod dead_letter;
 mod error;

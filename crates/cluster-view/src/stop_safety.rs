@@ -1,9 +1,5 @@
 //! Checks whether a node can be stopped without making partitions or the metadata quorum
 //! unavailable. It uses only standard Kafka requests, so it also works with Apache Kafka.
-//!
-//! # Layout
-//! - `gather`: queries the cluster
-//! - `verdict`: the decision, which performs no I/O
 
 mod gather;
 mod verdict;

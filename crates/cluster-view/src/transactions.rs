@@ -1,6 +1,5 @@
 //! Open transactions.
 //!
-//! # Layout
 //! This file has the transaction coordinators' view.
 //! - `partition`: the partition leaders' view
 //! - `idle`: compares both views to find stuck and hanging transactions

@@ -1,8 +1,5 @@
 //! `ottla tail`: prints a topic's records as they arrive, decoded and filtered as in the web
 //! console. It does not join a consumer group.
-//!
-//! # Layout
-//! - `args`: the options
 
 mod cli;
 

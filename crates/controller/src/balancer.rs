@@ -4,10 +4,6 @@
 //! its command arrives. The controller therefore skips every action whose basis has changed. It
 //! writes the reassignments, their throttles and the [`Ledger`] in one batch, so no failover can
 //! separate them. Every command also cleans up after the moves that have ended.
-//!
-//! # Layout
-//! - `snapshot`: converts metadata to the planner's input
-//! - `throttles`: the throttled replica lists and the rates
 
 mod snapshot;
 #[cfg(test)]

@@ -2,10 +2,6 @@
 //! servers.
 //!
 //! The JAAS file has a login module for each context, and the module points to a password file.
-//!
-//! # Layout
-//! - `users`: the password file
-//! - `password`: password formats
 
 mod password;
 mod users;

@@ -1,9 +1,5 @@
 //! The writer's interface to a catalog, which tracks the current version of each table and updates
 //! it by compare-and-set.
-//!
-//! # Layout
-//! - `bucket`: the built-in catalog, which keeps its state in object storage
-//! - `external`: a client for an external REST catalog
 
 mod bucket;
 mod external;

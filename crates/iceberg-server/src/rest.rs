@@ -1,10 +1,5 @@
 //! A read-only Iceberg REST catalog. It returns the locations of a table's files, and the bucket's
 //! own permissions control access to those files.
-//!
-//! # Layout
-//! - `routes`: the endpoints
-//! - `error`: error responses
-//! - `users`: authentication and topic authorization, both delegated to the cluster
 
 mod error;
 mod routes;

@@ -2,17 +2,6 @@
 //!
 //! The tasks run on dedicated threads, because Parquet encoding is CPU-intensive and must not delay
 //! the node's connections.
-//!
-//! # Layout
-//! - `election`: assigns each table to a node
-//! - `tasks`: starts and stops the tasks
-//! - `task`: copies a topic to its table
-//! - `schedule`: determines when to commit and run maintenance
-//! - `reader`: consumes the topic
-//! - `schemas`: fetches schemas from the registry
-//! - `key_subject`: the versions of the key schema
-//! - `memory`: the memory limit for all tasks
-//! - `table`: commits to and maintains one table
 
 mod election;
 mod key_subject;

@@ -1,16 +1,5 @@
 //! Converts records to table rows, adding columns as new schemas appear. No record or schema is
 //! rejected: a record that cannot be decoded becomes a row with its raw bytes and the error.
-//!
-//! # Layout
-//! - `plan`: maps the model of a writer schema to an Iceberg type
-//! - `conversion`: logical types
-//! - `avro`, `protobuf`, `json_schema`: decode data to values of that type
-//! - `decoder`: selects the format and extracts the row from the decoded value
-//! - `evolve`: finds or adds a column for each field
-//! - `placement`: rearranges values into column order
-//! - `layout`: the table's columns, including the columns that Ottla adds
-//! - `legacy`: columns whose type does not show which form of a value they hold
-//! - `bounds`: schema size limits
 
 pub mod avro;
 mod bounds;

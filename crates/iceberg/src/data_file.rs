@@ -1,7 +1,4 @@
 //! Reads and writes Parquet data files, whose columns carry the table's field IDs.
-//!
-//! # Layout
-//! - `statistics`: the counts and bounds that let readers skip files
 
 mod statistics;
 

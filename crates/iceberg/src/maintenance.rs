@@ -4,11 +4,6 @@
 //! discard it and plan again later. Operations are best run between writer commits, each on the
 //! result of the previous operation: first files, then manifests, then snapshots. Every `seed` must
 //! be random and never reused.
-//!
-//! # Layout
-//! - `merge_files`, `merge_manifests`: compact small files and manifests without changing the rows
-//! - `expire`: removes old snapshots and finds the files that only they reference
-//! - `orphans`: finds files that no snapshot references
 
 mod expire;
 mod merge_files;

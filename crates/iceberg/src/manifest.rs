@@ -1,9 +1,5 @@
 //! Manifests, which list a table's files, and manifest lists, which list a snapshot's manifests.
 //! Both are Avro files.
-//!
-//! # Layout
-//! - `read`: reads files from any Iceberg writer, matching fields by name
-//! - `write`: writes files for partition specs with at most one field
 
 mod read;
 mod write;

@@ -1,10 +1,5 @@
 //! Table metadata, in the JSON format of metadata files and the REST catalog. Unknown fields are
 //! preserved.
-//!
-//! # Layout
-//! - `schema`: columns and their types
-//! - `commit`: requirements and updates
-//! - `apply`: applies a commit to a table
 
 mod apply;
 mod commit;

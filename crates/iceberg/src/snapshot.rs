@@ -1,8 +1,5 @@
 //! Builds a table's next snapshot: starts from the current manifests, writes the changed manifests,
 //! and produces the commit that makes the snapshot current.
-//!
-//! # Layout
-//! - `summary`: the statistics in a snapshot summary
 
 mod summary;
 

@@ -30,13 +30,6 @@
 //! the commit succeeded. If the table's progress, schema and partition specs are unchanged, the
 //! writer plans the commit again on the current snapshot. Otherwise another writer has changed the
 //! table, and this writer fails with `Error::ConcurrentWrite`.
-//!
-//! # Layout
-//! - `pending`: the data files of uncommitted rows
-//! - `keys`: finds the rows that upserts replace
-//! - `key_schemas`: decides which keys identify the same row
-//! - `unchanged`: fills in values that a change event omits, from the previous row
-//! - `placeholder`: recognizes the placeholders for such values
 
 mod key_schemas;
 mod keys;

@@ -2,10 +2,6 @@
 //! Performs no I/O.
 //!
 //! Month and day names are in English. The caller is responsible for time zone rules.
-//!
-//! # Layout
-//! - `write`, `read`: formatting and parsing
-//! - `fields`: resolves parsed fields, such as week and weekday, to a date
 
 mod fields;
 mod read;

@@ -1,8 +1,4 @@
 //! The settings in `krb5.conf` that Kafka's clients and servers use.
-//!
-//! # Layout
-//! - `profile`: the file syntax
-//! - `values`: durations, Boolean values and lists of encryption types
 
 mod profile;
 mod values;

@@ -2,10 +2,6 @@
 //!
 //! The ciphers, cipher modes and hash functions come from the RustCrypto crates. These modules only
 //! combine them as the Kerberos profiles prescribe.
-//!
-//! # Layout
-//! - `aes_cts`: AES with HMAC-SHA1 (RFC 3962) or HMAC-SHA2 (RFC 8009)
-//! - `rc4_hmac`: RC4 with HMAC-MD5 (RFC 4757)
 
 mod aes_cts;
 pub(crate) mod rc4_hmac;

@@ -2,13 +2,6 @@
 //!
 //! Images are built from persistent maps and reference-counted values. Cloning only increments a
 //! few reference counts, and two images that differ in one partition share everything else.
-//!
-//! # Layout
-//! - [`topic`], [`partition`], [`broker`], [`config`](self::config), [`security`]: the components
-//!   of an image
-//! - [`apply`]: applies each record type
-//! - [`consistency`]: the invariants that the controller maintains
-//! - [`load_snapshot`]: converts an image to records
 mod apply;
 mod broker;
 mod config;

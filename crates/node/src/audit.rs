@@ -1,7 +1,4 @@
 //! Starts and stops a node's audit log.
-//!
-//! # Layout
-//! - `collection`: brokers collect the events of controller-only nodes
 
 mod collection;
 

@@ -4,9 +4,6 @@
 //! offsets to the bucket. Every broker reads them from there and passes them to its logs, whose
 //! retention and compaction wait for the table. A missing or stale copy only makes a log retain
 //! more data. Each partition leader also reports the table's state.
-//!
-//! # Layout
-//! - `report`: lag, bad records and gaps, as metrics and as failing jobs
 
 mod report;
 

@@ -3,11 +3,6 @@
 //! List and delete requests bypass the `object_store` library. Its listing omits a blob whose name
 //! equals the prefix, and it deletes only through the batch API, which requires different
 //! permissions.
-//!
-//! # Layout
-//! - `container`: the container URL
-//! - `credentials`: endpoint and credential selection
-//! - `listing`: List Blobs responses
 
 mod container;
 mod credentials;

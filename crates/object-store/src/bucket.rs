@@ -1,12 +1,5 @@
 //! Implements object storage operations on a cloud bucket. [`Service`] abstracts the differences
 //! between providers.
-//!
-//! # Layout
-//! - `service`: that trait and the `object_store` library's client
-//! - `endpoint`: validation of URLs and names
-//! - `http`: sends the library's requests through Ottla's HTTP client
-//! - `errors`: converts the library's errors
-//! - `unfinished`: incomplete multipart uploads
 
 pub(crate) mod endpoint;
 mod errors;

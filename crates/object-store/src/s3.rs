@@ -1,8 +1,4 @@
 //! The backend for S3 and S3-compatible servers.
-//!
-//! # Layout
-//! - `credentials`: credential selection
-//! - `profile`: credentials from the shared credentials file
 
 mod credentials;
 mod profile;

@@ -4,9 +4,6 @@
 //! A batch is first open (accepting records), then sealed (encoded), then in flight. A batch that
 //! must be retried returns to its original position in the partition's queue, so no later batch
 //! overtakes it.
-//!
-//! # Layout
-//! - [`queue`]: the batches and sequence numbers of one partition
 
 mod queue;
 

@@ -1,9 +1,4 @@
 //! The Protobuf mapping, compatible with Confluent's `ProtobufData`.
-//!
-//! # Layout
-//! - [`to_schema_text`]: converts Connect schemas to `.proto` files
-//! - [`to_connect_schema`]: converts Protobuf schemas to Connect schemas
-//! - [`write`], [`read`]: convert values
 
 mod from_connect;
 mod read;

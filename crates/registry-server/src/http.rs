@@ -1,14 +1,4 @@
 //! The REST API.
-//!
-//! # Layout
-//! - `request_context`: request parameters and bodies
-//! - `reply`: JSON responses and content negotiation
-//! - `access`: origin checks and authentication
-//! - `audit`: records writes in the audit log
-//! - `effects`: describes what a write has changed
-//! - `forward`: forwards writes to the leader
-//! - `schemas`, `subjects`, `tags`, `settings`, `associations`, `server_metadata`: the endpoints
-//! - `entity`: the JSON representation of schemas
 
 mod access;
 mod associations;

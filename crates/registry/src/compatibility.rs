@@ -1,10 +1,4 @@
 //! Checks a new schema for compatibility with earlier versions of its subject.
-//!
-//! # Layout
-//! - [`avro`]: Apache Avro's schema resolution rules
-//! - [`json`], [`protobuf`]: schema diffs, using Confluent's names for the differences
-//! - [`reserved`]: reserved field names
-//! - [`change`]: kinds of differences, and whether each breaks compatibility
 
 pub mod avro;
 pub mod change;

@@ -4,10 +4,6 @@
 //! can represent a record with thousands of null fields. Decoders therefore count the bytes that
 //! they produce, not the bytes that they read.
 //!
-//! # Layout
-//! - `mismatch`: the error for invalid data
-//! - `protobuf`: decodes Protobuf messages within the limit
-//!
 //! For Avro, the [`Reader`](crate::schema::avro::binary::Reader) enforces the limit.
 
 mod mismatch;

@@ -6,11 +6,6 @@
 //!
 //! A type can be recursive, and a small model can expand to a very large tree. Code that walks a
 //! model must therefore track the enclosing types and limit the size of its output.
-//!
-//! # Layout
-//! - `avro`, `json`, `protobuf`: build the model for each format
-//! - `logical`: the table of logical types
-//! - `branches`: selects the union branches for a JSON value
 
 mod avro;
 mod branches;

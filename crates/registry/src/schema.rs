@@ -2,12 +2,6 @@
 //!
 //! Two schemas are identical if their canonical text and references are equal. Normalization first
 //! removes insignificant differences, such as the order of members.
-//!
-//! # Layout
-//! - [`avro`]: Avro, printed as Apache Avro prints it
-//! - [`json_schema`]: JSON Schema, drafts 4 to 2020-12
-//! - [`protobuf`]: Protobuf files
-//! - [`tags`]: tags on records and fields
 
 pub mod avro;
 pub mod json_schema;

@@ -2,21 +2,6 @@
 //!
 //! A [`Registry`] is an [`ottla_state_machine::Machine`]. It turns requests into records, and its state
 //! changes only when records are applied. Reads query it directly.
-//!
-//! # Layout
-//! - [`request`]: write requests and their responses
-//! - [`registry`]: the state and its queries
-//! - `register`: registration, lookup and compatibility checks
-//! - `delete`: soft and hard deletion
-//! - [`settings`]: modes and compatibility levels
-//! - [`record`]: subject, config and mode records, and their format
-//! - [`entry`]: all record types, including contexts and associations
-//! - [`written`]: record timestamps, and keys that other implementations encoded differently
-//! - [`associations`]: associations between topics and subjects
-//! - [`tags`]: registers new versions with modified tags
-//! - [`content`]: the content of a schema, independent of any subject
-//! - [`subject`]: subject names and contexts
-//! - [`error`]: error codes and messages
 
 pub mod associations;
 pub mod content;

@@ -1,8 +1,4 @@
 //! Checks that data is valid for its schema.
-//!
-//! # Layout
-//! - [`json`]: parses a document and evaluates a JSON Schema on it
-//! - this file: the limit on the work for one key or value
 
 pub mod json;
 

@@ -3,9 +3,6 @@
 //! The validators apply the limits of the decoders in `ottla_registry`, so that SQL, connectors
 //! and Iceberg tables can decode the records that a broker has accepted.
 //!
-//! # Layout
-//! - `avro`, `protobuf`: walk the binary data without decoding it into values
-//!
 //! JSON Schema is validated by [`ottla_registry::validation::json`].
 
 pub(crate) mod avro;

@@ -1,19 +1,6 @@
 //! Handles statement requests. All statements in a request are validated before the first is
 //! executed.
 //!
-//! # Layout
-//! - `session`: a request's settings and variables
-//! - `distribute`: writing state-changing statements to the command topic
-//! - `insert`: `INSERT … VALUES`
-//! - `show`, `describe`: `SHOW`, `DESCRIBE` and `EXPLAIN`
-//! - `queries`: the list of persistent and push queries
-//! - `topics`: creating the topic of a stream or table
-//! - `repair`: queries from earlier releases that miss join matches
-//! - `access`: read-only and unauthorized topics
-//! - `assert`: waiting for topics and schemas
-//! - `audit`: records changes in the audit log
-//! - `connectors`: statements that are forwarded to a Connect worker
-//!
 //! A server that runs a queries file rejects all other state-changing statements.
 
 mod access;

@@ -2,20 +2,6 @@
 //!
 //! The engine updates the catalog and returns the work that the caller must do, such as running a
 //! query or producing a record.
-//!
-//! # Layout
-//! - `properties`: the properties of a `WITH` clause
-//! - `create`: streams and tables declared on topics
-//! - `next_query_number`: `CREATE … AS SELECT` and `INSERT INTO … SELECT`
-//! - `running`: `TERMINATE`, `DROP` and `EXPLAIN`
-//! - `partitions`: co-partitioning checks for joins
-//! - `versions`: selecting the planning rules for a statement
-//! - `select`: queries that return rows to a client
-//! - `pull`: pull queries on tables
-//! - `values`: `INSERT INTO … VALUES`
-//! - `topic_filter`: read-only and hidden topics
-//! - `planning`: planning a statement once and replaying the plan
-//! - `statement_plan`: the stored plan
 
 mod create;
 mod partitions;

@@ -1,16 +1,4 @@
 //! The function registry and overload resolution.
-//!
-//! # Layout
-//! - [`signature`]: parameter lists and types
-//! - `overloads`: overload resolution
-//! - `arguments`: typed access to call arguments
-//! - [`aggregate`]: the interface for aggregate functions
-//! - `aggregates`, `moments`, `distinct`, `ranked`: the built-in aggregate functions
-//! - `descriptions`: a one-sentence description of each function
-//! - `pattern_cache`: compiled regular expressions and date patterns
-//! - `rows`: where table functions are allowed
-//! - `text`, `numbers`, `times`, `collections`, `documents`, `urls`: the other functions, by
-//!   category
 
 pub mod aggregate;
 mod aggregates;

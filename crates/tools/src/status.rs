@@ -1,8 +1,4 @@
 //! `ottla status`: a one-screen summary of a cluster's nodes and any problems that need attention.
-//!
-//! # Layout
-//! - `screen`: text output
-//! - `json`: JSON output for scripts
 
 mod json;
 mod screen;

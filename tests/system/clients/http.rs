@@ -1,8 +1,4 @@
 //! Tests the HTTP connectors against a test server.
-//!
-//! # Layout
-//! - `server`: sends scripted responses and records the requests
-//! - `sink`, `source`: the upstream connectors' quick starts, errors and crashes
 
 mod server;
 mod sink;

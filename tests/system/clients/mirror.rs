@@ -1,12 +1,4 @@
 //! Tests MirrorMaker between two nodes.
-//!
-//! # Layout
-//! - `process`: the MirrorMaker process
-//! - `permissions`: clusters with authorizers
-//! - `settings`: the configuration file, and multiple processes
-//! - `migration`: the manual's procedure for copying a cluster
-//! - `gaps`: recreated topics, deleted records and rejected topics
-//! - `comparison`: Ottla's and Apache's MirrorMaker on the same seeded input
 
 mod comparison;
 mod gaps;

@@ -1,11 +1,4 @@
 //! Tests against MariaDB and MySQL, if they are installed.
-//!
-//! # Layout
-//! - `jdbc`: the JDBC sink and source
-//! - `life`: random changes while the worker, node and database are killed
-//! - `protocol`: authentication, queries and the binary log in the connectors' client
-//! - `source`: change data capture with Debezium's event format
-//! - `signals`: signals and incremental snapshots
 
 mod jdbc;
 mod jdbc_times;

@@ -1,10 +1,5 @@
 //! A node with its bucket, as release 743e85b4 left it: a share group, tiered and diskless topics, an Iceberg table and SQL
 //! joins over several partitions.
-//!
-//! # Layout
-//! - `node`: the processes, in a directory that is packed and unpacked
-//! - `storage`: the topics and the table in the bucket; `queue`: the share group; `joins`: the SQL queries
-//! - `aggregates`: the queries in a second archive, from release bdd752ba
 
 mod aggregates;
 mod joins;

@@ -4,14 +4,6 @@
 //! `tests/golden/state` holds a small sample deployment, the shop: a node, its schemas, a Streams
 //! application, SQL queries and file connectors, all stopped in the middle of processing. The
 //! README there explains how to add another release's state.
-//!
-//! # Layout
-//! - `shop`: the processes, in a directory that is packed and unpacked
-//! - `application`: the Streams topology; `statements`: the SQL statements; `schemas`: the registry
-//!   requests
-//! - `inventory`: the IDs and names that must not change
-//! - `depot`: the state of a later release, with share groups, object storage, Iceberg tables and
-//!   SQL joins
 
 mod application;
 mod depot;

@@ -9,13 +9,6 @@
 //! Run it with `cargo xtask life --minutes 60`. `OTTLA_TEST_EVENT=StreamsKilled` selects one event,
 //! and `Streams,Sql` selects all events with those prefixes. `OTTLA_TEST_BEFORE` names the binary
 //! of an earlier release to upgrade from first.
-//!
-//! # Layout
-//! - `company`: nodes, servers and programs; `logins`: their users and certificates
-//! - `writer`: the input; `readers`: the consumer groups; `application`: the Streams topology and
-//!   its process
-//! - `results`: the topics that are verified; `expected`: their expected contents
-//! - `events`: the failures and changes
 
 mod application;
 mod company;

@@ -3,13 +3,6 @@
 //! Each seed generates a query with its sources and records. It runs as a persistent query, then as
 //! a push query over the backlog, and its result is also read with pull queries.
 //! `OTTLA_TEST_ROUNDS=1000` runs more seeds, and `OTTLA_TEST_SEED` reruns a single seed.
-//!
-//! # Layout
-//! - `case`: a query with its input, and its statements
-//! - `draw`: generates a case from a seed, such that there is only one correct result
-//! - `keys`: key types, and their encoding in each format
-//! - `model`: the expected result
-//! - `run`: runs a case on the node; `compare`: compares results
 
 mod case;
 mod compare;

@@ -4,13 +4,6 @@
 //! Each test suite is a separate command that starts its own nodes, and several suites run in
 //! parallel. By default the short suites run, with fixed seeds. Long suites run when they are
 //! named, and in `cargo xtask soak`.
-//!
-//! # Layout
-//! - `suite`: a single suite, and selection by name
-//! - `suites`: the lists of suites
-//! - `runner`: runs suites
-//! - `test_kit`: the suite for the packages that applications use in their tests
-//! - `kubernetes`: the suite for the Helm chart
 
 pub mod catalog;
 pub mod kubernetes;

@@ -1,16 +1,5 @@
 //! `cargo xtask package`: writes archives, Debian packages, container image files and the test kit
 //! to `target/package`, with checksums.
-//!
-//! # Layout
-//! - `archive`: the tar for Linux and macOS
-//! - `debian`: the package with a systemd unit
-//! - `windows`: the zip with the command-line tools
-//! - `image`: the Containerfile for all Linux architectures
-//! - `chart`: the Helm chart
-//! - `test_kit`: the packages for Python, JavaScript, Java, Go and Rust test suites
-//! - `pgo`: profile-guided optimization
-//! - `glibc`: the version of the C library that a binary requires
-//! - `trial`: installs each Linux package in a scratch root and follows the README there
 
 mod archive;
 mod chart;

@@ -1,9 +1,5 @@
 //! Profile-guided optimization: builds an instrumented binary, runs a training workload on it, and
 //! builds again with the recorded profile.
-//!
-//! # Layout
-//! - `cluster`: instrumented nodes and tools
-//! - `training`: the workload
 
 mod cluster;
 mod training;

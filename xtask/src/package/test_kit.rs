@@ -2,11 +2,6 @@
 //!
 //! The sources are in `packaging/test-kit` and `crates/test`. Only the jar needs a toolchain other
 //! than cargo. The other packages are archives of source files and binaries.
-//!
-//! # Layout
-//! - `binary`: a platform's binary, compressed once for all zip-based packages
-//! - `files`: the small files of a package, and their archives
-//! - `wheel`, `npm`, `maven`: the packages for Python, JavaScript and Java
 
 mod binary;
 pub(super) mod files;

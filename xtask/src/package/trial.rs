@@ -1,11 +1,5 @@
 //! Installs the packages in scratch roots, and follows the instructions in the README,
 //! `docs/install.md` and `docs/container.md`.
-//!
-//! # Layout
-//! - `machine`: a scratch root with a dedicated loopback address, in which a node and user commands
-//!   run
-//! - `dpkg`: fresh installation and upgrade of the Debian package
-//! - `image`: the container image, in namespaces instead of a container engine
 
 mod dpkg;
 mod image;

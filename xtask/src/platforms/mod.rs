@@ -1,10 +1,4 @@
 //! `cargo xtask platforms`: compiles for every supported platform, and runs what a Linux machine can emulate.
-//!
-//! # Layout
-//! - `linux`: per-architecture packages, and recovery after SIGKILL
-//! - `windows`: the zip, and its launchers under Wine
-//! - `node`: a node on a free loopback port
-//! - `table`: the results
 
 mod linux;
 mod node;

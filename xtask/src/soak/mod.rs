@@ -3,10 +3,6 @@
 //!
 //! Suites run one at a time, so the command that reproduces a failure runs the suite under the same
 //! load.
-//!
-//! # Layout
-//! - `history`: when each suite last ran on this machine
-//! - `schedule`: which suite runs next
 
 mod history;
 mod schedule;

@@ -1,13 +1,4 @@
 //! The API handlers. Each API has a file named after it.
-//!
-//! # Layout
-//! - [`records`], [`groups`], [`transactions`], [`configs`], [`cluster`], [`access`], [`shares`],
-//!   [`telemetry`]: the handlers, grouped by area
-//! - [`forwarded`]: requests forwarded to the controller
-//! - `forwarded_errors`: error responses for an unreachable controller or an unauthorized client
-//! - `node_errors`: error responses to other nodes
-//! - `supported`: the APIs supported by each kind of listener
-//! - [`response_limits`]: limits on responses that are far larger than their request
 pub(crate) mod access;
 pub(crate) mod cluster;
 pub(crate) mod configs;

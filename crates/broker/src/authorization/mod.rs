@@ -1,13 +1,4 @@
 //! Authorization of client requests.
-//!
-//! # Layout
-//! - [`permissions`]: the authorizer, kept in sync with the metadata
-//! - `cache`: a cache of recently allowed actions
-//! - `audit`: the audit log
-//! - `checks`: authorization checks for request handlers
-//! - [`gate`]: authorizes requests to the controller
-//! - `gate_parts`: controller APIs that are authorized per item
-//! - `gate_operations`: controller APIs that are authorized as a whole
 mod audit;
 mod cache;
 mod checks;

@@ -2,15 +2,6 @@
 //!
 //! Push decompression, parsing and page rendering all happen outside the lock. Nothing is
 //! persisted: an unknown client is registered on its next request.
-//!
-//! # Layout
-//! - `client`: the identity of a request's sender
-//! - `subscriptions`: matches clients against subscriptions
-//! - `instances`: tracks client instances and validates their requests
-//! - `protobuf`, `otlp`: the format of a push
-//! - `series`: the time series of one client
-//! - `page`: renders all clients' series as metric families
-//! - `queue`: pushes waiting to be sent to the collector
 
 mod client;
 mod instances;

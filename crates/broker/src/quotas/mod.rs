@@ -3,10 +3,6 @@
 //! A client that exceeds its quota gets an immediate response with a throttle time, and its
 //! connection is muted for that long. A quota type that is not in use costs one relaxed atomic load
 //! per request.
-//!
-//! # Layout
-//! - [`client_quota`]: one type of quota, with usage per client
-//! - `throttle_time`: access to the `ThrottleTimeMs` field of any response
 mod client_quota;
 #[cfg(test)]
 mod tests;

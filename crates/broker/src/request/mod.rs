@@ -1,11 +1,4 @@
 //! The path of a request through the broker.
-//!
-//! # Layout
-//! - [`context`]: the connection, client ID and API version
-//! - `router`: a single `match` from API to handler
-//! - `interceptor`: the hook for fault injection
-//! - [`reply`]: encoded responses
-//! - [`delayed_produce`]: produce responses that wait for disks or replicas
 pub mod context;
 pub mod delayed_produce;
 mod interceptor;

@@ -1,19 +1,4 @@
 //! The partition leader's side of share groups (KIP-932).
-//!
-//! # Layout
-//! - `groups`: the registry of sessions and share partitions
-//! - `sessions`: the partitions that each member fetches
-//! - `leader`: one share partition and its in-flight records
-//! - `acquire`: reads and acquires records for a member
-//! - `keys`: reads record keys for groups with key ordering
-//! - `task`: a share partition's background task
-//! - `loading`: loads a share partition from its persisted state
-//! - `state_store`: a share partition's requests to its share coordinator
-//! - `terms`: when this broker became the leader of each partition
-//! - `dead_letters`: dead-letter queues
-//! - `unpack`: decodes records from log batches
-//! - `retries`: backoff between attempts
-//! - [`persister`]: the client for the share coordinators
 mod acquire;
 mod dead_letters;
 mod groups;

@@ -3,16 +3,6 @@
 //! Both Ottla and Apache Kafka can start on a directory formatted by this tool. A node formats a
 //! new directory automatically; the tool lets an operator choose the cluster ID, features and
 //! voters.
-//!
-//! # Layout
-//! - `subcommand`: dispatches to the subcommands
-//! - `directories`: a node's log directories
-//! - `arguments`: the subcommands and their arguments
-//! - `format`: formatting directories
-//! - `voters`: the initial quorum
-//! - `scram`: the initial users
-//! - `restore`: restoring directories from object storage
-//! - `info`: inspecting formatted directories
 
 mod arguments;
 mod directories;

@@ -3,9 +3,6 @@
 //!
 //! The task starts on the first connection to a broker that supports the telemetry APIs. Until
 //! then, nothing is measured or sent.
-//!
-//! # Layout
-//! - `pusher`: the push task
 
 mod pusher;
 #[cfg(test)]

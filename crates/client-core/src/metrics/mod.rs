@@ -1,9 +1,4 @@
 //! Client metrics for brokers that request them (KIP-714). `cluster/telemetry` pushes them.
-//!
-//! # Layout
-//! - `meters`: counters and timings with Kafka's metric names (no I/O)
-//! - `recorder`: a cluster's meters, which are disabled unless a broker requests metrics
-//! - `otlp`: OpenTelemetry encoding (no I/O)
 
 mod meters;
 pub(crate) mod otlp;

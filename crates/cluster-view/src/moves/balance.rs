@@ -1,7 +1,6 @@
 //! Balancing from a client: a preview of the moves, and a stand-in for the balancer on clusters whose
 //! active controller has none, such as Apache Kafka.
 //!
-//! # Layout
 //! This file plans the preview and carries out the stand-in's decisions.
 //! - `tracker`: decides what to do after each poll
 

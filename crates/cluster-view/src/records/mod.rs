@@ -3,19 +3,6 @@
 //!
 //! A [`Selector`] is the only way to turn bytes into a [`Record`]. It masks before it filters, so
 //! that no filter sees a masked field.
-//!
-//! # Layout
-//! - `search`, `live`: searching existing records and tailing new records
-//! - `reader`: the underlying consumer
-//! - `partition_scan`: one partition of a search
-//! - `position`: start positions and cursors
-//! - `timeline`: record counts over time
-//! - `selector`, `record`: decoding, masking, filtering and counting, and the resulting record
-//! - `export`: CSV and JSON output
-//! - `decode`, `schemas`: bytes to text
-//! - `encode`, `json_schema`: text to bytes
-//! - `avro`: both directions for Avro
-//! - `masks`: hidden fields
 
 mod avro;
 mod decode;

@@ -1,10 +1,4 @@
 //! Manages connectors and their tasks through the Kafka Connect REST API.
-//!
-//! # Layout
-//! - `trace`: extracts the cause and affected records from a stack trace
-//! - [`configuration`]: validates and updates a connector's settings
-//! - `status_topic`: reads the statuses of workers whose REST API is not available
-//! - [`secrets`]: redacts sensitive values
 
 pub mod configuration;
 pub mod secrets;

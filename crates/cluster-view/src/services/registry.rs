@@ -1,8 +1,4 @@
 //! Manages subjects and their versions through the schema registry's REST API.
-//!
-//! # Layout
-//! - [`diff`]: line diff between two versions
-//! - [`naming`]: mapping between subjects and topics
 
 pub mod diff;
 pub mod naming;

@@ -1,7 +1,4 @@
 //! Manages queries, streams and tables through the ksqlDB REST API.
-//!
-//! # Layout
-//! - `processing_log`: records that queries skipped
 
 mod processing_log;
 

@@ -1,14 +1,4 @@
 //! Transforms and predicates, which run between a connector and its converters.
-//!
-//! # Layout
-//! - `side`: access to a record's key or value, and type errors
-//! - `fields`: InsertField, HoistField, ReplaceField, MaskField
-//! - `extract`: ExtractField, ValueToKey, paths to nested fields
-//! - `cast`, `flatten`, `timestamps`, `schema_metadata`: one transform each
-//! - `headers`: InsertHeader, HeaderFrom, DropHeaders
-//! - `routers`: RegexRouter, TimestampRouter
-//! - `debezium`: transforms for Debezium change events
-//! - `predicates`: conditions under which a transform applies
 
 mod cast;
 mod debezium;

@@ -1,13 +1,5 @@
 //! The herder manages a worker's connectors. It turns user requests into config records, which in
 //! turn determine the tasks that run.
-//!
-//! # Layout
-//! - `connectors`: create, reconfigure, delete, pause and restart
-//! - `offsets`: read, alter and reset offsets
-//! - `preflight`: checks of a configuration against the external system
-//! - `fencing`: zombie fencing for exactly-once sources
-//! - `states`: connector states and task configurations
-//! - `responses`: REST responses about connectors and tasks
 
 mod connectors;
 mod fencing;

@@ -1,11 +1,6 @@
 //! Connectors that run as external programs. Only programs in `plugin.path` are started, so a
 //! configuration can select a connector but never an arbitrary command. A crash affects only the
 //! program's own task: the worker sees either a response or an exit.
-//!
-//! # Layout
-//! - `invoke`: runs a program for a single request
-//! - `channel`: the line-based channel to a running program
-//! - `connector`: adapters for the source and sink traits
 
 mod channel;
 mod connector;

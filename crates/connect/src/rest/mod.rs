@@ -1,13 +1,4 @@
 //! The worker's REST API.
-//!
-//! # Layout
-//! - `config`: listeners, TLS and authentication
-//! - `server`: parses requests the way Kafka's server does
-//! - `routes`: dispatches requests to the endpoints
-//! - `bodies`: parses request bodies
-//! - `audit`: records changes in the audit log
-//! - `loggers`: log levels
-//! - `metrics`: metrics for Prometheus
 
 mod audit;
 mod bodies;

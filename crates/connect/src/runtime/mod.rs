@@ -1,13 +1,4 @@
 //! Runs a worker's tasks. Tasks are isolated: a failure or panic in one does not affect the others.
-//!
-//! # Layout
-//! - `source`, `sink`: the task loops
-//! - `submitted_records`, `transactions`: at-least-once and exactly-once commits of source offsets
-//! - `stages`: the transforms and converters between connector and topic
-//! - `errors`, `dead_letters`, `positions`: handling of failed records
-//! - `reporter`, `stall`: task statuses, and warnings about writes that do not complete
-//! - `topics`: topic creation for sources
-//! - `plan`: decides which tasks to stop, start and pause
 
 mod dead_letters;
 mod errors;

@@ -1,12 +1,4 @@
 //! Storage for the configurations, statuses and offsets of a worker or group.
-//!
-//! # Layout
-//! - `configs`: connectors, target states and tasks, built from config records
-//! - `statuses`: the current states of connectors and tasks
-//! - `offsets`: the worker's shared store of source offsets
-//! - `source_offsets`: one source's offsets, optionally in a dedicated topic
-//! - `topic_log`: a compacted topic that holds worker state
-//! - `java_map`: the offset file of a standalone worker
 
 mod configs;
 mod java_map;

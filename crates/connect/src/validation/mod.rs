@@ -1,11 +1,4 @@
 //! Validates connector configurations, with the same results and messages as Kafka.
-//!
-//! # Layout
-//! - `keys`: the settings common to all connectors
-//! - `overrides`: client setting overrides
-//! - `files`: restrictions on local file access
-//! - `versions`: plugin version ranges
-//! - `response`: JSON for definitions and results
 
 mod files;
 pub(crate) mod keys;

@@ -1,17 +1,4 @@
 //! Connection security: TLS, SASL authentication, both or neither.
-//!
-//! # Layout
-//! - this file: parses the settings, which have the same names as in the Java clients
-//! - `encryption`: wraps a stream in TLS
-//! - `login`, `reauthentication`: SASL authentication, and re-authentication before a session expires
-//! - `credential_cache`: the tokens or tickets that connections share
-//! - [`kerberos`]: GSSAPI tickets and the KDC client
-//! - `tokens`, `issuer`, `refresh`: OAUTHBEARER token sources, the token endpoint client and
-//!   refresh timing
-//! - `tokens_disabled`: replaces `tokens` in a build without the Cargo feature `oauth`
-//! - `assertion`: signed assertions that identify the client to the token endpoint
-//! - [`keys`], `values`: setting definitions and validation
-//! - `error`: configuration and authentication errors
 
 #[cfg(feature = "oauth")]
 mod assertion;

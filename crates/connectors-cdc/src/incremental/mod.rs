@@ -11,12 +11,6 @@
 //! therefore has the state it had at that position in the stream, and never follows a newer event
 //! for the same key. The last emitted key is stored in the source offset, so a restart resumes
 //! after it.
-//!
-//! # Layout
-//! - `snapshots`: the state machine
-//! - `progress`: the state that is stored in the source offset
-//! - `chunk`: rows buffered until their window closes
-//! - `statements`: the columns that order a table, and the SQL that reads a chunk
 
 mod chunk;
 mod progress;

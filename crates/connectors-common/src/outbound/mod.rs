@@ -1,11 +1,5 @@
 //! Client code shared by all connectors. It depends on no particular connector, and on no protocol
 //! other than HTTP.
-//!
-//! # Layout
-//! - `tls`: Kafka's `ssl.*` settings under a connector-specific prefix
-//! - `socket`: TCP connections, with or without TLS
-//! - `backoff`: exponential backoff with a retry limit
-//! - `failure`: classifies HTTP failures as transient or permanent
 
 mod backoff;
 mod failure;

@@ -1,17 +1,4 @@
 //! Writes records as rows, like Confluent's JDBC sink.
-//!
-//! # Layout
-//! - `connector`: the connectors and their task
-//! - `config`: settings with Confluent's names
-//! - `debezium` (pure): Debezium's settings and change events
-//! - `changes` (pure): each record's operation and table
-//! - `offset_keys`, `topic_ids`: protect the rows of `pk.mode=kafka`
-//! - `writer`: writes each batch in one transaction
-//! - `tables`: looks up tables and columns, and creates them as needed
-//! - `table_warnings`: keeps the warnings about tables up to date
-//! - `zones` (pure): applies `db.timezone`
-//! - `dialect`: database-specific behavior
-//! - `fields`, `statements` (pure): a record's columns, and the SQL common to all databases
 
 mod changes;
 mod config;

@@ -1,13 +1,4 @@
 //! A client for a replica set primary, a `mongos` or a standalone server.
-//!
-//! # Layout
-//! - `uri`: parses the connection string; no I/O
-//! - `srv`: resolves the hosts and options of `mongodb+srv://`
-//! - `deployment`: TLS and primary discovery
-//! - `connection`: the wire protocol
-//! - `auth`: SCRAM authentication
-//! - `cursor`: batched results
-//! - `error`: classifies server errors; no I/O
 
 mod auth;
 mod connection;

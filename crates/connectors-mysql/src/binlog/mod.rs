@@ -1,13 +1,4 @@
 //! Reads the MySQL or MariaDB binary log as a replica does. Only `stream` performs I/O.
-//!
-//! # Layout
-//! - `stream`: requests the binlog from a server
-//! - `event`: event types
-//! - `decoder`: decodes events, using `query`, `transaction` and `compression`
-//! - `table`: table maps
-//! - `rows`, `value`: row images and their values
-//! - `decimal`, `time`, `json`, `charset`: value formats
-//! - `gtid`: GTIDs and GTID sets
 
 mod charset;
 mod compression;

@@ -1,14 +1,4 @@
 //! A MySQL and MariaDB client that uses the text protocol. It never sends local files to a server.
-//!
-//! # Layout
-//! - `settings`, `encryption`: connection parameters, from settings or a JDBC URL
-//! - `connection`: statements and responses
-//! - `rows`: columns and values of a result set
-//! - `login`, `password`: the handshake and password authentication
-//! - `packets`: framing
-//! - `cursor`: reads numbers and strings from a packet
-//! - `quote`: quoting of identifiers and literals
-//! - `error`: errors, and which of them are transient
 
 mod connection;
 pub(super) mod cursor;

@@ -4,28 +4,6 @@
 //! all tables, applies the DDL statements that it reads, and stores the results in a schema history
 //! topic. A schema change is written to that topic before any offset advances past it, so a restart
 //! can rebuild the definitions as of the committed offset.
-//!
-//! # Layout
-//! - `keys`, `config` (pure): settings, in addition to the shared CDC settings
-//! - `reader`: connections, batches, and the choice between snapshotting and streaming
-//! - `server`: queries for the server's settings, binlog position and tables
-//! - `coverage`: whether the binlog will contain the captured tables' changes
-//! - `monitor`: checks of the server and its tables that repeat while changes are streamed
-//! - `preflight`: the reader's checks, for configuration validation
-//! - `snapshot`: the initial snapshot
-//! - `catch_up`: changes between an interrupted snapshot and the next snapshot
-//! - `stream`: streams the binary log
-//! - `resume`: resumes from an offset, including after a failover
-//! - `transaction` (pure): buffers events until their transaction ends
-//! - `reread`: fetches transactions that were not buffered
-//! - `changes`: rows and statements of committed transactions
-//! - `labels`: `ENUM` and `SET` labels that the server prints as `?`
-//! - `chunks`: signals and incremental snapshots
-//! - `history`: the schema history topic
-//! - `history_record` (pure): schema history records
-//! - `ddl`, `definition`, `catalog` (pure): DDL statements and the resulting table definitions
-//! - `table_map` (pure): checks a definition against the binlog's table map
-//! - `position`, `events`, `schema_events`, `types` (pure): offsets, events and their values
 
 pub(crate) mod catalog;
 mod catch_up;

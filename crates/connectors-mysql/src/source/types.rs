@@ -2,10 +2,6 @@
 //!
 //! The binlog has values in binary formats, whereas queries return them as text. Both must produce
 //! the same value.
-//!
-//! # Layout
-//! - `logged`: values from the binlog
-//! - `selected`: values from queries, and column defaults
 
 mod logged;
 mod selected;

@@ -1,24 +1,5 @@
 //! `PostgresSource`: captures tables and their changes through logical decoding, as Debezium
 //! events.
-//!
-//! # Layout
-//! - `keys`, `config`: settings with Debezium's names, in addition to the shared CDC settings
-//! - `reader`: connections, batches, and retries while the database is unavailable
-//! - `preparation`, `publishing`: startup, validation, the replication slot and the publication
-//! - `survey`, `monitor`: checks of the whole database, at startup and periodically
-//! - `facts`: what the catalogs say about a table
-//! - `checks` (pure): whether a table can be captured faithfully
-//! - `changes`, `streamed`: the replication stream and the tables that it announces
-//! - `snapshot`: the initial snapshot
-//! - `chunks`: signals and incremental snapshots
-//! - `timeline`, `restore`: detect changes that were lost in a failover or a restore
-//! - `commits`: streamed transactions that queries must be able to see
-//! - `catalog`: queries for types, tables and slots
-//! - `publication` (pure): the captured tables and the names under which their changes are
-//!   published
-//! - `definition` (pure): table definitions at the time of a change
-//! - `pgoutput`, `position` (pure): stream messages and offsets
-//! - `rows`, `events`, `types`, `arrays`, `geometry`, `vectors` (pure): events and their values
 
 pub(crate) mod arrays;
 pub mod catalog;

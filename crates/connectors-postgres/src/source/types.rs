@@ -2,10 +2,6 @@
 //!
 //! PostgreSQL sends every value as text. A [`ColumnConverter`] holds a type's event schema and parses that
 //! text.
-//!
-//! # Layout
-//! - [`read`]: parses values
-//! - [`fallbacks`]: substitutes for missing values, and column defaults
 
 mod fallbacks;
 mod read;

@@ -1,12 +1,4 @@
 //! The file source and sink, which map each line to one record.
-//!
-//! # Layout
-//! - `source`, `sink`: the connectors
-//! - `lines`: line splitting
-//! - `single`: tails one file, as Kafka's connector does
-//! - `directory`: tails a directory or pattern across log rotation
-//! - `content`: fingerprints that identify files and their copies
-//! - `path_reader`: chooses between `single` and `directory`, even for a path that does not exist yet
 
 mod content;
 mod directory;

@@ -1,12 +1,5 @@
 //! `HttpSource`, which polls an endpoint for the elements of a JSON array, like castorm's
 //! connector.
-//!
-//! # Layout
-//! - `config`: defines and parses the settings
-//! - `requests`, `template`: build the request for an offset; no I/O
-//! - `page`: extracts the new records from a response; no I/O
-//! - `offset`: record offsets and timestamps
-//! - `task`: the polling loop
 
 mod config;
 mod offset;

@@ -4,13 +4,6 @@
 //! whereas startup and formatting errors exit with status 1. When run as `ottla console-consumer`,
 //! every error exits with status 1, and reaching `--timeout-ms` is not an error. Unlike in the
 //! Apache tool, a failed write also exits with status 1, unless the reader of a pipe has gone.
-//!
-//! # Layout
-//! - `cli`: the options and the properties derived from them
-//! - `reading`: consuming records
-//! - `printer`: writing records to standard output, and shutdown
-//! - `formatter`: formatting a record
-//! - [`share`]: the same tool for share groups
 
 mod cli;
 mod formatter;

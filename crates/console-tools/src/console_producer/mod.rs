@@ -2,13 +2,6 @@
 //!
 //! A separate thread reads standard input in blocks, and each line becomes a record. Lines are sent
 //! byte for byte: unlike in Java, invalid UTF-8 is not replaced.
-//!
-//! # Layout
-//! - `cli`: the options and the properties derived from them
-//! - `lines`: splitting blocks into lines
-//! - `line_reader`: parsing a line into a key, value and headers
-//! - `schema_fields`: serializing keys and values with a schema
-//! - `sending`: producing the records
 
 mod cli;
 mod line_reader;

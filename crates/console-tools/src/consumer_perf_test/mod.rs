@@ -1,10 +1,4 @@
 //! `ottla consumer-perf-test`: the equivalent of `kafka-consumer-perf-test.sh`.
-//!
-//! # Layout
-//! - `cli`: the options and the settings derived from them
-//! - `measuring`: the consume loop
-//! - `report`: formatting the results
-//! - [`share`]: the same tool for share groups
 
 mod cli;
 mod measuring;

@@ -1,11 +1,4 @@
 //! `ottla producer-perf-test`: the equivalent of `kafka-producer-perf-test.sh`.
-//!
-//! # Layout
-//! - `cli`: the options and the settings derived from them
-//! - `measuring`: the produce loop
-//! - `payloads`: generating keys and values
-//! - `transactions`: committing transactions periodically
-//! - `statistics`: collecting and formatting latencies
 
 mod cli;
 mod measuring;

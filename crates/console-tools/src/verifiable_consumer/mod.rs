@@ -1,11 +1,6 @@
 //! `ottla verifiable-consumer`: the equivalent of `kafka-verifiable-consumer.sh`.
 //!
 //! Consumes a topic as a member of a group, and reports rebalances, records and commits.
-//!
-//! # Layout
-//! - `cli`: the options and the properties derived from them
-//! - `reading`: the consume loop and its events
-//! - [`share`]: the same tool for share groups
 
 mod cli;
 mod reading;

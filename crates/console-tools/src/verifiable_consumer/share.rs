@@ -1,10 +1,6 @@
 //! `ottla verifiable-share-consumer`: the equivalent of `kafka-verifiable-share-consumer.sh`.
 //!
 //! Consumes a topic as a member of a share group, and reports records and acknowledgments.
-//!
-//! # Layout
-//! - `cli`: the options and the properties derived from them
-//! - `reading`: consuming and acknowledging records
 
 mod cli;
 mod reading;

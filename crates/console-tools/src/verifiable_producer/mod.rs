@@ -1,10 +1,6 @@
 //! `ottla verifiable-producer`: the equivalent of `kafka-verifiable-producer.sh`.
 //!
 //! Sends increasing numbers, and reports whether each was acknowledged.
-//!
-//! # Layout
-//! - `cli`: the options and the properties derived from them
-//! - `sending`: the produce loop and its events
 
 mod cli;
 mod sending;

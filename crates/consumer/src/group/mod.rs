@@ -3,17 +3,6 @@
 //! [`GroupMember`] joins a group that uses a custom protocol. A [`PartitionAssignor`] customizes
 //! how partitions are assigned to each [`Consumer`](crate::Consumer). A [`StreamsMember`] receives
 //! Kafka Streams tasks from the coordinator.
-//!
-//! # Layout
-//! - `protocol`, `join`, `heartbeat`: the classic protocol's handler trait, JoinGroup and
-//!   SyncGroup, and heartbeat task
-//! - `member`: members with any protocol type
-//! - `subscribed_join`, `assignor`: joining as a consumer; custom assignors
-//! - `consumer_protocol`: membership with the consumer protocol (KIP-848)
-//! - `streams_protocol`: membership in a streams group (KIP-1071)
-//! - `heartbeat_loop`: the heartbeat loop shared by the consumer and streams protocols
-//! - `commit`: OffsetCommit
-//! - `membership`: shared membership state and LeaveGroup
 
 mod assignor;
 mod commit;

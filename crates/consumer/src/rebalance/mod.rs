@@ -1,9 +1,4 @@
 //! Subscriptions and rebalances.
-//!
-//! # Layout
-//! - `subscription`: subscribed topics and the rebalance listener
-//! - `classic`: JoinGroup-based rebalances, in which the group leader assigns partitions
-//! - `consumer_protocol`: reconciliation of the coordinator's assignments (KIP-848)
 
 use ottla_client_core::Error;
 

@@ -4,18 +4,6 @@
 //! Only a poll starts a fetch, because fetched records are locked and unavailable to other members.
 //! Acknowledgements and heartbeats continue between polls. Responses are buffered in `sessions`, so
 //! canceling a `poll` loses nothing.
-//!
-//! # Layout
-//! - `consumer`: the public API
-//! - `config`, `record`: configuration; record and acknowledgement types
-//! - `in_flight`: delivered records that await acknowledgement (no I/O)
-//! - `acknowledgements`: acknowledgements waiting to be sent (no I/O)
-//! - `acquired`: classifies acquired offsets as records, gaps or corrupt data (no I/O)
-//! - `sessions`: the share session with each broker and its next request (no I/O)
-//! - `buffer`: buffered records and the age of their locks (no I/O)
-//! - `messages`: ShareFetch and ShareAcknowledge (no I/O)
-//! - `shared`: state shared with background tasks; sending requests
-//! - `heartbeats`, `leaders`: the assigned partitions and their leaders
 
 mod acknowledgements;
 mod acquired;

@@ -1,11 +1,4 @@
 //! Coordinator metrics.
-//!
-//! # Layout
-//! - `shards`: the shards' queue, processing and commit times
-//! - [`transactions`]: transaction outcomes and pending markers
-//! - [`shares`]: share state writes and log pruning
-//! - `histogram`: a duration histogram
-//! - `families`: renders the metrics page
 mod families;
 mod histogram;
 mod shards;

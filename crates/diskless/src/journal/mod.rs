@@ -14,16 +14,6 @@
 //! that the broker has already passed. To prevent this, a start marker is written before any
 //! deletion, and a fence below the start is invalid. Conversely, every number between the start and
 //! a valid fence has been written, so a missing object in that range means data loss.
-//!
-//! # Layout
-//! - `object`: the object format
-//! - `listing`: lists objects and start markers
-//! - `reading`: reads one partition's entries
-//! - `members`: the partitions that claim the journal
-//! - `upload`: writes the next object
-//! - `gather`: reads its records from the logs
-//! - `trim`: deletes objects that snapshots cover
-//! - `fence`: fences another broker
 mod fence;
 mod gather;
 mod listing;

@@ -1,12 +1,4 @@
 //! Partition snapshots in object storage.
-//!
-//! # Layout
-//! - `manifest`: the manifest format
-//! - `chain`: reads the latest manifest and commits the next
-//! - `plan`: decides, under the log's lock, which pieces can be reused
-//! - `pieces`: uploads new pieces
-//! - `segments`: the list of remote segments in a tiered log's snapshot
-//! - `leaders`: the writers of the latest manifests
 mod chain;
 mod leaders;
 mod manifest;

@@ -2,11 +2,6 @@
 //! blocks of datums.
 //!
 //! This module treats schemas as opaque strings and datums as opaque bytes.
-//!
-//! # Layout
-//! - [`binary`]: Avro's encoding of integers and byte strings
-//! - `codec`: block compression
-//! - `writer`, `reader`: write and read files
 
 pub mod binary;
 mod codec;

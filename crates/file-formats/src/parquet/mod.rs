@@ -3,14 +3,6 @@
 //!
 //! Types are stored as Iceberg requires. Lists and maps use the three-level structure of the
 //! Parquet specification.
-//!
-//! # Layout
-//! - `schema`, `value`: types and row values
-//! - `stored`: converts schemas to and from the `parquet` crate's types
-//! - `column`: the levels and values of one leaf column
-//! - `shred`, `assemble`: convert rows to and from leaf columns
-//! - `summary`: file statistics
-//! - `writer`, `reader`: write and read files
 
 mod assemble;
 mod column;

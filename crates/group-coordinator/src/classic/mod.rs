@@ -8,16 +8,6 @@
 //! The assignment is committed to the log before any member receives it, so it survives a
 //! coordinator failover. Heartbeats, syncs and offset commits carry the generation, which fences
 //! members that have missed a rebalance.
-//!
-//! # Layout
-//! - `group`, `member`, `protocols`, `subscription`: group state
-//! - `join`, `sync`, `heartbeat`, `leave`: member requests
-//! - `rebalance`: the steps of a rebalance
-//! - `static_member`: static members that restart with a new member ID
-//! - `expire`: timeouts
-//! - `describe`: DescribeGroups
-//! - `offset_access`: validation of offset requests
-//! - `consistency`: the invariants that tests and simulations check
 mod consistency;
 mod describe;
 mod expire;

@@ -4,13 +4,6 @@
 //! A partition is assigned to its new owner only after the previous owner has acknowledged the
 //! revocation or has been removed. No partition has two owners, even though the group never
 //! synchronizes as a whole.
-//!
-//! # Layout
-//! - `state`: group state and how records are applied to it
-//! - `subscribe`, `target_assignment`, `reconcile`: the steps of a decision
-//! - `heartbeat`, `leave`: group membership
-//! - `mixed`: classic members, and group upgrades and downgrades
-//! - `describe`: ConsumerGroupDescribe
 mod describe;
 mod heartbeat;
 mod leave;

@@ -1,13 +1,4 @@
 //! Code shared by all group types.
-//!
-//! # Layout
-//! - `group_type`: the group types and their common operations
-//! - `metadata`: the coordinator's view of the cluster metadata
-//! - `describe`, `delete`: ListGroups, DescribeGroups and DeleteGroups
-//! - `history`, `explain`: recent rebalances and other details that the Kafka protocol does not
-//!   expose
-//! - `disruption`: rebalances and timeouts that a test cluster forces
-//! - `validation`: request checks that do not need a coordinator
 mod delete;
 mod describe;
 mod disruption;

@@ -10,17 +10,6 @@
 //!
 //! A group type implements [`Protocol`] and [`MemberDetails`] to supply its own state and record
 //! schemas. Its request handlers then combine the steps that [`Draft`] provides.
-//!
-//! # Layout
-//! - `protocol`: the traits that each group type implements
-//! - `epoch`, `group`, `member`: hard state and how records are applied to it
-//! - `soft_state`: state that may be lost on restart
-//! - `draft`: the working copy of a group during a decision
-//! - `membership`, `timeouts`: joining, leaving and fencing
-//! - `target_assignment`: epoch bumps and new assignments
-//! - `heartbeat_interval`: the interval returned to members
-//! - `offset_access`: validation of offset requests
-//! - `error`: error codes with messages
 mod draft;
 mod epoch;
 mod error;

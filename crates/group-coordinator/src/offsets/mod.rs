@@ -1,12 +1,4 @@
 //! Manages committed group offsets.
-//!
-//! # Layout
-//! - `committed`: the offsets, which only records change
-//! - `rate`: consumption rates
-//! - `pending`: offsets in open transactions
-//! - `commit`, `transactional`: OffsetCommit and TxnOffsetCommit
-//! - `fetch`, `delete`: OffsetFetch and OffsetDelete
-//! - `expire`: expiration of unused offsets
 mod commit;
 mod committed;
 mod delete;

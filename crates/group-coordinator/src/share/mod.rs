@@ -4,14 +4,6 @@
 //! to its target assignment. A partition is assigned only after its share state is initialized. The
 //! share coordinators store that state: a decision returns the request to send to them, and the
 //! broker reports the result back.
-//!
-//! # Layout
-//! - `state`: group state and how records are applied to it
-//! - `target_assignment`: the assignment for a new epoch
-//! - `heartbeat`, `leave`: group membership
-//! - `partitions`: initialization and deletion of share partition state
-//! - `offsets`: offsets altered or deleted by an operator
-//! - `describe`: ShareGroupDescribe
 mod describe;
 mod heartbeat;
 mod leave;

@@ -2,18 +2,6 @@
 //! of its internal topics, and each member reconciles independently.
 //!
 //! See [`crate::modern`] for the epochs that track a rebalance.
-//!
-//! # Layout
-//! - `tasks`: tasks by role
-//! - `topology`: subtopologies, their tasks and their internal topics
-//! - `state`: group state and how records are applied to it
-//! - `configuration`, `target_assignment`, `reconcile`: the steps of a decision
-//! - `sticky`: the assignor
-//! - `heartbeat`, `validation`, `leave`: group membership
-//! - `status`: problems reported to members
-//! - `endpoints`: endpoints for interactive queries
-//! - `describe`: StreamsGroupDescribe
-//! - `settings`: a group's effective configuration
 mod configuration;
 mod describe;
 mod endpoints;

@@ -4,10 +4,6 @@
 //! it. If the log still contains that record, the log and the table share the same history. Any
 //! divergence, caused by truncation, retention or compaction, is logged and recorded in the table
 //! as a gap.
-//!
-//! # Layout
-//! - `continuity`: the requests that detect truncation and compacted records
-//! - `time_order`: merges partitions by timestamp
 
 mod continuity;
 mod time_order;

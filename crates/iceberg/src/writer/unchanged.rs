@@ -11,9 +11,6 @@
 //!
 //! A primary key update arrives as a delete event whose header holds the new key, and a create
 //! event whose header holds the old key. The two are paired if they are in the same commit.
-//!
-//! # Layout
-//! - `filler`: reads the previous rows
 
 mod filler;
 

@@ -12,15 +12,6 @@
 //!
 //! As in Kafka, the only layer is "none", so the exchange authenticates the connection but does not
 //! protect later requests. That is the job of TLS.
-//!
-//! # Layout
-//! - `service`: verifies an AP-REQ with the keytab
-//! - `acceptor`, `initiator`: the state of each side's exchange
-//! - `replay`: remembers the authenticators that were accepted
-//! - `token`: the framing of AP-REQ and AP-REP, and the constants that both sides share
-//! - `wrap`, `wrap_rc4`: wrap tokens
-//! - `fuzzing`: the entry point for the fuzz target
-//! - `error`: the reasons why authentication fails
 
 mod acceptor;
 mod error;

@@ -2,12 +2,6 @@
 //!
 //! An [`Exchange`] produces requests and consumes replies until it has a ticket. The caller sends
 //! each request to a KDC of the realm that the exchange names.
-//!
-//! # Layout
-//! - `exchange`: the trait, and the checks that apply to every reply
-//! - `initial`: obtains a ticket-granting ticket with a keytab
-//! - `service`: obtains service tickets, also from other realms, and renews tickets
-//! - `error`: failures, and the KDC's error codes
 
 mod error;
 mod exchange;

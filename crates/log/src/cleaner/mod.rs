@@ -3,15 +3,6 @@
 //! [`crate::Log::plan_compaction`] selects the segments. [`Compaction::run`] compacts them without
 //! the log's lock, which is safe because closed segments are immutable.
 //! [`crate::Log::install_compaction`] then swaps in the result.
-//!
-//! # Layout
-//! - `dirty_stats`: dirty ratio and compaction delay
-//! - `limits`: memory limits and throttling
-//! - `offset_map`: the latest offset of each key
-//! - `transactions`: aborted transactions and their markers
-//! - `filter`: selects the records to retain
-//! - `rewrite`: rewrites and merges segments
-//! - `swap`: crash-safe replacement of the old segments
 
 mod dirty_stats;
 mod filter;

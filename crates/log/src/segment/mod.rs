@@ -1,15 +1,5 @@
 //! A log segment: one `.log` file and its indexes.
 //!
-//! # Layout
-//! - `state`: fields and accessors
-//! - `write`: appending, sealing and truncating
-//! - `file`: lazily opened files
-//! - `entries`: the fixed-size entry file that underlies the offset and time indexes
-//! - `offset_index`, `time_index`, `transaction_index`: the three indexes
-//! - `index_bytes`: the same indexes in memory
-//! - `scan`: iterates over batches
-//! - `search`: lookups by offset and timestamp
-//!
 //! The offset and time indexes are only hints: a search verifies the batch that an entry points to.
 mod entries;
 mod file;

@@ -1,28 +1,4 @@
 //! A node's network layer.
-//!
-//! # Layout
-//! - [`endpoint`]: the configured listeners
-//! - `host`, `tcp`: the interface to the host's network, and its real implementation
-//! - `socket`, `simulated`: listening and accepted sockets, over TCP or in a simulation
-//! - `host_name`: the default advertised hostname
-//! - `loopback`: keeps `localhost` from being advertised to other hosts
-//! - `listener`: binds listeners and accepts connections
-//! - [`limits`]: connection count limits
-//! - `connection_rates`: connection creation rate limits
-//! - `node_limits`: both kinds of limits for all listeners of a node
-//! - `connection`: serves a broker connection, responding in request order
-//! - `controller_connection`: serves a controller connection, one request at a time
-//! - `halves`, `tls_stream`: the read and write halves of TCP and TLS connections
-//! - `secured`: sets up connections that use TLS or SASL
-//! - `sasl`: SASL on one connection
-//! - `handshake_slots`: limits concurrent handshakes
-//! - `read_buffer`, `write_buffer`: the read and write buffers
-//! - `pipeline`: in-flight requests
-//! - `transfer`: sends file contents with `sendfile`
-//! - `response_times`: response queue and send time metrics
-//! - `descriptors`: divides file descriptors between connections and logs
-//! - `budget`: limits the total size of requests in memory
-//! - `fixture`: test fixtures
 
 mod budget;
 mod connection;

@@ -4,12 +4,6 @@
 //! controller. It runs at every interval, and sooner when a broker or a setting changes. While there
 //! is work, a change to any partition starts a round too, so the next moves start as soon as earlier
 //! moves finish. Without work in the mode `off`, the task has no timer and reads no partitions.
-//!
-//! # Layout
-//! - `link`: the state that the task shares with the rest of the node
-//! - `channel`: answers the clients' requests for the balancer
-//! - `brokers`: requests to the brokers
-//! - `settings`: reads the settings
 
 mod brokers;
 mod channel;

@@ -3,11 +3,6 @@
 //!
 //! The node polls all seeds in rounds until it can decide. There is no timeout, because a missing
 //! seed may be the one that holds the cluster.
-//!
-//! # Layout
-//! - `decision`: the rules, and why they never produce a second cluster
-//! - `report`: what a seed tells other nodes about itself
-//! - `apis`: the controller listener of a node that has no cluster yet
 
 mod apis;
 mod decision;

@@ -1,23 +1,4 @@
 //! This node's membership in its cluster.
-//!
-//! # Layout
-//! - `roles`: the node's roles and its relation to the other configured nodes
-//! - `forming`: forms or joins a cluster if the directories are empty
-//! - `upkeep`: maintains the voters and completes decommissions, on the active controller
-//! - `departure`: makes a decommissioned node exit
-//! - `admission`: rejects clusters that this node is incompatible with
-//! - `id_guard`: stops a starting node whose ID belongs to a running node
-//! - `peer_listeners`, `lost_replicas`: startup steps before and after broker registration
-//! - `registration`: endpoints and features, shared by broker and controller registration
-//! - `broker_registration`: broker registration, heartbeats and controlled shutdown
-//! - `controller_registration`: registers this controller with the active controller
-//! - [`controller_channel`]: sends requests to the active controller
-//! - `envelope`, `envelope_groups`: wrap forwarded client requests
-//! - `liveness`: detects crashed or hung brokers
-//! - `isolation`: reports leaders that have stood down, and redirects their clients
-//! - `stalls`: fences this broker while its disk does not respond
-//! - `in_sync_changes`: sends ISR changes to the controller
-//! - `log_starts`: checkpoints log start offsets after DeleteRecords
 mod admission;
 mod broker_registration;
 pub mod controller_channel;

@@ -3,9 +3,6 @@
 //! Each round derives its steps from the metadata and the quorum, so a new active controller simply
 //! continues. The steps are the same requests that an operator would send. The task sleeps unless
 //! `ottla.auto.format` is enabled or a node has been decommissioned.
-//!
-//! # Layout
-//! - `plan`: chooses the steps
 
 mod plan;
 

@@ -16,16 +16,6 @@
 //!
 //! A standalone node is a single-voter quorum. It commits by syncing its own log and sends no
 //! messages.
-//!
-//! # Layout
-//! - [`replica`]: the thread's state and its handling of messages, effects and commits
-//! - [`start`]: thread startup and recovery from a full disk
-//! - `inbox`: the thread's queue
-//! - [`handle`]: sends requests to the thread
-//! - [`state`]: this node's view of the active controller
-//! - `settings`: configured voters, addresses and timeouts
-//! - `requests`: sends Raft requests
-//! - `metrics`: quorum and controller metrics
 pub mod handle;
 mod inbox;
 pub(crate) mod metrics;

@@ -1,16 +1,4 @@
 //! A node's use of object storage.
-//!
-//! # Layout
-//! - `store`: the bucket location, from Ottla's settings or the settings of Aiven's plugin
-//! - `plugin`: the settings of Kafka's tiered storage plugins
-//! - `bucket`: a running node's access to the bucket
-//! - `identity`: verifies that the bucket belongs to this cluster
-//! - `requests`: shared timeouts and intervals
-//! - `images`: the cluster metadata in the bucket
-//! - `restore`: rebuilds a node's directories from the bucket
-//! - `controller_tasks`: the active controller's diskless failover and sweep tasks
-//! - `prefixed`: an object store with a key prefix
-//! - `tiering`: startup checks and lifecycle of a broker's tiered storage
 mod bucket;
 mod controller_tasks;
 mod identity;

@@ -9,10 +9,6 @@
 //! and the write is repeated. Releasing the whole file at once would hand the space to whatever
 //! has filled the volume. The file grows back as soon as there is free space, before partition
 //! logs can take it.
-//!
-//! # Layout
-//! - `file`: the reserve of one directory
-//! - `disk`: decides which files may use the reserve
 mod disk;
 mod file;
 #[cfg(test)]

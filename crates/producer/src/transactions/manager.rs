@@ -4,7 +4,6 @@
 //! [`next_request`](TransactionManager::next_request) returns the requests to send, one at a time.
 //! Behavior and error messages follow the Java client.
 //!
-//! # Layout
 //! This file handles calls, state transitions and requests. [`responses`] handles coordinator
 //! responses.
 

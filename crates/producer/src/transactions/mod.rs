@@ -14,13 +14,6 @@
 //!
 //! The state machine consumes application calls, batch failures and coordinator responses, and
 //! emits one request at a time. It has no access to the clock or the network.
-//!
-//! # Layout
-//! - `manager`: the state machine (no I/O)
-//! - `state`, `error_action`: states and transitions; error classification (no I/O)
-//! - `request`: the state machine's view of requests and responses (no I/O)
-//! - `exchange`: sending a request to the coordinator
-//! - `call`: the awaitable result of a call
 
 mod call;
 mod error_action;

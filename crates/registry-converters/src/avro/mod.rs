@@ -1,8 +1,4 @@
 //! The Avro mapping, compatible with Confluent's `AvroData`.
-//!
-//! # Layout
-//! - `from_connect`, `write`: convert Connect schemas and values to Avro
-//! - `to_connect`, `read`: convert Avro schemas and data to Connect
 
 mod from_connect;
 mod read;

@@ -1,9 +1,5 @@
 //! The JSON Schema mapping, compatible with Confluent's `JsonSchemaData`. The data is JSON as
 //! written by Kafka's JSON converter.
-//!
-//! # Layout
-//! - `from_connect`, `write`: convert Connect schemas and values to JSON Schema and JSON
-//! - `to_connect`, `read`: convert JSON Schema models and JSON data to Connect
 
 mod from_connect;
 mod read;

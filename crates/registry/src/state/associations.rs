@@ -3,10 +3,6 @@
 //! A strong association is owned by its topic: it is created with the topic, is immutable, and uses
 //! a subject named after the topic. A weak association refers to a subject that other topics may
 //! share. A topic's associations are either all strong or all weak.
-//!
-//! # Layout
-//! - [`request`]: request types and stateless validation
-//! - `decide`: creates, updates and deletes associations
 
 mod decide;
 pub mod request;

@@ -2,12 +2,6 @@
 //!
 //! References are resolved exactly as for a registration, so `$dynamicRef` and `$recursiveRef`
 //! behave like `$ref`. `format` and the `content*` keywords are annotations.
-//!
-//! # Layout
-//! - `document`: a compact parsed document
-//! - `compile`: translates a schema into lists of keywords
-//! - `constants`: turns the constant branches of `anyOf` and `oneOf` into a lookup
-//! - `evaluate`: applies the keywords to a document
 
 mod compile;
 mod constants;

@@ -2,11 +2,6 @@
 //!
 //! A fetcher sends its full list of partitions once. After that, requests and responses contain
 //! only changes. This module performs no I/O: the caller supplies the time and random numbers.
-//!
-//! # Layout
-//! - [`session`]: a session's partitions and their state in the last response
-//! - [`cache`]: the bounded session cache and its eviction policy
-//! - [`context`]: handles a full, incremental or sessionless request
 
 pub mod cache;
 pub mod context;

@@ -2,27 +2,6 @@
 //!
 //! The log is guarded by one mutex, which is held for an append or an index lookup and never across
 //! an await. Records are validated before the lock is acquired and read after it is released.
-//!
-//! # Layout
-//! - [`state`]: the partition and its state
-//! - [`append`]: appends as the leader
-//! - [`read`]: fetches by consumers and followers
-//! - [`consumers`]: followers that consumers can fetch from
-//! - [`offsets`]: lookups by timestamp and epoch, and DeleteRecords
-//! - [`tiering`]: fetches and lookups in remote storage
-//! - [`storage_state`]: decides when a leader must recover from, or wait for, object storage
-//! - [`diskless`]: applies those decisions to the partition
-//! - [`leadership`]: the replica's role and the high watermark
-//! - [`leader_state`]: follower progress and the ISR
-//! - `isolation`: leaders that stand down because they are cut off
-//! - [`with_follower_state`]: replication from the leader
-//! - [`future`]: the future log during a move to another directory
-//! - [`flush`]: the flush thread
-//! - [`wal`]: the write-ahead log threads for `ottla.durability=fsync`
-//! - [`cleaning`]: the compaction lock
-//! - [`settings`]: topic configuration
-//! - [`counters`], [`traffic`]: cumulative counters and recent rates
-//! - `inspect`: a read-only view for the simulator
 mod append;
 mod cleaning;
 mod consumers;

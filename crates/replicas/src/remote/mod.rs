@@ -3,18 +3,6 @@
 //!
 //! `ottla_tiered` manages the segments in object storage. This module adds scheduling, limits
 //! and metrics. It is inactive until [`crate::ReplicaManager::start_remote_storage`] is called.
-//!
-//! # Layout
-//! - `manager`: startup, configuration and shutdown
-//! - `tasks`: starts a task for each tiered partition and leader epoch
-//! - `tiering_task`: one such task
-//! - `reads`: fetches and timestamp lookups
-//! - `cache`: records waiting to be fetched
-//! - `chunk`: the records from one read
-//! - `pool`: concurrency limits
-//! - `quota`: byte rate limits
-//! - `counts`: per-topic counters
-//! - `report`: metrics
 mod cache;
 mod chunk;
 mod counts;

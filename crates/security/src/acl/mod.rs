@@ -1,14 +1,5 @@
 //! ACL authorization, compatible with Kafka's `StandardAuthorizer`. In addition, ACLs for
 //! `Group:NAME` apply to the members of that group.
-//!
-//! # Layout
-//! - [`codes`]: resource types, pattern types, operations and permissions
-//! - [`entry`]: one ACL and its metadata record
-//! - `host`: host matching
-//! - `identity`: principal and group matching
-//! - [`filter`]: filters for DescribeAcls and DeleteAcls
-//! - `index`: fast lookup of ACLs by resource
-//! - [`authorizer`]: the authorization decision
 
 pub mod authorizer;
 pub mod codes;

@@ -1,12 +1,4 @@
 //! X.509 certificates: their names, and the principals derived from those names.
-//!
-//! # Layout
-//! - `der`: the DER reader
-//! - [`x509`]: issuer, subject and alternative names
-//! - [`details`]: the fields needed for validation
-//! - [`host_name`]: host name verification
-//! - [`name`]: formatting of distinguished names
-//! - [`principal_rules`]: applies `ssl.principal.mapping.rules`
 
 pub(crate) mod der;
 pub mod details;

@@ -1,15 +1,4 @@
 //! The OAUTHBEARER mechanism (RFC 7628), which authenticates with tokens instead of passwords.
-//!
-//! # Layout
-//! - `jwt`: token parsing and claims
-//! - `groups_claim`: the claim that lists a client's groups
-//! - [`keys`]: key sets and signatures
-//! - [`validator`]: validation of signed tokens
-//! - [`unsecured`]: unsigned tokens for tests and development
-//! - `message`: the client message
-//! - `server`: the server side of the exchange
-//! - [`retrieve`]: obtaining a token from a file or an issuer
-//! - `assertion`: signed assertions that replace a client secret
 
 mod assertion;
 mod groups_claim;

@@ -1,12 +1,5 @@
 //! Client quotas, computed as in Kafka's `ClientQuotaManager`. Callers pass in the time in
 //! milliseconds.
-//!
-//! # Layout
-//! - [`limits`]: resolves the quota for a user and client ID
-//! - [`rate`]: rates over sampled windows
-//! - [`token_bucket`]: bursts of controller mutations
-//! - [`clients`]: per-client counters and throttle times
-//! - [`connections`]: connection creation rates per broker, listener and IP address
 
 pub mod clients;
 pub mod connections;

@@ -1,13 +1,4 @@
 //! SASL authentication for clients and servers.
-//!
-//! # Layout
-//! - [`mechanism`]: mechanism names
-//! - `plain`: the PLAIN mechanism
-//! - [`server`]: the server side of an exchange
-//! - [`accounts`]: credential lookup
-//! - [`session`]: SaslHandshake, SaslAuthenticate, re-authentication and session lifetimes
-//! - [`client`]: the client side of an exchange
-//! - [`client_config`]: client settings
 
 pub mod accounts;
 pub mod client;

@@ -1,13 +1,5 @@
 //! SCRAM-SHA-256 and SCRAM-SHA-512 (RFC 5802, RFC 7677), with Kafka's extension for delegation
 //! tokens.
-//!
-//! # Layout
-//! - [`mechanism`]: names, codes and hash functions
-//! - [`credential`]: the keys that a server stores
-//! - `ring_hashes`, `portable_hashes`: hash implementations with and without the Cargo feature
-//!   `ring`
-//! - `messages`: the four messages
-//! - [`server`], [`client`]: the two sides of the exchange
 
 pub mod client;
 pub mod credential;

@@ -3,14 +3,6 @@
 //! Callers read the files. This module returns DER-encoded certificates and private keys, as TLS
 //! libraries expect. PKCS12 is implemented here because the existing crates would add about thirty
 //! dependencies.
-//!
-//! # Layout
-//! - [`config`]: the `ssl.keystore.*` and `ssl.truststore.*` settings
-//! - [`store`]: store entries
-//! - `pem`, `pkcs12`, `jks`: the formats
-//! - `encryption`: password-based encryption of keys and PKCS12 contents
-//! - `chain`: certificate chain ordering
-//! - `ec_key`: adds the public key to EC private keys
 
 mod chain;
 pub mod config;

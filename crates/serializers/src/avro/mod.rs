@@ -1,8 +1,4 @@
 //! Conversion between Avro binary data and JSON.
-//!
-//! # Layout
-//! - `encode`, `decode`: conversion using the writer schema
-//! - `branch`: selects the union branch for a value
 
 mod branch;
 mod decode;

@@ -1,10 +1,4 @@
 //! Compares a log with its history.
-//!
-//! # Layout
-//! - `survivors`: records, their order and their offsets
-//! - `compacted`: records that compaction may remove
-//! - `producers`: sequence numbers and transactions
-//! - `indexes`: lookups by offset, timestamp and epoch
 mod compacted;
 mod indexes;
 mod producers;

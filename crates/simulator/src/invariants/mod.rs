@@ -3,21 +3,6 @@
 //!
 //! The checks see samples, and do not see a node while it starts or stops. They therefore draw
 //! conclusions only from what was observed, never from the absence of an observation.
-//!
-//! # Layout
-//! - `checker`: samples the nodes and runs the checks on whatever changed
-//! - `snapshot`: an incrementally updated copy of a replica's state and batch headers
-//! - `quorum`: properties of the metadata log
-//! - `partition`: properties of a partition's leaders and replica sets
-//! - `ledger`: properties of a partition's batches
-//! - `watermark`: rules for moving a replica's high watermark
-//! - `compaction`: the progress of compaction, and agreement between replicas that compact separately
-//! - `retention`: a bound on the records that retention deletes
-//! - `expiry`: a bound on the records that disabling tiering deletes
-//! - `recovery`: the state that the cluster must reach after the faults stop
-//! - `self_management`: properties of forming, and of the balancer's respect for an operator
-//! - `placement`: the placement that the balancer must reach
-//! - `changes`: trace events and coverage counters for metadata changes
 
 mod changes;
 mod checker;

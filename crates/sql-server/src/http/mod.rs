@@ -1,14 +1,4 @@
 //! The HTTP API.
-//!
-//! # Layout
-//! - `routes`: request routing
-//! - `media_types`: the response formats of each endpoint
-//! - `queries`: streaming query responses
-//! - `websocket`: query results over WebSocket
-//! - `inserts`: streaming inserts
-//! - `status`: server and command status
-//! - `cluster`: status of the other servers
-//! - `router`: cross-origin and authentication checks
 
 pub(crate) mod cluster;
 mod inserts;

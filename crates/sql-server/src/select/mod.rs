@@ -1,15 +1,4 @@
 //! Queries that return rows to a client.
-//!
-//! # Layout
-//! - `push`: runs a topology without a consumer group or internal topics
-//! - `pull`: pull queries on tables
-//! - `table`: reads local state stores
-//! - `forward`: reads from other servers
-//! - `print`: `PRINT`
-//! - `running`: the list of running queries
-//! - `warnings`: counts the records that a query skips
-//! - `backlog`: limits the bytes buffered for a slow client
-//! - `output`: response formats
 
 mod backlog;
 mod forward;

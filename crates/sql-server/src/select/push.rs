@@ -3,10 +3,6 @@
 //! A push query runs the same tasks as a persistent query, with its state in memory. It has no
 //! consumer group, internal topics or files, so nothing needs to be cleaned up when the client
 //! disconnects.
-//!
-//! # Layout
-//! - `inputs`: reads the source partitions and tracks which have unread records
-//! - `tasks`: processes the records in timestamp order
 
 mod inputs;
 mod tasks;

@@ -1,13 +1,4 @@
 //! Type-checks expressions and compiles them into functions of a row.
-//!
-//! # Layout
-//! - `compile`: each kind of expression
-//! - `operators`: arithmetic and comparisons
-//! - `like`: `LIKE` patterns
-//! - `coerce`: finding a common type for list items
-//! - [`cast`]: type conversions
-//! - `insert_values`: the conversions that `INSERT` allows
-//! - `lambda`: higher-order functions
 
 pub mod cast;
 mod coerce;

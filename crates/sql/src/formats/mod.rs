@@ -1,14 +1,4 @@
 //! Serialization formats for key and value columns.
-//!
-//! # Layout
-//! - [`codec`]: the interface that every format implements
-//! - `json_text`, `delimited`, `plain`: formats without schemas
-//! - `avro`, `protobuf`, `json_schema`: formats that use the schema registry
-//! - [`registered`]: code shared by those formats
-//! - `exact`: conversions that never change a value
-//! - `text_encoding`: conversions between strings and bytes
-//! - `infer`: inferring columns from a schema
-//! - [`support`]: the column types that each format supports
 
 pub mod avro;
 pub mod codec;

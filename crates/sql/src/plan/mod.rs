@@ -2,16 +2,6 @@
 //!
 //! A row holds every column that later steps may need, including the key columns. The record key is
 //! carried separately.
-//!
-//! # Layout
-//! - `names`: column name resolution
-//! - `items`: the `SELECT` list
-//! - `joins`, `groups`: the `JOIN` and `GROUP BY` clauses
-//! - `partitioning`: how rows are partitioned, and where they must be repartitioned
-//! - `query`: the planner's entry point
-//! - `result`: the result's key and value columns
-//! - `explain`: formatting a plan as text
-//! - `shape`: compatibility checks for replacing a query
 
 mod explain;
 mod groups;

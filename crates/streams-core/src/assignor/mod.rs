@@ -3,19 +3,6 @@
 //! Each stream thread is a group member, and the threads in a process share its local state. The
 //! group leader groups the input partitions into tasks ([`GroupedTasks`]), chooses a process and a
 //! thread for each task ([`assign`](assign::assign)), and sends every member an [`AssignmentInfo`].
-//!
-//! # Layout
-//! - `ids`: process IDs and host addresses
-//! - `subscription`, `assignment_info`, `codec`, `version`: the user data exchanged with the
-//!   leader, in Kafka's format
-//! - `grouping`: tasks and their partitions
-//! - `client`: processes and their local state
-//! - `assign`: the overall algorithm, including withholding partitions until they are revoked
-//! - `high_availability`, `standby`, `movement`: assignment of tasks to processes
-//! - `previous_owners`: the fallback when lags are unknown
-//! - `custom`: custom assignors
-//! - `racks`, `flow`: rack-aware assignment
-//! - `threads`: assignment of a process's tasks to its threads
 
 mod assign;
 mod assignment_info;

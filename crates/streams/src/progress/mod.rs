@@ -15,11 +15,6 @@
 //!
 //! A committed offset always takes precedence, so tools can still move the application. The
 //! topic's name ends like that of a changelog, so the reset tools delete it.
-//!
-//! # Layout
-//! - `entry`: the records
-//! - `history`: the topic's contents, and where they make a partition start
-//! - `first_start`: the entries for topics that the application has not seen before
 
 mod entry;
 mod first_start;

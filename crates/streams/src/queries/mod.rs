@@ -1,10 +1,4 @@
 //! Interactive queries against the stores of a running instance.
-//!
-//! # Layout
-//! - `parameters`: selects the store, partitions and replicas
-//! - `untyped`: access with dynamically typed keys and values
-//! - `typed`: a typed wrapper for each kind of store
-//! - `request`, `query`, `position`: queries with per-partition results and positions (IQv2)
 
 mod parameters;
 mod position;

@@ -2,20 +2,6 @@
 //!
 //! Tasks run on a dedicated OS thread so that user functions can block. The clients run on the
 //! tokio runtime.
-//!
-//! # Layout
-//! - `worker`: the poll, process and commit loop
-//! - `assignment`: creates, restores and starts tasks
-//! - `positions`: where partitions are read at their first start and after a gap
-//! - `backlog`: tracks whether the thread has caught up with its input
-//! - `tasks`: the thread's tasks and their buffered records
-//! - `ordered`: scheduling that preserves timestamp order across repartition topics
-//! - `stages`: the order of the subtopologies
-//! - `output`: the producer and its transactions
-//! - `restore`: restores stores from their changelogs
-//! - `rebalance`: rebalances with the classic group protocol
-//! - `streams_group`: rebalances with the streams group protocol
-//! - `offset_metadata`: timestamps that are committed with the offsets
 
 mod assignment;
 mod backlog;

@@ -1,12 +1,5 @@
 //! The nodes of a test cluster, and the operations on them. An operation returns once every running
 //! broker serves its effect, so a test needs no retries or sleeps.
-//!
-//! # Layout
-//! - this file: startup, reset and shutdown
-//! - `nodes`: stops, kills and starts single brokers
-//! - `topics`: creates topics and moves leaders
-//! - `coordinators`: forces events on groups, and advances the clock
-//! - `wait`: polls for conditions
 
 mod coordinators;
 mod nodes;

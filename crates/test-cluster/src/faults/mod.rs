@@ -3,16 +3,6 @@
 //! A request consists of *items*: partitions, topics or groups, depending on the API. An `error`
 //! fault splits a request into the items that it matches and the rest. The broker handles the rest
 //! as usual, and never sees the rejected items. Their errors are then merged into its response.
-//!
-//! # Layout
-//! - `fault`: a fault's definition and its validation
-//! - `table`: the current faults, and the plan that they make for a request
-//! - `interceptor`: carries out a plan in a broker
-//! - `items`: the items of each API's requests
-//! - `errors`: each API's error response
-//! - `merge`: adds an error response to the broker's response
-//! - `long_polls`: fetches that started before a fault was added
-//! - `sequences`: the order of an idempotent producer's first batches
 
 mod errors;
 mod fault;

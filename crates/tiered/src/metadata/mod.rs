@@ -1,11 +1,4 @@
 //! Remote segment metadata.
-//!
-//! # Layout
-//! - `segment`: a remote segment and its states
-//! - `event`: the records of `__remote_log_metadata`
-//! - `index`: the segments of one partition
-//! - `catalog`: the segments of all partitions, shared across a node
-//! - `replay`: the minimal events that rebuild an index
 mod catalog;
 mod event;
 mod index;

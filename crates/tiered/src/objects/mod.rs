@@ -3,11 +3,6 @@
 //!
 //! Ottla writes segments unmodified. It can read segments that the plugin compressed, but not
 //! segments that it encrypted.
-//!
-//! # Layout
-//! - `keys`: object keys
-//! - `manifest`: `.rsm-manifest` and `.indexes`
-//! - `chunks`: compressed segments
 mod chunks;
 mod keys;
 mod manifest;

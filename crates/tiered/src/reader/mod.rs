@@ -1,11 +1,4 @@
 //! Reads remote records on any replica.
-//!
-//! # Layout
-//! - `fetch`: batches and their aborted transactions
-//! - `timestamps`: offset lookups by timestamp
-//! - `search`: searches the remote segments and then the local log
-//! - `cursor`: iterates over one segment's batches using ranged reads
-//! - `cache`: an in-memory cache of manifests and indexes
 mod cache;
 mod cursor;
 mod fetch;

@@ -4,7 +4,6 @@
 //! Flags and subcommand names may be abbreviated to any unambiguous prefix. Values are validated as
 //! they are read; required arguments are checked at the end.
 //!
-//! # Layout
 //! This module declares commands, [`read`] parses a command line, and [`values`] holds the result.
 
 mod read;

@@ -2,12 +2,6 @@
 //!
 //! As in the Apache tool, a usage error is printed with the help, and a runtime error goes to
 //! standard output.
-//!
-//! # Layout
-//! - `command`: adding, removing and listing
-//! - `cli`: the options and their valid combinations
-//! - `arguments`: the resources and ACLs specified on the command line
-//! - `display`: formatting of resources and ACLs
 
 mod arguments;
 mod cli;

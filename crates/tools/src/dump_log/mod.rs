@@ -1,12 +1,4 @@
 //! `ottla dump-log`: prints the contents of the files in a log directory, like `kafka-dump-log.sh`.
-//!
-//! # Layout
-//! - `segment`: segments and metadata snapshots
-//! - `index_files`: offset and time indexes
-//! - `state_files`: producer snapshots and transaction indexes
-//! - `decode`, `remote`: decoding the records of internal topics
-//! - `batches`: reading a segment batch by batch
-//! - `report`: output settings and the inconsistencies found
 
 mod batches;
 mod command;

@@ -1,10 +1,4 @@
 //! `ottla share-groups`: manages share groups and their offsets, like `kafka-share-groups.sh`.
-//!
-//! # Layout
-//! - `command`: the entry point, which dispatches to an action
-//! - `options`: the options and their valid combinations
-//! - `list`, `describe`, `reset`, `delete`, `redrive`: the actions
-//! - `tables`: the output of `describe`
 
 mod command;
 mod delete;

@@ -1,13 +1,5 @@
 //! `/brokers`: brokers, the controller quorum and reassignments in progress. `?id=` shows one
 //! broker, and `?topic=` reassigns a topic's partitions.
-//!
-//! # Layout
-//! - `list`: all brokers
-//! - `balancing`: the balancer and decommissions
-//! - `quorum`: the replicas of the metadata log
-//! - `broker`: one broker's disks, replicas, configuration and log levels
-//! - `plans`: previews and starts drains and reassignments
-//! - `reassignments`: progress, cancellation and throttles
 
 pub(super) mod balancing;
 mod broker;

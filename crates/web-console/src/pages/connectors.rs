@@ -1,8 +1,4 @@
 //! `/connectors`: the connector list, fetched in one request, and connector actions.
-//!
-//! # Layout
-//! - `connector`: one connector's state, failures, tasks, lag and offsets
-//! - `configuration`: a connector's settings, and the form for creating a connector
 
 mod configuration;
 mod connector;

@@ -1,11 +1,4 @@
 //! `/groups`: all groups with their lag. `/groups?id=` shows one group.
-//!
-//! # Layout
-//! - `group`: one group's lag and members
-//! - `rebalances`: its recent rebalances
-//! - `changes`: resets and deletions
-//! - `queue`: a share group's tabs and settings
-//! - `dead_letters`: a share group's dead-letter topic and its redrive
 
 mod changes;
 mod dead_letters;

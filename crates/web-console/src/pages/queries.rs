@@ -1,8 +1,4 @@
 //! `/queries`: the SQL editor, queries, streams and tables.
-//!
-//! # Layout
-//! - `editor`: runs statements and shows their results
-//! - `query`: one query with its lag, failures and skipped records
 
 mod editor;
 mod query;

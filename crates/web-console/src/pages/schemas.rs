@@ -1,8 +1,4 @@
 //! `/schemas`: the subjects in the schema registry.
-//!
-//! # Layout
-//! - `subject`: one subject's versions, diffs, compatibility level and deletion
-//! - `registration`: checks and registers a schema
 
 mod registration;
 mod subject;

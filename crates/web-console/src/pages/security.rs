@@ -1,10 +1,4 @@
 //! `/security`: users, ACLs and quotas with a shared filter, and a permission checker.
-//!
-//! # Layout
-//! - `users`: SCRAM credentials
-//! - `quotas`: quotas for users, client IDs and IP addresses
-//! - `acls`: ACL entries, also shown on a topic's page
-//! - `access_check`: the permission checker
 
 pub(super) mod access_check;
 pub(super) mod acls;

@@ -1,16 +1,6 @@
 //! Encoding and decoding primitives shared by all schemas. Performs no I/O.
 //!
 //! The generated code in `messages` consists only of calls into this module.
-//!
-//! # Layout
-//! - `message`: the trait that every schema implements
-//! - `reader`: bounds-checked, zero-copy reads from a received buffer
-//! - `writer`: chunked output that never copies large byte fields
-//! - `error`: decoding and encoding errors
-//! - `numbered`: messages prefixed with a type or version, as used in internal topics
-//! - `records_field`: record data inside a message
-//! - `tagged`: known and unknown tagged fields
-//! - `tree`: a message as a tree of names and values, for tools
 
 mod error;
 mod message;

@@ -3,18 +3,6 @@
 //!
 //! Records are not copied: a [`BatchView`] borrows its bytes, and a [`Batch`] owns a slice of the
 //! received buffer. Every length and count in the input is checked before it is used.
-//!
-//! # Layout
-//! - `header`: the 61-byte batch header and its attribute bits
-//! - `batch`, `batches`: a single batch; consecutive batches, the last of which may be incomplete
-//! - `record`, `contents`, `reader`: a single record; all records of a batch; streaming reads in
-//!   bounded memory
-//! - `legacy`: message formats 0 and 1, which can be read but not written
-//! - `walk`: the record parser that all readers share
-//! - `validate`, `patch`: validation before an append; in-place changes
-//! - `builder`, `rebuild`, `control`: building batches; rewriting batches; control records
-//! - `transaction`: producer identities and transaction outcomes
-//! - `compression`: gzip, snappy, lz4 and zstd
 mod batch;
 mod batches;
 mod builder;

@@ -1,11 +1,5 @@
 //! Test fakes: an in-memory disk with fsync semantics and fault injection, a manual clock, and
 //! seeded random numbers.
-//!
-//! # Layout
-//! - `disk`: the disk
-//! - `namespace`: its directory entries
-//! - `contents`: its file contents
-//! - `faults`: injected faults and machine halts
 mod contents;
 mod disk;
 mod faults;

@@ -5,12 +5,6 @@
 //! separate pair of servers. Values that inherently differ (IDs, ports and timestamps) are replaced
 //! with symbols, and everything else is compared field by field. Each intentional difference has an
 //! entry in `expected` that refers to a row in `docs/compatibility.md`.
-//!
-//! # Layout
-//! - `case`, `variables`: the API for writing cases; `cases`: the cases
-//! - `side`, `connection`, `runner`: running a case on both servers
-//! - `response`, `batches`: responses as trees; `symbols`: values that inherently differ
-//! - `compare`, `expected`: actual and allowed differences
 
 mod batches;
 mod case;

@@ -5,13 +5,6 @@
 //! `streams-instance` example in `ottla-streams`. Both run on the same cluster, over the same
 //! out-of-order records, while the Rust instances are killed and restarted. Then an application
 //! migrates between the two libraries with its state, and runs on both at once.
-//!
-//! # Layout
-//! - `environment`: the cluster and the programs
-//! - `application`: the instances of an application
-//! - `results`: comparison of output topics
-//! - `takeover`: migration between the libraries
-//! - `shared`: instances of both libraries in one streams group
 
 mod application;
 mod environment;

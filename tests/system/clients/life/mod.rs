@@ -4,14 +4,6 @@
 //!
 //! The test runs for `OTTLA_TEST_MINUTES`. The seed determines the changes and the order of events,
 //! but not the exact point at which a process is killed.
-//!
-//! # Layout
-//! - `subject`: database-specific behavior
-//! - `events`: fault injection
-//! - `verify`: comparing the results
-//! - `kinds`: column types and their values
-//! - `changes`: the tables and the statements that change them
-//! - `topics`: rows reconstructed from change events
 
 mod changes;
 mod events;

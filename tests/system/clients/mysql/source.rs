@@ -1,16 +1,4 @@
 //! Tests change data capture from MariaDB and MySQL.
-//!
-//! # Layout
-//! - `alterations`: random column changes
-//! - `completeness`: changes that cannot be delivered, in validation and in the status
-//! - `snapshots`: interrupted snapshots
-//! - `failover`: offsets from another server, and servers that lag behind the offset
-//! - `golden`: events, offsets and schema history compared with Debezium's
-//! - `crashes`: Debezium's tutorial, with crashes
-//! - `migrations`: online schema changes during snapshots
-//! - `transactions`: rollbacks, large transactions and XA
-//! - `failures`: unknown tables, purged logs and unusual tables
-//! - `values`: character sets, labels and JSON
 
 mod alterations;
 mod completeness;

@@ -3,14 +3,6 @@
 //! The trial builds a root directory from the real Containerfile, and runs each container in a
 //! `chroot` with its own mount, network, PID and hostname namespaces. Mounts and network interfaces
 //! exist only in those namespaces, and all files are in the scratch directory.
-//!
-//! # Layout
-//! - `containerfile`: builds the image
-//! - `network`: a private network, whose end also ends its containers
-//! - `container`: runs and stops a container, and runs commands in it
-//! - `commands`: the `docker run` commands, volumes and users of `docs/container.md`
-//! - `compose`: the variables of compose files written for other images
-//! - `testcontainers`: the startup scripts of the Testcontainers modules
 
 mod commands;
 mod compose;

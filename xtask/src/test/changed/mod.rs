@@ -1,10 +1,4 @@
 //! `cargo xtask test --changed`: finds the targets that the changed files can affect.
-//!
-//! # Layout
-//! - `git`: the changed files
-//! - `workspace`: packages, targets and dependencies, from `cargo metadata`
-//! - `references`: the relative paths that source files name
-//! - `selection`: the rules that map files to targets
 
 mod git;
 mod references;

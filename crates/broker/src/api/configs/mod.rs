@@ -1,7 +1,6 @@
 //! Configuration APIs. Settings are described from the metadata image and altered by the
 //! controller. Log levels are altered by this broker.
 //!
-//! # Layout
 //! Each API has a file named after it.
 //! - `controller_only`: these APIs on a node that has no broker
 //! - `log_levels`: alters log levels

@@ -1,6 +1,5 @@
 //! APIs for groups, their members and their offsets, handled by the group coordinators.
 //!
-//! # Layout
 //! Each API has a file named after it.
 //! - `explanations`: a protocol extension to the describe APIs
 //! - `share_group_state`: calls the share coordinators on behalf of the group coordinator

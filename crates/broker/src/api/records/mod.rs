@@ -1,6 +1,5 @@
 //! APIs that produce, fetch and delete records, and look up offsets by timestamp or epoch.
 //!
-//! # Layout
 //! Each API has a file named after it.
 //! - `produce`: the Produce handler
 //! - `incoming_batch`: the batches in a produce request

@@ -1,6 +1,5 @@
 //! Transaction and producer ID APIs, handled by the transaction coordinators.
 //!
-//! # Layout
 //! Each API has a file named after it.
 //! - `transaction_call`: calls a local coordinator
 //! - `remote_coordinator`: calls a coordinator on another broker

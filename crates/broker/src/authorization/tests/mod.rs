@@ -1,9 +1,4 @@
 //! Tests that send requests to a broker with an authorizer.
-//!
-//! # Layout
-//! - `cases`: a request for every API, with the permissions that it needs
-//! - `groups`: ACLs for groups
-//! - `visibility`: responses that omit what a client may not see
 mod cases;
 mod groups;
 mod visibility;

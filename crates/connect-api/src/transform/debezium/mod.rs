@@ -1,10 +1,4 @@
 //! Debezium's transforms for change events.
-//!
-//! # Layout
-//! - `new_state`: ExtractNewRecordState, which replaces an event with its row
-//! - `outbox`: EventRouter, for the outbox pattern
-//! - `logical_table`: ByLogicalTableRouter and ToLogicalTopicRouter, for sharded tables
-//! - `payload`: schema inference for JSON outbox payloads
 
 mod logical_table;
 mod new_state;

@@ -1,15 +1,5 @@
 //! Kerberos tickets for the SASL mechanism GSSAPI. This module reads the files and contacts the KDC;
 //! the protocol is in `ottla-kerberos`.
-//!
-//! # Layout
-//! - `client`: a principal's tickets, which all connections in the process share
-//! - `requests`: obtains tickets from a ticket cache or from the KDC
-//! - `schedule`: when to renew a ticket (no I/O)
-//! - `discovery`: finds a realm's KDCs in `krb5.conf` or in DNS
-//! - `transport`: sends requests to a realm's KDCs
-//! - `host_names`: the name that Java would use for a host
-//! - [`environment`]: locates and reads `krb5.conf`, keytabs and ticket caches
-//! - `error`: the reasons why a ticket cannot be obtained
 #![expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,

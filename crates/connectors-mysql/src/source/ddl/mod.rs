@@ -2,13 +2,6 @@
 //!
 //! The server has already accepted every statement, so the parser does not validate them and skips
 //! everything else.
-//!
-//! # Layout
-//! - `tokens`: keywords, identifiers, strings and parentheses
-//! - `statement`: statement types and the tables they refer to
-//! - `column`: column definitions
-//! - `table`: clauses of `CREATE TABLE` and `ALTER TABLE`
-//! - `alteration`: applies clauses to a table definition
 
 mod alteration;
 mod column;

@@ -3,11 +3,6 @@
 //!
 //! The member knows only task IDs. The caller manages the tasks' partitions and state, and the
 //! order in which tasks are closed.
-//!
-//! # Layout
-//! - `member`: the public API and the heartbeat task
-//! - `state`: member state and the heartbeats that report it
-//! - `view`: tasks, statuses and endpoints
 
 mod member;
 mod state;

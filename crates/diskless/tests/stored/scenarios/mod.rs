@@ -1,11 +1,4 @@
 //! Tests for individual rules, without random faults.
-//!
-//! # Layout
-//! - `formats`: the encoding of version 1
-//! - `snapshots`: pieces and the manifest chain
-//! - `fail_over`: fencing and corruption
-//! - `journal`: uploads
-//! - `sweep`: garbage collection
 mod failover;
 mod formats;
 mod journal;

@@ -3,11 +3,6 @@
 //!
 //! `OTTLA_TEST_ROUNDS=20000` runs more seeds. `OTTLA_TEST_SEED` runs one seed and prints the logs
 //! before each step.
-//!
-//! # Layout
-//! - `process`: a broker's tasks
-//! - `cluster`: the controller and the simulation steps
-//! - `final_checks`: the final checks
 mod cluster;
 mod final_checks;
 mod process;

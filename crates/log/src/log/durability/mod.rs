@@ -1,11 +1,4 @@
 //! Durability of a log's records and files.
-//!
-//! # Layout
-//! - `flush`: syncs the log to disk
-//! - `wal`: copies appends to the write-ahead log (WAL)
-//! - `recovery_marker`: detects records that are in the page cache but may not be on disk
-//! - `prefix_guarantee`: guarantees that a crash leaves a prefix of the log
-//! - `unsynced_segments`: marks the closed segments whose tail a crash can lose
 mod flush;
 mod prefix_guarantee;
 mod recovery_marker;

@@ -1,12 +1,4 @@
 //! Opens a log, recovering it after an unclean shutdown.
-//!
-//! # Layout
-//! - `files`: lists the directory
-//! - `load`: opens the log
-//! - `recover`: scans a segment
-//! - `salvage`: removes damaged batches at an operator's request
-//! - `wal_replay`: restores records from the write-ahead log (WAL)
-//! - `progress`: recovery progress and cancellation
 mod files;
 mod load;
 mod progress;

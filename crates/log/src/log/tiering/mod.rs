@@ -8,13 +8,6 @@
 //! Leader epochs are retained from the log start offset, and their checkpoint is synced on every
 //! change. Together with `log-start-offset-checkpoint`, it determines the log start offset at
 //! startup, so no files beyond Kafka's are needed.
-//!
-//! # Layout
-//! - `settings`: topic settings
-//! - `state`: the three offsets
-//! - `closed`: a segment that is ready to be copied
-//! - `local_retention`: deletes copied segments from disk
-//! - `remote_part`: epochs and producer state of records that exist only remotely
 mod closed;
 mod local_retention;
 mod remote_part;

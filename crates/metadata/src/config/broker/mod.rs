@@ -2,16 +2,6 @@
 //!
 //! A setting that code reads is a typed constant, named after the setting and listed in its table.
 //! Other settings are defined in the table itself.
-//!
-//! # Layout
-//! - [`network`], [`log`], [`groups`], [`consumer_groups`], [`share_groups`], [`streams_groups`],
-//!   [`transactions`], [`replication`], [`remote_storage`], [`storage_credentials`], [`server`],
-//!   [`tls`], [`sasl`], [`access`], [`quotas`], [`delegation_tokens`], [`authorizer`],
-//!   [`share_coordinators`], [`client_metrics`], [`membership`], [`balancer`], [`kerberos`],
-//!   [`audit`], `schema_validation`, [`topic_rules`], `oauth_groups`: the tables of settings, by
-//!   category
-//! - `keys`: the type of a table entry, and lookups across all tables
-//! - [`unsupported`]: Apache Kafka settings that Ottla ignores
 mod access;
 mod audit;
 pub mod authorizer;

@@ -1,12 +1,5 @@
 //! The bootstrap files that formatting writes to the metadata directory for a cluster's first
 //! startup.
-//!
-//! # Layout
-//! - `read`: reads the bootstrap records
-//! - `encode`: encodes both files
-//! - `format`: writes the files when the node formats a directory itself
-//! - `directory`: formats a directory for `ottla storage format`
-//! - [`scram`]: parses the first SCRAM credentials
 mod directory;
 mod encode;
 mod format;

@@ -12,15 +12,6 @@
 //!
 //! A cluster may have used its bucket before the bucket had an identity, and some controllers never
 //! create an identity. Without a recorded ID, ownership is inferred from the bucket's contents.
-//!
-//! # Layout
-//! - `object`: the identity in the bucket
-//! - `recorded`: the identity in the metadata log
-//! - `ownership`: compares the two identities
-//! - `contents`: infers the owner from the bucket's other objects
-//! - `history`: infers the owner from a metadata image
-//! - `running`: the task that repeats the check and creates the identity
-//! - `guarded`: an object store that serves requests only while the check passes
 mod contents;
 mod guarded;
 mod history;

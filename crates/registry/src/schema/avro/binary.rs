@@ -1,9 +1,4 @@
 //! Avro's binary encoding.
-//!
-//! # Layout
-//! - `reader`: the only decoder, which every component visits Avro data with
-//! - `layout`: the form of a schema that the reader uses
-//! - this file: the building blocks for writing, and the special case of a top-level `bytes` value
 
 mod layout;
 mod reader;

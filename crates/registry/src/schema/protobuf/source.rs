@@ -2,14 +2,6 @@
 //!
 //! Confluent Schema Registry stores, compares and validates this form. It therefore accepts files
 //! that a compiler would reject, such as files with undefined options or missing imports.
-//!
-//! # Layout
-//! - [`read`]: parses `.proto` text
-//! - [`describe`]: converts a file descriptor
-//! - [`encode`]: produces a file descriptor
-//! - [`write`]: prints the text that the registry stores
-//! - [`names`]: name resolution
-//! - [`normal`]: normalizes a schema
 
 pub(super) mod describe;
 pub(super) mod encode;

@@ -1,11 +1,4 @@
 //! Tests for snapshots and diskless partitions, using an in-memory disk and object store.
-//!
-//! # Layout
-//! - `snapshots`: snapshot scheduling
-//! - `journal`: acknowledgments, and enabling and disabling diskless mode
-//! - `failover`: failover and fencing
-//! - `failures`: missing objects, deferred deletions and the job monitor
-//! - `empty_logs`: failover to an emptied or replaced log
 mod empty_logs;
 mod failover;
 mod failures;

@@ -1,10 +1,4 @@
 //! Moves logs between log directories (KIP-113).
-//!
-//! # Layout
-//! - `begin`: starts new moves and resumes unfinished moves
-//! - [`copier`]: the threads that fill future logs
-//! - `duplicate_logs`: resolves duplicates, such as those left by a crash at the end of a move
-//! - `postponed`: moves that wait for space in their destination
 mod begin;
 mod copier;
 mod duplicate_logs;

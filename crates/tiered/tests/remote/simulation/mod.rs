@@ -2,12 +2,6 @@
 //!
 //! `OTTLA_TEST_ROUNDS=20000` runs more seeds. `OTTLA_TEST_SEED` runs a single seed and prints the
 //! logs before each step.
-//!
-//! # Layout
-//! - `cluster`: the simulation steps
-//! - `replication`: follower fetches
-//! - `history`: the records that were written
-//! - `checks`: checks reads and the bucket against the history
 mod checks;
 mod cluster;
 mod history;

@@ -3,9 +3,6 @@
 //!
 //! The active controller does the work for as long as the command keeps asking it to. If the
 //! controller has no balancer, the command starts the moves itself.
-//!
-//! # Layout
-//! - `report`: formats the status and the preview
 
 mod report;
 

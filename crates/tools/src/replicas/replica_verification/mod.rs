@@ -3,11 +3,6 @@
 //!
 //! The tool repeatedly fetches each partition from all of its brokers in parallel, and compares the
 //! batches up to the high watermark.
-//!
-//! # Layout
-//! - `command`: the options and the main loop
-//! - `fetch`: fetching from a broker's replicas
-//! - `compare`: comparing the batches of one partition (no I/O)
 
 mod command;
 mod compare;

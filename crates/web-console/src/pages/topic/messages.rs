@@ -1,16 +1,4 @@
 //! `/topics/NAME`: a topic's records, and related subpages.
-//!
-//! # Layout
-//! - `query`: parses the search from the URL
-//! - `list`: the record list page
-//! - `events`: server-sent events for long searches and the live view
-//! - `rows`: markup shared by `list` and `events`
-//! - `timeline`: the histogram
-//! - `record`: a single record
-//! - `contents`: a record's key, value and headers
-//! - `produce`: produces new records and copies of existing records
-//! - `export`: downloads all matching records
-//! - `delete`: deletes the records before an offset
 
 mod contents;
 mod delete;

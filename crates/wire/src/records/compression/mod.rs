@@ -2,14 +2,6 @@
 //!
 //! Allocation is never based on the size that a stream declares; the caller limits the output
 //! instead. A [`Decoder`] streams its input and holds only one block or window at a time.
-//!
-//! # Layout
-//! - `kind`: the codecs and their levels
-//! - `coding`, `encoder`: dispatch to the codecs; incremental compression
-//! - `gzip`, `lz4`, `snappy`, `zstd`: one codec each
-//! - `lz4_hc`: the LZ4 levels that need the C library
-//! - `zstd_disabled`, `lz4_hc_disabled`: stubs for builds without the corresponding Cargo feature
-//! - `error`: the error type
 mod coding;
 mod encoder;
 mod error;

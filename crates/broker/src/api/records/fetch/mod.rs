@@ -13,15 +13,6 @@
 //! - v13: topic IDs
 //! - v15: replica state
 //! - v16: leader endpoints
-//!
-//! # Layout
-//! - `request`: the top-level handler
-//! - `params`: request parameters
-//! - `selection`: separates readable partitions from those that get an error
-//! - `wait`: waits until there are enough records
-//! - `read`: reads every partition once
-//! - `quota`: throttles consumers that exceed their quota
-//! - `response`: builds the response
 mod params;
 mod quota;
 mod read;

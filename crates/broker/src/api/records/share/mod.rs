@@ -1,14 +1,6 @@
 //! Record delivery for share groups (KIP-932). Each record is delivered to one member at a time,
 //! and that member acknowledges it.
 //!
-//! # Layout
-//! - `share_fetch`: applies acknowledgments and returns records, waiting if necessary
-//! - `share_acknowledge`: applies acknowledgments only
-//! - `caller`: the initial checks for both APIs
-//! - `acknowledgements`: validates and applies acknowledgments, and waits until they are persisted
-//! - `reading`: waits for records and acquires them
-//! - `topics`: looks up and authorizes partitions by topic ID
-//!
 //! Share sessions and in-flight records are managed in `crate::shares`.
 mod acknowledgements;
 mod caller;
