@@ -50,7 +50,7 @@ fn minutes(name: &str) -> Option<Duration> {
 fn results_equal_the_model_with_and_without_restarts() {
     let jobs = variable("OTTLA_TEST_JOBS").unwrap_or(2);
     let deadline = minutes("OTTLA_TEST_MINUTES").map(|duration| Instant::now() + duration);
-    let mut seeds = ottla_sim::seeds(DEFAULT_SEEDS);
+    let mut seeds = ottla_sim_support::seeds(DEFAULT_SEEDS);
     if deadline.is_some() {
         seeds.end = u64::MAX;
     }

@@ -17,7 +17,7 @@ pub struct Program {
 
 pub const JUDGES: Program = Program { name: "ottla-judges", test: "judges" };
 pub const BENCH: Program = Program { name: "ottla-bench", test: "bench" };
-pub const SIMULATOR: Program = Program { name: "ottla-sim-log", test: "disk" };
+pub const SIMULATOR: Program = Program { name: "ottla-sim-disk", test: "disk" };
 
 /// Arguments passed through to the program, including `--help`.
 #[derive(Debug, clap::Args)]

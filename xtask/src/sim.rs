@@ -49,9 +49,9 @@ fn build(root: &Path, optimized: bool) -> Result<PathBuf> {
     if !optimized {
         return programs::build(root, programs::SIMULATOR);
     }
-    let arguments = ["build", "--quiet", "--release", "--package", "ottla-sim-log"];
+    let arguments = ["build", "--quiet", "--release", "--package", "ottla-sim-disk"];
     if !cargo(root, &arguments).status().context("cannot run cargo")?.success() {
         bail!("the simulator does not compile");
     }
-    Ok(target_directory(root).join("release/ottla-sim-log"))
+    Ok(target_directory(root).join("release/ottla-sim-disk"))
 }

@@ -9,6 +9,6 @@ use tooling::cargo;
 
 /// Replaces this process with the simulator.
 pub fn run(root: &Path, args: &[OsString]) -> Result<()> {
-    let run = ["run", "--profile", "simulation", "--package", "ottla-simulator", "--"];
+    let run = ["run", "--profile", "simulation", "--package", "ottla-sim-cluster", "--"];
     Err(cargo(root, &run).args(args).exec()).context("cannot run cargo")
 }

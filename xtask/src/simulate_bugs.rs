@@ -1,6 +1,6 @@
 //! `cargo xtask simulate-bugs`: checks that the simulator finds bugs that Ottla once had.
 //!
-//! Each patch in `crates/simulator/bugs` reintroduces one bug into a copy of the work tree. The bug
+//! Each patch in `tests/sim-cluster/bugs` reintroduces one bug into a copy of the work tree. The bug
 //! counts as found if a seed fails with the patch and passes without it.
 
 use std::fs::{self, File};
@@ -13,12 +13,12 @@ use tooling::{TestCounts, cargo, target_directory};
 
 use crate::commands::stdout_of;
 
-const PATCH_DIRECTORY: &str = "crates/simulator/bugs";
+const PATCH_DIRECTORY: &str = "tests/sim-cluster/bugs";
 
 /// Options for `cargo xtask simulate-bugs`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
-    /// Patches in crates/simulator/bugs, without the extension [default: all]
+    /// Patches in tests/sim-cluster/bugs, without the extension [default: all]
     #[arg(value_name = "NAME")]
     names: Vec<String>,
     /// First seed to run
@@ -104,10 +104,11 @@ impl Scratch {
     /// Builds the simulator, and returns a copy of the binary that later builds leave intact.
     fn build(&self, binary_name: &str) -> Result<PathBuf> {
         let target = self.directory.join("target");
-        let build = ["build", "--quiet", "--profile", "simulation", "--package", "ottla-simulator"];
+        let build =
+            ["build", "--quiet", "--profile", "simulation", "--package", "ottla-sim-cluster"];
         stdout_of(cargo(&self.tree, &build).arg("--target-dir").arg(&target))?;
         let binary = self.directory.join(binary_name);
-        fs::copy(target.join("simulation/ottla-simulator"), &binary)?;
+        fs::copy(target.join("simulation/ottla-sim-cluster"), &binary)?;
         Ok(binary)
     }
 

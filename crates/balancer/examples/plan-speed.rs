@@ -11,7 +11,7 @@ use ottla_balancer::{
     Broker, BrokerState, Cluster, Departure, Directory, Evening, Goals, NodeId, Partition, Plan,
     Topic,
 };
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_wire::TopicPartition;
 
 const BROKERS: i32 = 100;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
-use ottla_sim::Subject;
+use ottla_sim_support::Subject;
 use ottla_state_machine::{Millis, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::join_group_request::JoinGroupRequestProtocol;
@@ -69,13 +69,13 @@ impl Subject for Groups {
 
 /// A coordinator backed by an in-memory log.
 pub(crate) struct Harness {
-    inner: ottla_sim::MachineHarness<Groups>,
+    inner: ottla_sim_support::MachineHarness<Groups>,
     /// The topics that clients are authorized to describe.
     pub(crate) visible_topics: VisibleTopics,
 }
 
 impl Deref for Harness {
-    type Target = ottla_sim::MachineHarness<Groups>;
+    type Target = ottla_sim_support::MachineHarness<Groups>;
 
     fn deref(&self) -> &Self::Target {
         &self.inner
@@ -91,8 +91,10 @@ impl DerefMut for Harness {
 impl Harness {
     pub(crate) fn new(config: Config) -> Self {
         let metadata = Metadata::new(Arc::new(MetadataImage::empty()));
-        let inner =
-            ottla_sim::MachineHarness::new(Groups { config, metadata }, MonotonicMillis(START_MS));
+        let inner = ottla_sim_support::MachineHarness::new(
+            Groups { config, metadata },
+            MonotonicMillis(START_MS),
+        );
         Self { inner, visible_topics: VisibleTopics::default() }
     }
 

@@ -21,7 +21,7 @@ mod transactions;
 
 use classic_group::ClassicGroupRun;
 use mixed_group::MixedGroup;
-use ottla_sim::{Crash, SeedGuard, SimRng, seeds};
+use ottla_sim_support::{Crash, SeedGuard, SimRng, seeds};
 use reload_checks::check_compacted;
 use share_group::ShareGroupRun;
 use streams_group::StreamsGroupRun;

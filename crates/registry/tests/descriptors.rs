@@ -8,7 +8,7 @@ use ottla_registry::decoding::decode_message;
 use ottla_registry::model::Model;
 use ottla_registry::schema::protobuf::ProtobufSchema;
 use ottla_registry::schema::{Dependency, ParsedSchema, SchemaType};
-use ottla_sim::{SimRng, seeds};
+use ottla_sim_support::{SimRng, seeds};
 use protox::prost_reflect::DescriptorPool;
 use protox::prost_reflect::prost::Message as _;
 use protox::prost_reflect::prost_types::FileDescriptorProto;

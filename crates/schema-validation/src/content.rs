@@ -29,7 +29,7 @@ fn check_utf8(bytes: &[u8]) -> Checked {
 
 /// Changes, inserts or removes a few bytes, for tests that compare a validator with a decoder.
 #[cfg(test)]
-fn mutate(random: &ottla_sim::SimRng, data: &[u8]) -> Vec<u8> {
+fn mutate(random: &ottla_sim_support::SimRng, data: &[u8]) -> Vec<u8> {
     let mut data = data.to_vec();
     for _ in 0..=random.below(2) {
         let position = random.below(data.len() as u64 + 1) as usize;
@@ -49,7 +49,7 @@ mod tests {
     use ottla_registry::json::Json;
     use ottla_registry::schema::json_schema::JsonSchema;
     use ottla_registry::validation::json::JsonValidator;
-    use ottla_sim::{SimRng, seeds};
+    use ottla_sim_support::{SimRng, seeds};
 
     use super::{Steps, mutate};
 

@@ -151,7 +151,7 @@ batch_of!(
 
 #[cfg(test)]
 mod tests {
-    use ottla_sim::{SeedGuard, SimRng, seeds};
+    use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
     use super::*;
 

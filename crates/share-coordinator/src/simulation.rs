@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_sim::{Crash, MachineHarness, SeedGuard, SimRng, seeds};
+use ottla_sim_support::{Crash, MachineHarness, SeedGuard, SimRng, seeds};
 use ottla_state_machine::{Machine, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::write_share_group_state_request::StateBatch;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
-use ottla_sim::{MachineHarness, Subject};
+use ottla_sim_support::{MachineHarness, Subject};
 use ottla_state_machine::{Runner, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::codec::Message;

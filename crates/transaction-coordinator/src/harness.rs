@@ -4,7 +4,7 @@
 use std::ops::{Deref, DerefMut};
 
 use ottla_ids::ProducerEpoch;
-use ottla_sim::Subject;
+use ottla_sim_support::Subject;
 use ottla_state_machine::Millis;
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
@@ -35,12 +35,12 @@ impl Subject for TransactionSubject {
 
 /// A coordinator with an in-memory log.
 pub(super) struct Harness {
-    harness: ottla_sim::MachineHarness<TransactionSubject>,
+    harness: ottla_sim_support::MachineHarness<TransactionSubject>,
     next_producer_id: i64,
 }
 
 impl Deref for Harness {
-    type Target = ottla_sim::MachineHarness<TransactionSubject>;
+    type Target = ottla_sim_support::MachineHarness<TransactionSubject>;
 
     fn deref(&self) -> &Self::Target {
         &self.harness
@@ -55,8 +55,10 @@ impl DerefMut for Harness {
 
 impl Harness {
     pub(super) fn new(config: Config) -> Self {
-        let harness =
-            ottla_sim::MachineHarness::new(TransactionSubject(config), MonotonicMillis(START_MS));
+        let harness = ottla_sim_support::MachineHarness::new(
+            TransactionSubject(config),
+            MonotonicMillis(START_MS),
+        );
         Self { harness, next_producer_id: 1_000 }
     }
 

@@ -19,7 +19,7 @@ impl Random {
     /// failing test shows it.
     #[cfg(feature = "full")]
     pub fn new() -> Random {
-        let seed = ottla_sim::seed();
+        let seed = ottla_sim_support::seed();
         println!("repeat with OTTLA_TEST_SEED={seed}");
         Random::from_seed(seed)
     }

@@ -25,7 +25,7 @@ const FAILURES_MAX: usize = 20;
 #[tokio::test]
 async fn generated_queries_give_the_results_of_the_model() {
     let sql = Arc::new(SqlNode::start().await);
-    let mut seeds = ottla_sim::seeds(USUAL_SEEDS);
+    let mut seeds = ottla_sim_support::seeds(USUAL_SEEDS);
     println!("running the seeds {seeds:?}");
     let mut running = JoinSet::new();
     let mut passed = 0;

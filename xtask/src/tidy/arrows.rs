@@ -410,10 +410,10 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("test", &[]),
-    ("sim", &["time", "world", "state-machine"]),
-    ("sim-log", &["ids", "wire", "world", "log", "sim"]),
+    ("sim-support", &["time", "world", "state-machine"]),
+    ("sim-disk", &["ids", "wire", "world", "log", "sim-support"]),
     (
-        "simulator",
+        "sim-cluster",
         &[
             "client",
             "client-core",
@@ -424,7 +424,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "node",
             "object-store",
             "replicas",
-            "sim",
+            "sim-support",
             "supervision",
             "wire",
             "world",
@@ -446,9 +446,10 @@ pub fn table() -> String {
 
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in tree.files.iter().filter(|file| file.name() == "Cargo.toml") {
+        let crate_name = file.crate_name();
         let owner = match file.path.as_str() {
             "xtask/Cargo.toml" => "xtask",
-            _ => match file.crate_name() {
+            _ => match crate_name.as_deref() {
                 Some("cli") | None => continue,
                 Some(name) => name,
             },

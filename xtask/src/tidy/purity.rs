@@ -48,7 +48,9 @@ const IMPURE_CRATES: [&str; 7] =
 
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in &tree.files {
-        let Some(name) = file.crate_name().filter(|name| PURE.contains(name)) else { continue };
+        let Some(name) = file.crate_name().filter(|name| PURE.contains(&name.as_str())) else {
+            continue;
+        };
         if file.name() == "Cargo.toml" {
             check_manifest(file, findings);
         }

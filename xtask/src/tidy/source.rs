@@ -52,9 +52,16 @@ impl File {
         &self.text[self.production().len()..]
     }
 
-    /// Returns the crate that the file belongs to.
-    pub fn crate_name(&self) -> Option<&str> {
-        self.path.strip_prefix("crates/")?.split('/').next()
+    /// Returns the product or simulation crate that the file belongs to, without `ottla-`.
+    pub fn crate_name(&self) -> Option<String> {
+        let mut directories = self.path.split('/');
+        match (directories.next()?, directories.next()?) {
+            ("crates", name) => Some(name.to_owned()),
+            ("connectors", "builtin") => Some("connectors".to_owned()),
+            ("connectors", name) => Some(format!("connectors-{name}")),
+            ("tests", name) if name.starts_with("sim-") => Some(name.to_owned()),
+            _ => None,
+        }
     }
 }
 

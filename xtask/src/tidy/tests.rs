@@ -60,6 +60,12 @@ fn every_rule_can_fail() {
             "\"%~dp0ottla-run.bat\" topics %*\n".to_owned(),
             "launcher bin/windows/a.bat",
         ),
+        (
+            "connector",
+            "connectors/s3/Cargo.toml",
+            manifest("ottla-log"),
+            "arrow connectors/s3/Cargo.toml",
+        ),
         ("nobody", "crates/extra/Cargo.toml", manifest("serde"), "arrow crates/extra/Cargo.toml"),
         (
             "riddle",

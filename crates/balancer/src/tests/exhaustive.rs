@@ -1,6 +1,6 @@
 //! Compares plans for small random clusters with the best of all possible placements.
 
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::fixture::{
     ALL_GOALS, Shape, apply_all, copies, counts, rack_crowding, random_cluster, squares,

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_wire::TopicPartition;
 
 use crate::{

@@ -1,6 +1,6 @@
 //! Checks the planner's promises on random clusters that are too large to search exhaustively.
 
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::fixture::{ALL_GOALS, Shape, apply, apply_all, copies, counts, random_cluster};
 use crate::{Broker, BrokerState, Cluster, Departure, NodeId, Plan};

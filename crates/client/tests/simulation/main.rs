@@ -97,6 +97,6 @@ fn run_seeds(simulate: fn(u64) -> Vec<String>) {
 
 /// Returns the seeds to run, which start at 1 by default.
 fn seeds() -> Range<u64> {
-    let seeds = ottla_sim::seeds(DEFAULT_SEED_COUNT);
+    let seeds = ottla_sim_support::seeds(DEFAULT_SEED_COUNT);
     if std::env::var_os("OTTLA_TEST_SEED").is_some() { seeds } else { 1..seeds.end + 1 }
 }

@@ -1,4 +1,4 @@
-use ottla_sim::Subject;
+use ottla_sim_support::Subject;
 use ottla_state_machine::Machine;
 use ottla_wire::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,

@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_state_machine::{Machine, Millis, Token};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::consumer_group_heartbeat_request::TopicPartitions;

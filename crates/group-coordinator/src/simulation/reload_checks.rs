@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::{SimRng, Subject};
+use ottla_sim_support::{SimRng, Subject};
 use ottla_state_machine::Runner;
 
 use crate::group::Group;

@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_state_machine::{Machine, Millis};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::initialize_share_group_state_response::{

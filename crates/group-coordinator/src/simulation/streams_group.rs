@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_state_machine::{Machine, Millis};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{StreamsGroupHeartbeatRequest, StreamsGroupHeartbeatResponse};

@@ -90,11 +90,11 @@ async fn run_crashing_writer(store: &Arc<MemoryStore>, dice: &SeededRandom) -> i
 
 #[tokio::test(start_paused = true)]
 async fn two_writers_that_are_killed_on_a_failing_store_write_each_record_once() {
-    let seeds = ottla_sim::seeds(20);
+    let seeds = ottla_sim_support::seeds(20);
     let rounds = i64::try_from(seeds.end - seeds.start).expect("the round count fits in an i64");
     let mut all = 0;
     for seed in seeds {
-        let _seed = ottla_sim::SeedGuard(seed);
+        let _seed = ottla_sim_support::SeedGuard(seed);
         let store = MemoryStore::new(seed, now_ms());
         let dice = SeededRandom::new(!seed);
         let delay_max = Duration::from_millis(100);

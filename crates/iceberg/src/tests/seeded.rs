@@ -2,7 +2,7 @@
 //! records, while injecting crashes, lost and delayed commits, and table maintenance.
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 use serde_json::{Value as Json, json};
 
 use super::fixture::{self, Fixture, longs, text};

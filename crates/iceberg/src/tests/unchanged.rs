@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 use serde_json::{Value as Json, json};
 
 use super::fixture::Fixture;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::NodeId;
 use ottla_raft::{Effect, Event, InboundRequest, Role, SendError};
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_wire::ApiKey;
 use ottla_wire::codec::{EncodeError, Reader, Writer};
 use ottla_wire::messages::api_versions_response::SupportedFeatureKey;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use bytes::{Bytes, BytesMut};
 use ottla_ids::LeaderEpoch;
 use ottla_raft::{LogIndex, LogPosition, VoterSet};
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_wire::records::{BatchView, BatchViews};
 
 /// The log, its snapshots, and `quorum-state`.

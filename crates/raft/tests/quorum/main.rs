@@ -27,7 +27,7 @@ mod rules;
 mod simulation;
 mod voter_changes;
 
-use ottla_sim::{SeedGuard, seeds};
+use ottla_sim_support::{SeedGuard, seeds};
 
 use crate::simulation::{ContractViolation, simulate};
 

@@ -8,7 +8,7 @@ use ottla_raft::{
     Address, Effect, ElectionState, Endpoints, Event, Leadership, LogPosition, Payload, Quorum,
     QuorumConfig, ReplicaKey, Role, Token, VersionRange, VoterSet,
 };
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_time::MonotonicMillis;
 use ottla_wire::codec::{Message, Records};
 use ottla_wire::messages::{KRaftVersionRecord, RequestBody, ResponseBody, SnapshotHeaderRecord};

@@ -2,7 +2,7 @@
 
 use ottla_ids::NodeId;
 use ottla_raft::{ReplicaKey, VersionRange, Voter, VoterSet};
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_wire::Uuid;
 
 use crate::cluster::{Cluster, Links};

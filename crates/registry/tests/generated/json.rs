@@ -2,7 +2,7 @@
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::{SCALE, Type, Value};
 

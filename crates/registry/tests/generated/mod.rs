@@ -8,7 +8,7 @@ mod json;
 mod protobuf;
 
 use ottla_registry::schema::SchemaType;
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 /// The scale of all decimals.
 const SCALE: u32 = 2;

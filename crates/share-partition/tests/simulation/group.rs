@@ -7,7 +7,7 @@ use ottla_share_partition::{
     AcknowledgeType, Acknowledgement, AcquireRequest, AcquiredRange, Limits, NO_START_OFFSET,
     SharePartition, StateWrite, StoredWindow, UndeliverableRange,
 };
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_time::MonotonicTime;
 
 use crate::coordinator::Coordinator;

@@ -1,7 +1,7 @@
 //! A simulated partition log, made of record batches and markers.
 
 use ottla_share_partition::{Key, LogBatch};
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 #[derive(Debug, Default)]
 pub struct Log {

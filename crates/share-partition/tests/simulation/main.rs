@@ -16,7 +16,7 @@ mod log;
 mod records;
 
 use group::Group;
-use ottla_sim::{SeedGuard, seeds};
+use ottla_sim_support::{SeedGuard, seeds};
 
 #[test]
 fn every_record_is_delivered_until_it_is_done() {

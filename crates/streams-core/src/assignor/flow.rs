@@ -114,7 +114,7 @@ impl Network {
 
 #[cfg(test)]
 mod tests {
-    use ottla_sim::SimRng;
+    use ottla_sim_support::SimRng;
 
     use super::*;
 

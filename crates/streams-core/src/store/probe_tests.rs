@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::test_disk::Disk;
 use crate::task::Task;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::{InputRecord, Task};
 use crate::StreamsConfig;
@@ -81,7 +81,7 @@ fn update(table: &mut Table, key: String, value: Option<String>) {
 
 #[test]
 fn inner_join_converges_despite_delayed_responses() {
-    for seed in ottla_sim::seeds(300) {
+    for seed in ottla_sim_support::seeds(300) {
         let dice = &SimRng::new(seed);
         let mut join = Join::new();
         let mut left = Table::new();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_sim::{SeedGuard, SimRng};
+use ottla_sim_support::{SeedGuard, SimRng};
 
 use super::{InputRecord, ObservedTimes, ProducerRecord, PunctuationType, Task};
 use crate::topology::TaskOptions;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_tiered::{Catalog, MetadataError, MetadataLog, PartitionId, SegmentEvent};
 use parking_lot::Mutex;
 

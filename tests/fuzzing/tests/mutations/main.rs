@@ -11,7 +11,7 @@ mod samples;
 use std::io::Write as _;
 use std::path::Path;
 
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 /// Number of inputs per seed.
 const INPUTS: usize = 50;

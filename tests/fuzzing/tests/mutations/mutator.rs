@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 /// The size of a long run of repeated bytes.
 const RUN_BYTES: usize = 8 << 10;

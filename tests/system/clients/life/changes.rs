@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::TestDatabase;
 use super::kinds::ColumnType;

@@ -3,7 +3,7 @@
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-use ottla_sim::{SeedGuard, SimRng};
+use ottla_sim_support::{SeedGuard, SimRng};
 use tempfile::TempDir;
 
 use super::changes::{Table, Writer};
@@ -57,7 +57,7 @@ pub fn duration() -> Option<Duration> {
 
 /// Repeats all events for the [`duration`], or runs only a few events if no duration is set.
 pub fn copies_are_equal<S: TestDatabase>(start: impl FnOnce(&SimRng) -> Option<S>) {
-    let seed = SeedGuard(ottla_sim::seed());
+    let seed = SeedGuard(ottla_sim_support::seed());
     println!("repeat with OTTLA_TEST_SEED={}", seed.0);
     let rng = SimRng::new(seed.0);
     let started_at = Instant::now();

@@ -1,6 +1,6 @@
 //! Column types, with values that have been lost or corrupted when copied to other databases.
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 /// A column type. In its SQL fragments, `{}` stands for the column and `{n}` for a varying number.
 #[derive(Debug)]

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Child;
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::changes::Table;
 use super::kinds::ColumnType;

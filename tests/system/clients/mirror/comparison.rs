@@ -11,7 +11,7 @@ mod state;
 use std::process::Command;
 use std::time::Duration;
 
-use ottla_sim::{SeedGuard, seeds};
+use ottla_sim_support::{SeedGuard, seeds};
 use tooling::Clients;
 
 use self::input::Input;

@@ -12,7 +12,7 @@
 //!   join has a longer grace period than the one before it, so that it still accepts the rows that
 //!   the earlier join emits when its windows close.
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::case::{
     Aggregate, Case, Columns, Join, JoinKind, Output, Record, Source, Term, Window, Within,

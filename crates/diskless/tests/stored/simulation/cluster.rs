@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_diskless::{JournalId, SWEEP_GRACE};
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_object_store::Faults;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use tokio::task::JoinHandle;
 
 use super::Coverage;

@@ -7,7 +7,7 @@ mod cluster;
 mod final_checks;
 mod process;
 
-use ottla_sim::{SeedGuard, seeds};
+use ottla_sim_support::{SeedGuard, seeds};
 
 use cluster::Cluster;
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
-use ottla_sim::{Crash, SimRng};
+use ottla_sim_support::{Crash, SimRng};
 use ottla_state_machine::Millis;
 use ottla_transaction_coordinator::{Config, Partitions};
 use ottla_wire::records::ProducerIdAndEpoch;

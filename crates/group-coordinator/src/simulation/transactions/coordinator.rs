@@ -3,7 +3,7 @@
 use std::ops::{Deref, DerefMut};
 
 use bytes::Bytes;
-use ottla_sim::Subject;
+use ottla_sim_support::Subject;
 use ottla_state_machine::{Machine, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::messages::{TransactionLogKey, TransactionLogValue};
@@ -30,7 +30,7 @@ impl Subject for Transactions {
 }
 
 pub(super) struct CoordinatorHarness {
-    harness: ottla_sim::MachineHarness<Transactions>,
+    harness: ottla_sim_support::MachineHarness<Transactions>,
     next_producer_id: i64,
     /// In this leader epoch, markers have been dispatched for all transactions prepared before this
     /// offset.
@@ -39,7 +39,7 @@ pub(super) struct CoordinatorHarness {
 }
 
 impl Deref for CoordinatorHarness {
-    type Target = ottla_sim::MachineHarness<Transactions>;
+    type Target = ottla_sim_support::MachineHarness<Transactions>;
 
     fn deref(&self) -> &Self::Target {
         &self.harness
@@ -55,7 +55,7 @@ impl DerefMut for CoordinatorHarness {
 impl CoordinatorHarness {
     pub(super) fn new(config: Config) -> Self {
         let harness =
-            ottla_sim::MachineHarness::new(Transactions(config), MonotonicMillis(START_MS));
+            ottla_sim_support::MachineHarness::new(Transactions(config), MonotonicMillis(START_MS));
         Self { harness, next_producer_id: 1_000, dispatched: 0, term: 0 }
     }
 

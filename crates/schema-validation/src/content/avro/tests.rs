@@ -5,7 +5,7 @@ use ottla_registry::schema::Dependency;
 use ottla_registry::schema::avro::binary::{EMPTY_VALUES_MAX, write_count, write_sized};
 use ottla_registry::schema::avro::{Kind, Primitive, TypeId};
 use ottla_serializers::avro::{Form, decode_payload};
-use ottla_sim::{SimRng, seeds};
+use ottla_sim_support::{SimRng, seeds};
 
 use super::*;
 use crate::content::mutate;

@@ -4,7 +4,7 @@ use ottla_registry::decoding::decode_message;
 use ottla_registry::framing::write_indexes;
 use ottla_registry::schema::Dependency;
 use ottla_registry::schema::protobuf::ProtobufSchema;
-use ottla_sim::{SimRng, seeds};
+use ottla_sim_support::{SimRng, seeds};
 use prost_reflect::prost::encoding::{encode_key, encode_varint};
 use prost_reflect::{Kind, MessageDescriptor};
 

@@ -104,7 +104,7 @@ fn convert(token: Token<'_>, kind: &SqlType) -> Option<Datum> {
 
 #[cfg(test)]
 mod tests {
-    use ottla_sim::{SeedGuard, SimRng, seeds};
+    use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
     use super::super::JsonCodec;
     use super::*;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use ottla_ids::LeaderEpoch;
 use ottla_log::{AppendError, AppendOrigin, LogConfig, TieringConfig};
 use ottla_object_store::Faults;
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 use ottla_tiered::{Error, Leader};
 use ottla_wire::records::{BatchHeader, BatchOptions, EndTransactionMarker, HEADER_BYTES};
 use ottla_world::Clock;

@@ -7,7 +7,7 @@ mod cluster;
 mod history;
 mod replication;
 
-use ottla_sim::{SeedGuard, seeds};
+use ottla_sim_support::{SeedGuard, seeds};
 
 use cluster::Cluster;
 

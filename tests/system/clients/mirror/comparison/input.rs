@@ -9,7 +9,7 @@ use ottla_client::admin::{
 };
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use ottla_client::{Bytes, RecordHeader, TopicPartition};
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::super::process::{create_acls, topic_acl};
 use super::state::{Position, Record, State};

@@ -10,7 +10,7 @@ use std::fs::File;
 use std::path::Path;
 use std::process::{Child, Stdio};
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::{Database, run_client};
 use crate::clients::connect::wait;

@@ -9,7 +9,7 @@ mod kinds;
 use std::path::Path;
 use std::process::Child;
 
-use ottla_sim::SimRng;
+use ottla_sim_support::SimRng;
 
 use super::{Database, PASSWORD, recovery};
 use crate::clients::connect::{Worker, wait};

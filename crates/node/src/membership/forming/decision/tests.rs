@@ -1,7 +1,7 @@
 //! Tests of the rules, and a model in which nodes crash, lose their disks and are partitioned.
 
 use ottla_ids::NodeId;
-use ottla_sim::{SeedGuard, SimRng, seeds};
+use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::*;
 
