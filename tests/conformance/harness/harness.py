@@ -7,6 +7,7 @@ standard library. `kubernetes/test_types.py` checks its types.
 import asyncio
 import json
 import os
+import select
 import socket
 import subprocess
 import tempfile
@@ -216,4 +217,8 @@ def temporary_cluster(*options: str) -> Iterator[dict[str, Any]]:
         subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, env={**os.environ, "TMPDIR": directory}) as process,
     ):
         assert process.stdout
-        yield json.loads(process.stdout.readline())
+        try:
+            assert select.select([process.stdout], [], [], STARTUP_SECONDS)[0], "the test cluster did not start"
+            yield json.loads(process.stdout.readline())
+        finally:
+            process.kill()

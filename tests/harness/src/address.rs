@@ -13,7 +13,7 @@ use rustix::net::{AddressFamily, SocketType, bind, socket, sockopt};
 
 const BLOCK_SIZE: u32 = 64;
 /// Ports below the ephemeral range, which the kernel never assigns to an outgoing connection.
-const PORTS: Range<u32> = 20_000..32_000;
+const PORTS: Range<u32> = 20_000..29_984;
 /// Tests that need a fixed address choose one below this range.
 const HOSTS: Range<u32> =
     Ipv4Addr::new(127, 128, 0, 0).to_bits()..Ipv4Addr::new(127, 255, 0, 0).to_bits();

@@ -8,6 +8,7 @@ use crate::clients::stores::{
     DEAD_LETTERS, Platform, STRING_CONVERTERS, fixture, headers, json, until,
 };
 use crate::harness::server::{Server, program};
+use crate::harness::wait::until_true;
 
 /// The basic configuration from the upstream connector's manual, except for the address and topic.
 const BASIC: &str = "connector.class=com.clickhouse.kafka.connect.ClickHouseSinkConnector
@@ -54,6 +55,9 @@ impl ClickHouse {
         );
         std::fs::write(server.directory().join("config.xml"), config).expect("the write succeeds");
         server.start(&program, &["--config-file=config.xml".to_owned()]);
+        until_true("the TLS port is open", || {
+            TcpStream::connect(("127.0.0.1", secure_port)).is_ok()
+        });
         Some(ClickHouse { server, secure })
     }
 

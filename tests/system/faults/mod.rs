@@ -13,6 +13,7 @@ mod shapes;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -26,6 +27,9 @@ use crate::harness::private_network::{NetworkMode, PrivateNetwork};
 use crate::harness::probe::Probe;
 use crate::harness::random::Random;
 use crate::harness::wait::until;
+
+/// Keeps the clusters of [`shapes`] from competing with the test that measures failovers.
+static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 const PROBED: &str = "probed";
 
@@ -118,6 +122,7 @@ impl FaultInjectors {
 
 #[test]
 fn faults_of_one_node_cost_no_record_and_little_time() {
+    let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
     let name = "faults::faults_of_one_node_cost_no_record_and_little_time";
     let network = match PrivateNetwork::enter(name) {
         NetworkMode::Own(network) => Some(network),
