@@ -1,6 +1,5 @@
 //! Seeded random choices for simulations.
-use ottla_world::Random;
-use ottla_world::memory::SeededRandom;
+use ottla_clock::{Random, SeededRandom};
 
 /// A source of random choices that is reproducible from its seed.
 #[derive(Debug)]

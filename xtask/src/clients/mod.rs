@@ -39,7 +39,7 @@ pub struct Options {
     /// Use this binary instead of the test build
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
-    /// Further arguments for the programs of the named suites, such as `--minutes 30`
+    /// Further arguments for the program of each named suite, which is `cargo test` for Rust tests
     #[arg(last = true, requires = "suites")]
     arguments: Vec<String>,
 }

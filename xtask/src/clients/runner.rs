@@ -82,6 +82,9 @@ pub fn run(
         command.arg("--show-output");
     }
     command.env("OTTLA_BINARY", &programs.ottla).env("CI", "true").current_dir(root);
+    if std::env::var_os("OTTLA_TEST_PROGRAM").is_none() {
+        command.env("OTTLA_TEST_PROGRAM", &programs.ottla);
+    }
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     let status = command.status().with_context(|| format!("cannot start {command:?}"))?;
     let text = fs::read(path)?;

@@ -66,13 +66,15 @@ impl TestSuite {
         self
     }
 
-    /// Appends arguments. An option replaces the suite's own option of the same name.
+    /// Appends arguments. An option replaces the suite's own option of the same name, and `--only`
+    /// also replaces `--part`.
     pub fn with_arguments(mut self, extra: &[String]) -> TestSuite {
+        let has = |name: &str| extra.iter().any(|other| other.split('=').next() == Some(name));
         let mut is_replaced = false;
         self.arguments.retain(|argument| {
             if argument.starts_with("--") {
-                let is_same = |other: &String| other.split('=').next() == Some(argument.as_str());
-                is_replaced = argument != "--" && extra.iter().any(is_same);
+                is_replaced =
+                    argument != "--" && has(argument) || argument == "--part" && has("--only");
             }
             !is_replaced
         });

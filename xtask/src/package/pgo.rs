@@ -19,7 +19,7 @@ use crate::install::CondaEnvironment;
 const CHECKED_FUNCTIONS: usize = 2000;
 
 /// The crates that must each have one of those functions in the optimized binary.
-const CHECKED_CRATES: [&str; 4] = ["ottla_wire", "ottla_log", "ottla_broker", "ottla_node"];
+const CHECKED_CRATES: [&str; 4] = ["ottla_wire", "ottla_log", "ottla_broker", "ottla_node_network"];
 
 /// The program that merges and prints profiles. It must be from the compiler's LLVM release.
 pub struct ProfileTool {

@@ -410,7 +410,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("test", &[]),
-    ("sim-support", &["time", "world", "state-machine"]),
+    ("sim-support", &["time", "clock", "state-machine"]),
     ("sim-disk", &["ids", "wire", "world", "log", "sim-support"]),
     (
         "sim-cluster",

@@ -247,22 +247,16 @@ mod tests {
 
     #[test]
     fn every_component_that_logs_has_levels() {
-        // The client and test crates log nothing inside a server.
-        const OTHERS: [&str; 7] = [
-            "client-core",
-            "tool-options",
-            "console-tools",
-            "consumer",
-            "producer",
-            "sim-log",
-            "simulator",
-        ];
-        let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).with_file_name("");
+        // The client crates log nothing inside a server.
+        const OTHERS: [&str; 5] =
+            ["client-core", "tool-options", "console-tools", "consumer", "producer"];
+        let families = ["crates", "connectors"].map(|family| tooling::root().join(family));
         let mut logging = vec!["ottla_audit".to_owned()];
-        for entry in std::fs::read_dir(crates).expect("the crates") {
+        for entry in families.iter().flat_map(|family| family.read_dir().expect("the crates")) {
             let path = entry.expect("a crate").path();
-            let name = path.file_name().and_then(|name| name.to_str()).expect("a name");
             let manifest = std::fs::read_to_string(path.join("Cargo.toml")).expect("a manifest");
+            let name = manifest.lines().find_map(|line| line.strip_prefix("name = \"ottla-"));
+            let name = name.expect("a package name").trim_end_matches('"');
             // A crate that only reports task warnings keeps its name, which scripts may still set.
             let logs = manifest.lines().any(|line| {
                 matches!(line.split(['.', ' ']).next(), Some("tracing" | "ottla-connect-warnings"))

@@ -29,6 +29,7 @@ fn main() -> ExitCode {
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let read = |directory: &Path| {
         let mut cases = case::read_all(directory);
+        assert!(!cases.is_empty(), "there are no cases in {}", directory.display());
         cases.retain(|case| filter.as_ref().is_none_or(|filter| case.id.contains(filter)));
         cases
     };
@@ -39,9 +40,7 @@ fn main() -> ExitCode {
     let ksqldb = package.join("../..").join(ksqldb);
     if ksqldb.is_dir() {
         queries.extend(read(&ksqldb.join("query")));
-        if ksqldb.join("rest").is_dir() {
-            requests = read(&ksqldb.join("rest"));
-        }
+        requests = read(&ksqldb.join("rest"));
     } else {
         println!("skipped: ksqlDB's cases are not in {}", ksqldb.display());
     }
@@ -53,7 +52,14 @@ fn main() -> ExitCode {
         partitions::COMPARED.load(Ordering::Relaxed),
         partitions::SKIPPED.load(Ordering::Relaxed)
     );
-    report(queries.iter().chain(&requests).zip(errors))
+    let cases = queries.iter().chain(&requests);
+    let status = report(cases.clone().zip(errors));
+    if ksqldb.is_dir() && filter.is_none() {
+        for id in KNOWN_FAILURES.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+            assert!(cases.clone().any(|case| case.id == id), "this case did not run: {id}");
+        }
+    }
+    status
 }
 
 fn report<'a>(results: impl Iterator<Item = (&'a Case, Option<String>)>) -> ExitCode {
