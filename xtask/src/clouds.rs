@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::Result;
-use tooling::{Clients, cache_directory, cargo, target_directory};
+use harness::{Clients, cache_directory, cargo, target_directory};
 
 use crate::commands;
 

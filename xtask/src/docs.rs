@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::cargo;
+use harness::cargo;
 
 use crate::tidy::generated;
 

@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use tooling::cargo;
+use harness::cargo;
 
 const BOTH_TESTS: &str = "faults::";
 const LOAD_TEST: &str = "faults::faults_of_one_node";

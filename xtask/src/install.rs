@@ -36,7 +36,7 @@ pub struct CondaEnvironment<'a> {
 impl CondaEnvironment<'_> {
     /// Installs the packages if they are missing, and returns the directory.
     pub fn install(&self) -> Result<PathBuf> {
-        let directory = tooling::cache_directory()?.join(self.name);
+        let directory = harness::cache_directory()?.join(self.name);
         let lock = File::create(directory.with_extension("lock"))?;
         lock.lock()?;
         if self.packages.iter().all(|package| has_package(&directory, package)) {

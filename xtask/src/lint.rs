@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::Result;
-use tooling::{Report, ReportEntry, cargo};
+use harness::{Report, ReportEntry, cargo};
 
 use crate::commands;
 use crate::tidy;

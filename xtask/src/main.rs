@@ -146,14 +146,14 @@ enum UnixTask {
 }
 
 fn main() -> ExitCode {
-    let root = tooling::root();
+    let root = harness::root();
     let mut args: Vec<OsString> = std::env::args_os().collect();
     // Rewrite `help bench` as `bench --help`, so that the subcommand's program prints its own help.
     if args.len() == 3 && args[1] == "help" {
         args.swap(1, 2);
         args[2] = "--help".into();
     }
-    tooling::exit_code(match Arguments::parse_from(&args).verb {
+    harness::exit_code(match Arguments::parse_from(&args).verb {
         #[cfg(unix)]
         Task::Unix(subcommand) => run_unix_task(root, subcommand, &args),
         Task::TestPortable => portable::run(root),

@@ -6,7 +6,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use tooling::{TestCounts, cargo};
+use harness::{TestCounts, cargo};
 
 const PACKAGES: [&str; 16] = [
     "ottla-client",

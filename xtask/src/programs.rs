@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{cargo, target_directory};
+use harness::{cargo, target_directory};
 
 /// A program and an integration test in its package. Building the test also builds the program.
 #[derive(Clone, Copy, Debug)]

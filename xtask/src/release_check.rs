@@ -8,8 +8,8 @@ use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use clap::ValueEnum;
+use harness::{Report, ReportEntry, cargo};
 use serde::Deserialize;
-use tooling::{Report, ReportEntry, cargo};
 
 use crate::commands::{self, stdout_of};
 use crate::install::{CondaEnvironment, is_on_path, path_with};

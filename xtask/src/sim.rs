@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, bail};
-use tooling::{cargo, target_directory};
+use harness::{cargo, target_directory};
 
 use crate::programs;
 

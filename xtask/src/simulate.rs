@@ -5,7 +5,7 @@ use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
-use tooling::cargo;
+use harness::cargo;
 
 /// Replaces this process with the simulator.
 pub fn run(root: &Path, args: &[OsString]) -> Result<()> {

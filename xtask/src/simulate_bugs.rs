@@ -9,7 +9,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{TestCounts, cargo, target_directory};
+use harness::{TestCounts, cargo, target_directory};
 
 use crate::commands::stdout_of;
 
@@ -165,7 +165,7 @@ mod tests {
 
     #[test]
     fn every_patch_applies() {
-        let root = tooling::root();
+        let root = harness::root();
         let names = select_bugs(root, &[]).unwrap();
         assert!(!names.is_empty());
         for name in names {

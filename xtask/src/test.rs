@@ -13,7 +13,7 @@ use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{Report, ReportEntry, cargo};
+use harness::{Report, ReportEntry, cargo};
 
 use self::binaries::{Binary, Results};
 use self::skips::AllowedSkips;

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Returns the third-party crates that the selected packages compile, each with its feature sets.
 fn dependencies(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
-    let mut tree = tooling::cargo(tooling::root(), &["tree", "--locked", "--prefix", "none"]);
+    let mut tree = harness::cargo(harness::root(), &["tree", "--locked", "--prefix", "none"]);
     let output = tree.args(["--format", "{p}|{f}"]).args(selection).output().expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let root = tooling::root().to_string_lossy();
+    let root = harness::root().to_string_lossy();
     let mut crates: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {
         if let Some((name, features)) = line.trim_end_matches(" (*)").split_once('|')
@@ -36,7 +36,7 @@ fn tests_reuse_the_dependencies_of_cargo_run() {
 
 /// Returns the per-package optimization levels from a table in the root manifest.
 fn optimization_levels(table: &str) -> BTreeMap<String, char> {
-    let manifest = std::fs::read_to_string(tooling::root().join("Cargo.toml")).expect("a manifest");
+    let manifest = std::fs::read_to_string(harness::root().join("Cargo.toml")).expect("a manifest");
     assert!(!manifest.contains(&format!("[{table}.")), "list packages inside [{table}]");
     let header = format!("[{table}]");
     let lines = manifest.lines().skip_while(|line| *line != header).skip(1);

@@ -177,7 +177,7 @@ impl fmt::Display for Workload {
 
 fn main() -> ExitCode {
     let Task::Bench(options) = Task::parse();
-    tooling::exit_code(run(tooling::root(), &options))
+    harness::exit_code(run(harness::root(), &options))
 }
 
 /// Runs the selected workloads, and prints and records the results. A failure does not prevent

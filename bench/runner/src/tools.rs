@@ -2,11 +2,11 @@
 
 use super::clients::Library;
 use anyhow::{Context, Result, bail, ensure};
+use harness::{Clients, cache_directory, target_directory};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
-use tooling::{Clients, cache_directory, target_directory};
 
 const LOAD: &str = "ottla-load";
 /// The Ottla client program for L1.
@@ -180,7 +180,7 @@ impl Tools {
 /// Builds the programs given by package, kind and name, and returns their directory. A smoke test
 /// does not measure performance, so it uses the development build.
 fn build(root: &Path, is_smoke: bool, targets: &[(&str, &str, &str)]) -> Result<PathBuf> {
-    let mut cargo = tooling::cargo(root, &["build"]);
+    let mut cargo = harness::cargo(root, &["build"]);
     cargo.arg(if is_smoke { "--workspace" } else { "--release" });
     for (package, kind, name) in targets {
         if !is_smoke {

@@ -16,22 +16,45 @@
 //! - `process`: any other program that a test restarts
 //! - `address`: loopback addresses and ports
 //! - `wait`: waiting for conditions; `random`: seeded random numbers
+//! - `cargo`: work tree paths and cargo commands
+//! - `clients`: Apache Kafka and third-party clients, installed in a cache
+//! - `report`: test counts and durations
+//!
+//! Only the last three modules exist on Windows.
 
-#![cfg(unix)]
-
+#[cfg(unix)]
 pub mod address;
-#[cfg(feature = "full")]
+#[cfg(all(unix, feature = "full"))]
 pub mod bucket;
+#[cfg(unix)]
 pub mod child;
+#[cfg(unix)]
 pub mod launch;
+#[cfg(unix)]
 pub mod logs;
+#[cfg(unix)]
 pub mod minio;
+#[cfg(unix)]
 pub mod node;
+#[cfg(unix)]
 pub mod process;
+#[cfg(unix)]
 pub mod random;
+#[cfg(unix)]
 pub mod server;
-#[cfg(feature = "full")]
+#[cfg(all(unix, feature = "full"))]
 pub mod service;
-#[cfg(feature = "full")]
+#[cfg(all(unix, feature = "full"))]
 pub mod test_cluster;
+#[cfg(unix)]
 pub mod wait;
+
+mod cargo;
+mod clients;
+mod report;
+
+pub use cargo::{
+    add_lints, cargo, example, log_directory, ottla_binary, root, sysroot, target_directory,
+};
+pub use clients::{Clients, cache_directory};
+pub use report::{CaseCounts, Report, ReportEntry, TestCounts, exit_code, parse_summary_line};

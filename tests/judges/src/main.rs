@@ -31,8 +31,8 @@ enum Task {
 }
 
 fn main() -> ExitCode {
-    let root = tooling::root();
-    tooling::exit_code(match Task::parse() {
+    let root = harness::root();
+    harness::exit_code(match Task::parse() {
         Task::Conformance(options) => conformance::run(root, &options),
         Task::Differ(options) => differ::run(root, &options),
         Task::Drill(options) => drill::run(root, &options),

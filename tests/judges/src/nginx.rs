@@ -8,7 +8,7 @@ use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use tooling::{Clients, TestCounts, cache_directory, ottla_binary};
+use harness::{Clients, TestCounts, cache_directory, ottla_binary};
 
 /// Runs the script against the release build.
 pub fn run(root: &Path) -> Result<()> {

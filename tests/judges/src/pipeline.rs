@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::{cargo, ottla_binary};
+use harness::{cargo, ottla_binary};
 
 /// Options for `cargo xtask pipeline`.
 #[derive(Debug, clap::Args)]

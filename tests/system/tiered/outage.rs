@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use harness::{Clients, cache_directory};
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
-use tooling::{Clients, cache_directory};
 
 use super::fixture::{QUICK, TOPIC, VALUE_BYTES, files, log_directory, value};
 use crate::harness::bucket::{Bucket, KEY_ID, NAME, SECRET};
@@ -190,7 +190,7 @@ struct Reader {
 impl Reader {
     fn java(cluster: &Cluster) -> Self {
         let clients = Clients {
-            root: tooling::root().to_owned(),
+            root: harness::root().to_owned(),
             cache: cache_directory().expect("a cache"),
         };
         let mut command = Command::new("java");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Result, anyhow, ensure};
-use tooling::{Clients, cache_directory};
+use harness::{Clients, cache_directory};
 
 use crate::commands;
 use crate::install::{CondaEnvironment, is_on_path, path_with};

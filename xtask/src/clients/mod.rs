@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use tooling::{Report, cargo, target_directory};
+use harness::{Report, cargo, target_directory};
 
 use crate::programs;
 use runner::Programs;

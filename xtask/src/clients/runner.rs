@@ -8,7 +8,7 @@ use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Instant;
 
 use anyhow::{Context as _, Result};
-use tooling::{Report, ReportEntry, cargo, log_directory, parse_summary_line, target_directory};
+use harness::{Report, ReportEntry, cargo, log_directory, parse_summary_line, target_directory};
 
 use super::suite::{Program, TestSuite};
 use crate::test::SKIP_MARKER;

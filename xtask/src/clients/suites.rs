@@ -235,7 +235,7 @@ mod tests {
 
     #[test]
     fn suite_names_are_unique() {
-        let long = long(tooling::root()).expect("the list of Kafka's tests");
+        let long = long(harness::root()).expect("the list of Kafka's tests");
         assert!(long.len() > 50, "{}", long.len());
         let suites: Vec<TestSuite> = short().into_iter().chain(long).collect();
         let names: BTreeSet<&str> = suites.iter().map(|suite| suite.name.as_str()).collect();
@@ -244,7 +244,7 @@ mod tests {
 
     #[test]
     fn the_soak_includes_the_seeded_short_suites() {
-        let suites = soak(tooling::root()).expect("the list of Kafka's tests");
+        let suites = soak(harness::root()).expect("the list of Kafka's tests");
         for name in SEEDED_SHORT_SUITES {
             assert!(suites.iter().any(|lane| lane.name == name), "{name}");
         }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::Result;
-use tooling::{Clients, cache_directory, target_directory};
+use harness::{Clients, cache_directory, target_directory};
 
 use crate::commands;
 use crate::install::CondaEnvironment;

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, anyhow};
-use tooling::Clients;
+use harness::Clients;
 
 use super::{GLIBC_BASELINE, Os, Target};
 use crate::commands;
@@ -37,7 +37,7 @@ impl Toolchain {
     /// Installs any missing tools.
     pub fn install(root: &Path, target: Target, profile: &str) -> Result<Toolchain> {
         let triple = target.triple();
-        let mut sysroot = tooling::sysroot(root)?;
+        let mut sysroot = harness::sysroot(root)?;
         let builds_std = !sysroot.join("lib/rustlib").join(&triple).join("lib").is_dir();
         if builds_std {
             let version = rust_version(root)?;
@@ -74,7 +74,7 @@ impl Toolchain {
     pub fn build_instrumented(&self) -> Result<PathBuf> {
         let directory = self.target_directory().with_file_name("instrumented");
         let mut command =
-            tooling::cargo(&self.root, &["build", "--locked", "--package", "ottla-cli"]);
+            harness::cargo(&self.root, &["build", "--locked", "--package", "ottla-cli"]);
         command.args(["--target", &self.target.triple(), "--profile", &self.profile]);
         command.env("CARGO_TARGET_DIR", &directory).env("OTTLA_PORTABLE", "1");
         add_compiler_flag(&mut command, "-Cprofile-generate");
@@ -98,7 +98,7 @@ impl Toolchain {
     /// Clippy's driver is the compiler, so one compilation serves both the lints and the linker.
     pub fn build_with_lints(&self, packages: &[&str]) -> Result<PathBuf> {
         let mut command = self.cargo(self.build_subcommand(), packages)?;
-        tooling::add_lints(&mut command, &self.sysroot)?;
+        harness::add_lints(&mut command, &self.sysroot)?;
         if self.target.os == Os::Windows {
             command.env("CLIPPY_ARGS", WINDOWS_LINTS.join(CLIPPY_SEPARATOR));
         }
@@ -109,7 +109,7 @@ impl Toolchain {
     /// Runs clippy on `packages` with warnings as errors. Nothing is linked.
     pub fn lint(&self, packages: &[&str]) -> Result<()> {
         let mut command = self.cargo("check", packages)?;
-        tooling::add_lints(&mut command, &self.sysroot)?;
+        harness::add_lints(&mut command, &self.sysroot)?;
         commands::run(&mut command)
     }
 
@@ -161,7 +161,7 @@ impl Toolchain {
     /// each other's build scripts.
     fn target_directory(&self) -> PathBuf {
         let name = if self.builds_std { "cross/build-std" } else { "cross/rustup" };
-        self.root.join(tooling::target_directory(&self.root)).join(name)
+        self.root.join(harness::target_directory(&self.root)).join(name)
     }
 
     fn binary(&self) -> PathBuf {
@@ -216,7 +216,7 @@ pub(super) fn windows_cc(root: &Path) -> Result<Command> {
 /// Installs zig and cargo-zigbuild from PyPI, and returns the directory that contains their
 /// executables.
 fn install_zig(root: &Path) -> Result<PathBuf> {
-    let clients = Clients { root: root.to_owned(), cache: tooling::cache_directory()? };
+    let clients = Clients { root: root.to_owned(), cache: harness::cache_directory()? };
     let directory = clients.cache.join("zig");
     clients
         .python_environment(&directory, &root.join("packaging/requirements.txt"))
@@ -242,7 +242,7 @@ mod tests {
 
     #[test]
     fn the_pinned_release_is_the_workspaces_rust_version() {
-        let version = rust_version(tooling::root()).unwrap();
+        let version = rust_version(harness::root()).unwrap();
         assert!(version.starts_with(env!("CARGO_PKG_RUST_VERSION")), "{version}");
     }
 

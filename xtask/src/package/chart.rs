@@ -46,7 +46,7 @@ mod tests {
     #[test]
     fn chart_in_the_source_tree_has_the_version_of_the_workspace() {
         let manifest =
-            fs::read_to_string(tooling::root().join(SOURCES).join("Chart.yaml")).unwrap();
+            fs::read_to_string(harness::root().join(SOURCES).join("Chart.yaml")).unwrap();
         assert_eq!(manifest, with_version(&manifest, env!("CARGO_PKG_VERSION")));
     }
 

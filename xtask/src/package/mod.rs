@@ -417,7 +417,7 @@ mod tests {
     impl Package {
         pub(super) fn example(directory: &Path, target: Target) -> Package {
             Package {
-                root: tooling::root().to_owned(),
+                root: harness::root().to_owned(),
                 directory: directory.to_owned(),
                 target,
                 binary: directory.join(target.binary_name()),

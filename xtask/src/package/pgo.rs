@@ -29,7 +29,7 @@ pub struct ProfileTool {
 impl ProfileTool {
     /// Finds rustup's copy of `llvm-profdata`, or installs it from conda-forge.
     pub fn install(root: &Path) -> Result<ProfileTool> {
-        let rustlib = tooling::sysroot(root)?.join("lib/rustlib").join(Target::host()?.triple());
+        let rustlib = harness::sysroot(root)?.join("lib/rustlib").join(Target::host()?.triple());
         let path = rustlib.join("bin/llvm-profdata");
         if path.exists() {
             return Ok(ProfileTool { path });

@@ -13,7 +13,7 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::cargo;
+use harness::cargo;
 
 use super::{Package, copy};
 use crate::commands::stdout_of;

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use tooling::TestCounts;
+use harness::TestCounts;
 
 use super::{CHECKSUMS, Package};
 use crate::commands::stdout_of;

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use anyhow::Result;
-use tooling::TestCounts;
+use harness::TestCounts;
 
 use crate::cross::Target;
 

@@ -13,7 +13,7 @@ use std::path::Path;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context as _, Result};
-use tooling::{Report, ReportEntry, cache_directory, log_directory};
+use harness::{Report, ReportEntry, cache_directory, log_directory};
 
 use self::history::History;
 use self::schedule::Schedule;

@@ -6,8 +6,8 @@ use std::process::{Command, Stdio};
 use std::sync::{Mutex, PoisonError, mpsc};
 
 use anyhow::{Context as _, Result, ensure};
+use harness::{CaseCounts, parse_summary_line};
 use serde::Deserialize;
-use tooling::{CaseCounts, parse_summary_line};
 
 use super::skips::{self, Skip};
 

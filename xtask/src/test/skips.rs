@@ -124,6 +124,6 @@ mod tests {
             assert_eq!(allowed.contains(&skip(test, "")), expected, "{test}");
         }
         assert!(AllowedSkips::parse("p/t::a \n").is_err());
-        AllowedSkips::read(tooling::root()).expect("the committed list is valid");
+        AllowedSkips::read(harness::root()).expect("the committed list is valid");
     }
 }

@@ -139,7 +139,7 @@ fn an_allowed_tree_passes() {
 
 #[test]
 fn this_work_tree_is_tidy() {
-    let findings = check(tooling::root()).expect("work tree is readable");
+    let findings = check(harness::root()).expect("work tree is readable");
     let lines: Vec<String> = findings.iter().map(ToString::to_string).collect();
     assert!(lines.is_empty(), "tidy found violations:\n{}", lines.join("\n"));
 }

@@ -8,13 +8,13 @@ use crate::tools::Tools;
 use crate::usage::cpu_seconds;
 use anyhow::{Context, Result, bail, ensure};
 use harness::logs;
+use harness::{Clients, cache_directory};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{BufRead as _, BufReader, Lines, Write as _};
 use std::path::PathBuf;
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
-use tooling::{Clients, cache_directory};
 
 const JVM_OPTIONS: [&str; 8] = [
     "-Xms3G",
@@ -39,7 +39,7 @@ pub struct Flink {
 impl Flink {
     /// Downloads Flink if necessary, and starts it.
     pub fn start(tools: &Tools) -> Result<Flink> {
-        let clients = Clients { root: tooling::root().to_owned(), cache: cache_directory()? };
+        let clients = Clients { root: harness::root().to_owned(), cache: cache_directory()? };
         let directory = tools.directory.join("flink");
         fs::create_dir_all(&directory)?;
         let log = directory.join("flink.log");

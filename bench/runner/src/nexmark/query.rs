@@ -91,7 +91,7 @@ pub enum Engine {
 impl Engine {
     /// Returns the directory with the engine's SQL.
     pub fn directory(self) -> PathBuf {
-        tooling::root().join("bench/nexmark").join(self.to_string())
+        harness::root().join("bench/nexmark").join(self.to_string())
     }
 }
 

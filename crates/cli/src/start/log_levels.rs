@@ -250,7 +250,7 @@ mod tests {
         // The client crates log nothing inside a server.
         const OTHERS: [&str; 5] =
             ["client-core", "tool-options", "console-tools", "consumer", "producer"];
-        let families = ["crates", "connectors"].map(|family| tooling::root().join(family));
+        let families = ["crates", "connectors"].map(|family| harness::root().join(family));
         let mut logging = vec!["ottla_audit".to_owned()];
         for entry in families.iter().flat_map(|family| family.read_dir().expect("the crates")) {
             let path = entry.expect("a crate").path();

@@ -12,7 +12,7 @@ use std::time::Instant;
 
 use anyhow::{Result, ensure};
 use harness::address::free_port;
-use tooling::{Clients, Report, ReportEntry, cache_directory};
+use harness::{Clients, Report, ReportEntry, cache_directory};
 
 pub use server::{Server, Target};
 use suites::{Outcome, Suite};

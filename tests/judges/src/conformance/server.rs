@@ -5,6 +5,7 @@ use harness::address::free_port;
 use harness::child::{ChildProcess, Signal};
 use harness::launch::{self, CONFIG_FILE, LOG_FILE, single_node_kafka_settings};
 use harness::logs;
+use harness::{Clients, ottla_binary};
 use std::cell::RefCell;
 use std::fmt;
 use std::fs;
@@ -12,7 +13,6 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
 use std::time::Duration;
-use tooling::{Clients, ottla_binary};
 
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 

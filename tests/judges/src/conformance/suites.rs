@@ -2,10 +2,10 @@
 
 use super::{Choice, Part, QUICK_JVM, Target};
 use anyhow::{Context, Result, bail};
+use harness::{Clients, log_directory, ottla_binary};
 use std::fs;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use tooling::{Clients, log_directory, ottla_binary};
 
 /// One client's tests.
 #[derive(Clone, Copy, Debug, PartialEq, clap::ValueEnum)]

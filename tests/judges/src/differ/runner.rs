@@ -5,12 +5,12 @@ use super::compare::{Difference, differences};
 use super::expected::Expected;
 use super::side::{Pair, Side};
 use anyhow::{Result, bail};
+use harness::TestCounts;
 use ottla_wire::ApiKey;
 use ottla_wire::codec::Tree;
 use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
-use tooling::TestCounts;
 
 /// How long a read-only request is retried until both sides agree. Kafka's broker learns about a
 /// change shortly after the controller has responded.

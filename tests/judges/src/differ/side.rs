@@ -7,6 +7,7 @@ use super::symbols::Symbols;
 use super::variables::Variables;
 use crate::conformance::Server;
 use anyhow::{Context, Result, anyhow};
+use harness::{Clients, cache_directory, ottla_binary};
 use ottla_wire::codec::{Reader, Tree};
 use ottla_wire::header::{decode_response_header, encode_request_header};
 use ottla_wire::messages::{ApiVersionsResponse, DescribeClusterResponse};
@@ -14,7 +15,6 @@ use ottla_wire::{ApiKey, Message, Writer};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::path::Path;
-use tooling::{Clients, cache_directory, ottla_binary};
 
 /// The test records have old timestamps, and retention must not delete them before they are
 /// compared.

@@ -13,9 +13,9 @@ mod round;
 mod verdict;
 
 use anyhow::Result;
+use harness::{Clients, TestCounts, cache_directory};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-use tooling::{Clients, TestCounts, cache_directory};
 
 use copier::Copier;
 use round::{Plan, TestEnvironment};

@@ -3,13 +3,13 @@
 
 use anyhow::{Context, Result, ensure};
 use harness::random::Random;
+use harness::{Clients, example, ottla_binary};
 use std::fmt;
 use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
-use tooling::{Clients, example, ottla_binary};
 
 use super::copier::{Copier, Worker};
 use super::exit_watcher::ExitWatcher;

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use tooling::{Clients, cache_directory, example, ottla_binary};
+use harness::{Clients, cache_directory, example, ottla_binary};
 
 use super::Options;
 use super::application::Library;

@@ -16,7 +16,7 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
-use tooling::TestCounts;
+use harness::TestCounts;
 
 use crate::conformance::Target;
 use application::{Application, Library};

@@ -11,8 +11,8 @@ mod state;
 use std::process::Command;
 use std::time::Duration;
 
+use harness::Clients;
 use ottla_sim_support::{SeedGuard, seeds};
-use tooling::Clients;
 
 use self::input::Input;
 use self::state::State;
@@ -35,8 +35,8 @@ const TRANSLATION_TIMEOUT: Duration = Duration::from_secs(30);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "takes minutes, and needs a JDK and Maven"]
 async fn both_mirror_makers_produce_the_same_target() {
-    let cache = tooling::cache_directory().expect("a cache");
-    let clients = Clients { root: tooling::root().to_owned(), cache };
+    let cache = harness::cache_directory().expect("a cache");
+    let clients = Clients { root: harness::root().to_owned(), cache };
     for seed in seeds(2).map(SeedGuard) {
         println!("seed {}: Apache's MirrorMaker", seed.0);
         replicate(seed.0, OTTLA_DEFAULTS, || clients.mirror_maker().expect("Apache's MirrorMaker"))

@@ -28,7 +28,7 @@ pub const READERS: [(&str, &[&str]); 22] = [
     ("config", &["system"]),
     ("packaging", &["system"]),
     ("bench", &["system", "ottla-bench", "bench"]),
-    ("tests/conformance", &["tooling", "ottla-judges", "judges"]),
+    ("tests/conformance", &["harness", "ottla-judges", "judges"]),
     ("tests/golden/streams", &["cases"]),
     ("tests/skipped-in-ci.txt", &[]),
     ("fuzz", &[]),

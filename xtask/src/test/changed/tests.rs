@@ -127,7 +127,7 @@ fn examples_are_built_but_do_not_run() {
 
 #[test]
 fn the_listed_readers_are_targets_of_this_workspace() {
-    let workspace = Workspace::read(tooling::root()).unwrap();
+    let workspace = Workspace::read(harness::root()).unwrap();
     for name in selection::READERS.iter().flat_map(|(_, names)| *names) {
         assert!(workspace.targets.iter().any(|target| target.name == *name), "{name}");
     }

@@ -44,7 +44,7 @@ pub enum Kind {
 
 impl Workspace {
     pub fn read(root: &Path) -> Result<Workspace> {
-        let mut command = tooling::cargo(root, &["metadata", "--no-deps", "--format-version=1"]);
+        let mut command = harness::cargo(root, &["metadata", "--no-deps", "--format-version=1"]);
         let output = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
         ensure!(output.status.success(), "cargo metadata failed\nhint: correct the manifest");
         let metadata: Metadata =
