@@ -285,6 +285,18 @@ fn group_may_miss_a_record_that_is_compacted_after_the_scan() {
 }
 
 #[test]
+fn group_may_miss_a_record_only_if_its_successor_was_permitted_to_be_lost() {
+    for (later, is_loss_permitted, passes) in [(7, true, true), (7, false, false), (8, true, false)]
+    {
+        let mut history = Fixture::new();
+        history.model.add_topic(TOPIC).is_compacted = true;
+        history.model.is_loss_permitted = is_loss_permitted;
+        history.produce(0, 2).produce(1, later).scan(0, &[(0, 2)]);
+        assert_eq!(properties::all_delivered(&history.model, GROUP, TOPIC).is_ok(), passes);
+    }
+}
+
+#[test]
 fn record_is_copied_exactly_once() {
     let source = Source { group: GROUP, partition: partition(), offset: 0 };
     let copy =

@@ -32,4 +32,5 @@ pub enum Exemption {
     WriteAfterProducerClosed,
     OffsetsOfRecreatedTopic,
     CoordinatorsAfterLoss,
+    CompactionBeforeLoss,
 }

@@ -161,6 +161,7 @@ impl From<history::Exemption> for Exemption {
             history::Exemption::WriteAfterProducerClosed => Self::WriteAfterProducerClosed,
             history::Exemption::OffsetsOfRecreatedTopic => Self::OffsetsOfRecreatedTopic,
             history::Exemption::CoordinatorsAfterLoss => Self::CoordinatorsAfterLoss,
+            history::Exemption::CompactionBeforeLoss => Self::CompactionBeforeLoss,
         }
     }
 }

@@ -79,13 +79,25 @@ pub(super) fn no_repeated_copy(model: &Model) -> Result<(), Violation> {
 pub fn all_delivered(model: &Model, group: GroupId, topic: &str) -> Result<(), Violation> {
     let reads = model.reads.iter().filter(|(_, read)| read.group == Some(group));
     let delivered: BTreeSet<_> = reads.map(|(_, read)| read.value).collect();
-    for Read { partition, offset, value, .. } in retained_records(model, topic) {
-        if !delivered.contains(value) {
+    for read in retained_records(model, topic) {
+        let Read { partition, offset, value, .. } = read;
+        if !delivered.contains(value)
+            && !model.exempts(Exemption::CompactionBeforeLoss, has_lost_successor(model, read))
+        {
             let detail = format!("{group} did not receive {value:?} at {offset} of {partition}");
             return Err(Violation::new("every record delivered", detail));
         }
     }
     Ok(())
+}
+
+/// Returns true if a client saw a later record with the key of a retained record. Some replicas may
+/// have compacted the log before they lost that later record.
+fn has_lost_successor(model: &Model, read: &Read) -> bool {
+    let mut seen = model.logs[&read.partition].records.iter();
+    model.is_loss_permitted
+        && model.topic(&read.partition).is_compacted
+        && seen.any(|(offset, value)| *offset > read.offset && value.key() == read.value.key())
 }
 
 /// Every record that is not itself a copy has a copy.
