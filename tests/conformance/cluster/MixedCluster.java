@@ -182,7 +182,8 @@ public final class MixedCluster {
                 Judge.expect(turn < 12, "the newcomer to be elected some time");
                 int leading = quorum(admin).leaderId();
                 Member leader = controllers.stream().filter(one -> one.id == leading).findFirst().orElseThrow();
-                leader.stop();
+                // A leader that resigns names its successor, and may never name the newcomer.
+                if (turn == 0) leader.stop(); else leader.kill();
                 feed.goesOn();
                 leader.start();
                 Judge.until("controller " + leading + " to follow again", () -> {
