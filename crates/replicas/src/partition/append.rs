@@ -281,7 +281,7 @@ impl Partition {
     /// Returns true if the producer should wait for the next leader, which, as far as is known, has
     /// the appended records and may still commit them.
     ///
-    /// An idempotent producer must retry at once instead. It goes on sending later batches to the
+    /// An idempotent producer must retry at once instead. It keeps sending later batches to the
     /// next leader, which recognizes a retry only among the producer's last five batches.
     pub fn awaits_next_leader(&self, appended: &AppendInfo) -> bool {
         let state = self.state.lock();
