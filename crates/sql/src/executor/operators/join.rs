@@ -1,0 +1,193 @@
+//! A join that follows the changes of both inputs.
+//!
+//! Each side stores its rows by join key. The changes of a side are combined until the next flush,
+//! and are then joined with the stored rows of the other side. A row of an outer side also stores
+//! how many rows it matches, and has a NULL-padded result while that number is 0. All changes under
+//! one join key adjust that number at once, so an update produces no padded rows in between.
+//!
+//! The changes are joined in two passes: the first emits the retractions and the second emits the
+//! insertions. The output is therefore in key order even if a row moves to another join key.
+//!
+//! A one-time query also joins a stream with a table here. The stream's rows wait until the table has
+//! ended, so that no result is retracted, and the table's times are ignored.
+//!
+//! # Stored encoding
+//!
+//! The left rows are in [`SortedMaps`] with prefix 0, and the right rows with prefix 1. The group
+//! is the join key, and the key is the row. The value is the row's weight, its time, and the total
+//! weight of its matches (0 unless the side is outer), as big-endian 8-byte integers. A row with
+//! NULL in its join key is not stored.
+
+mod condition;
+mod probe;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use ottla_streams_core::Result;
+
+use self::condition::Condition;
+use self::probe::Probe;
+use super::changes::{NetChanges, Output};
+use crate::batch::Batch;
+use crate::executor::operator::{Context, Operator, OperatorFactory, State};
+use crate::executor::progress::Progress;
+use crate::executor::sorted_maps::SortedMaps;
+use crate::parser::syntax::{JoinType, SourceKind};
+use crate::standard::plan::{Join, Node};
+
+const LEFT: usize = 0;
+const RIGHT: usize = 1;
+
+/// Returns the operator for a join. The time of a result is the later time of its two rows.
+pub(crate) fn join(join: &Join, left: &Node, right: &Node, output: &Node) -> OperatorFactory {
+    let join = join.clone();
+    let inputs = [left.clone(), right.clone()];
+    let columns = output.columns.clone();
+    Arc::new(move || {
+        Box::new(TableJoin {
+            sides: [LEFT, RIGHT].map(|input| Side::new(&join, input, &inputs[input])),
+            condition: Condition::new(join.condition.as_ref(), inputs[LEFT].columns.len()),
+            output: Output::new(&columns),
+            is_stream_table: join.is_stream_table,
+        })
+    })
+}
+
+struct TableJoin {
+    sides: [Side; 2],
+    condition: Condition,
+    output: Output,
+    is_stream_table: bool,
+}
+
+struct Side {
+    input: usize,
+    key: Vec<usize>,
+    width: usize,
+    /// Whether each encoded row ends with its time. Equal rows of a stream are separate events.
+    /// Only a one-time query joins a stream with this operator.
+    is_stream: bool,
+    /// Whether a row without matches is emitted with NULL for the other side.
+    is_outer: bool,
+    /// Whether the input is finished, so that the other side's rows need not be stored.
+    has_ended: bool,
+    /// The changes that have not been joined, grouped by join key.
+    pending: NetChanges,
+    rows: SortedMaps,
+}
+
+/// The group of the pending rows that have NULL in their join key. No encoded key is equal to it.
+const NULL_GROUP: &[u8] = &[0xFF];
+
+impl Side {
+    fn new(join: &Join, input: usize, node: &Node) -> Self {
+        let key = if input == LEFT { &join.left_keys } else { &join.right_keys };
+        let is_outer = match join.kind {
+            JoinType::Inner => false,
+            JoinType::Left => input == LEFT,
+            JoinType::Right => input == RIGHT,
+            JoinType::Full => true,
+        };
+        Self {
+            input,
+            key: key.clone(),
+            width: node.columns.len(),
+            is_stream: node.kind == SourceKind::Stream,
+            is_outer,
+            has_ended: false,
+            pending: NetChanges::default(),
+            rows: SortedMaps::new(input as u8),
+        }
+    }
+
+    /// Returns the encoded values of a pending or stored row.
+    fn values<'a>(&self, row: &'a [u8]) -> &'a [u8] {
+        if self.is_stream { &row[..row.len() - size_of::<i64>()] } else { row }
+    }
+}
+
+impl Operator for TableJoin {
+    fn process(&mut self, input: usize, mut batch: Batch, context: &mut dyn Context) -> Result<()> {
+        if self.is_stream_table && input == RIGHT {
+            batch.times.fill(0);
+        }
+        let side = &mut self.sides[input];
+        let mut bytes = Vec::new();
+        for row in 0..batch.len() {
+            bytes.clear();
+            if !batch.has_null(row, &side.key) {
+                batch.write_key(row, &side.key, &mut bytes);
+            } else if side.is_outer {
+                bytes.extend_from_slice(NULL_GROUP);
+            } else {
+                continue;
+            }
+            let group_len = bytes.len();
+            batch.write_row(row, &mut bytes);
+            if side.is_stream {
+                bytes.extend_from_slice(&batch.times[row].to_be_bytes());
+            }
+            side.pending.add(&bytes, group_len, batch.weights[row], batch.times[row]);
+        }
+        if side.pending.is_full() { self.join_pending(input, context) } else { Ok(()) }
+    }
+
+    fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        for input in self.input_order() {
+            if inputs[input].is_end() && !self.sides[input].has_ended && !self.is_waiting(input) {
+                self.join_pending(input, context)?;
+                self.sides[input].has_ended = true;
+                self.sides[1 - input].rows.evict();
+            }
+        }
+        Ok(false)
+    }
+
+    fn has_deferred(&self) -> bool {
+        self.sides.iter().any(|side| !side.pending.is_empty() && !self.is_waiting(side.input))
+    }
+
+    fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
+        self.input_order().into_iter().try_for_each(|input| self.join_pending(input, context))
+    }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.sides.iter_mut().try_for_each(|side| side.rows.save(state))
+    }
+
+    fn evict(&mut self) {
+        for side in &mut self.sides {
+            side.rows.evict();
+            side.pending = NetChanges::default();
+        }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.sides.iter().map(|side| side.pending.memory_bytes() + side.rows.memory_bytes()).sum()
+    }
+}
+
+impl TableJoin {
+    /// Puts an outer side last, so that its new rows find their matches and are not padded first.
+    fn input_order(&self) -> [usize; 2] {
+        if self.sides[RIGHT].is_outer { [LEFT, RIGHT] } else { [RIGHT, LEFT] }
+    }
+
+    /// Returns true if the input is a stream whose table has not ended.
+    fn is_waiting(&self, input: usize) -> bool {
+        self.is_stream_table && input == LEFT && !self.sides[RIGHT].has_ended
+    }
+
+    fn join_pending(&mut self, input: usize, context: &mut dyn Context) -> Result<()> {
+        if self.is_waiting(input) {
+            return Ok(());
+        }
+        let [own, other] =
+            self.sides.get_disjoint_mut([input, 1 - input]).expect("a join has two inputs");
+        let pending = std::mem::take(&mut own.pending);
+        Probe { own, other, condition: &self.condition, output: &mut self.output, context }
+            .run(&pending)
+    }
+}

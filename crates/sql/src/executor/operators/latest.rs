@@ -1,0 +1,178 @@
+//! Turns a source table's upserts and tombstones into insertions and retractions.
+//!
+//! A key's records can be in several source partitions, if partitions were added or if producers
+//! use different partitioners. Within a partition the later record wins. Offsets of different
+//! partitions cannot be compared, so between partitions the higher time wins.
+//!
+//! # Stored encoding
+//!
+//! The state key is 0 and the row's key. The value is the key's highest time and the row's source
+//! partition, as big-endian 8-byte integers, followed by the row. A deleted key has no state.
+
+use std::sync::Arc;
+
+use bytes::BufMut;
+use ottla_streams_core::Result;
+
+use super::changes::Output;
+use crate::batch::Batch;
+use crate::executor::entries::{Entries, overwrite, read_integers};
+use crate::executor::operator::{Context, Operator, OperatorFactory, State};
+use crate::executor::progress::Progress;
+use crate::standard::plan::{Node, QueryMode};
+
+/// Returns the operator for a table scan. The input's origins are the rows' source partitions.
+///
+/// Every change is emitted at once, and a key's times never decrease while it has a row. A one-time
+/// query gets only the final rows.
+pub(crate) fn latest(node: &Node, mode: QueryMode) -> OperatorFactory {
+    let columns = node.columns.clone();
+    let key = node.key.clone().expect("a table scan includes the table's key");
+    Arc::new(move || {
+        Box::new(Latest {
+            key: key.clone(),
+            emits_changes: mode != QueryMode::OneTime,
+            rows: Entries::new(0),
+            output: Output::new(&columns),
+            has_deferred: false,
+        })
+    })
+}
+
+struct Latest {
+    key: Vec<usize>,
+    emits_changes: bool,
+    rows: Entries<Vec<u8>>,
+    output: Output,
+    has_deferred: bool,
+}
+
+impl Operator for Latest {
+    fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+        self.has_deferred = !self.emits_changes;
+        let mut key = Vec::new();
+        let mut value = Vec::new();
+        for row in 0..batch.len() {
+            key.clear();
+            batch.write_key(row, &self.key, &mut key);
+            let partition = i64::from(batch.origin(row).unwrap_or(0));
+            let mut time = batch.times[row];
+
+            let stored = self.rows.get(context, &key)?;
+            if !stored.is_empty() {
+                let ([old_time, old_partition], old_row) = read_integers(stored)?;
+                if partition != old_partition && time < old_time {
+                    continue;
+                }
+                time = time.max(old_time);
+                if self.emits_changes {
+                    self.output.push(old_row, -1, time)?;
+                }
+            }
+
+            value.clear();
+            if batch.weights[row] > 0 {
+                value.put_i64(time);
+                value.put_i64(partition);
+                batch.write_row(row, &mut value);
+                if self.emits_changes {
+                    self.output.rows.push_columns(&batch, row);
+                    self.output.rows.end_row(1, time);
+                }
+            }
+            overwrite(self.rows.change(context, &key)?, &value);
+            // Both halves of an update stay in one batch, so that a join sees them together.
+            self.output.emit_if_full(context)?;
+        }
+        self.output.emit(context)
+    }
+
+    fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        if inputs.iter().all(|input| input.is_end()) {
+            self.flush(context)?;
+        }
+        Ok(false)
+    }
+
+    fn has_deferred(&self) -> bool {
+        self.has_deferred
+    }
+
+    fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
+        if !std::mem::take(&mut self.has_deferred) {
+            return Ok(());
+        }
+        for stored in self.rows.drain() {
+            let ([time, _], row) = read_integers(&stored)?;
+            self.output.push(row, 1, time)?;
+            self.output.emit_if_full(context)?;
+        }
+        self.output.emit(context)
+    }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.rows.save(state)
+    }
+
+    fn evict(&mut self) {
+        self.rows.evict();
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.rows.memory_bytes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_sim_support::{SeedGuard, SimRng, seeds};
+
+    use super::*;
+    use crate::executor::operators::table_testing::{Driver, Multiset, NULL, batch, table, upsert};
+
+    #[test]
+    fn random_upserts_leave_the_last_row_of_each_key() {
+        for seed in seeds(10) {
+            let _guard = SeedGuard(seed);
+            let rng = SimRng::new(seed);
+            let mut continuous = Driver::new(latest(&table(2), QueryMode::Persistent));
+            let mut one_time = Driver::new(latest(&table(2), QueryMode::OneTime));
+            let mut rows = Multiset::new();
+            for _ in 0..300 {
+                let key = rng.between(0, 10);
+                let value = rng.pick(&[NULL, 1, 2]);
+                upsert(&mut rows, key, (value != NULL).then_some(&[value]), 0);
+                let record = (vec![key, value], value.signum(), rng.between(0, 100));
+                one_time.send(0, [record.clone()]);
+                continuous.send(0, [record]);
+                assert_eq!(continuous.result(Some(&[0])), &rows);
+                continuous.interrupt(&rng);
+            }
+            assert_eq!(continuous.stored_entries(), rows.len());
+            assert_eq!(one_time.output(), []);
+            one_time.advance(&[Progress::END]);
+            assert_eq!(one_time.operator.memory_bytes(), 0);
+            assert_eq!(one_time.flush().result(Some(&[0])), &rows);
+        }
+    }
+
+    #[test]
+    fn offsets_decide_within_a_partition_and_times_between_partitions() {
+        let mut driver = Driver::new(latest(&table(2), QueryMode::Persistent));
+        let mut send = |partition, value: i64, time| {
+            let batch = Batch {
+                origins: vec![partition],
+                ..batch(&[(vec![7, value], value.signum(), time)])
+            };
+            driver.operator.process(0, batch, &mut driver.context).unwrap();
+            driver.restart();
+            driver.output()
+        };
+        assert_eq!(send(3, 1, 100), [(vec![7, 1], 1, 100)]);
+        assert_eq!(send(3, 2, 50), [(vec![7, 1], -1, 100), (vec![7, 2], 1, 100)]);
+        assert_eq!(send(0, 3, 99), []);
+        assert_eq!(send(0, NULL, 99), []);
+        assert_eq!(send(0, 4, 101), [(vec![7, 2], -1, 101), (vec![7, 4], 1, 101)]);
+        assert_eq!(send(0, NULL, 5), [(vec![7, 4], -1, 101)]);
+    }
+}
