@@ -240,8 +240,10 @@ fn expression(text: &str) -> Result<Expr, String> {
                 having: None,
                 emit: None,
                 limit: None,
+                offset: None,
+                order_by,
                 ..
-            } => Ok(filter),
+            } if order_by.is_empty() => Ok(filter),
             _ => Err("enter only the part after WHERE".to_owned()),
         },
         _ => Err("it has a semicolon".to_owned()),
@@ -287,6 +289,9 @@ fn checked(part: &Expr) -> Result<Option<Path>, String> {
                      or timestamp, and put strings in single quotes"
                 )
             })
+        }
+        Expr::Aggregate(_) | Expr::Over(_) => {
+            Err("filters have no aggregate or window functions".to_owned())
         }
         Expr::Call(name, _) if !FUNCTIONS.contains(&name.as_str()) => {
             Err(format!("filters have no function {name}, only {}", FUNCTIONS.join(", ")))

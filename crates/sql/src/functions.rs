@@ -4,9 +4,11 @@ pub mod aggregate;
 mod aggregates;
 mod arguments;
 pub(crate) mod collections;
+mod date_formatter;
 mod descriptions;
 mod distinct;
 mod documents;
+pub(crate) mod extract;
 mod masks;
 mod moments;
 mod numbers;
@@ -37,6 +39,7 @@ pub use descriptions::description;
 pub(crate) use overloads::choose_overload;
 use overloads::resolve;
 use signature::{ParamType, Signature};
+pub(crate) use text::split_part;
 
 /// Result of a function call at runtime. The error message is intended for the processing log.
 pub type CallResult = std::result::Result<Datum, String>;
@@ -127,6 +130,7 @@ impl FunctionRegistry {
         let start_us = (function_context.now)().saturating_mul(1000);
         let mut functions = Self { last_row: Arc::new(start_us.into()), ..Self::default() };
         text::register(&mut functions, function_context);
+        extract::register(&mut functions);
         masks::register(&mut functions);
         numbers::register(&mut functions, function_context);
         times::register(&mut functions, function_context);

@@ -3,8 +3,11 @@
 //! Error messages start with the line and column of the unexpected token, relative to the entire
 //! input.
 
+mod call;
+mod compound;
 mod cursor;
 mod expression;
+mod inspect;
 mod lexer;
 mod print;
 pub(crate) mod query;
@@ -13,6 +16,7 @@ mod script;
 mod statement;
 pub mod syntax;
 mod types;
+mod unsupported;
 
 use std::collections::HashMap;
 
@@ -22,7 +26,7 @@ use cursor::Parser;
 use lexer::TokenKind;
 pub use print::quoted;
 pub use script::{
-    check_size, parse_script, parse_script_verbatim, statement_heads, statement_ranges,
+    check_size, is_query, parse_script, parse_script_verbatim, statement_heads, statement_ranges,
 };
 pub use statement::{STATEMENTS, property};
 use syntax::Parsed;

@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 149] = [
+const DESCRIPTIONS: [(&str, &str); 154] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     ("ARRAY_CONCAT", "The concatenation of two arrays."),
@@ -32,6 +32,7 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
     ),
     ("CBRT", "Cube root."),
     ("CEIL", "The smallest integer greater than or equal to the argument."),
+    ("CHAR_LENGTH", "Number of Unicode characters."),
     ("CHR", "The character for a code point or an escape sequence such as '\\u0041'."),
     ("COALESCE", "The first argument that is not null."),
     ("COLLECT_LIST", "All values of the group, as an array."),
@@ -74,6 +75,7 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
     ),
     ("EXP", "The number e raised to the argument."),
     ("EXPLODE", "A row for each element."),
+    ("EXTRACT", "A field of a date or time in UTC, as in EXTRACT(HOUR FROM ts)."),
     ("EXTRACTJSONFIELD", "The value at a path, such as '$.address.city', in a JSON string."),
     ("FIELD", "Position of the first argument among the remaining arguments, or 0 if not found."),
     ("FILTER", "Elements or entries for which a lambda is true."),
@@ -127,6 +129,7 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
     ("LEN", "Number of characters, or of bytes."),
     ("LN", "Natural logarithm."),
     ("LOG", "Natural logarithm. With two arguments, the first argument is the base."),
+    ("LOWER", "Converts a string to lowercase."),
     ("LPAD", "Pads a string on the left to the given length."),
     ("MAP_KEYS", "Keys of the map."),
     ("MAP_UNION", "Entries of both maps. For duplicate keys, the second map takes precedence."),
@@ -147,6 +150,7 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
         "Parses a timestamp with a Java DateTimeFormatter pattern. The time zone defaults to UTC.",
     ),
     ("PI", "The number pi."),
+    ("POSITION", "Position of a substring from 1, or 0, as in POSITION('b' IN 'abc')."),
     ("POWER", "The first argument raised to the power of the second."),
     ("RADIANS", "Converts degrees to radians."),
     ("RANDOM", "A random number from 0 to 1."),
@@ -218,6 +222,7 @@ const DESCRIPTIONS: [(&str, &str); 149] = [
         "UNIX_TIMESTAMP",
         "Milliseconds since the Unix epoch for a timestamp, or for the current time.",
     ),
+    ("UPPER", "Converts a string to uppercase."),
     ("URL_DECODE_PARAM", "Decodes a URL-encoded string."),
     ("URL_ENCODE_PARAM", "Encodes a string for use as a URL parameter."),
     ("URL_EXTRACT_FRAGMENT", "Part of the URL after #."),

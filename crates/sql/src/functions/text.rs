@@ -68,12 +68,16 @@ fn convert_case(text: &str, in_place: fn(&mut str), change: fn(&str) -> String) 
 }
 
 fn register_case_conversions(functions: &mut FunctionRegistry) {
-    functions.add_strict("LCASE", "STRING", "STRING", |a| {
-        Ok(convert_case(string_arg(a, 0), str::make_ascii_lowercase, str::to_lowercase))
-    });
-    functions.add_strict("UCASE", "STRING", "STRING", |a| {
-        Ok(convert_case(string_arg(a, 0), str::make_ascii_uppercase, str::to_uppercase))
-    });
+    for name in ["LCASE", "LOWER"] {
+        functions.add_strict(name, "STRING", "STRING", |a| {
+            Ok(convert_case(string_arg(a, 0), str::make_ascii_lowercase, str::to_lowercase))
+        });
+    }
+    for name in ["UCASE", "UPPER"] {
+        functions.add_strict(name, "STRING", "STRING", |a| {
+            Ok(convert_case(string_arg(a, 0), str::make_ascii_uppercase, str::to_uppercase))
+        });
+    }
     functions.add_strict("TRIM", "STRING", "STRING", |a| {
         Ok(Datum::string(string_arg(a, 0).trim_matches(|c: char| c <= ' ')))
     });
@@ -153,8 +157,12 @@ fn register_concatenation(functions: &mut FunctionRegistry) {
 }
 
 fn register_substrings(functions: &mut FunctionRegistry) {
+    functions.add_strict("CHAR_LENGTH", "STRING", "INTEGER", |a| {
+        Ok(integer(string_arg(a, 0).chars().count()))
+    });
     functions.add_strict("LEN", "STRING", "INTEGER", |a| {
-        Ok(integer(string_arg(a, 0).encode_utf16().count()))
+        let text = string_arg(a, 0);
+        Ok(integer(if text.is_ascii() { text.len() } else { text.encode_utf16().count() }))
     });
     functions.add_strict("LEN", "BYTES", "INTEGER", |a| Ok(integer(bytes_arg(a, 0).len())));
     for (name, is_left) in [("LPAD", true), ("RPAD", false)] {
@@ -189,6 +197,12 @@ fn register_substrings(functions: &mut FunctionRegistry) {
     functions.add_strict("SUBSTRING", "BYTES, INTEGER, INTEGER", "BYTES", move |a| {
         Ok(bytes(a, integer_arg(a, 2)))
     });
+    // Positions count UTF-16 code units, so that `SUBSTRING` accepts them.
+    functions.add_strict("POSITION", "STRING, STRING", "INTEGER", |a| {
+        let text = string_arg(a, 1);
+        let start = text.find(string_arg(a, 0));
+        Ok(integer(start.map_or(0, |start| text[..start].encode_utf16().count() + 1)))
+    });
     functions.add_lenient("INSTR", "STRING, STRING", "INTEGER", |a| Ok(integer(find_nth(a, 1, 1))));
     functions.add_lenient("INSTR", "STRING, STRING, INTEGER", "INTEGER", |a| {
         Ok(integer(find_nth(a, integer_arg(a, 2), 1)))
@@ -197,18 +211,24 @@ fn register_substrings(functions: &mut FunctionRegistry) {
         Ok(integer(find_nth(a, integer_arg(a, 2), integer_arg(a, 3))))
     });
     functions.add_strict("REPLACE", "STRING, STRING, STRING", "STRING", |a| {
-        Ok(Datum::string(string_arg(a, 0).replace(string_arg(a, 1), string_arg(a, 2))))
+        let text = string_arg(a, 0);
+        let old = string_arg(a, 1);
+        let new = string_arg(a, 2);
+        let Ok(character) = old.parse::<char>() else {
+            return Ok(Datum::string(text.replace(old, new)));
+        };
+        // Searching for a character is much faster than searching for a string.
+        let mut replaced = String::with_capacity(text.len());
+        let mut parts = text.split(character);
+        replaced.extend(parts.next());
+        for part in parts {
+            replaced.push_str(new);
+            replaced.push_str(part);
+        }
+        Ok(Datum::string(replaced))
     });
     functions.add_strict("SPLIT", "STRING, STRING", "ARRAY<STRING>", |a| {
-        let text = string_arg(a, 0);
-        let delimiter = string_arg(a, 1);
-        if text.is_empty() {
-            return Ok(Datum::array([Datum::string("")]));
-        }
-        if delimiter.is_empty() {
-            return Ok(Datum::array(text.chars().map(|c| Datum::string(c.to_string()))));
-        }
-        Ok(Datum::array(text.split(delimiter).map(Datum::string)))
+        Ok(split(a, |parts| Datum::array(parts.map(Datum::string))))
     });
     functions.add_strict("SPLIT", "BYTES, BYTES", "ARRAY<BYTES>", |a| {
         let mut rest = bytes_arg(a, 0);
@@ -238,6 +258,29 @@ fn register_substrings(functions: &mut FunctionRegistry) {
         let value = |value: &str| Datum::string(value.split(pair).next().unwrap_or_default());
         Ok(Datum::map(entries.map(|(key, rest)| (Datum::string(key), value(rest)))))
     });
+}
+
+/// Computes `SPLIT(text, delimiter)[index + 1]` without copying the other parts.
+pub(crate) fn split_part(arguments: &[Datum], index: usize) -> Datum {
+    split(arguments, |parts| parts.nth(index).map_or(Datum::Null, Datum::string))
+}
+
+/// Splits the first argument at the second, and passes the parts to `collect`.
+fn split(
+    arguments: &[Datum],
+    collect: impl FnOnce(&mut dyn Iterator<Item = &str>) -> Datum,
+) -> Datum {
+    let text = string_arg(arguments, 0);
+    let delimiter = string_arg(arguments, 1);
+    if text.is_empty() {
+        collect(&mut std::iter::once(text))
+    } else if delimiter.is_empty() {
+        collect(&mut text.matches(|_| true))
+    } else if let Ok(character) = delimiter.parse::<char>() {
+        collect(&mut text.split(character))
+    } else {
+        collect(&mut text.split(delimiter))
+    }
 }
 
 /// Pads or truncates a value to `length`.

@@ -66,6 +66,12 @@ impl Parser<'_> {
         matches!(self.peek_nth(lookahead).kind, TokenKind::Symbol(found) if found == symbol)
     }
 
+    /// Returns true if these keywords and symbols come next.
+    pub(super) fn is_next(&self, tokens: &[&str]) -> bool {
+        let mut tokens = tokens.iter().enumerate();
+        tokens.all(|(index, token)| self.is_keyword(index, token) || self.is_symbol(index, token))
+    }
+
     /// Consumes the keyword if it comes next.
     pub(super) fn eat_keyword(&mut self, word: &str) -> bool {
         let is_next = self.is_keyword(0, word);

@@ -109,6 +109,7 @@ impl Parser<'_> {
             self.expect_keyword("AND")?;
             Expr::Between(value, Box::new(low), Box::new(self.value_expression()?))
         } else if self.eat_keyword("IN") {
+            self.reject_subquery("IN with a subquery")?;
             self.expect_symbol("(")?;
             if self.is_symbol(0, ")") {
                 return Err(self.unexpected());
@@ -247,6 +248,7 @@ impl Parser<'_> {
                 if let Some(lambda) = self.lambda()? {
                     return Ok(lambda);
                 }
+                self.reject_subquery("A scalar subquery")?;
                 self.next();
                 let inner = self.expression()?;
                 if self.is_symbol(0, ",") {
@@ -265,6 +267,7 @@ impl Parser<'_> {
 
     /// Parses an expression that starts with a keyword or an identifier.
     fn word(&mut self, word: &str) -> Result<Expr> {
+        self.reject_unsupported_expression()?;
         let literal = |parser: &mut Self, value| {
             parser.next();
             Ok(Expr::Literal(value))
@@ -377,8 +380,7 @@ impl Parser<'_> {
         };
         if is_call {
             self.next();
-            let arguments = self.arguments(&name)?;
-            return Ok(Expr::Call(name.to_uppercase(), arguments));
+            return self.call(name.to_uppercase(), location);
         }
         if self.is_symbol(0, ".") && self.is_identifier(1) {
             self.next();
@@ -390,7 +392,7 @@ impl Parser<'_> {
         Ok(Expr::Column(None, name, location))
     }
 
-    fn arguments(&mut self, function: &str) -> Result<Vec<Expr>> {
+    pub(super) fn arguments(&mut self, function: &str) -> Result<Vec<Expr>> {
         if self.eat_symbol(")") {
             return Ok(Vec::new());
         }

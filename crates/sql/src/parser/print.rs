@@ -4,8 +4,8 @@ use std::fmt;
 
 use super::is_plain_name;
 use super::syntax::{
-    Arithmetic, Comparison, CreateAs, Emit, Expr, JoinType, Query, SelectItem, SourceKind,
-    WindowKind,
+    Arithmetic, Comparison, CreateAs, Emit, Expr, FromBody, FromSource, JoinType, OrderItem, Query,
+    SelectItem, SourceKind, WindowKind, Within,
 };
 use crate::datum::Datum;
 use crate::stack::ensure_stack;
@@ -93,6 +93,22 @@ impl Expr {
             Self::Variable(name) | Self::Unit(name) => f.write_str(name),
             Self::Field(inner, name) => write!(f, "{inner}->{}", quoted(name)),
             Self::Subscript(inner, index) => write!(f, "{inner}[{index}]"),
+            Self::Call(name, arguments) if name == "EXTRACT" && arguments.len() == 2 => {
+                write!(f, "EXTRACT({} FROM {})", arguments[0], arguments[1])
+            }
+            Self::Aggregate(call) => {
+                let distinct = if call.is_distinct { "DISTINCT " } else { "" };
+                write!(f, "{}({distinct}{})", call.name, list(&call.arguments))?;
+                call.filter.iter().try_for_each(|filter| write!(f, " FILTER (WHERE {filter})"))
+            }
+            Self::Over(over) => {
+                f.write_str("ROW_NUMBER() OVER (")?;
+                if !over.partition_by.is_empty() {
+                    write!(f, "PARTITION BY {} ", list(&over.partition_by))?;
+                }
+                write!(f, "ORDER BY {})", list(&over.order_by))
+            }
+            Self::Resolved(column) => write!(f, "#{column}"),
             Self::Call(name, arguments) => write!(f, "{name}({})", list(arguments)),
             Self::Lambda(names, body) if names.len() == 1 => write!(f, "{} => {body}", names[0]),
             Self::Lambda(names, body) => write!(f, "({}) => {body}", names.join(", ")),
@@ -161,20 +177,70 @@ impl JoinType {
     }
 }
 
-fn source(name: &str, alias: &str) -> String {
-    format!("{} {}", quoted(name), quoted(alias))
+impl fmt::Display for OrderItem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}{}", self.expression, if self.is_descending { " DESC" } else { "" })
+    }
+}
+
+impl fmt::Display for FromSource {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.body {
+            FromBody::Absent => {}
+            FromBody::Named => f.write_str(&quoted(&self.name))?,
+            FromBody::Subquery(query) => query.print_nested(f)?,
+            FromBody::Union(branches) => {
+                for (index, branch) in branches.iter().enumerate() {
+                    f.write_str(if index == 0 { "" } else { "\nUNION ALL\n" })?;
+                    branch.print_nested(f)?;
+                }
+            }
+        }
+        if self.alias.is_empty() { Ok(()) } else { write!(f, " {}", quoted(&self.alias)) }
+    }
 }
 
 impl fmt::Display for Query {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("SELECT")?;
-        let items: Vec<_> = self.items.iter().map(|item| format!("\n  {item}")).collect();
-        write!(f, "{}\nFROM {}", items.join(","), source(&self.from.name, &self.from.alias))?;
+        self.print(f, self.has_standard_syntax())
+    }
+}
+
+impl Query {
+    fn print_nested(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("(")?;
+        ensure_stack(|| self.print(f, true))?;
+        f.write_str(")")
+    }
+
+    /// Unless `is_exact`, prints the form for ksqlDB's messages, which always has `EMIT` and omits
+    /// the limit and some window options.
+    fn print(&self, f: &mut fmt::Formatter<'_>, is_exact: bool) -> fmt::Result {
+        let option = |keywords: &str, duration: Option<i64>| match duration {
+            Some(duration) if is_exact => format!(" {keywords} {duration} MILLISECONDS"),
+            _ => String::new(),
+        };
+        for (index, named) in self.with.iter().enumerate() {
+            write!(f, "{} {} AS ", if index == 0 { "WITH" } else { "," }, quoted(&named.name))?;
+            named.query.print_nested(f)?;
+            f.write_str("\n")?;
+        }
+        if !matches!(self.from.body, FromBody::Union(_)) {
+            f.write_str(if self.distinct { "SELECT DISTINCT" } else { "SELECT" })?;
+            let items: Vec<_> = self.items.iter().map(|item| format!("\n  {item}")).collect();
+            let from = if self.from.body == FromBody::Absent { "" } else { "\nFROM " };
+            write!(f, "{}{from}", items.join(","))?;
+        }
+        write!(f, "{}", self.from)?;
         for join in &self.joins {
-            let source = source(&join.source.name, &join.source.alias);
-            write!(f, "\n{} {source}", join.kind.keywords())?;
-            if let Some(within) = join.within {
-                write!(f, " WITHIN {} MILLISECONDS", within.before)?;
+            write!(f, "\n{} {}", join.kind.keywords(), join.source)?;
+            if let Some(Within { before, after, grace }) = join.within {
+                if is_exact && before != after {
+                    write!(f, " WITHIN ({before} MILLISECONDS, {after} MILLISECONDS)")?;
+                } else {
+                    write!(f, " WITHIN {before} MILLISECONDS")?;
+                }
+                f.write_str(&option("GRACE PERIOD", grace))?;
             }
             write!(f, " ON ({})", join.on)?;
         }
@@ -186,13 +252,16 @@ impl fmt::Display for Query {
                 ),
                 WindowKind::Session(gap) => format!("SESSION ( {gap} MILLISECONDS"),
             };
-            write!(f, "\nWINDOW {kind} ) ")?;
+            let retention = option(", RETENTION", window.retention);
+            let grace = option(", GRACE PERIOD", window.grace);
+            write!(f, "\nWINDOW {kind}{retention}{grace} ) ")?;
         }
         if let Some(filter) = &self.filter {
             write!(f, "\nWHERE {filter}")?;
         }
         if let Some(expressions) = &self.group_by {
-            write!(f, "\nGROUP BY {}", list(expressions))?;
+            let groups = if expressions.is_empty() { "()".to_owned() } else { list(expressions) };
+            write!(f, "\nGROUP BY {groups}")?;
         }
         if let Some(expressions) = &self.partition_by {
             write!(f, "\nPARTITION BY {}", list(expressions))?;
@@ -200,10 +269,18 @@ impl fmt::Display for Query {
         if let Some(having) = &self.having {
             write!(f, "\nHAVING {having}")?;
         }
-        match self.emit {
-            Some(Emit::Final) => f.write_str("\nEMIT FINAL"),
-            _ => f.write_str("\nEMIT CHANGES"),
+        if !self.order_by.is_empty() {
+            write!(f, "\nORDER BY {}", list(&self.order_by))?;
         }
+        match self.emit {
+            Some(Emit::Final) => f.write_str("\nEMIT FINAL")?,
+            None if is_exact => {}
+            _ => f.write_str("\nEMIT CHANGES")?,
+        }
+        if let Some(limit) = self.limit.filter(|_| is_exact) {
+            write!(f, "\nLIMIT {limit}")?;
+        }
+        self.offset.iter().try_for_each(|offset| write!(f, "\nOFFSET {offset}"))
     }
 }
 

@@ -1,21 +1,30 @@
-//! Parses `SELECT` queries.
+//! Parses a single `SELECT`.
 
 use super::syntax::{
-    Emit, Expr, FromSource, JoinClause, JoinType, Query, SelectItem, WindowClause, WindowKind,
+    Expr, FromBody, FromSource, JoinClause, JoinType, Query, SelectItem, WindowClause, WindowKind,
     Within,
 };
+use super::unsupported::JOIN_HINT;
 use super::{Parser, TokenKind};
 use crate::error::{Error, Result};
 
 impl Parser<'_> {
-    pub(super) fn query(&mut self) -> Result<Query> {
+    /// Parses a `SELECT` up to and including its `HAVING` clause.
+    pub(super) fn select(&mut self) -> Result<Query> {
+        let location = self.peek().location;
         self.expect_keyword("SELECT")?;
+        self.reject_unsupported_clause()?;
+        let distinct = self.eat_keyword("DISTINCT");
         let items = self.list(Self::select_item)?;
-        self.expect_keyword("FROM")?;
-        let from = self.source()?;
+        let from = if self.ends_clause() || self.is_keyword(0, "WHERE") {
+            FromSource { location, ..FromSource::default() }
+        } else {
+            self.expect_keyword("FROM")?;
+            self.source()?
+        };
         let mut joins = Vec::new();
-        while let Some(kind) = self.join_type()? {
-            joins.push(self.join(kind)?);
+        while let Some(join) = self.join()? {
+            joins.push(join);
         }
         let window = if self.eat_keyword("WINDOW") { Some(self.window()?) } else { None };
         let filter = if self.eat_keyword("WHERE") { Some(self.expression()?) } else { None };
@@ -24,17 +33,9 @@ impl Parser<'_> {
         let partition_by =
             if self.eat_keywords(&["PARTITION", "BY"]) { Some(self.expressions()?) } else { None };
         let having = if self.eat_keyword("HAVING") { Some(self.expression()?) } else { None };
-        let emit = if !self.eat_keyword("EMIT") {
-            None
-        } else if self.eat_keyword("CHANGES") {
-            Some(Emit::Changes)
-        } else if self.eat_keyword("FINAL") {
-            Some(Emit::Final)
-        } else {
-            return Err(self.expected_error("{'CHANGES', 'FINAL'}"));
-        };
-        let limit = if self.eat_keyword("LIMIT") { Some(self.limit()?) } else { None };
         Ok(Query {
+            location,
+            distinct,
             items,
             from,
             joins,
@@ -43,14 +44,13 @@ impl Parser<'_> {
             group_by,
             partition_by,
             having,
-            emit,
-            limit,
+            ..Query::default()
         })
     }
 
     /// Parses the number after `LIMIT`. A negative number is rejected later, because the message
     /// depends on the statement.
-    fn limit(&mut self) -> Result<i64> {
+    pub(super) fn limit(&mut self) -> Result<i64> {
         let is_negative = self.eat_symbol("-");
         if matches!(self.peek().kind, TokenKind::Decimal | TokenKind::Float) {
             return Err(Error::new(
@@ -83,12 +83,29 @@ impl Parser<'_> {
     /// Returns true if the next token is an alias without `AS`.
     fn is_alias(&self) -> bool {
         let clauses = ["EMIT", "PARTITION", "GRACE"];
-        self.is_identifier(0) && !clauses.iter().any(|word| self.is_keyword(0, word))
+        self.is_identifier(0)
+            && !clauses.iter().any(|word| self.is_keyword(0, word))
+            && !self.is_standard_clause()
+    }
+
+    /// Returns true if a clause that ksqlDB lacks comes next. Its first word is not reserved, so
+    /// the second token must be one that cannot follow an alias.
+    fn is_standard_clause(&self) -> bool {
+        self.is_next(&["ORDER", "BY"])
+            || self.is_next(&["UNION", "ALL"])
+            || self.is_keyword(0, "OFFSET")
+                && matches!(self.peek_nth(1).kind, TokenKind::Integer | TokenKind::Symbol("-"))
+            || self.is_unsupported_clause()
     }
 
     fn source(&mut self) -> Result<FromSource> {
         let location = self.peek().location;
-        let name = self.identifier()?;
+        self.reject_unsupported_source()?;
+        let (name, body) = if self.is_symbol(0, "(") {
+            (String::new(), FromBody::Subquery(Box::new(self.parenthesized_query()?)))
+        } else {
+            (self.identifier()?, FromBody::Named)
+        };
         if self.is_symbol(0, "(") {
             return Err(self.unexpected());
         }
@@ -97,7 +114,8 @@ impl Parser<'_> {
         } else {
             name.clone()
         };
-        Ok(FromSource { name, alias, location })
+        self.reject_unsupported_clause()?;
+        Ok(FromSource { name, alias, location, body })
     }
 
     fn join_type(&mut self) -> Result<Option<JoinType>> {
@@ -116,12 +134,23 @@ impl Parser<'_> {
         Ok(Some(kind))
     }
 
-    fn join(&mut self, kind: JoinType) -> Result<JoinClause> {
+    /// Parses a `JOIN` clause, if one comes next.
+    fn join(&mut self) -> Result<Option<JoinClause>> {
+        let start = self.position;
+        if self.is_symbol(0, ",") {
+            return Err(self.unsupported(self.peek().location, "A comma join", JOIN_HINT));
+        }
+        self.reject_join_without_condition(start)?;
+        let Some(kind) = self.join_type()? else { return Ok(None) };
         let source = self.source()?;
         let within = if self.eat_keyword("WITHIN") { Some(self.within()?) } else { None };
+        if !self.is_keyword(0, "ON") {
+            // In `a CROSS JOIN b ON …`, ksqlDB reads `CROSS` as an alias.
+            self.reject_join_without_condition(start - 1)?;
+        }
         self.expect_keyword("ON")?;
         let on = self.expression()?;
-        Ok(JoinClause { source, kind, within, on })
+        Ok(Some(JoinClause { source, kind, within, on }))
     }
 
     fn within(&mut self) -> Result<Within> {
@@ -229,7 +258,10 @@ impl Parser<'_> {
 
     fn ends_clause(&self) -> bool {
         let words = ["PARTITION", "HAVING", "EMIT", "LIMIT"];
-        self.is_symbol(0, ";") || words.iter().any(|word| self.is_keyword(0, word))
+        self.is_symbol(0, ";")
+            || self.is_symbol(0, ")")
+            || self.is_standard_clause()
+            || words.iter().any(|word| self.is_keyword(0, word))
     }
 }
 

@@ -21,6 +21,13 @@ pub fn check_size(text: &str) -> Result<()> {
     Ok(())
 }
 
+/// Returns true if a statement starts like a query, even if it does not parse.
+pub fn is_query(text: &str) -> bool {
+    scan(text).find(|token| token.kind != TokenKind::Symbol("(")).is_some_and(
+        |token| matches!(&token.kind, TokenKind::Word(word) if word == "SELECT" || word == "WITH"),
+    )
+}
+
 /// Yields the first keywords and names of each statement, such as `DROP STREAM orders`, for logs. It stops before the first
 /// literal or symbol, so passwords and data are never included.
 pub fn statement_heads(text: &str) -> impl Iterator<Item = String> {

@@ -49,9 +49,11 @@ impl Parser<'_> {
     }
 
     fn any_statement(&mut self) -> Result<Statement> {
+        if self.is_query_next() {
+            return Ok(Statement::Select(Box::new(self.query()?)));
+        }
         let TokenKind::Word(word) = self.peek().kind.clone() else { return Err(self.unexpected()) };
         match &word[..] {
-            "SELECT" => Ok(Statement::Select(Box::new(self.query()?))),
             "CREATE" => self.create(),
             "INSERT" => self.insert(),
             "DROP" => self.drop(),
@@ -220,8 +222,9 @@ impl Parser<'_> {
         self.expect_keyword("INTO")?;
         let location = self.peek().location;
         let target = self.identifier()?;
-        let properties = self.properties()?;
-        if self.is_keyword(0, "SELECT") {
+        // `WITH name` starts the query, and `WITH (` starts the properties.
+        let properties = if self.is_identifier(1) { Vec::new() } else { self.properties()? };
+        if self.is_query_next() {
             let query = Box::new(self.query()?);
             return Ok(Statement::InsertSelect { target, location, properties, query });
         }

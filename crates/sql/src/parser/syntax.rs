@@ -109,6 +109,47 @@ pub enum Expr {
     Map(Vec<(Expr, Expr)>),
     /// `STRUCT(f := v, …)`
     Struct(Vec<(String, Expr)>),
+    /// An aggregate call with `DISTINCT` or `FILTER`. Any other is a [`Call`](Self::Call).
+    Aggregate(Box<AggregateExpr>),
+    /// `ROW_NUMBER() OVER (…)`
+    Over(Box<Over>),
+    /// The ID of a column that the standard planner has resolved. The parser never produces it.
+    Resolved(usize),
+}
+
+/// `name([DISTINCT] a, …) [FILTER (WHERE condition)]`
+#[derive(Clone, Debug, PartialEq)]
+pub struct AggregateExpr {
+    pub name: String,
+    pub arguments: Vec<Expr>,
+    pub is_distinct: bool,
+    pub filter: Option<Expr>,
+    /// Location of the name.
+    pub location: Location,
+}
+
+/// The `OVER` clause of `ROW_NUMBER()`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Over {
+    pub partition_by: Vec<Expr>,
+    pub order_by: Vec<OrderItem>,
+    /// Location of the function's name.
+    pub location: Location,
+}
+
+impl Over {
+    /// Returns the `PARTITION BY` expressions, followed by the `ORDER BY` expressions.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        self.partition_by.iter().chain(self.order_by.iter().map(|item| &item.expression))
+    }
+}
+
+/// An item in an `ORDER BY` clause.
+#[derive(Clone, Debug, PartialEq)]
+pub struct OrderItem {
+    pub expression: Expr,
+    pub is_descending: bool,
+    pub location: Location,
 }
 
 impl Expr {
@@ -125,7 +166,11 @@ impl Expr {
 
     fn visit_children<'e>(&'e self, visitor: &mut dyn FnMut(&'e Expr)) {
         match self {
-            Self::Literal(_) | Self::Column(..) | Self::Variable(_) | Self::Unit(_) => {}
+            Self::Literal(_)
+            | Self::Column(..)
+            | Self::Variable(_)
+            | Self::Unit(_)
+            | Self::Resolved(_) => {}
             Self::Field(inner, _)
             | Self::Lambda(_, inner)
             | Self::Negate(inner)
@@ -164,6 +209,10 @@ impl Expr {
             }
             Self::Map(entries) => visit_pairs(entries, visitor),
             Self::Struct(fields) => fields.iter().for_each(|(_, field)| field.visit(visitor)),
+            Self::Aggregate(call) => {
+                call.arguments.iter().chain(&call.filter).for_each(|part| part.visit(visitor));
+            }
+            Self::Over(over) => over.expressions().for_each(|part| part.visit(visitor)),
         }
     }
 
@@ -181,7 +230,11 @@ impl Expr {
             pairs.iter().map(|(a, b)| Ok((one(a)?, one(b)?))).collect::<Result<Vec<_>, E>>()
         };
         Ok(match self {
-            Self::Literal(_) | Self::Column(..) | Self::Variable(_) | Self::Unit(_) => self.clone(),
+            Self::Literal(_)
+            | Self::Column(..)
+            | Self::Variable(_)
+            | Self::Unit(_)
+            | Self::Resolved(_) => self.clone(),
             Self::Field(inner, name) => Self::Field(Box::new(one(inner)?), name.clone()),
             Self::Lambda(names, inner) => Self::Lambda(names.clone(), Box::new(one(inner)?)),
             Self::Negate(inner) => Self::Negate(Box::new(one(inner)?)),
@@ -224,6 +277,21 @@ impl Expr {
             Self::Struct(fields) => {
                 let field = |(name, value): &(String, Expr)| Ok((name.clone(), one(value)?));
                 Self::Struct(fields.iter().map(field).collect::<Result<_, E>>()?)
+            }
+            Self::Aggregate(call) => Self::Aggregate(Box::new(AggregateExpr {
+                name: call.name.clone(),
+                arguments: call.arguments.iter().map(&mut one).collect::<Result<_, E>>()?,
+                filter: call.filter.as_ref().map(one).transpose()?,
+                ..**call
+            })),
+            Self::Over(over) => {
+                let partition_by =
+                    over.partition_by.iter().map(&mut one).collect::<Result<_, E>>()?;
+                let item = |item: &OrderItem| {
+                    Ok(OrderItem { expression: one(&item.expression)?, ..*item })
+                };
+                let order_by = over.order_by.iter().map(item).collect::<Result<_, E>>()?;
+                Self::Over(Box::new(Over { partition_by, order_by, location: over.location }))
             }
         })
     }
@@ -279,12 +347,37 @@ pub struct Within {
 }
 
 /// A source in a `FROM` or `JOIN` clause.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct FromSource {
-    /// Name of the stream or table.
+    /// Name of the stream, table or `WITH` query. Empty unless the body is [`FromBody::Named`].
     pub name: String,
     /// Alias, which defaults to the source's name.
     pub alias: String,
+    /// Location of the name, the subquery or the first `UNION`.
+    pub location: Location,
+    pub body: FromBody,
+}
+
+/// What a [`FromSource`] reads.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum FromBody {
+    /// The query has no `FROM` clause.
+    #[default]
+    Absent,
+    /// A stream, a table or a `WITH` query.
+    Named,
+    /// `(query)`
+    Subquery(Box<Query>),
+    /// The branches of `UNION ALL`. The query that holds them selects `*`, and has the clauses that
+    /// apply to the whole union.
+    Union(Vec<Query>),
+}
+
+/// `name AS (query)` in a `WITH` clause.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NamedQuery {
+    pub name: String,
+    pub query: Query,
     /// Location of the name.
     pub location: Location,
 }
@@ -333,8 +426,14 @@ pub enum Emit {
 }
 
 /// A query.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Query {
+    /// Location of the first `SELECT`.
+    pub location: Location,
+    /// The `WITH` clause. Each query can read the queries before it.
+    pub with: Vec<NamedQuery>,
+    /// `SELECT DISTINCT`
+    pub distinct: bool,
     /// Result columns.
     pub items: Vec<SelectItem>,
     /// First source.
@@ -354,14 +453,10 @@ pub struct Query {
     pub emit: Option<Emit>,
     /// Maximum number of rows to return.
     pub limit: Option<i64>,
-}
-
-impl Query {
-    /// Returns the names of the streams and tables in the `FROM` and `JOIN` clauses.
-    pub fn sources(&self) -> impl Iterator<Item = &str> {
-        let joined = self.joins.iter().map(|join| &join.source);
-        std::iter::once(&self.from).chain(joined).map(|from| &from.name[..])
-    }
+    /// `ORDER BY` items.
+    pub order_by: Vec<OrderItem>,
+    /// Number of rows to skip.
+    pub offset: Option<i64>,
 }
 
 /// Stream or table.

@@ -1,5 +1,7 @@
 //! The planner's entry point, which plans a whole query.
 
+use std::sync::Arc;
+
 use ottla_java::similar::nearest;
 
 use super::groups::PlannedAggregation;
@@ -8,7 +10,7 @@ use super::joins::{check_formats, check_shared_topics};
 use super::names::{AliasedSource, NameResolver};
 use super::result::{Keys, check_names};
 use super::{Columns, PlanVersion, PlannedQuery, Relation, Step, TableFunctionCall};
-use crate::catalog::{Catalog, is_reserved};
+use crate::catalog::{Catalog, Source, is_reserved};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, Settings, TypedExpr};
@@ -92,17 +94,22 @@ fn key_name(index: usize) -> String {
 }
 
 impl Planner<'_> {
-    pub(super) fn compile(&self, columns: &Columns, expression: &Expr) -> Result<TypedExpr> {
+    pub(crate) fn compile(&self, columns: &Columns, expression: &Expr) -> Result<TypedExpr> {
         Compiler::new(columns, self.functions, self.settings).compile(expression)
     }
 
-    fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
-        let Some(source) = self.catalog.sources.get(&from.name) else {
+    /// Looks up a stream or table.
+    pub(crate) fn find_source(&self, name: &str) -> Result<&Arc<Source>> {
+        self.catalog.sources.get(name).ok_or_else(|| {
             let names = self.catalog.sources.keys().map(String::as_str);
-            let hint = nearest(&from.name, names)
-                .map(|suggestion| format!("\nDid you mean {suggestion}?"));
-            refuse!("{} does not exist.{}", from.name, hint.unwrap_or_default());
-        };
+            let hint =
+                nearest(name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
+            Error::new(format!("{name} does not exist.{}", hint.unwrap_or_default()))
+        })
+    }
+
+    fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
+        let source = self.find_source(&from.name)?;
         let columns = source.row_columns();
         Ok(AliasedSource { alias: from.alias.clone(), source: source.clone(), columns })
     }
@@ -193,6 +200,9 @@ impl Planner<'_> {
     }
 
     fn plan_steps(&self, query: &Query, target: Option<Target<'_>>) -> Result<PlannedQuery> {
+        if query.has_standard_syntax() {
+            return Err(crate::standard::syntax_refusal(query));
+        }
         let sink = target.map(|target| target.name);
         let time = target.and_then(|target| target.timestamp_column);
         let version = target.map_or(PlanVersion::LATEST, |target| target.version);

@@ -1,0 +1,91 @@
+//! Parses function calls, including `DISTINCT`, `FILTER` and `OVER`.
+
+use super::Parser;
+use super::syntax::{AggregateExpr, Expr, Location, Over};
+use crate::error::Result;
+use crate::functions::extract::FIELDS;
+
+const OVER_HINT: &str =
+    "The only window function is ROW_NUMBER() OVER ([PARTITION BY ...] ORDER BY ...).";
+
+impl Parser<'_> {
+    /// Parses a call after its opening parenthesis.
+    pub(super) fn call(&mut self, name: String, location: Location) -> Result<Expr> {
+        if name == "POSITION" {
+            return Ok(Expr::Call(name, self.nested(Self::position_arguments)?));
+        }
+        if name == "EXTRACT" && self.is_keyword(1, "FROM") {
+            return Ok(Expr::Call(name, self.extract_arguments()?));
+        }
+        let is_distinct = self.eat_keyword("DISTINCT");
+        let arguments = self.arguments(&name)?;
+        let mut filter = None;
+        if self.is_next(&["FILTER", "(", "WHERE"]) {
+            self.position += 3;
+            filter = Some(self.expression()?);
+            self.expect_symbol(")")?;
+        }
+        let is_plain = !is_distinct && filter.is_none();
+        if self.is_keyword(0, "OVER") && (self.is_symbol(1, "(") || self.is_identifier(1)) {
+            if name != "ROW_NUMBER" || !is_plain || !arguments.is_empty() {
+                return Err(self.unsupported(location, &format!("{name}(...) OVER"), OVER_HINT));
+            }
+            return self.over(location);
+        }
+        Ok(if is_plain {
+            Expr::Call(name, arguments)
+        } else {
+            Expr::Aggregate(Box::new(AggregateExpr {
+                name,
+                arguments,
+                is_distinct,
+                filter,
+                location,
+            }))
+        })
+    }
+
+    fn position_arguments(&mut self) -> Result<Vec<Expr>> {
+        let substring = self.operand(Self::value_expression)?;
+        if !self.eat_symbol(",") {
+            self.expect_keyword("IN")?;
+        }
+        let text = self.expression()?;
+        self.expect_symbol(")")?;
+        Ok(vec![substring, text])
+    }
+
+    fn extract_arguments(&mut self) -> Result<Vec<Expr>> {
+        let token = self.next();
+        let field = token.text.to_uppercase();
+        if !FIELDS.contains(&&field[..]) {
+            let hint = format!("The fields are {}.", FIELDS.join(", "));
+            return Err(self.unsupported(token.location, &format!("EXTRACT of {field}"), &hint));
+        }
+        self.expect_keyword("FROM")?;
+        let value = self.expression()?;
+        self.expect_symbol(")")?;
+        Ok(vec![Expr::Unit(field), value])
+    }
+
+    fn over(&mut self, location: Location) -> Result<Expr> {
+        self.expect_keyword("OVER")?;
+        if !self.eat_symbol("(") {
+            return Err(self.unsupported(location, "OVER with a named window", OVER_HINT));
+        }
+        let partition_by = if self.eat_keywords(&["PARTITION", "BY"]) {
+            self.list(Self::expression)?
+        } else {
+            Vec::new()
+        };
+        let order_by = self.order_by()?;
+        if self.is_keyword(0, "ROWS") || self.is_keyword(0, "RANGE") {
+            return Err(self.unsupported(location, "ROW_NUMBER with ROWS or RANGE", OVER_HINT));
+        }
+        self.expect_symbol(")")?;
+        if order_by.is_empty() {
+            return Err(self.unsupported(location, "ROW_NUMBER without ORDER BY", OVER_HINT));
+        }
+        Ok(Expr::Over(Box::new(Over { partition_by, order_by, location })))
+    }
+}

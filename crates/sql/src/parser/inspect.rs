@@ -1,0 +1,85 @@
+//! Finds the sources and the constructs that a parsed query uses.
+
+use super::syntax::{Expr, FromBody, FromSource, Location, Query, SelectItem};
+
+impl Query {
+    /// Returns the name of every stream and table that the query reads, at any depth and in the
+    /// order of the text. Each name occurs once. Names that refer to `WITH` queries are omitted.
+    pub fn sources(&self) -> impl Iterator<Item = &str> {
+        let mut sources = Vec::new();
+        self.collect_sources(&mut Vec::new(), &mut sources);
+        let mut seen = std::collections::BTreeSet::new();
+        sources.into_iter().filter(move |name| seen.insert(*name))
+    }
+
+    /// Authorization depends on this function, so it must scope `WITH` names as the planner does.
+    fn collect_sources<'q>(&'q self, defined: &mut Vec<&'q str>, sources: &mut Vec<&'q str>) {
+        let outer = defined.len();
+        for named in &self.with {
+            named.query.collect_sources(defined, sources);
+            defined.push(&named.name);
+        }
+        for input in self.inputs() {
+            match &input.body {
+                FromBody::Named if !defined.contains(&&input.name[..]) => sources.push(&input.name),
+                FromBody::Named | FromBody::Absent => {}
+                FromBody::Subquery(query) => query.collect_sources(defined, sources),
+                FromBody::Union(branches) => {
+                    branches.iter().for_each(|branch| branch.collect_sources(defined, sources));
+                }
+            }
+        }
+        defined.truncate(outer);
+    }
+
+    /// Returns true if ksqlDB's grammar cannot express the query.
+    pub fn has_standard_syntax(&self) -> bool {
+        self.standard_syntax().is_some()
+    }
+
+    /// Returns the name and location of a construct that ksqlDB's grammar lacks.
+    pub(crate) fn standard_syntax(&self) -> Option<(&'static str, Location)> {
+        let mut found = self.inputs().find_map(|input| match input.body {
+            FromBody::Named => None,
+            FromBody::Absent => Some(("SELECT without FROM", input.location)),
+            FromBody::Subquery(_) => Some(("A subquery", input.location)),
+            FromBody::Union(_) => Some(("UNION ALL", input.location)),
+        });
+        for expression in self.expressions() {
+            expression.visit(&mut |part| {
+                found = found.or(match part {
+                    Expr::Aggregate(call) if call.is_distinct => Some(("DISTINCT", call.location)),
+                    Expr::Aggregate(call) => Some(("FILTER", call.location)),
+                    Expr::Over(over) => Some(("ROW_NUMBER", over.location)),
+                    _ => None,
+                });
+            });
+        }
+        found
+            .or(self.with.first().map(|named| ("WITH", named.location)))
+            .or(self.distinct.then_some(("SELECT DISTINCT", self.location)))
+            .or(self.order_by.first().map(|item| ("ORDER BY", item.location)))
+            .or(self.offset.map(|_| ("OFFSET", self.location)))
+    }
+
+    /// Returns the sources in the query's own `FROM` and `JOIN` clauses.
+    pub(crate) fn inputs(&self) -> impl Iterator<Item = &FromSource> {
+        std::iter::once(&self.from).chain(self.joins.iter().map(|join| &join.source))
+    }
+
+    /// Returns the expressions of the query's own clauses.
+    pub(crate) fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        let items = self.items.iter().filter_map(|item| match item {
+            SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
+                Some(expression)
+            }
+            SelectItem::Star(..) => None,
+        });
+        items
+            .chain(self.joins.iter().map(|join| &join.on))
+            .chain(&self.filter)
+            .chain(self.group_by.iter().chain(&self.partition_by).flatten())
+            .chain(&self.having)
+            .chain(self.order_by.iter().map(|item| &item.expression))
+    }
+}

@@ -1,0 +1,188 @@
+//! Binds `GROUP BY`, aggregate calls and `SELECT DISTINCT`.
+
+use super::scope::{Scope, check_scalar};
+use super::{Binder, Computed};
+use crate::error::Result;
+use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query, SourceKind};
+use crate::standard::constructs::STANDARD_AGGREGATES;
+use crate::standard::expressions::{columns_of, integer, is_same};
+use crate::standard::graph::{ColumnId, RelationId, Role, Step};
+use crate::standard::keys::without_duplicates;
+use crate::standard::plan::{Aggregate, AggregateCall};
+use crate::standard::{error_at, unsupported};
+use crate::types::SqlType;
+
+impl Binder<'_> {
+    /// Resolves the `GROUP BY` clause.
+    pub(super) fn groups(&mut self, query: &Query, scope: Scope<'_>) -> Result<Vec<Expr>> {
+        let mut groups = Vec::new();
+        for group in query.group_by.iter().flatten() {
+            let position = if integer(group).is_some() { scope.item(group)? } else { None };
+            let group = match position {
+                Some(index) => self.copy(&scope.items[index].expression)?,
+                None => self.resolve(group, scope)?,
+            };
+            check_scalar(&group, scope.clause)?;
+            groups.push(group);
+        }
+        Ok(groups)
+    }
+
+    /// Adds the aggregation, and rewrites `outputs` to read its columns.
+    pub(super) fn aggregate<'e>(
+        &mut self,
+        input: RelationId,
+        query: &Query,
+        groups: Vec<Expr>,
+        bounds: &[ColumnId],
+        outputs: impl Iterator<Item = &'e mut Expr>,
+    ) -> Result<RelationId> {
+        let location = query.location;
+        let kind = self.graph.relations[input].kind;
+        check_window(query, kind)?;
+        let mut computed = Computed::new();
+        let mut known = Vec::new();
+        for group in groups {
+            known.push((self.column_for(group.clone(), &mut computed)?, group));
+        }
+        let groups = without_duplicates(known.iter().map(|(column, _)| *column).collect());
+        let mut calls = Vec::new();
+        let mut results = Vec::new();
+        for output in outputs {
+            *output = output.replace(&mut |part| {
+                if let Some((column, _)) = known.iter().find(|(_, other)| is_same(other, part)) {
+                    return Ok(Some(Expr::Resolved(*column)));
+                }
+                match part {
+                    Expr::Aggregate(call) => {
+                        let (call, result) =
+                            self.call(call, self.graph.text(part), kind, &mut computed)?;
+                        let column = self.graph.add_column(self.label(part), result, Role::Plain);
+                        calls.push(call);
+                        results.push(column);
+                        known.push((column, part.clone()));
+                        Ok(Some(Expr::Resolved(column)))
+                    }
+                    Expr::Resolved(column) if !bounds.contains(column) => {
+                        let message = format!(
+                            "Non-aggregate column not part of GROUP BY: {}. Add it to GROUP BY, or \
+                             use it in an aggregate function.",
+                            self.graph.name(*column)
+                        );
+                        Err(error_at(location, message))
+                    }
+                    _ => Ok(None),
+                }
+            })?;
+        }
+        let read = columns_of(known.iter().map(|(_, expression)| expression));
+        if let Some(bound) = bounds.iter().find(|bound| read.contains(bound)) {
+            let construct =
+                format!("{} in GROUP BY or in an aggregate function", self.graph.name(*bound));
+            return unsupported(
+                location,
+                &construct,
+                "Rows are already grouped by window, so select it directly.",
+            );
+        }
+        let input = self.compute(input, computed, location)?;
+        let aggregate = Aggregate {
+            groups,
+            calls,
+            window: query.window,
+            is_final: query.emit == Some(Emit::Final),
+        };
+        self.graph.add(
+            Step::Aggregate { aggregate, results, bounds: bounds.to_vec() },
+            vec![input],
+            location,
+        )
+    }
+
+    pub(super) fn distinct(
+        &mut self,
+        input: RelationId,
+        columns: &[ColumnId],
+        location: Location,
+    ) -> Result<RelationId> {
+        let groups = without_duplicates(columns.to_vec());
+        let aggregate = Aggregate { groups, calls: Vec::new(), window: None, is_final: false };
+        let step = Step::Aggregate { aggregate, results: Vec::new(), bounds: Vec::new() };
+        self.graph.add(step, vec![input], location)
+    }
+
+    /// Returns the call and its result type, and adds its arguments and filter to `computed`.
+    fn call(
+        &mut self,
+        call: &AggregateExpr,
+        text: String,
+        input: SourceKind,
+        computed: &mut Computed,
+    ) -> Result<(AggregateCall, SqlType)> {
+        let name = &call.name[..];
+        for part in call.arguments.iter().chain(&call.filter) {
+            check_scalar(part, "another aggregate function")?;
+        }
+        let values = match &call.arguments[..] {
+            // Only the `*` of `COUNT(*)` is still a name.
+            [Expr::Column(..)] => &[],
+            [Expr::Literal(value)] if name == "COUNT" && !call.is_distinct && !value.is_null() => {
+                &[]
+            }
+            values => values,
+        };
+        if call.is_distinct && (values.len() != 1 || !STANDARD_AGGREGATES.contains(&name)) {
+            let hint = "DISTINCT applies to one expression in COUNT, SUM, AVG, MIN or MAX.";
+            return unsupported(call.location, &text, hint);
+        }
+        let kinds: Vec<_> =
+            values.iter().map(|value| self.graph.type_of(value)).collect::<Result<_>>()?;
+        let constant = |value: &Expr| match value {
+            Expr::Literal(value) => Some(value.clone()),
+            _ => None,
+        };
+        let constants: Vec<_> = values.iter().map(constant).collect();
+        let texts: Vec<_> = values.iter().map(|value| self.graph.text(value)).collect();
+        let planner = self.graph.planner;
+        let function = planner.functions.resolve_aggregate(
+            name,
+            &kinds,
+            &constants,
+            &texts,
+            planner.settings,
+        )?;
+        let is_extreme = name == "MIN" || name == "MAX";
+        if input == SourceKind::Table && !function.supports_tables && !is_extreme {
+            let hint = "It cannot undo a row that changes. Apply it to a stream, or use \
+                        COUNT(DISTINCT x), MIN, MAX or ROW_NUMBER.";
+            return unsupported(call.location, &format!("{name} over a table"), hint);
+        }
+        let mut arguments = Vec::new();
+        for (value, kind) in values.iter().zip(&function.conversions) {
+            arguments.push(self.column_for(self.convert(value.clone(), kind.as_ref())?, computed)?);
+        }
+        let mut filter = None;
+        if let Some(condition) = &call.filter {
+            self.check_condition(condition, "FILTER", call.location)?;
+            filter = Some(self.column_for(condition.clone(), computed)?);
+        }
+        let is_distinct = call.is_distinct && !is_extreme;
+        let call = AggregateCall {
+            name: name.to_owned(),
+            fold: function.instance.fold,
+            arguments,
+            is_distinct,
+            filter,
+            text,
+        };
+        Ok((call, function.instance.result))
+    }
+}
+
+fn check_window(query: &Query, input: SourceKind) -> Result<()> {
+    let Some(window) = query.window else { return Ok(()) };
+    if input == SourceKind::Table {
+        return unsupported(query.location, "WINDOW over a table", "Apply it to a stream.");
+    }
+    window.validate().map_err(|error| error_at(query.location, error.message()))
+}

@@ -1,0 +1,179 @@
+//! Resolves a query's names, checks its types, and builds its graph of relations.
+
+mod aggregate;
+mod from;
+mod items;
+mod join;
+mod scope;
+mod select;
+
+use std::collections::BTreeMap;
+
+use super::error_at;
+use super::expressions::{conjuncts, is_same, volatile_function};
+use super::graph::{ColumnId, Graph, RelationId, Role, Step};
+use super::plan::{QueryMode, SortKey};
+use crate::error::Result;
+use crate::parser::syntax::{Expr, Location, Query};
+use crate::plan::Planner;
+use crate::stack::ensure_stack;
+use crate::types::SqlType;
+use scope::Field;
+
+/// Maximum length of a label that is an expression's text, which can contain other labels.
+const LABEL_CHARS_MAX: usize = 100;
+
+/// A relation with named columns.
+#[derive(Clone, Default)]
+pub(super) struct Selection {
+    pub relation: RelationId,
+    fields: Vec<Field>,
+    /// The `ORDER BY` clause, by column ID.
+    pub order: Vec<SortKey>,
+    /// The columns of the `PARTITION BY` clause.
+    pub partition_by: Option<Vec<ColumnId>>,
+    /// The start and end of the `WINDOW` clause's windows, or nothing.
+    pub bounds: Vec<ColumnId>,
+}
+
+impl Selection {
+    fn new(relation: RelationId, fields: Vec<Field>) -> Self {
+        Self { relation, fields, ..Self::default() }
+    }
+
+    /// Returns the fields that `*` selects.
+    pub fn visible(&self) -> impl Iterator<Item = &Field> {
+        self.fields.iter().filter(|field| !field.is_hidden)
+    }
+}
+
+pub(super) fn bind<'p>(
+    query: &Query,
+    planner: &'p Planner<'p>,
+    mode: QueryMode,
+) -> Result<(Graph<'p>, Selection)> {
+    let graph = Graph { planner, mode, columns: Vec::new(), relations: Vec::new() };
+    let mut binder = Binder { graph, named: Vec::new(), copied_terms: 0 };
+    let selection = binder.query(query, Level::Outermost)?;
+    Ok((binder.graph, selection))
+}
+
+/// Where a query occurs in its statement.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Level {
+    Outermost,
+    /// A branch of the outermost `UNION ALL`, which names its columns as the outermost query does.
+    Branch,
+    Subquery,
+}
+
+struct Binder<'p> {
+    graph: Graph<'p>,
+    /// The `WITH` queries in scope, innermost last.
+    named: Vec<(String, Selection)>,
+    /// The total size of the expressions that aliases, positions and `->*` have expanded to.
+    copied_terms: usize,
+}
+
+/// Columns to compute from one relation.
+type Computed = BTreeMap<ColumnId, Expr>;
+
+impl Binder<'_> {
+    fn query(&mut self, query: &Query, level: Level) -> Result<Selection> {
+        let outer = self.named.len();
+        for named in &query.with {
+            if self.named[outer..].iter().any(|(name, _)| *name == named.name) {
+                return Err(error_at(
+                    named.location,
+                    format!("WITH defines {} twice.", named.name),
+                ));
+            }
+            let is_known = self.graph.planner.catalog.sources.contains_key(&named.name)
+                || self.named.iter().any(|(name, _)| *name == named.name);
+            if !is_known && named.query.sources().any(|name| name == named.name) {
+                let hint = format!("{} can read only the WITH queries before it.", named.name);
+                return super::unsupported(named.location, "A recursive WITH query", &hint);
+            }
+            let selection = self.query(&named.query, Level::Subquery)?;
+            self.named.push((named.name.clone(), selection));
+        }
+        let selection = ensure_stack(|| self.select(query, level));
+        self.named.truncate(outer);
+        selection
+    }
+
+    /// Returns the column for an expression, and adds it to `computed` unless it exists.
+    fn column_for(&mut self, expression: Expr, computed: &mut Computed) -> Result<ColumnId> {
+        if let Expr::Resolved(column) = expression {
+            return Ok(column);
+        }
+        let label = self.label(&expression);
+        let (expression, kind, role) = match self.graph.type_of(&expression)? {
+            Some(kind) => (expression, kind, Role::Plain),
+            None => (
+                Expr::Cast(Box::new(expression), SqlType::String),
+                SqlType::String,
+                Role::UntypedNull,
+            ),
+        };
+        let existing = computed.iter().find(|(id, other)| {
+            self.graph.columns[**id].role == role && is_same(other, &expression)
+        });
+        if let Some((column, _)) = existing.filter(|_| volatile_function(&expression).is_none()) {
+            return Ok(*column);
+        }
+        let column = self.graph.add_column(label, kind, role);
+        computed.insert(column, expression);
+        Ok(column)
+    }
+
+    fn label(&self, expression: &Expr) -> String {
+        self.graph.text(expression).chars().take(LABEL_CHARS_MAX).collect()
+    }
+
+    fn compute(
+        &mut self,
+        input: RelationId,
+        computed: Computed,
+        location: Location,
+    ) -> Result<RelationId> {
+        if computed.is_empty() {
+            return Ok(input);
+        }
+        self.graph.add(Step::Compute(computed), vec![input], location)
+    }
+
+    /// Wraps an expression in a cast, unless it has the type already or no type is required.
+    fn convert(&self, expression: Expr, kind: Option<&SqlType>) -> Result<Expr> {
+        Ok(match kind {
+            Some(kind) if self.graph.type_of(&expression)?.as_ref() != Some(kind) => {
+                Expr::Cast(Box::new(expression), kind.clone())
+            }
+            _ => expression,
+        })
+    }
+
+    fn filter(
+        &mut self,
+        relation: RelationId,
+        condition: Expr,
+        clause: &str,
+        location: Location,
+    ) -> Result<()> {
+        self.check_condition(&condition, clause, location)?;
+        self.graph.relations[relation].filters.extend(conjuncts(condition));
+        Ok(())
+    }
+
+    fn check_condition(&self, condition: &Expr, clause: &str, location: Location) -> Result<()> {
+        let message = match self.graph.type_of(condition) {
+            Ok(Some(SqlType::Boolean)) => return Ok(()),
+            Ok(_) => format!(
+                "{clause} needs a BOOLEAN condition, but got {}.",
+                self.graph.text(condition)
+            ),
+            Err(error) => format!("Error in {clause} expression: {error}"),
+        };
+        Err(error_at(location, message))
+    }
+}

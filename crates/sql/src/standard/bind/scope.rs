@@ -1,0 +1,199 @@
+//! Resolves column names, aliases and positions.
+
+use ottla_java::similar::nearest;
+
+use super::Binder;
+use super::items::Item;
+use crate::error::{Error, Result, refuse};
+use crate::parser::syntax::{AggregateExpr, Expr, Location};
+use crate::stack::ensure_stack;
+use crate::standard::expressions::{find, integer, is_same, replace_columns};
+use crate::standard::graph::ColumnId;
+use crate::standard::{error_at, unsupported};
+
+/// Maximum total size of the expressions that aliases, positions and `->*` expand to.
+const COPIED_TERMS_MAX: usize = 100_000;
+
+/// A name for a column.
+#[derive(Clone, Default)]
+pub(in crate::standard) struct Field {
+    /// The alias of the source. Empty if it has none.
+    pub source: String,
+    pub name: String,
+    /// A second name: a subquery's `a.id` from a join is both `ID` and, as in ksqlDB, `A_ID`.
+    pub synonym: Option<String>,
+    pub column: ColumnId,
+    /// Whether `*` omits the column, as it does `ROWTIME`.
+    pub is_hidden: bool,
+}
+
+/// The names that a clause can use.
+#[derive(Clone, Copy)]
+pub(super) struct Scope<'s> {
+    pub clause: &'s str,
+    pub fields: &'s [Field],
+    /// The `SELECT` items. An item's name applies if no field has that name.
+    pub items: &'s [Item],
+    /// The location for errors that have no better one.
+    pub location: Location,
+}
+
+impl Scope<'_> {
+    pub fn field(
+        &self,
+        source: Option<&str>,
+        name: &str,
+        location: Location,
+    ) -> Result<Option<&Field>> {
+        let candidates = || {
+            self.fields.iter().filter(|field| source.is_none_or(|source| field.source == source))
+        };
+        let mut found: Vec<_> = candidates().filter(|field| field.name == name).collect();
+        if found.is_empty() {
+            found.extend(candidates().filter(|field| field.synonym.as_deref() == Some(name)));
+        }
+        if found.iter().all(|field| field.column == found[0].column) {
+            return Ok(found.first().copied());
+        }
+        let qualified = |field: &&Field| {
+            let name = field.synonym.as_ref().unwrap_or(&field.name);
+            if field.source.is_empty() { name.clone() } else { format!("{}.{name}", field.source) }
+        };
+        let names: Vec<_> = found.iter().map(qualified).collect();
+        Err(error_at(
+            location,
+            format!("Column '{name}' is ambiguous. Could be {}.", names.join(" or ")),
+        ))
+    }
+
+    /// Returns the index of the `SELECT` item that a position or an unqualified name refers to.
+    pub fn item(&self, expression: &Expr) -> Result<Option<usize>> {
+        let Self { clause, items, .. } = self;
+        if let Some(position) = integer(expression) {
+            let Some(position) = usize::try_from(position)
+                .ok()
+                .filter(|position| (1..=items.len()).contains(position))
+            else {
+                let message = format!(
+                    "{clause} position {position} is not in the SELECT list. Use 1 to {}.",
+                    items.len()
+                );
+                return Err(error_at(self.location, message));
+            };
+            return Ok(Some(position - 1));
+        }
+        let Expr::Column(None, name, location) = expression else { return Ok(None) };
+        let is_exact = items.iter().any(|item| item.name == *name);
+        let mut found = items.iter().enumerate().filter(|(_, item)| {
+            if is_exact { item.name == *name } else { item.synonym.as_ref() == Some(name) }
+        });
+        let Some((index, first)) = found.next() else { return Ok(None) };
+        if found.any(|(_, other)| !is_same(&other.expression, &first.expression)) {
+            return Err(error_at(
+                *location,
+                format!("{clause} column '{name}' is ambiguous. Use its position."),
+            ));
+        }
+        Ok(Some(index))
+    }
+
+    fn unresolved(&self, source: Option<&str>, name: &str, location: Location) -> Error {
+        let names = self.fields.iter().map(|field| &field.name[..]).filter(|other| *other != name);
+        let hint = match source {
+            Some(source) if !self.fields.iter().any(|field| field.source == source) => {
+                format!("\n'{source}' is not a valid stream/table name or alias.")
+            }
+            _ => nearest(name, names)
+                .map(|name| format!("\nDid you mean {name}?"))
+                .unwrap_or_default(),
+        };
+        let prefix = source.map(|source| format!("{source}.")).unwrap_or_default();
+        error_at(
+            location,
+            format!("{} column '{prefix}{name}' cannot be resolved.{hint}", self.clause),
+        )
+    }
+}
+
+impl Binder<'_> {
+    /// Replaces names with column IDs, and turns every aggregate call into [`Expr::Aggregate`].
+    pub(super) fn resolve(&mut self, expression: &Expr, scope: Scope<'_>) -> Result<Expr> {
+        let functions = self.graph.planner.functions;
+        expression.replace(&mut |part| match part {
+            // The argument of `COUNT(*)` has no location.
+            Expr::Column(None, name, location) if name == "*" && location.line == 0 => Ok(None),
+            Expr::Column(source, name, location) => {
+                if let Some(field) = scope.field(source.as_deref(), name, *location)? {
+                    return Ok(Some(Expr::Resolved(field.column)));
+                }
+                let index = scope
+                    .item(part)?
+                    .ok_or_else(|| scope.unresolved(source.as_deref(), name, *location))?;
+                self.copy(&scope.items[index].expression).map(Some)
+            }
+            Expr::Call(name, arguments) if functions.is_aggregate(name) => {
+                let arguments =
+                    arguments.iter().map(|argument| ensure_stack(|| self.resolve(argument, scope)));
+                Ok(Some(Expr::Aggregate(Box::new(AggregateExpr {
+                    name: name.clone(),
+                    arguments: arguments.collect::<Result<_>>()?,
+                    is_distinct: false,
+                    filter: None,
+                    location: scope.location,
+                }))))
+            }
+            Expr::Call(name, _) if !functions.is_known(name) => match &name[..] {
+                "ROW_NUMBER" => unsupported(
+                    scope.location,
+                    "ROW_NUMBER without OVER",
+                    "Add OVER (ORDER BY ...).",
+                ),
+                "ROLLUP" | "CUBE" => {
+                    unsupported(scope.location, name, "Write one query for each grouping.")
+                }
+                _ => Err(error_at(scope.location, functions.unknown_function_error(name))),
+            },
+            Expr::Aggregate(call) if !functions.is_aggregate(&call.name) => {
+                let construct = format!("DISTINCT or FILTER with {}", call.name);
+                unsupported(call.location, &construct, "Only aggregate functions accept them.")
+            }
+            _ => Ok(None),
+        })
+    }
+
+    /// Resolves an expression that is evaluated for each input row.
+    pub(super) fn resolve_scalar(&mut self, expression: &Expr, scope: Scope<'_>) -> Result<Expr> {
+        let resolved = self.resolve(expression, scope)?;
+        check_scalar(&resolved, scope.clause)?;
+        Ok(resolved)
+    }
+
+    /// Copies an expression that the query uses again without repeating its text.
+    pub(super) fn copy(&mut self, expression: &Expr) -> Result<Expr> {
+        expression.visit(&mut |_| self.copied_terms += 1);
+        if self.copied_terms > COPIED_TERMS_MAX {
+            refuse!(
+                "The query is too large after expanding its aliases. Compute them in a subquery."
+            );
+        }
+        Ok(replace_columns(expression, Expr::Resolved))
+    }
+}
+
+/// Rejects aggregate functions and `ROW_NUMBER`.
+pub(super) fn check_scalar(expression: &Expr, clause: &str) -> Result<()> {
+    let found = find(expression, |part| match part {
+        Expr::Aggregate(call) => {
+            Some((format!("The aggregate function {}", call.name), call.location))
+        }
+        Expr::Over(over) => Some(("ROW_NUMBER".to_owned(), over.location)),
+        _ => None,
+    });
+    found.map_or(Ok(()), |(name, location)| {
+        unsupported(
+            location,
+            &format!("{name} in {clause}"),
+            "Select it in a subquery, and use that column.",
+        )
+    })
+}

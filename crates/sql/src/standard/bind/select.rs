@@ -1,0 +1,365 @@
+//! Binds the clauses of one `SELECT`, in the order in which SQL evaluates them.
+
+use super::items::Item;
+use super::scope::{Field, Scope, check_scalar};
+use super::{Binder, Computed, Level, Selection};
+use crate::catalog::WINDOW_COLUMNS;
+use crate::datum::Datum;
+use crate::error::{Error, Result};
+use crate::parser::syntax::{Comparison, Emit, Expr, Location, Over, Query, SourceKind};
+use crate::standard::expressions::{compare_with, is_same};
+use crate::standard::graph::{ColumnId, RelationId, Role, Step, TableFunction};
+use crate::standard::keys::without_duplicates;
+use crate::standard::plan::{QueryMode, Rank, SortKey};
+use crate::standard::{error_at, unsupported};
+use crate::types::SqlType;
+
+impl Binder<'_> {
+    pub(super) fn select(&mut self, query: &Query, level: Level) -> Result<Selection> {
+        self.check_clauses(query, level)?;
+        let location = query.location;
+        let Selection { mut relation, mut fields, .. } = self.input(query, level)?;
+        let bounds =
+            if query.window.is_some() { self.add_bounds(query, &mut fields) } else { Vec::new() };
+        let scope = Scope { clause: "SELECT", fields: &fields, items: &[], location };
+        let items = self.items(query, scope, level)?;
+        let scope = |clause| Scope { clause, items: &items, ..scope };
+        let groups = self.groups(query, scope("GROUP BY"))?;
+        let mut having = query
+            .having
+            .as_ref()
+            .map(|having| self.resolve(having, scope("HAVING")))
+            .transpose()?;
+        // The selected expressions, followed by those that only `ORDER BY` uses.
+        let mut outputs: Vec<_> = items.iter().map(|item| item.expression.clone()).collect();
+        let order = self.order_by(query, scope("ORDER BY"), &mut outputs)?;
+
+        let has_aggregate = outputs
+            .iter()
+            .chain(&having)
+            .any(|output| output.any(&|part| matches!(part, Expr::Aggregate(_))));
+        if has_aggregate || query.group_by.is_some() {
+            relation = self.aggregate(
+                relation,
+                query,
+                groups,
+                &bounds,
+                outputs.iter_mut().chain(&mut having),
+            )?;
+        } else if having.is_some() || query.window.is_some() {
+            let clause = if having.is_some() { "HAVING" } else { "WINDOW" };
+            return Err(error_at(
+                location,
+                format!("{clause} requires GROUP BY or an aggregate function."),
+            ));
+        }
+        if let Some(having) = having {
+            check_scalar(&having, "HAVING")?;
+            self.filter(relation, having, "HAVING", location)?;
+        }
+        relation = self.row_numbers(relation, &mut outputs)?;
+        relation = self.table_functions(relation, &mut outputs, location)?;
+        let mut computed = Computed::new();
+        let columns: Vec<_> = outputs
+            .into_iter()
+            .map(|output| self.column_for(output, &mut computed))
+            .collect::<Result<_>>()?;
+        relation = self.compute(relation, computed, location)?;
+        if query.distinct {
+            relation = self.distinct(relation, &columns, location)?;
+        }
+        let order: Vec<_> =
+            order.into_iter().map(|key| SortKey { column: columns[key.column], ..key }).collect();
+        if level != Level::Outermost {
+            relation = self.limit(relation, query, &order)?;
+        }
+        let partition_by = self.partition_by(query, scope("PARTITION BY"), relation, &columns)?;
+        let mut selected = self.name_columns(items, &columns, level);
+        if query.joins.is_empty() {
+            // Pseudocolumns such as `ROWTIME` stay usable for as long as the rows have them.
+            fields.retain(|field| {
+                field.is_hidden
+                    && self.graph.relations[relation].columns.contains(&field.column)
+                    && selected.iter().all(|other| other.name != field.name)
+            });
+            selected.extend(fields);
+        }
+        Ok(Selection { relation, fields: selected, order, partition_by, bounds })
+    }
+
+    /// Rejects the clauses that the query's mode or level does not allow.
+    fn check_clauses(&self, query: &Query, level: Level) -> Result<()> {
+        const TOP_N: &str = "Keep the top rows with ROW_NUMBER, or run a SELECT without EMIT.";
+        const MOVE: &str = "Move it to the outermost SELECT.";
+        let is_continuous = self.graph.is_continuous();
+        let is_nested = level != Level::Outermost;
+        if let Some(item) = query.order_by.first().filter(|_| is_continuous) {
+            return unsupported(item.location, "ORDER BY in a continuous query", TOP_N);
+        }
+        let changes_key = query.distinct
+            || query.expressions().any(|value| value.any(&|part| matches!(part, Expr::Over(_))));
+        let (construct, hint) = match query {
+            Query { limit: Some(..0), .. } => ("A negative LIMIT", "Use 0 or more."),
+            Query { limit: Some(_), .. } if self.graph.mode == QueryMode::Persistent => {
+                ("LIMIT in a persistent query", TOP_N)
+            }
+            Query { limit: Some(_), .. } if is_continuous && is_nested => {
+                ("LIMIT in a subquery of a continuous query", TOP_N)
+            }
+            Query { offset: Some(_), .. } if is_continuous => {
+                ("OFFSET in a continuous query", TOP_N)
+            }
+            Query { partition_by: Some(_), .. } if is_nested => {
+                ("PARTITION BY in a subquery", MOVE)
+            }
+            Query { emit: Some(_), .. } if is_nested && !is_continuous => {
+                ("EMIT in a subquery", MOVE)
+            }
+            Query { emit: Some(Emit::Final), window: None, .. } => {
+                ("EMIT FINAL without a WINDOW clause", "Use EMIT CHANGES.")
+            }
+            Query { window: Some(_), .. } if is_continuous && (is_nested || changes_key) => (
+                if is_nested {
+                    "WINDOW in a subquery"
+                } else {
+                    "WINDOW with DISTINCT or ROW_NUMBER"
+                },
+                "Create the windowed table in a statement of its own, and read that table.",
+            ),
+            _ => return Ok(()),
+        };
+        unsupported(query.location, construct, hint)
+    }
+
+    /// Binds the `FROM`, `JOIN` and `WHERE` clauses.
+    fn input(&mut self, query: &Query, level: Level) -> Result<Selection> {
+        let mut input = self.source(&query.from, level)?;
+        for join in &query.joins {
+            input = self.join(input, join)?;
+        }
+        if let Some(filter) = &query.filter {
+            let scope = Scope {
+                clause: "WHERE",
+                fields: &input.fields,
+                items: &[],
+                location: query.location,
+            };
+            let condition = self.resolve_scalar(filter, scope)?;
+            self.filter(input.relation, condition, scope.clause, scope.location)?;
+        }
+        Ok(input)
+    }
+
+    /// Makes `WINDOWSTART` and `WINDOWEND` refer to the query's own windows.
+    fn add_bounds(&mut self, query: &Query, fields: &mut Vec<Field>) -> Vec<ColumnId> {
+        let add = |name: &str| {
+            let column = self.graph.add_column(name, SqlType::Bigint, Role::Plain);
+            fields.retain(|field| field.name != name);
+            fields.extend(query.inputs().map(|input| Field {
+                source: input.alias.clone(),
+                name: name.to_owned(),
+                synonym: None,
+                column,
+                is_hidden: true,
+            }));
+            column
+        };
+        WINDOW_COLUMNS.map(add).to_vec()
+    }
+
+    /// Returns the sort keys as indexes into `outputs`, which gains the unselected expressions.
+    fn order_by(
+        &mut self,
+        query: &Query,
+        scope: Scope<'_>,
+        outputs: &mut Vec<Expr>,
+    ) -> Result<Vec<SortKey>> {
+        let mut keys = Vec::new();
+        for item in &query.order_by {
+            let scope = Scope { location: item.location, ..scope };
+            let column = match scope.item(&item.expression)? {
+                Some(index) => index,
+                None => {
+                    let value = self.resolve(&item.expression, scope)?;
+                    outputs.iter().position(|output| is_same(output, &value)).unwrap_or_else(|| {
+                        outputs.push(value);
+                        outputs.len() - 1
+                    })
+                }
+            };
+            if query.distinct && column >= scope.items.len() {
+                let message = format!(
+                    "With SELECT DISTINCT, ORDER BY can use only selected expressions. Select {}.",
+                    item.expression
+                );
+                return Err(error_at(item.location, message));
+            }
+            keys.push(SortKey { column, is_descending: item.is_descending });
+        }
+        Ok(keys)
+    }
+
+    /// Adds a relation for each `ROW_NUMBER`, and rewrites `outputs` to read the numbers.
+    fn row_numbers(
+        &mut self,
+        mut relation: RelationId,
+        outputs: &mut [Expr],
+    ) -> Result<RelationId> {
+        let mut known: Vec<(Expr, ColumnId)> = Vec::new();
+        let mut calls = Vec::new();
+        outputs.iter().for_each(|output| {
+            output.visit(&mut |part| {
+                if let Expr::Over(over) = part {
+                    calls.push((part, over));
+                }
+            })
+        });
+        for (call, over) in calls {
+            if !known.iter().any(|(other, _)| is_same(other, call)) {
+                let (ranked, number) = self.row_number(relation, over, &mut known)?;
+                relation = ranked;
+                known.push((call.clone(), number));
+            }
+        }
+        for output in outputs {
+            *output = output.replace::<Error>(&mut |part| {
+                let is_replaced = std::ptr::eq(part, output) || matches!(part, Expr::Over(_));
+                let found = known.iter().find(|(other, _)| is_replaced && is_same(other, part));
+                Ok(found.map(|(_, column)| Expr::Resolved(*column)))
+            })?;
+        }
+        Ok(relation)
+    }
+
+    /// Adds the partitioning expressions to `known`, so that selecting one selects a key column.
+    fn row_number(
+        &mut self,
+        input: RelationId,
+        over: &Over,
+        known: &mut Vec<(Expr, ColumnId)>,
+    ) -> Result<(RelationId, ColumnId)> {
+        over.expressions().try_for_each(|value| check_scalar(value, "OVER"))?;
+        let mut computed = Computed::new();
+        let mut partition = Vec::new();
+        for value in &over.partition_by {
+            let column = self.column_for(value.clone(), &mut computed)?;
+            partition.push(column);
+            known.push((value.clone(), column));
+        }
+        let mut order = Vec::new();
+        for item in &over.order_by {
+            let column = self.column_for(item.expression.clone(), &mut computed)?;
+            order.push(SortKey { column, is_descending: item.is_descending });
+        }
+        let input = self.compute(input, computed, over.location)?;
+        self.rank(input, without_duplicates(partition), order, over.location)
+    }
+
+    /// Numbers all rows. The conditions on the number later become the limit.
+    fn rank(
+        &mut self,
+        input: RelationId,
+        partition: Vec<ColumnId>,
+        order: Vec<SortKey>,
+        location: Location,
+    ) -> Result<(RelationId, ColumnId)> {
+        let prefers_later = order
+            .iter()
+            .any(|key| key.is_descending && self.graph.columns[key.column].role == Role::Time);
+        let rank = Rank { partition, order, limit: usize::MAX, prefers_later, has_number: true };
+        let number = self.graph.add_column("ROW_NUMBER()", SqlType::Bigint, Role::RowNumber);
+        Ok((self.graph.add(Step::Rank { rank, number }, vec![input], location)?, number))
+    }
+
+    /// Adds a relation for the table functions, and rewrites `outputs` to read their results.
+    fn table_functions(
+        &mut self,
+        input: RelationId,
+        outputs: &mut [Expr],
+        location: Location,
+    ) -> Result<RelationId> {
+        let functions = self.graph.planner.functions;
+        let mut calls = Vec::new();
+        for output in outputs {
+            functions.check_table_functions(&self.graph.labeled(output))?;
+            *output = output.replace::<Error>(&mut |part| {
+                let Expr::Call(name, values) = part else { return Ok(None) };
+                if !functions.is_table_function(name) {
+                    return Ok(None);
+                }
+                let kinds: Vec<_> =
+                    values.iter().map(|value| self.graph.type_of(value)).collect::<Result<_>>()?;
+                let function = functions.resolve_table_function(name, &kinds)?;
+                let arguments = values
+                    .iter()
+                    .zip(&function.arguments)
+                    .map(|(value, kind)| self.convert(value.clone(), kind.as_ref()))
+                    .collect::<Result<_>>()?;
+                let kind = function.result.unwrap_or(SqlType::String);
+                let result = self.graph.add_column(self.label(part), kind, Role::Plain);
+                calls.push(TableFunction { arguments, body: function.body, result });
+                Ok(Some(Expr::Resolved(result)))
+            })?;
+        }
+        if calls.is_empty() {
+            return Ok(input);
+        }
+        self.graph.add(Step::TableFunctions(calls), vec![input], location)
+    }
+
+    /// Applies a subquery's `LIMIT` and `OFFSET`. Without them, its order has no effect.
+    fn limit(&mut self, input: RelationId, query: &Query, order: &[SortKey]) -> Result<RelationId> {
+        if query.limit.is_none() && query.offset.is_none() {
+            return Ok(input);
+        }
+        let (relation, number) = self.rank(input, Vec::new(), order.to_vec(), query.location)?;
+        let last = query.limit.map(|limit| limit.saturating_add(query.offset.unwrap_or(0)));
+        let filters = &mut self.graph.relations[relation].filters;
+        filters
+            .extend(query.offset.map(|offset| compare_with(number, Comparison::Greater, offset)));
+        filters.extend(last.map(|last| compare_with(number, Comparison::LessOrEqual, last)));
+        Ok(relation)
+    }
+
+    /// Returns the selected columns that `PARTITION BY` names.
+    fn partition_by(
+        &mut self,
+        query: &Query,
+        scope: Scope<'_>,
+        relation: RelationId,
+        columns: &[ColumnId],
+    ) -> Result<Option<Vec<ColumnId>>> {
+        let Some(values) = &query.partition_by else { return Ok(None) };
+        if self.graph.is_continuous() && self.graph.relations[relation].kind == SourceKind::Table {
+            return unsupported(scope.location, "PARTITION BY on a table", "Use GROUP BY.");
+        }
+        let mut key = Vec::new();
+        for value in values.iter().filter(|value| **value != Expr::Literal(Datum::Null)) {
+            let resolved = self.resolve_scalar(value, scope)?;
+            let index = scope.items.iter().position(|item| is_same(&item.expression, &resolved));
+            if index.is_none() && self.graph.mode == QueryMode::Persistent {
+                let message = format!(
+                    "Key missing from projection. Add the PARTITION BY expression {value} to the SELECT list."
+                );
+                return Err(error_at(scope.location, message));
+            }
+            key.extend(index.map(|index| columns[index]));
+        }
+        Ok(Some(key))
+    }
+
+    fn name_columns(&mut self, items: Vec<Item>, columns: &[ColumnId], level: Level) -> Vec<Field> {
+        let field = |(item, &column): (Item, &ColumnId)| {
+            // Messages call a subquery's column by the name that the outer query knows. The label
+            // of a system column stays, because it allows comparisons with timestamp strings.
+            let label = &mut self.graph.columns[column].label;
+            if level == Level::Subquery
+                && !WINDOW_COLUMNS.iter().chain(&["ROWTIME"]).any(|name| label.ends_with(name))
+            {
+                label.clone_from(&item.name);
+            }
+            Field { name: item.name, synonym: item.synonym, column, ..Field::default() }
+        };
+        items.into_iter().zip(columns).map(field).collect()
+    }
+}

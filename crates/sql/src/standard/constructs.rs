@@ -1,0 +1,76 @@
+//! Decides whether a query that ksqlDB rejects is a standard query, or keeps ksqlDB's error.
+
+use super::expressions::integer;
+use super::plan::QueryMode;
+use super::plan_query;
+use crate::catalog::Source;
+use crate::parser::syntax::{Comparison, Expr, JoinClause, JoinType, Query, SourceKind};
+use crate::plan::Planner;
+
+/// The aggregate functions of standard SQL.
+pub(super) const STANDARD_AGGREGATES: [&str; 5] = ["COUNT", "SUM", "AVG", "MIN", "MAX"];
+
+/// Returns true if the standard planner decides on a query that ksqlDB rejects.
+///
+/// It always decides on a construct that ksqlDB lacks. For a join or an aggregate of a form that
+/// both dialects have, it decides only if it accepts the query, so that a mistake keeps ksqlDB's
+/// message.
+pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> bool {
+    if query.has_standard_syntax() {
+        return true;
+    }
+    let sources = query
+        .inputs()
+        .map(|input| planner.catalog.sources.get(&input.name).map(|source| &**source));
+    let sources: Option<Vec<&Source>> = sources.collect();
+    let is_accepted = || plan_query(query, planner, mode).is_ok();
+    let has_aggregate = calls(query, |name| planner.functions.is_aggregate(name));
+    let is_join = !query.joins.is_empty();
+    let is_grouped = query.group_by.is_some();
+    if mode == QueryMode::OneTime {
+        return is_join || is_grouped || has_aggregate || is_accepted();
+    }
+    let Some(sources) = sources else { return false };
+    if sources[1..].iter().any(|source| source.kind == SourceKind::Stream) {
+        return false;
+    }
+    let is_table = sources[0].kind == SourceKind::Table;
+    let is_windowed_table =
+        |source: &&Source| source.kind == SourceKind::Table && source.format.window.is_some();
+    let has_standard_aggregate = calls(query, |name| STANDARD_AGGREGATES.contains(&name));
+    let is_beyond_ksqldb = query.joins.iter().any(|join| matches!(join.on, Expr::And(..)))
+        || query.sources().count() < sources.len()
+        || is_table && has_general_table_join(query, &sources)
+        || is_table && calls(query, |name| name == "MIN" || name == "MAX")
+        || mode == QueryMode::Persistent && sources.iter().any(is_windowed_table);
+    let has_position = query.group_by.iter().flatten().any(|group| integer(group).is_some());
+    is_beyond_ksqldb
+        || (is_join || has_standard_aggregate || has_position || is_grouped && !has_aggregate)
+            && is_accepted()
+}
+
+fn calls(query: &Query, is_match: impl Fn(&str) -> bool) -> bool {
+    query.expressions().any(|expression| {
+        expression.any(&|part| matches!(part, Expr::Call(name, _) if is_match(name)))
+    })
+}
+
+/// Returns true for a join of tables that is neither on both keys nor ksqlDB's foreign-key join.
+fn has_general_table_join(query: &Query, sources: &[&Source]) -> bool {
+    let inputs: Vec<_> = query.inputs().zip(sources).collect();
+    let is_general = |(index, join): (usize, &JoinClause)| {
+        let Expr::Compare(Comparison::Equal, left, right) = &join.on else { return false };
+        let equates_key = |input: usize| {
+            let (from, source) = inputs[input];
+            [left, right].into_iter().any(|side| {
+                let Expr::Column(alias, name, _) = &**side else { return false };
+                alias.as_ref().is_none_or(|alias| *alias == from.alias)
+                    && source.key().map(|column| &column.name).eq([name])
+            })
+        };
+        let allows_foreign_key =
+            index == 0 && matches!(join.kind, JoinType::Inner | JoinType::Left);
+        !(equates_key(index + 1) && (allows_foreign_key || (0..=index).any(equates_key)))
+    };
+    query.joins.iter().enumerate().any(is_general)
+}

@@ -1,0 +1,116 @@
+//! Moves conditions toward the sources, and turns conditions on a row number into a limit.
+
+use std::collections::BTreeMap;
+
+use super::expressions::{columns_of, compare_with, integer, replace_columns, volatile_function};
+use super::graph::{ColumnId, Graph, Relation, RelationId, Role, Step};
+use super::unsupported;
+use crate::error::Result;
+use crate::parser::syntax::{Comparison, Expr, JoinType};
+
+/// Fails if a continuous query numbers rows without a limit.
+pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<()> {
+    let is_continuous = graph.is_continuous();
+    for &id in relations.iter().rev() {
+        take_from_references(graph, id, &graph.readers(relations, id));
+        let (earlier, rest) = graph.relations.split_at_mut(id);
+        let Relation { step, inputs, filters, location, .. } = &mut rest[0];
+        match step {
+            Step::Compute(_) | Step::TableFunctions(_) => push(filters, &mut earlier[inputs[0]]),
+            Step::Join(join) => {
+                for (&input, preserving) in inputs.iter().zip([JoinType::Left, JoinType::Right]) {
+                    // `ON` must not remove the rows that an outer join preserves.
+                    if join.kind != preserving && join.kind != JoinType::Full {
+                        push(&mut join.conditions, &mut earlier[input]);
+                    }
+                    // `WHERE` must see the NULLs that an outer join adds.
+                    if join.kind == preserving || join.kind == JoinType::Inner {
+                        push(filters, &mut earlier[input]);
+                    }
+                }
+            }
+            Step::Rank { rank, number } => {
+                if let Some(limit) = highest_number(filters, *number).map(|limit| limit.max(1)) {
+                    rank.limit = usize::try_from(limit).unwrap_or(usize::MAX);
+                    filters.retain(|term| {
+                        range(term, *number).is_none_or(|(low, high)| low > 1 || high < limit)
+                    });
+                } else if is_continuous {
+                    let hint =
+                        "Select it as rn in a subquery, and add WHERE rn <= N to the outer query.";
+                    return unsupported(
+                        *location,
+                        "ROW_NUMBER without a limit in a continuous query",
+                        hint,
+                    );
+                }
+            }
+            _ => {}
+        }
+    }
+    Ok(())
+}
+
+/// Moves the terms that read only the input's columns to the input.
+fn push(terms: &mut Vec<Expr>, input: &mut Relation) {
+    input.filters.extend(terms.extract_if(.., |term| {
+        volatile_function(term).is_none() && columns_of([&*term]).is_subset(&input.columns)
+    }));
+}
+
+/// Gives a `WITH` query the conditions of its only reader, or the row limits that satisfy all of
+/// its readers.
+fn take_from_references(graph: &mut Graph<'_>, id: RelationId, readers: &[RelationId]) {
+    let terms: Vec<_> = if let [reader] = readers {
+        let Relation { step: Step::Reference(renamed), filters, .. } =
+            &mut graph.relations[*reader]
+        else {
+            return;
+        };
+        let original: BTreeMap<_, _> = renamed.iter().map(|(old, new)| (*new, *old)).collect();
+        let restore = |term| replace_columns(&term, |column| Expr::Resolved(original[&column]));
+        filters.drain(..).map(restore).collect()
+    } else {
+        let limit = |number: &ColumnId| {
+            let limits = readers.iter().map(|reader| {
+                let reader = &graph.relations[*reader];
+                let Step::Reference(renamed) = &reader.step else { return None };
+                highest_number(&reader.filters, renamed[number])
+            });
+            let highest = limits.collect::<Option<Vec<_>>>()?.into_iter().max()?;
+            Some(compare_with(*number, Comparison::LessOrEqual, highest))
+        };
+        let columns = graph.relations[id].columns.iter();
+        columns.filter(|id| graph.columns[**id].role == Role::RowNumber).filter_map(limit).collect()
+    };
+    graph.relations[id].filters.extend(terms);
+}
+
+/// Returns the highest row number that can satisfy all terms, if they limit it.
+pub(super) fn highest_number(terms: &[Expr], number: ColumnId) -> Option<i64> {
+    terms.iter().filter_map(|term| range(term, number)).map(|(_, high)| high).min()
+}
+
+/// Returns the lowest and highest row number that a term accepts, if it sets an upper bound.
+fn range(term: &Expr, number: ColumnId) -> Option<(i64, i64)> {
+    let number = Expr::Resolved(number);
+    match term {
+        Expr::Between(value, low, high) if **value == number => integer(low).zip(integer(high)),
+        Expr::Compare(Comparison::LessOrEqual, value, limit)
+        | Expr::Compare(Comparison::GreaterOrEqual, limit, value)
+            if **value == number =>
+        {
+            Some((1, integer(limit)?))
+        }
+        Expr::Compare(Comparison::Less, value, limit)
+        | Expr::Compare(Comparison::Greater, limit, value)
+            if **value == number =>
+        {
+            Some((1, integer(limit)?.saturating_sub(1)))
+        }
+        Expr::Compare(Comparison::Equal, left, right) if **left == number || **right == number => {
+            integer(left).or(integer(right)).map(|only| (only, only))
+        }
+        _ => None,
+    }
+}

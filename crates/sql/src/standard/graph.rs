@@ -1,0 +1,314 @@
+//! The planner's intermediate form: a graph of relations with uncompiled expressions.
+//!
+//! A column has one ID in the whole query, which it keeps when it is selected or renamed. No
+//! relation merely drops columns, so a key stays available even if a subquery does not select it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::expressions::{columns_of, replace_columns, volatile_function};
+use super::plan::{Aggregate, QueryMode, Rank, Scalar};
+use super::{error_at, unsupported};
+use crate::catalog::Source;
+use crate::error::Result;
+use crate::functions::FunctionBody;
+use crate::parser::syntax::{Expr, JoinType, Location, SourceKind};
+use crate::plan::{Columns, Planner};
+use crate::types::SqlType;
+
+/// Maximum number of relations, both in the graph and with every use of a `WITH` name expanded.
+const RELATIONS_MAX: usize = 500;
+/// Maximum number of columns in a query.
+const COLUMNS_MAX: usize = 20_000;
+
+/// An index into [`Graph::columns`].
+pub(super) type ColumnId = usize;
+/// An index into [`Graph::relations`].
+pub(super) type RelationId = usize;
+
+pub(super) struct Graph<'p> {
+    pub planner: &'p Planner<'p>,
+    pub mode: QueryMode,
+    pub columns: Vec<Column>,
+    /// Inputs precede their readers. Only [`Step::Reference`] shares its input with other readers.
+    pub relations: Vec<Relation>,
+}
+
+#[derive(Clone)]
+pub(super) struct Column {
+    /// The name in messages and in `EXPLAIN`, which need not be unique.
+    pub label: String,
+    /// The alias of the column's source in a join, which distinguishes equal labels.
+    pub qualifier: Option<String>,
+    pub kind: SqlType,
+    pub role: Role,
+}
+
+/// What the planner knows about a column's values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Plain,
+    /// A stream's time column.
+    Time,
+    RowNumber,
+    /// A NULL without a type. It counts as a string unless `UNION ALL` gives it a type.
+    UntypedNull,
+}
+
+pub(super) struct Relation {
+    pub step: Step,
+    pub inputs: Vec<RelationId>,
+    /// Conditions on the step's output.
+    pub filters: Vec<Expr>,
+    pub columns: BTreeSet<ColumnId>,
+    pub kind: SourceKind,
+    /// Whether rows can be retracted. A one-time query reads only the final rows of a table.
+    pub retracts: bool,
+    pub location: Location,
+    /// The number of relations that this one depends on, counting each use of a shared one.
+    size: usize,
+}
+
+/// An operation. The plan's types hold column IDs here, instead of indexes.
+pub(super) enum Step {
+    /// A source, with an ID for each of its row columns.
+    Scan(Arc<Source>, Vec<ColumnId>),
+    SingleRow,
+    /// A use of a `WITH` name. Maps each input column to a new ID, because the name can occur twice.
+    Reference(BTreeMap<ColumnId, ColumnId>),
+    /// Adds computed columns.
+    Compute(BTreeMap<ColumnId, Expr>),
+    TableFunctions(Vec<TableFunction>),
+    /// Maps each output column to a column of every input.
+    Union(BTreeMap<ColumnId, Vec<ColumnId>>),
+    /// Grouping columns keep their IDs. `results` has a column for each call.
+    Aggregate {
+        aggregate: Aggregate,
+        results: Vec<ColumnId>,
+        bounds: Vec<ColumnId>,
+    },
+    Join(JoinStep),
+    Rank {
+        rank: Rank,
+        number: ColumnId,
+    },
+}
+
+pub(super) struct TableFunction {
+    pub arguments: Vec<Expr>,
+    pub body: FunctionBody,
+    pub result: ColumnId,
+}
+
+pub(super) struct JoinStep {
+    pub kind: JoinType,
+    pub is_lookup: bool,
+    /// Like `is_lookup`, but also true in a one-time query, which can join on any columns.
+    pub is_stream_table: bool,
+    pub equalities: Vec<Equality>,
+    /// The other terms of the `ON` clause.
+    pub conditions: Vec<Expr>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Equality {
+    pub left: Operand,
+    pub right: Operand,
+    /// Whether the left side is a constant, which can complete the key of a lookup. Such an equality
+    /// is also one of the join's conditions.
+    pub is_constant: bool,
+}
+
+/// A side of an equality.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) struct Operand {
+    pub column: ColumnId,
+    /// The column after its conversion to the common type of both sides.
+    pub converted: ColumnId,
+}
+
+impl Step {
+    /// Returns the expressions that the step evaluates.
+    pub fn expressions(&self) -> Vec<&Expr> {
+        match self {
+            Self::Compute(values) => values.values().collect(),
+            Self::TableFunctions(calls) => calls.iter().flat_map(|call| &call.arguments).collect(),
+            Self::Join(join) => join.conditions.iter().collect(),
+            _ => Vec::new(),
+        }
+    }
+}
+
+impl Graph<'_> {
+    pub fn is_continuous(&self) -> bool {
+        self.mode != QueryMode::OneTime
+    }
+
+    pub fn add_column(&mut self, label: impl Into<String>, kind: SqlType, role: Role) -> ColumnId {
+        self.columns.push(Column { label: label.into(), qualifier: None, kind, role });
+        self.columns.len() - 1
+    }
+
+    /// Adds a relation. Fails if the query becomes too large.
+    pub fn add(
+        &mut self,
+        step: Step,
+        inputs: Vec<RelationId>,
+        location: Location,
+    ) -> Result<RelationId> {
+        let read = || inputs.iter().map(|input| &self.relations[*input]);
+        let size = 1 + read().map(|input| input.size).sum::<usize>();
+        if size > RELATIONS_MAX
+            || self.relations.len() >= RELATIONS_MAX
+            || self.columns.len() > COLUMNS_MAX
+        {
+            let message = format!(
+                "The query is too large. It may have {RELATIONS_MAX} steps and {COLUMNS_MAX} columns, \
+                 counting each use of a WITH name. Split it into several statements."
+            );
+            return Err(error_at(location, message));
+        }
+        let inherited = read().flat_map(|input| input.columns.iter().copied());
+        let columns = match &step {
+            Step::Scan(_, columns) => columns.iter().copied().collect(),
+            Step::Reference(renamed) => renamed.values().copied().collect(),
+            Step::Compute(values) => inherited.chain(values.keys().copied()).collect(),
+            Step::TableFunctions(calls) => {
+                inherited.chain(calls.iter().map(|call| call.result)).collect()
+            }
+            Step::Union(columns) => columns.keys().copied().collect(),
+            Step::Aggregate { aggregate, results, bounds } => {
+                aggregate.groups.iter().chain(results).chain(bounds).copied().collect()
+            }
+            Step::SingleRow | Step::Join(_) => inherited.collect(),
+            Step::Rank { number, .. } => inherited.chain([*number]).collect(),
+        };
+        let retracts = match &step {
+            Step::Scan(source, _) => source.kind == SourceKind::Table && self.is_continuous(),
+            Step::Aggregate { .. } => self.is_continuous(),
+            Step::Join(join) if join.is_stream_table => false,
+            Step::Join(join) if join.kind != JoinType::Inner => true,
+            Step::Rank { .. } => true,
+            _ => read().any(|input| input.retracts),
+        };
+        let is_table = match &step {
+            Step::Scan(source, _) => source.kind == SourceKind::Table,
+            Step::Aggregate { .. } => true,
+            Step::Join(_) => read().all(|input| input.kind == SourceKind::Table),
+            _ => read().any(|input| input.kind == SourceKind::Table),
+        };
+        let kind = if is_table || retracts { SourceKind::Table } else { SourceKind::Stream };
+        let filters = Vec::new();
+        self.relations.push(Relation {
+            step,
+            inputs,
+            filters,
+            columns,
+            kind,
+            retracts,
+            location,
+            size,
+        });
+        Ok(self.relations.len() - 1)
+    }
+
+    /// Returns the relations that lead to `result`, inputs first. Unused `WITH` queries do not.
+    pub fn reachable_from(&self, result: RelationId) -> Vec<RelationId> {
+        let mut reached = BTreeSet::from([result]);
+        for id in (0..=result).rev() {
+            if reached.contains(&id) {
+                reached.extend(&self.relations[id].inputs);
+            }
+        }
+        reached.into_iter().collect()
+    }
+
+    /// Returns those of `relations` that read `input`.
+    pub fn readers(&self, relations: &[RelationId], input: RelationId) -> Vec<RelationId> {
+        relations.iter().copied().filter(|id| self.relations[*id].inputs.contains(&input)).collect()
+    }
+
+    /// Returns the types of columns, with unique names. A name is extended at its start, because
+    /// the compiler recognizes `ROWTIME` and the window bounds by their suffix.
+    pub fn describe(&self, layout: &[ColumnId]) -> Columns {
+        let mut taken = BTreeSet::new();
+        let describe = |(index, id): (usize, &ColumnId)| {
+            let Column { label, qualifier, kind, .. } = &self.columns[*id];
+            let mut name = qualifier
+                .as_ref()
+                .map_or_else(|| label.clone(), |alias| format!("{alias}_{label}"));
+            while !taken.insert(name.clone()) {
+                name = format!("_{index}_{name}");
+            }
+            (name, kind.clone())
+        };
+        layout.iter().enumerate().map(describe).collect()
+    }
+
+    /// Compiles an expression over rows with this layout, whose description is `columns`.
+    pub fn compile(
+        &self,
+        expression: &Expr,
+        layout: &[ColumnId],
+        columns: &Columns,
+    ) -> Result<Scalar> {
+        let named =
+            replace_columns(expression, |id| Expr::column(&columns[index_of(layout, id)].0));
+        Ok(Scalar { typed: self.planner.compile(columns, &named)?, text: self.text(expression) })
+    }
+
+    /// Checks an expression and returns its type, which is `None` for an untyped NULL.
+    pub fn type_of(&self, expression: &Expr) -> Result<Option<SqlType>> {
+        let layout: Vec<_> = columns_of([expression]).into_iter().collect();
+        Ok(self.compile(expression, &layout, &self.describe(&layout))?.typed.kind)
+    }
+
+    /// Formats an expression for messages and `EXPLAIN`.
+    pub fn text(&self, expression: &Expr) -> String {
+        self.labeled(expression).to_string()
+    }
+
+    /// Replaces an expression's columns with their labels, for printing.
+    pub fn labeled(&self, expression: &Expr) -> Expr {
+        // A label can be the text of an expression, and a variable is printed without quotes.
+        replace_columns(expression, |id| Expr::Variable(self.name(id)))
+    }
+
+    /// Formats a column for messages and `EXPLAIN`.
+    pub fn name(&self, id: ColumnId) -> String {
+        let Column { label, qualifier, .. } = &self.columns[id];
+        qualifier.as_ref().map_or_else(|| label.clone(), |alias| format!("{alias}.{label}"))
+    }
+
+    /// Rejects volatile functions whose values would have to be computed again to retract a row.
+    /// The result of a continuous query is exempt, because its rows are deleted by key.
+    pub fn check_volatile_functions(&self, relations: &[RelationId]) -> Result<()> {
+        for id in relations {
+            let relation = &self.relations[*id];
+            let is_final_projection = relations.last() == Some(id)
+                && matches!(relation.step, Step::Compute(_))
+                && relation.filters.is_empty();
+            if !relation.retracts || is_final_projection && self.is_continuous() {
+                continue;
+            }
+            let mut expressions = relation.step.expressions().into_iter().chain(&relation.filters);
+            let Some(name) = expressions.find_map(volatile_function) else { continue };
+            let hint = if self.is_continuous() {
+                "Over a table, use it only for a non-key column of the outermost SELECT."
+            } else {
+                "Call it in a subquery, before the outer join, ROW_NUMBER or LIMIT."
+            };
+            return unsupported(
+                relation.location,
+                &format!("{name}() over rows that can change"),
+                hint,
+            );
+        }
+        Ok(())
+    }
+}
+
+/// Returns the position of a column in a row.
+pub(super) fn index_of(layout: &[ColumnId], column: ColumnId) -> usize {
+    layout.iter().position(|id| *id == column).expect("pruning keeps every column that is read")
+}

@@ -1,0 +1,253 @@
+//! Translates the graph to the nodes of a plan, and compiles its expressions.
+//!
+//! A computed column stays pending until a reader needs it, so that adjacent projections become
+//! one node. One expression is never substituted into another: an expression that fails gives a
+//! NULL column, but a subexpression that fails would make the whole expression fail.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::expressions::{columns_of, conjunction, replace_columns, volatile_function};
+use super::graph::{ColumnId, Graph, JoinStep, RelationId, Step, TableFunction, index_of};
+use super::keys::Keys;
+use super::plan::{Join, Node, NodeId, Operation, Scalar, Scan};
+use super::result::ResultLayout;
+use crate::datum::Datum;
+use crate::error::Result;
+use crate::parser::syntax::{Expr, SourceKind};
+use crate::plan::TableFunctionCall;
+
+pub(super) fn lower(
+    graph: &Graph<'_>,
+    relations: &[RelationId],
+    keys: &[Keys],
+    needed: &[BTreeSet<ColumnId>],
+    result: &ResultLayout,
+) -> Result<Vec<Node>> {
+    let mut builder = PlanBuilder { graph, keys, needed, nodes: Vec::new() };
+    let mut lowered: BTreeMap<RelationId, Rows> = BTreeMap::new();
+    for &id in relations {
+        let inputs = graph.relations[id].inputs.iter().map(|input| lowered[input].clone());
+        let rows = builder.step(id, inputs.collect())?;
+        let mut rows = builder.filter(rows)?;
+        if !rows.pending.is_empty() && graph.readers(relations, id).len() > 1 {
+            rows = builder.narrow(&rows)?;
+        }
+        lowered.insert(id, rows);
+    }
+    let mut rows = lowered[&result.relation].clone();
+    rows.pending.extend(result.constant_key.map(|id| (id, Expr::Literal(Datum::Integer(0)))));
+    let last = builder.project(&rows, result.columns.clone())?.node;
+    let node = &mut builder.nodes[last];
+    node.key.clone_from(&result.key);
+    for ((label, _), name) in node.columns.iter_mut().zip(&result.names) {
+        label.clone_from(name);
+    }
+    Ok(builder.nodes)
+}
+
+/// A relation in terms of a node.
+#[derive(Clone)]
+struct Rows {
+    relation: RelationId,
+    node: NodeId,
+    /// The columns of the node.
+    layout: Vec<ColumnId>,
+    /// Further columns, as expressions over the node's columns.
+    pending: BTreeMap<ColumnId, Expr>,
+}
+
+struct PlanBuilder<'b> {
+    graph: &'b Graph<'b>,
+    keys: &'b [Keys],
+    needed: &'b [BTreeSet<ColumnId>],
+    nodes: Vec<Node>,
+}
+
+impl PlanBuilder<'_> {
+    fn step(&mut self, id: RelationId, mut inputs: Vec<Rows>) -> Result<Rows> {
+        Ok(match &self.graph.relations[id].step {
+            Step::Scan(source, all) => {
+                let mut read = self.needed_before_filter(id);
+                if source.kind == SourceKind::Table {
+                    read.extend(self.keys[id].alternatives.iter().flatten());
+                }
+                let columns = read.iter().map(|column| index_of(all, *column)).collect();
+                let scan = Scan { source: source.clone(), columns };
+                self.add(id, Operation::Scan(scan), Vec::new(), read.into_iter().collect())
+            }
+            Step::SingleRow => self.add(id, Operation::SingleRow, Vec::new(), Vec::new()),
+            Step::Reference(renamed) => {
+                let Rows { node, layout, pending, .. } = &inputs[0];
+                let rename = |value| replace_columns(value, |old| Expr::Resolved(renamed[&old]));
+                let pending =
+                    pending.iter().map(|(old, value)| (renamed[old], rename(value))).collect();
+                let layout = layout.iter().map(|old| renamed[old]).collect();
+                Rows { relation: id, node: *node, layout, pending }
+            }
+            Step::Compute(values) => {
+                let mut rows = inputs.remove(0);
+                if columns_of(values.values()).iter().any(|id| rows.pending.contains_key(id)) {
+                    rows = self.narrow(&rows)?;
+                }
+                rows.pending.extend(values.clone());
+                Rows { relation: id, ..rows }
+            }
+            Step::TableFunctions(calls) => self.table_functions(id, calls, &inputs[0])?,
+            Step::Union(outputs) => {
+                let mut nodes = Vec::new();
+                for (index, input) in inputs.iter().enumerate() {
+                    let layout: Vec<_> = outputs.values().map(|columns| columns[index]).collect();
+                    nodes.push(if layout == input.layout {
+                        input.node
+                    } else {
+                        self.project(input, layout)?.node
+                    });
+                }
+                self.add(id, Operation::Union, nodes, outputs.keys().copied().collect())
+            }
+            Step::Aggregate { aggregate, results, bounds } => {
+                let input = self.narrow(&inputs[0])?;
+                let layout = [&aggregate.groups[..], results, bounds].concat();
+                let mut aggregate = aggregate.clone();
+                to_indexes(&mut aggregate.groups, &input.layout);
+                for call in &mut aggregate.calls {
+                    to_indexes(call.arguments.iter_mut().chain(&mut call.filter), &input.layout);
+                }
+                self.add(id, Operation::Aggregate(aggregate), vec![input.node], layout)
+            }
+            Step::Join(join) => self.join(id, join, &inputs[0], &inputs[1])?,
+            Step::Rank { rank, number } => {
+                let Rows { node, mut layout, .. } = self.narrow(&inputs[0])?;
+                let mut rank = rank.clone();
+                to_indexes(&mut rank.partition, &layout);
+                to_indexes(rank.order.iter_mut().map(|key| &mut key.column), &layout);
+                layout.extend(rank.has_number.then_some(*number));
+                self.add(id, Operation::Rank(rank), vec![node], layout)
+            }
+        })
+    }
+
+    fn table_functions(
+        &mut self,
+        id: RelationId,
+        calls: &[TableFunction],
+        input: &Rows,
+    ) -> Result<Rows> {
+        let Rows { node, mut layout, .. } = self.narrow(input)?;
+        let mut compiled = Vec::new();
+        for call in calls {
+            let arguments = self.compile(&call.arguments, &layout)?;
+            let arguments = arguments.into_iter().map(|argument| argument.typed).collect();
+            compiled.push(TableFunctionCall { arguments, body: call.body.clone() });
+        }
+        layout.extend(calls.iter().map(|call| call.result));
+        Ok(self.add(id, Operation::TableFunctions(compiled), vec![node], layout))
+    }
+
+    fn join(&mut self, id: RelationId, step: &JoinStep, left: &Rows, right: &Rows) -> Result<Rows> {
+        let left = self.narrow(left)?;
+        let mut right = self.narrow(right)?;
+        let (left_keys, right_keys): (Vec<_>, Vec<_>) = step
+            .equalities
+            .iter()
+            .map(|equality| {
+                (
+                    index_of(&left.layout, equality.left.converted),
+                    index_of(&right.layout, equality.right.converted),
+                )
+            })
+            .unzip();
+        // The lookup may use a converted key column, or one that an earlier join has equated.
+        if step.is_lookup && self.nodes[right.node].key.as_ref() != Some(&right_keys) {
+            right = self.project(&right, right.layout.clone())?;
+            self.nodes[right.node].key = Some(right_keys.clone());
+        }
+        let layout = [left.layout, right.layout].concat();
+        let condition = self.condition(&step.conditions, &layout)?;
+        let join = Join {
+            kind: step.kind,
+            left_keys,
+            right_keys,
+            condition,
+            is_stream_table: step.is_stream_table,
+        };
+        let operation =
+            if step.is_lookup { Operation::Lookup(join) } else { Operation::Join(join) };
+        Ok(self.add(id, operation, vec![left.node, right.node], layout))
+    }
+
+    /// Applies the relation's conditions.
+    fn filter(&mut self, mut rows: Rows) -> Result<Rows> {
+        let id = rows.relation;
+        let filters = &self.graph.relations[id].filters;
+        if columns_of(filters).iter().any(|column| rows.pending.contains_key(column)) {
+            rows = self.project(&rows, self.needed_before_filter(id).into_iter().collect())?;
+        }
+        let Some(condition) = self.condition(filters, &rows.layout)? else { return Ok(rows) };
+        let filtered = self.add(id, Operation::Filter(condition), vec![rows.node], rows.layout);
+        Ok(Rows { pending: rows.pending, ..filtered })
+    }
+
+    /// Returns a node with exactly the columns that the relation's readers need, in any order.
+    fn narrow(&mut self, rows: &Rows) -> Result<Rows> {
+        let needed = &self.needed[rows.relation];
+        if rows.layout.len() == needed.len() && rows.layout.iter().all(|id| needed.contains(id)) {
+            return Ok(rows.clone());
+        }
+        self.project(rows, needed.iter().copied().collect())
+    }
+
+    fn project(&mut self, rows: &Rows, layout: Vec<ColumnId>) -> Result<Rows> {
+        // A volatile column that is selected twice has one value. Over a table, however, it must
+        // stay in the last node.
+        let repeats_volatile = rows.pending.iter().any(|(id, value)| {
+            volatile_function(value).is_some()
+                && layout.iter().filter(|other| *other == id).count() > 1
+        });
+        if repeats_volatile && !self.graph.relations[rows.relation].retracts {
+            let computed = self.narrow(rows)?;
+            return self.project(&computed, layout);
+        }
+        let value = |id: &ColumnId| rows.pending.get(id).cloned().unwrap_or(Expr::Resolved(*id));
+        let values: Vec<_> = layout.iter().map(value).collect();
+        let operation = Operation::Project(self.compile(&values, &rows.layout)?);
+        Ok(self.add(rows.relation, operation, vec![rows.node], layout))
+    }
+
+    fn needed_before_filter(&self, id: RelationId) -> BTreeSet<ColumnId> {
+        &self.needed[id] | &columns_of(&self.graph.relations[id].filters)
+    }
+
+    fn condition(&self, terms: &[Expr], layout: &[ColumnId]) -> Result<Option<Scalar>> {
+        Ok(self.compile(conjunction(terms).as_slice(), layout)?.pop())
+    }
+
+    fn compile(&self, expressions: &[Expr], layout: &[ColumnId]) -> Result<Vec<Scalar>> {
+        let columns = self.graph.describe(layout);
+        expressions.iter().map(|value| self.graph.compile(value, layout, &columns)).collect()
+    }
+
+    fn add(
+        &mut self,
+        relation: RelationId,
+        operation: Operation,
+        inputs: Vec<NodeId>,
+        layout: Vec<ColumnId>,
+    ) -> Rows {
+        self.nodes.push(Node {
+            operation,
+            inputs,
+            columns: self.graph.describe(&layout),
+            kind: self.graph.relations[relation].kind,
+            key: self.keys[relation].positions(&layout),
+        });
+        Rows { relation, node: self.nodes.len() - 1, layout, pending: BTreeMap::new() }
+    }
+}
+
+/// Replaces column IDs with their positions in a row.
+fn to_indexes<'c>(columns: impl IntoIterator<Item = &'c mut usize>, layout: &[ColumnId]) {
+    for column in columns {
+        *column = index_of(layout, *column);
+    }
+}

@@ -1,0 +1,76 @@
+//! The planner for standard SQL. It knows nothing about topics, partitions or state.
+//!
+//! Planning has these steps:
+//! 1. `bind` resolves names and checks types, and builds a `graph` of relations.
+//! 2. `filters` moves conditions toward the sources, and finds the limit of each `ROW_NUMBER`.
+//! 3. `keys` derives the key of each relation.
+//! 4. `result` lays out the result's columns and key.
+//! 5. `prune` finds the columns that each relation must produce.
+//! 6. `lower` compiles the expressions and writes the [`Plan`].
+//!
+//! A stored query is planned again at every start, and the layout of its state follows from the
+//! plan. Planning is therefore deterministic, and a change to the plan of an accepted statement
+//! needs a new plan version.
+
+mod bind;
+mod constructs;
+mod expressions;
+mod filters;
+mod graph;
+mod keys;
+mod lower;
+pub mod plan;
+mod prune;
+mod result;
+#[cfg(test)]
+mod tests;
+
+pub use constructs::uses_standard_construct;
+pub use plan::*;
+
+use crate::error::{Error, Result};
+use crate::parser::syntax::{Location, Query};
+use crate::plan::Planner;
+
+/// The setting that enables standard SQL. It is `true` by default.
+pub const ENABLED: &str = "ottla.sql.standard";
+
+/// Plans a query by the rules of standard SQL.
+pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Result<Plan> {
+    let (mut graph, selection) = bind::bind(query, planner, mode)?;
+    let relations = graph.reachable_from(selection.relation);
+    filters::push_down(&mut graph, &relations)?;
+    let keys = keys::derive(&mut graph, &relations)?;
+    let result =
+        result::lay_out(&mut graph, &selection, &keys[selection.relation], query.location)?;
+    let needed = prune::prune(&mut graph, &relations, &keys, &result);
+    graph.check_volatile_functions(&relations)?;
+    let count = |rows: i64| usize::try_from(rows).unwrap_or(usize::MAX);
+    Ok(Plan {
+        mode,
+        nodes: lower::lower(&graph, &relations, &keys, &needed, &result)?,
+        selected: result.selected,
+        order: result.order,
+        offset: query.offset.map_or(0, count),
+        limit: query.limit.map(count),
+        window: query.window.filter(|_| mode != QueryMode::OneTime),
+    })
+}
+
+/// Returns the error for a query with standard syntax when [`ENABLED`] is `false`.
+pub fn syntax_refusal(query: &Query) -> Error {
+    let (construct, Location { line, column }) =
+        query.standard_syntax().unwrap_or(("This query", query.location));
+    Error::parse(format!(
+        "line {line}:{column}: Syntax Error\n{construct} is not part of ksqlDB's dialect. \
+         To use standard SQL, set '{ENABLED}' to 'true'."
+    ))
+}
+
+fn error_at(location: Location, message: impl std::fmt::Display) -> Error {
+    Error::new(format!("line {}:{}: {message}", location.line, location.column))
+}
+
+fn unsupported<T>(location: Location, construct: &str, hint: &str) -> Result<T> {
+    Err(error_at(location, format!("{construct} is not supported. {hint}")))
+}

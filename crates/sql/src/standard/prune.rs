@@ -1,0 +1,79 @@
+//! Removes the columns, expressions and aggregate calls that the result does not depend on.
+
+use std::collections::BTreeSet;
+
+use super::expressions::columns_of;
+use super::graph::{ColumnId, Graph, RelationId, Step};
+use super::keys::Keys;
+use super::result::ResultLayout;
+use crate::parser::syntax::SourceKind;
+
+/// Returns the columns that the readers of each relation need, by relation ID.
+pub(super) fn prune(
+    graph: &mut Graph<'_>,
+    relations: &[RelationId],
+    keys: &[Keys],
+    result: &ResultLayout,
+) -> Vec<BTreeSet<ColumnId>> {
+    let mut needed = vec![BTreeSet::new(); graph.relations.len()];
+    needed[result.relation]
+        .extend(result.columns.iter().filter(|id| Some(**id) != result.constant_key));
+    for &id in relations.iter().rev() {
+        let relation = &mut graph.relations[id];
+        let produced = &needed[id] | &columns_of(&relation.filters);
+        let read = prune_step(&mut relation.step, produced);
+        let relation = &graph.relations[id];
+        for &input in &relation.inputs {
+            let columns: Vec<_> =
+                read.intersection(&graph.relations[input].columns).copied().collect();
+            // Joins and ranks store their input's rows, which a table's key identifies.
+            if matches!(relation.step, Step::Join(_) | Step::Rank { .. })
+                && graph.relations[input].kind == SourceKind::Table
+                && let Some(key) = keys[input].preferred(graph, &columns)
+            {
+                needed[input]
+                    .extend(key.iter().filter(|id| keys[input].position(**id, &columns).is_none()));
+            }
+            needed[input].extend(columns);
+        }
+    }
+    needed
+}
+
+/// Reduces a step to producing `columns`. Returns them together with the columns that it reads.
+fn prune_step(step: &mut Step, mut columns: BTreeSet<ColumnId>) -> BTreeSet<ColumnId> {
+    match step {
+        Step::Scan(..) | Step::SingleRow | Step::TableFunctions(_) => {}
+        Step::Reference(renamed) => {
+            let used = renamed.iter().filter(|(_, new)| columns.contains(new));
+            columns = used.map(|(old, _)| *old).collect();
+        }
+        Step::Compute(values) => values.retain(|id, _| columns.contains(id)),
+        Step::Union(outputs) => {
+            outputs.retain(|id, _| columns.contains(id));
+            columns.extend(outputs.values().flatten());
+        }
+        Step::Aggregate { aggregate, results, .. } => {
+            let calls = std::mem::take(&mut aggregate.calls).into_iter().zip(&*results);
+            aggregate.calls =
+                calls.filter(|(_, id)| columns.contains(id)).map(|(call, _)| call).collect();
+            results.retain(|id| columns.contains(id));
+            columns.extend(&aggregate.groups);
+            for call in &aggregate.calls {
+                columns.extend(call.arguments.iter().chain(&call.filter));
+            }
+        }
+        Step::Join(join) => {
+            for equality in &join.equalities {
+                columns.extend([equality.left.converted, equality.right.converted]);
+            }
+        }
+        Step::Rank { rank, number } => {
+            rank.has_number = columns.contains(number);
+            columns.extend(&rank.partition);
+            columns.extend(rank.order.iter().map(|key| key.column));
+        }
+    }
+    columns.extend(columns_of(step.expressions()));
+    columns
+}

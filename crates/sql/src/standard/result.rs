@@ -1,0 +1,156 @@
+//! Lays out a query's result: its selected columns, its key, and the columns that only sort or
+//! identify its rows.
+
+use std::collections::BTreeSet;
+
+use super::bind::Selection;
+use super::error_at;
+use super::graph::{ColumnId, Graph, RelationId, Role};
+use super::keys::{Keys, reject_keyless_table};
+use super::plan::{QueryMode, SortKey};
+use crate::catalog::is_reserved;
+use crate::error::Result;
+use crate::parser::syntax::{Location, SourceKind};
+use crate::types::SqlType;
+
+/// The key column of a persistent table whose key is empty.
+const CONSTANT_KEY: &str = "ROWKEY";
+
+#[derive(Default)]
+pub(super) struct ResultLayout {
+    pub relation: RelationId,
+    pub columns: Vec<ColumnId>,
+    pub names: Vec<String>,
+    /// The number of leading columns that the user sees.
+    pub selected: usize,
+    pub key: Option<Vec<usize>>,
+    pub order: Vec<SortKey>,
+    /// The `ROWKEY` column, which the final projection sets to 0.
+    pub constant_key: Option<ColumnId>,
+}
+
+pub(super) fn lay_out(
+    graph: &mut Graph<'_>,
+    selection: &Selection,
+    keys: &Keys,
+    location: Location,
+) -> Result<ResultLayout> {
+    let (names, columns): (Vec<_>, Vec<_>) =
+        selection.visible().map(|field| (field.name.clone(), field.column)).unzip();
+    let mut result = ResultLayout {
+        relation: selection.relation,
+        selected: columns.len(),
+        columns,
+        names,
+        ..ResultLayout::default()
+    };
+    for key in &selection.order {
+        let column =
+            result.position(key.column).unwrap_or_else(|| result.append(graph, key.column));
+        result.order.push(SortKey { column, ..*key });
+    }
+    result.key = match graph.relations[selection.relation].kind {
+        SourceKind::Stream => {
+            let key = selection.partition_by.as_ref().or(keys.alternatives.first());
+            key.and_then(|key| result.stream_key(key))
+        }
+        SourceKind::Table if graph.is_continuous() => {
+            Some(result.table_key(graph, keys, &selection.bounds, location)?)
+        }
+        SourceKind::Table => keys.positions(&result.columns),
+    };
+    result.check_columns(graph, location)?;
+    Ok(result)
+}
+
+impl ResultLayout {
+    fn position(&self, column: ColumnId) -> Option<usize> {
+        self.columns.iter().position(|id| *id == column)
+    }
+
+    /// Adds a column that the user does not see, and returns its position.
+    fn append(&mut self, graph: &Graph<'_>, column: ColumnId) -> usize {
+        let mut name = graph.name(column);
+        while self.names.contains(&name) {
+            name = format!("_{}_{name}", self.names.len());
+        }
+        self.names.push(name);
+        self.columns.push(column);
+        self.columns.len() - 1
+    }
+
+    fn stream_key(&self, key: &[ColumnId]) -> Option<Vec<usize>> {
+        let positions: BTreeSet<_> =
+            key.iter().map(|id| self.position(*id)).collect::<Option<_>>()?;
+        (!positions.is_empty()).then(|| positions.into_iter().collect())
+    }
+
+    fn table_key(
+        &mut self,
+        graph: &mut Graph<'_>,
+        keys: &Keys,
+        bounds: &[ColumnId],
+        location: Location,
+    ) -> Result<Vec<usize>> {
+        let Some(key) = keys.preferred(graph, &self.columns).or(keys.alternatives.first()) else {
+            return reject_keyless_table(location, "the result of a continuous query");
+        };
+        let mut positions = BTreeSet::new();
+        for &column in key.iter().filter(|column| !bounds.contains(column)) {
+            positions.insert(
+                keys.position(column, &self.columns).unwrap_or_else(|| self.append(graph, column)),
+            );
+        }
+        let is_persistent = graph.mode == QueryMode::Persistent;
+        if is_persistent && self.columns.len() > self.selected {
+            let names = |columns: &[ColumnId]| {
+                columns.iter().map(|id| graph.name(*id)).collect::<Vec<_>>().join(", ")
+            };
+            let missing = &self.columns[self.selected..];
+            let needs_alias = missing.iter().any(|id| is_reserved(&graph.columns[*id].label));
+            let message = format!(
+                "Key missing from projection: the result is a table with the key ({}). Add {} to \
+                 the SELECT list{}.",
+                names(key),
+                names(missing),
+                if needs_alias { ", with an alias for each system column" } else { "" }
+            );
+            return Err(error_at(location, message));
+        }
+        if is_persistent && positions.is_empty() {
+            let column = graph.add_column(CONSTANT_KEY, SqlType::Integer, Role::Plain);
+            self.constant_key = Some(column);
+            self.columns.insert(0, column);
+            self.names.insert(0, CONSTANT_KEY.to_owned());
+            self.selected += 1;
+            positions.insert(0);
+        }
+        let mut positions: Vec<_> = positions.into_iter().collect();
+        for &bound in bounds {
+            // A bound that a persistent query selects is a value column.
+            let selected = self.position(bound).filter(|_| !is_persistent);
+            positions.push(selected.unwrap_or_else(|| self.append(graph, bound)));
+        }
+        Ok(positions)
+    }
+
+    fn check_columns(&self, graph: &Graph<'_>, location: Location) -> Result<()> {
+        let is_persistent = graph.mode == QueryMode::Persistent;
+        let mut seen = BTreeSet::new();
+        for (name, column) in self.names.iter().zip(&self.columns).take(self.selected) {
+            let message = if !seen.insert(name) {
+                format!("Duplicate column name in the result: `{name}`. Rename one with AS.")
+            } else if is_persistent && is_reserved(name) {
+                format!(
+                    "Reserved column name in select: `{name}`. Please remove or alias the column."
+                )
+            } else if graph.is_continuous() && graph.columns[*column].role == Role::UntypedNull {
+                format!("The column `{name}` is NULL and has no type. Write CAST(NULL AS type).")
+            } else {
+                continue;
+            };
+            return Err(error_at(location, message));
+        }
+        Ok(())
+    }
+}
