@@ -145,6 +145,17 @@ pub(crate) struct RecordContext {
     pub raw: Option<Arc<RawRecord>>,
 }
 
+/// Returns the combined size of a serialized record's key, value and headers.
+pub(crate) fn content_bytes(
+    key: Option<&Bytes>,
+    value: Option<&Bytes>,
+    headers: &[Header],
+) -> usize {
+    let length = |part: Option<&Bytes>| part.map_or(0, Bytes::len);
+    let headers = headers.iter().map(|(key, value)| key.len() + length(value.as_ref()));
+    length(key) + length(value) + headers.sum::<usize>()
+}
+
 /// Rejects negative timestamps.
 pub(crate) fn check_timestamp(timestamp: i64) -> Result<()> {
     if timestamp < 0 {

@@ -1,5 +1,6 @@
 //! Topologies: graphs of sources, processors, sinks and stores, connected by name.
 
+mod batch;
 mod copartition;
 mod describe;
 mod groups;
@@ -22,6 +23,7 @@ use crate::error::{Error, Result};
 use crate::extractor::TimestampExtractorRef;
 use crate::serde::SerdeChoice;
 use crate::store::StoreSpec;
+use crate::task::batch::BatchStage;
 use crate::task::{Destination, Operator, Processor, StreamPartitioner, UserProcessor};
 use groups::NodeGroups;
 
@@ -54,6 +56,7 @@ pub struct Topology {
     copartitioned: Vec<HashSet<String>>,
     /// The duration-based offset reset for each topic that has one.
     reset_ages: BTreeMap<String, Duration>,
+    batch_stages: Vec<BatchStage>,
 }
 
 #[derive(Clone)]

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 
+use crate::batch_settings;
 use crate::errors::{client_error, record_error, streams_error};
 use crate::global::{self, GlobalStores};
 use crate::group_member;
@@ -80,7 +81,8 @@ pub(crate) struct Application {
 }
 
 impl Application {
-    pub fn new(topology: Topology, config: StreamsConfig) -> Result<Self> {
+    pub fn new(topology: Topology, mut config: StreamsConfig) -> Result<Self> {
+        batch_settings::apply(&topology, &mut config)?;
         let settings = Settings::read(&config)?;
         if settings.has_streams_group {
             group_member::check(&topology, &settings)?;
@@ -134,6 +136,10 @@ impl Application {
             shuts_down_all: AtomicBool::new(false),
             remains_in_group: AtomicBool::new(false),
         })
+    }
+
+    pub fn has_batch_stages(&self) -> bool {
+        self.topology.batch_stages().next().is_some()
     }
 
     pub fn is_paused(&self) -> bool {

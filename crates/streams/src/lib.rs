@@ -42,6 +42,7 @@
 #![warn(missing_docs)]
 
 mod application;
+mod batch_settings;
 mod errors;
 mod gaps;
 mod global;
@@ -73,6 +74,8 @@ pub use queries::*;
 pub use settings::{KEY_PREFIXES, main_consumer_config};
 pub use state::State;
 pub use streams::{CloseOptions, ExceptionResponse, KafkaStreams};
+#[doc(hidden)]
+pub use thread::to_input_record;
 
 // Unit tests reuse the integration tests' topologies, which import the crate by its public name.
 #[cfg(test)]

@@ -91,7 +91,7 @@ impl Settings {
         let protocol = config.get("group.protocol").unwrap_or_default();
         let has_streams_group = protocol.trim().eq_ignore_ascii_case("streams");
         config.task_assignor()?;
-        let exactly_once = exactly_once(config);
+        let exactly_once = config.is_exactly_once();
         let milliseconds = |key: &str| {
             let number = config.number_or_default(key)?;
             u64::try_from(number)
@@ -201,7 +201,7 @@ impl Settings {
 /// # Errors
 /// Fails if a consumer setting is invalid.
 pub fn main_consumer_config(config: &StreamsConfig) -> Result<ConsumerConfig> {
-    consumer(config, "main.consumer.", exactly_once(config), &mut ClientWarnings::default())
+    consumer(config, "main.consumer.", config.is_exactly_once(), &mut ClientWarnings::default())
 }
 
 fn is_true(config: &StreamsConfig, key: &str) -> bool {
@@ -216,10 +216,6 @@ fn below_minimum_error(key: &str, value: i64, least: i64) -> Error {
     config_error(format!(
         "Invalid value {value} for configuration {key}: Value must be at least {least}"
     ))
-}
-
-fn exactly_once(config: &StreamsConfig) -> bool {
-    config.get("processing.guarantee").map(str::trim) == Some("exactly_once_v2")
 }
 
 fn list(config: &StreamsConfig, key: &str) -> Vec<String> {

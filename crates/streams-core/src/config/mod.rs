@@ -159,6 +159,12 @@ impl StreamsConfig {
         self.get("application.id").unwrap_or("streams")
     }
 
+    /// Returns true if `processing.guarantee` is `exactly_once_v2`.
+    #[doc(hidden)]
+    pub fn is_exactly_once(&self) -> bool {
+        self.get("processing.guarantee").map(str::trim) == Some("exactly_once_v2")
+    }
+
     pub(crate) fn dead_letter_topic(&self) -> Option<Arc<str>> {
         self.get("errors.dead.letter.queue.topic.name").map(Arc::from)
     }

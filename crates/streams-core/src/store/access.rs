@@ -256,15 +256,18 @@ impl ProcessorContext<'_> {
     ) {
         let Some(topic) = self.slot(store).changelog.clone() else { return };
         let partition = Some(self.state.settings.partition);
-        self.state.produced.push(ProducerRecord {
-            topic,
-            partition,
-            partition_by: None,
-            key: Some(key),
-            value,
-            timestamp,
-            headers: Vec::new(),
-        });
+        self.state.produce_with_store(
+            store,
+            ProducerRecord {
+                topic,
+                partition,
+                partition_by: None,
+                key: Some(key),
+                value,
+                timestamp,
+                headers: Vec::new(),
+            },
+        );
     }
 
     /// Evicts from a store's cache until the task's caches fit within their combined limit.
@@ -422,8 +425,8 @@ impl ProcessorContext<'_> {
         match &slot.cache {
             None => stored.collect(),
             Some(cache) => {
-                let cached = cache.range(bounds.clone());
-                overlay(cached.map(|(key, value)| (key, value.cloned())), stored).collect()
+                let cached = cache.range(bounds.clone()).map(|(key, value)| (key, value.clone()));
+                overlay(cached, |key| cache.is_deleted(key), stored).collect()
             }
         }
     }

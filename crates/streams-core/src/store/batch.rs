@@ -54,11 +54,13 @@ impl ProcessorContext<'_> {
             .cache
             .iter()
             .flat_map(|cache| cache.range(bounds.clone()))
-            .map(|(key, value)| (key, value.map(|value| Some(value.clone()))));
+            .map(|(key, value)| (key, Some(value.clone())));
+        let is_deleted =
+            |key: &[u8]| slot.cache.as_ref().is_some_and(|cache| cache.is_deleted(key));
         let mut rows = Vec::new();
         let mut left = ROWS_MAX;
         let mut bytes = 0;
-        for row in overlay(cached, stored) {
+        for row in overlay(cached, is_deleted, stored) {
             let (key, value) = row?;
             if let Some(value) = value {
                 bytes += key.len() + value.len();

@@ -15,6 +15,7 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 
+use super::changes::update_order;
 use super::row_value::RowValue;
 use super::rows::StoreKey;
 use crate::record::RecordContext;
@@ -36,8 +37,8 @@ pub(crate) struct Cache {
     hasher: RandomState,
     /// Hash table from key to index in `entries`.
     indexes: HashTable<usize>,
-    /// The same indexes in key order. Built on the first range scan, since many stores never need
-    /// it.
+    /// The indexes of the rows that have a value, in key order. Built on the first range scan, since
+    /// many stores never need it.
     ordered: OnceLock<BTreeMap<Bytes, usize>>,
     /// Entry slots. Unused slots are listed in `free`.
     entries: Vec<Entry>,
@@ -226,6 +227,7 @@ impl Cache {
             self.protected_size = self.protected_size - last + size;
         }
         let is_dirty = write.is_some();
+        update_order(&mut self.ordered, key, index, entry.value.is_some(), value.is_some());
         entry.value = value;
         entry.write = write;
         if is_dirty {
@@ -245,9 +247,6 @@ impl Cache {
         entry.key = StoreKey::from_slice(key);
         entry.hash = hash;
         entry.last_used = self.clock;
-        if let Some(ordered) = self.ordered.get_mut() {
-            ordered.insert(Bytes::copy_from_slice(key), index);
-        }
         self.indexes.insert_unique(hash, index, |index| self.entries[*index].hash);
         self.admit(index, self.uncached_age(hash));
         index
@@ -402,17 +401,27 @@ impl Cache {
         Some(rows)
     }
 
-    /// Returns the cached rows in a key range, including tombstones.
+    /// Returns true if the cache has a tombstone for a row.
+    pub fn is_deleted(&self, key: &[u8]) -> bool {
+        let has_tombstones = self.ordered.get().is_none_or(|live| live.len() < self.indexes.len());
+        let is_tombstone = |index: usize| self.entries[index].value.is_none();
+        has_tombstones && self.find(self.hasher.hash_one(key), key).is_some_and(is_tombstone)
+    }
+
+    /// Returns the cached rows in a key range, without tombstones.
     pub fn range(
         &self,
         range: impl RangeBounds<Bytes>,
-    ) -> impl DoubleEndedIterator<Item = (&Bytes, Option<&RowValue>)> {
+    ) -> impl DoubleEndedIterator<Item = (&Bytes, &RowValue)> {
         let copied = || {
             let key = |index: usize| Bytes::copy_from_slice(&self.entries[index].key);
-            self.indexes.iter().map(|index| (key(*index), *index)).collect()
+            let live = self.indexes.iter().filter(|index| self.entries[**index].value.is_some());
+            live.map(|index| (key(*index), *index)).collect()
         };
         let rows = self.ordered.get_or_init(copied).range(range);
-        rows.map(|(key, index)| (key, self.entries[*index].value.as_ref()))
+        rows.map(|(key, index)| {
+            (key, self.entries[*index].value.as_ref().expect("ordered rows have values"))
+        })
     }
 }
 
@@ -465,7 +474,8 @@ mod tests {
         assert!(cache.take_dirty().is_empty());
         cache.delete(&key(4));
         write(&mut cache, 6);
-        assert_eq!(cache.range(key(5)..).count(), 2);
+        assert_eq!(cache.range(key(5)..).count(), 1);
+        assert!(cache.is_deleted(&key(5)));
         cache.delete(&key(5));
         let left: Vec<_> = cache.range(key(0)..).map(|(key, _)| number(key)).collect();
         assert_eq!(left, [1, 2, 3, 6]);

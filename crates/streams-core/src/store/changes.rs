@@ -17,8 +17,8 @@ pub(super) struct Changes {
     rows: Vec<(StoreKey, Option<Bytes>)>,
     /// Hash table from key to index in `rows`.
     indexes: HashTable<usize>,
-    /// The same indexes in key order. Built on the first range scan, since many stores never need
-    /// it.
+    /// The indexes of the rows that have a value, in key order. Built on the first range scan, since
+    /// many stores never need it.
     ordered: OnceLock<BTreeMap<Bytes, usize>>,
 }
 
@@ -39,24 +39,39 @@ impl Changes {
         let hash = self.hasher.hash_one(key);
         let is_same = |index: &usize| self.rows[*index].0[..] == *key;
         if let Some(index) = self.indexes.find(hash, is_same) {
+            update_order(
+                &mut self.ordered,
+                key,
+                *index,
+                self.rows[*index].1.is_some(),
+                value.is_some(),
+            );
             return Some(std::mem::replace(&mut self.rows[*index].1, value));
         }
         let index = self.rows.len();
         let hasher = &self.hasher;
-        if let Some(ordered) = self.ordered.get_mut() {
-            ordered.insert(Bytes::copy_from_slice(key), index);
-        }
+        update_order(&mut self.ordered, key, index, false, value.is_some());
         self.rows.push((StoreKey::from_slice(key), value));
         self.indexes.insert_unique(hash, index, |index| hasher.hash_one(&self.rows[*index].0[..]));
         None
     }
 
-    /// Returns the changes in a range, in key order.
-    pub fn range(&self, bounds: Bounds) -> impl Iterator<Item = (&Bytes, Option<Bytes>)> {
-        let by_key =
-            || (0..).zip(&self.rows).map(|(index, (key, _))| (Bytes::copy_from_slice(key), index));
-        let rows = self.ordered.get_or_init(|| by_key().collect()).range(bounds);
-        rows.map(|(key, index)| (key, self.rows[*index].1.clone()))
+    /// Returns true if a row's latest change is a deletion.
+    pub fn is_deleted(&self, key: &[u8]) -> bool {
+        let has_deletions = self.ordered.get().is_none_or(|live| live.len() < self.rows.len());
+        has_deletions && self.get(key).is_some_and(Option::is_none)
+    }
+
+    /// Returns the written rows in a range, in key order, without deletions.
+    pub fn range(&self, bounds: Bounds) -> impl Iterator<Item = (&Bytes, Bytes)> {
+        let by_key = || {
+            let live = self.rows.iter().enumerate().filter(|(_, (_, value))| value.is_some());
+            live.map(|(index, (key, _))| (Bytes::copy_from_slice(key), index)).collect()
+        };
+        let rows = self.ordered.get_or_init(by_key).range(bounds);
+        rows.map(|(key, index)| {
+            (key, self.rows[*index].1.clone().expect("ordered rows have values"))
+        })
     }
 
     /// Returns the key at index `number`, modulo the number of changes.
@@ -91,5 +106,21 @@ impl Changes {
         self.rows.shrink_to(changes.len());
         changes.sort_unstable_by(|(one, _), (other, _)| one[..].cmp(&other[..]));
         changes
+    }
+}
+
+/// Updates an ordered index of the rows that have a value, if the index has been built.
+pub(super) fn update_order(
+    ordered: &mut OnceLock<BTreeMap<Bytes, usize>>,
+    key: &[u8],
+    index: usize,
+    had_value: bool,
+    has_value: bool,
+) {
+    let Some(ordered) = ordered.get_mut() else { return };
+    if has_value && !had_value {
+        ordered.insert(Bytes::copy_from_slice(key), index);
+    } else if had_value && !has_value {
+        ordered.remove(key);
     }
 }

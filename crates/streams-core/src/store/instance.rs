@@ -52,6 +52,8 @@ pub(crate) struct StoreInstance {
     pub is_ahead: bool,
     /// The changelog topic, or `None` if logging is disabled.
     pub changelog: Option<Arc<str>>,
+    /// True if the changelog records are held in the task's journal until the commit.
+    pub is_journaled: bool,
     /// Checks whether the changelog would accept a row.
     pub gate: Option<GateRef>,
     /// The topic name passed to the serdes.
@@ -85,6 +87,7 @@ impl StoreInstance {
             is_global: false,
             is_ahead: false,
             changelog: None,
+            is_journaled: false,
             gate: None,
             serde_topic,
             cache: is_cached.then(Cache::default),
@@ -256,6 +259,10 @@ impl StoreInstance {
         {
             let oldest = self.rows.observed_time - retention;
             self.rows.sweep_versions(oldest, unwritten * SWEPT_PER_CHANGE)?;
+        }
+        if matches!(self.shape, StoreShape::Session { .. } | StoreShape::Outer) {
+            // Most rows of these stores are short-lived, and every record causes a range scan.
+            self.rows.drop_needless_deletions()?;
         }
         self.rows.take_changes(EXPIRED_MIN)
     }

@@ -156,7 +156,7 @@ pub(super) fn reversed<T>(mut rows: Vec<T>) -> Vec<T> {
 
 /// Returns the exclusive upper bound of all keys that start with `prefix`, or `None` if there is no
 /// such bound.
-pub(crate) fn prefix_upper_bound(prefix: &Bytes) -> Option<Bytes> {
+pub(crate) fn prefix_upper_bound(prefix: &[u8]) -> Option<Bytes> {
     let end = prefix.iter().rposition(|byte| *byte != u8::MAX)?;
     let mut next = prefix[..=end].to_vec();
     next[end] += 1;

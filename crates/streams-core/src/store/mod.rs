@@ -26,6 +26,8 @@ mod row_value;
 mod rows;
 mod session;
 #[cfg(test)]
+mod session_tests;
+#[cfg(test)]
 pub(crate) mod test_disk;
 mod versioned;
 mod window;
@@ -37,6 +39,7 @@ pub(crate) use builder::{StoreShape, StoreSpec, segment_interval};
 pub use instance::Position;
 pub(crate) use instance::{FlushListener, StoreInstance};
 pub use key_value::KeyValueStore;
+pub(crate) use key_value::prefix_upper_bound;
 pub(crate) use layout::KeyLayout;
 pub(crate) use outer::{OuterEntry, Side};
 pub use rows::{Bounds, RowChange, StoredRange, StoredRows};

@@ -46,7 +46,7 @@ pub(crate) struct Rows {
     memory: BTreeMap<Bytes, Bytes>,
     disk: Option<Box<dyn StoredRows>>,
     /// Rows that have changed since the last write to disk.
-    changed: Changes,
+    pub(super) changed: Changes,
     changed_bytes: usize,
     /// Rows on disk before this key have expired.
     start: Option<Bytes>,
@@ -121,10 +121,10 @@ impl Rows {
             let live = (from, to);
             (!is_empty(&live)).then(|| disk.range(live))
         });
-        let memory =
-            self.memory.range(bounds.clone()).map(|(key, value)| (key, Some(value.clone())));
+        let memory = self.memory.range(bounds.clone()).map(|(key, value)| (key, value.clone()));
         // Either `memory` or `changed` is empty, so chaining them preserves the order.
-        overlay(memory.chain(self.changed.range(bounds)), stored.into_iter().flatten())
+        let changed = memory.chain(self.changed.range(bounds));
+        overlay(changed, |key| self.changed.is_deleted(key), stored.into_iter().flatten())
     }
 
     /// Returns the first row in a range.
@@ -168,6 +168,20 @@ impl Rows {
             Some(_) => self.changed.some_key(number).map(Bytes::copy_from_slice),
             None => self.memory.keys().nth(number % self.memory.len().max(1)).cloned(),
         }
+    }
+
+    /// Discards the buffered deletions of rows that never reached the disk. Each would become a
+    /// tombstone that scans of the disk have to step over.
+    pub fn drop_needless_deletions(&mut self) -> Result<()> {
+        let Some(disk) = &self.disk else { return Ok(()) };
+        for (key, value) in self.changed.take() {
+            if value.is_some() || disk.get(&key)?.is_some() {
+                self.changed.set(&key, value);
+            } else {
+                self.changed_bytes -= change_bytes(&key, None);
+            }
+        }
+        Ok(())
     }
 
     /// Takes the changes to write to disk: deletions of expired rows, then the buffered changes.
@@ -225,29 +239,30 @@ fn change_bytes(key: &[u8], value: Option<&Bytes>) -> usize {
 }
 
 /// Merges two sorted iterators. A changed row shadows the stored row with the same key.
+///
+/// Deletions are looked up instead of merged. A session that grows deletes one row for each record,
+/// and a scan must not step over all of those deletions.
 pub(super) fn overlay<'a, V>(
-    changed: impl Iterator<Item = (&'a Bytes, Option<V>)>,
+    changed: impl Iterator<Item = (&'a Bytes, V)>,
+    is_deleted: impl Fn(&[u8]) -> bool,
     stored: impl Iterator<Item = Result<(Bytes, V)>>,
 ) -> impl Iterator<Item = Result<(Bytes, V)>> {
     let mut changed = changed.peekable();
     let mut stored = stored.peekable();
     std::iter::from_fn(move || {
-        loop {
-            let next = changed.peek().map(|(key, _)| *key);
-            let is_before = |stored: &Result<(Bytes, V)>| match (stored, next) {
-                (Ok((key, _)), Some(next)) => key < next,
-                _ => true,
-            };
-            if let Some(row) = stored.next_if(is_before) {
+        let next = changed.peek().map(|(key, _)| *key);
+        let is_before = |stored: &Result<(Bytes, V)>| match (stored, next) {
+            (Ok((key, _)), Some(next)) => key < next,
+            _ => true,
+        };
+        while let Some(row) = stored.next_if(is_before) {
+            if !row.as_ref().is_ok_and(|(key, _)| is_deleted(key)) {
                 return Some(row);
             }
-            stored.next_if(
-                |stored| matches!((stored, next), (Ok((key, _)), Some(next)) if key == next),
-            );
-            if let (key, Some(value)) = changed.next()? {
-                return Some(Ok((key.clone(), value)));
-            }
         }
+        let (key, value) = changed.next()?;
+        stored.next_if(|stored| stored.as_ref().is_ok_and(|(shadowed, _)| shadowed == key));
+        Some(Ok((key.clone(), value)))
     })
 }
 

@@ -7,6 +7,7 @@ use bytes::Bytes;
 
 use super::context::ProcessorContext;
 use super::node::{Node, NodeRole};
+use super::queue::InputRecord;
 use super::sink::ProducerRecord;
 use crate::metrics::{Meter, Metric, number};
 use crate::record::RecordContext;
@@ -122,16 +123,38 @@ impl TaskMeters {
         self.record_end_to_end_latency(node, record.timestamp, now);
         if let (Some(topic), Some(raw)) = (&record.metadata.topic, &record.raw) {
             let bytes = length(&raw.key) + length(&raw.value) + record.size();
-            self.nodes[node].add_bytes(topic, bytes, now);
+            self.nodes[node].add_records(topic, 1, bytes, now);
         }
+    }
+
+    /// Updates the meters for the records that a batch stage consumed from a source. The end-to-end
+    /// latency is sampled from the first record.
+    pub fn record_batch(
+        &mut self,
+        node: usize,
+        records: &[InputRecord],
+        started_at: Option<Duration>,
+        now: i64,
+    ) {
+        let Some(first) = records.first() else { return };
+        let count = records.len() as u64;
+        if let (Some(stopwatch), Some(started_at)) = (&self.stopwatch, started_at) {
+            let elapsed_ms = (stopwatch() - started_at).as_secs_f64() * 1000.0;
+            self.process.record_many(count, elapsed_ms / number(count), now);
+            self.nodes[node].processed.record_many(count, 0.0, now);
+        }
+        if first.timestamp >= 0 {
+            self.record_end_to_end_latency(node, first.timestamp, now);
+        }
+        let fields = first.topic.len() + TIME_AND_PARTITION + size_of_val(&first.offset);
+        let bytes = records.iter().map(|record| fields + record.content_bytes()).sum();
+        self.nodes[node].add_records(&first.topic, count, bytes, now);
     }
 
     /// Updates the meters for a record that a sink produced.
     pub fn record_produced(&mut self, node: usize, record: &ProducerRecord, now: i64) {
-        let headers = record.headers.iter().map(|(key, value)| key.len() + length(value));
-        let fields = record.topic.len() + TIME_AND_PARTITION + headers.sum::<usize>();
-        let bytes = length(&record.key) + length(&record.value) + fields;
-        self.nodes[node].add_bytes(&record.topic, bytes, now);
+        let bytes = record.content_bytes() + record.topic.len() + TIME_AND_PARTITION;
+        self.nodes[node].add_records(&record.topic, 1, bytes, now);
     }
 
     /// Records the end-to-end latency at a source or terminal node.
@@ -141,13 +164,13 @@ impl TaskMeters {
 }
 
 impl NodeMeters {
-    fn add_bytes(&mut self, topic: &Arc<str>, bytes: usize, now: i64) {
+    fn add_records(&mut self, topic: &Arc<str>, count: u64, bytes: usize, now: i64) {
         let is_same = |(known, _): &(Arc<str>, Meter)| Arc::ptr_eq(known, topic) || known == topic;
         let index = self.topics.iter().position(is_same).unwrap_or_else(|| {
             self.topics.push((topic.clone(), Meter::new(now)));
             self.topics.len() - 1
         });
-        self.topics[index].1.record(number(bytes as u64), now);
+        self.topics[index].1.record_many(count, number(bytes as u64), now);
     }
 }
 

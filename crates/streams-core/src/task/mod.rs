@@ -2,6 +2,8 @@
 //!
 //! Nothing here performs I/O or reads a clock. Time is an input, like the records.
 
+#[doc(hidden)]
+pub mod batch;
 mod context;
 #[cfg(test)]
 mod final_result_tests;

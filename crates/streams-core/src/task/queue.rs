@@ -5,11 +5,14 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::batch::InputState;
 use super::context::ProcessorContext;
 use super::node::SourceNode;
 use crate::error::{Error, Result};
 use crate::extractor::ConsumedRecord;
-use crate::record::{Header, Headers, RawRecord, Record, RecordContext, RecordMetadata};
+use crate::record::{
+    Header, Headers, RawRecord, Record, RecordContext, RecordMetadata, content_bytes,
+};
 use crate::serde::SerdeRef;
 
 /// A serialized record, as read from a topic.
@@ -29,6 +32,12 @@ pub struct InputRecord {
     pub value: Option<Bytes>,
     /// The record's headers.
     pub headers: Vec<Header>,
+}
+
+impl InputRecord {
+    pub(super) fn content_bytes(&self) -> usize {
+        content_bytes(self.key.as_ref(), self.value.as_ref(), &self.headers)
+    }
 }
 
 /// A deserialized record with its extracted timestamp.
@@ -61,7 +70,9 @@ pub(super) struct RecordQueue {
     /// topic.
     pub partition: Option<i32>,
     pub buffered: VecDeque<InputRecord>,
+    /// Always `None` if the queue feeds a batch stage.
     pub head: Option<Head>,
+    pub input: InputState,
     pub partition_time: i64,
     /// Number of records not fetched yet, or `None` if unknown.
     pub lag: Option<i64>,
@@ -80,6 +91,7 @@ impl RecordQueue {
             partition: None,
             buffered: VecDeque::new(),
             head: None,
+            input: InputState::default(),
             partition_time: -1,
             lag: Some(0),
             watermark: None,

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ottla_java::heap::Heap;
 
+use super::batch::{Journal, Stage};
 use super::context::{NO_NODE, ProcessorContext};
 use super::meters::{MetricsReader, Stopwatch};
 use super::node::{Node, NodeRole, SourceNode, SourceTopics};
@@ -28,9 +29,10 @@ pub type Offsets = BTreeMap<(Arc<str>, i32), i64>;
 /// [`take_produced`](Task::take_produced), which include changelog records, before it commits the
 /// offsets.
 pub struct Task {
-    nodes: Vec<Node>,
-    state: TaskState,
-    queues: Vec<RecordQueue>,
+    pub(super) nodes: Vec<Node>,
+    pub(super) stages: Vec<Stage>,
+    pub(super) state: TaskState,
+    pub(super) queues: Vec<RecordQueue>,
     /// The non-empty queues, ordered by the timestamp of their head record.
     next: Heap<i64, usize>,
     offsets: Offsets,
@@ -41,7 +43,7 @@ pub struct Task {
 }
 
 impl Task {
-    pub(crate) fn new(nodes: Vec<Node>, state: TaskState) -> Self {
+    pub(crate) fn new(nodes: Vec<Node>, stages: Vec<Stage>, state: TaskState) -> Self {
         // Queues for topics that match a pattern are created once the topics are known.
         let queues = nodes
             .iter()
@@ -58,11 +60,21 @@ impl Task {
         let next = Heap::default();
         let last_topic = None;
         let last_offset = None;
-        Self { nodes, state, queues, next, offsets: Offsets::new(), last_topic, last_offset }
+        Self {
+            nodes,
+            stages,
+            state,
+            queues,
+            next,
+            offsets: Offsets::new(),
+            last_topic,
+            last_offset,
+        }
     }
 
     /// Initializes the processors. Call this before processing the first record.
     pub fn init(&mut self) -> Result<()> {
+        self.recover_journal()?;
         self.context().resume_store_times()?;
         for id in 0..self.nodes.len() {
             let mut context = self.context();
@@ -78,7 +90,7 @@ impl Task {
         // The task's previous run has already called the punctuations that are due.
         let stream_time = self.state.stream_time;
         self.state.punctuations(PunctuationType::StreamTime).skip_due(stream_time);
-        Ok(())
+        self.init_stages()
     }
 
     /// Returns a context for accessing the stores from outside the topology.
@@ -138,9 +150,11 @@ impl Task {
         }
     }
 
-    /// Returns the size in bytes of the changes that have not been written to disk.
+    /// Returns the size in bytes of the changes that have not been written to disk, and of the
+    /// records that are held until the commit.
     pub fn unwritten_bytes(&self) -> usize {
-        self.state.stores.iter().map(|store| store.rows.unwritten_bytes()).sum()
+        let held = self.state.journal.as_ref().map_or(0, Journal::held_bytes);
+        held + self.state.stores.iter().map(|store| store.rows.unwritten_bytes()).sum::<usize>()
     }
 
     /// Returns the number of buffered records for a topic.
@@ -308,6 +322,11 @@ impl Task {
 
     /// Adds a record to its topic's queue.
     pub fn add_record(&mut self, record: InputRecord) -> Result<()> {
+        self.add_records(std::iter::once(record))
+    }
+
+    /// Returns the queue that a record belongs in.
+    pub(super) fn queue_for(&mut self, record: &InputRecord) -> Result<usize> {
         let last = self.last_topic.as_ref().filter(|(topic, _)| Arc::ptr_eq(topic, &record.topic));
         let queue = match last {
             Some((_, queue)) => *queue,
@@ -319,17 +338,21 @@ impl Task {
                 queue
             }
         };
-        let queue = match self.queues[queue].partition {
-            None => queue,
+        match self.queues[queue].partition {
+            None => Ok(queue),
             Some(_) => self
                 .queues
                 .iter()
                 .position(|queue| queue.accepts(&record.topic, record.partition))
                 .ok_or_else(|| {
-                    let InputRecord { topic, partition, .. } = &record;
+                    let InputRecord { topic, partition, .. } = record;
                     Error::argument(format!("Unknown partition: {topic}-{partition}"))
-                })?,
-        };
+                }),
+        }
+    }
+
+    /// Adds a record to the queue of an ordinary source.
+    pub(super) fn enqueue(&mut self, queue: usize, record: InputRecord) -> Result<()> {
         let was_empty = self.queues[queue].head.is_none();
         self.queues[queue].buffered.push_back(record);
         self.read_head(queue)?;
@@ -351,7 +374,7 @@ impl Task {
 
     /// Returns true if any record is buffered.
     pub fn has_records(&self) -> bool {
-        !self.next.is_empty()
+        !self.next.is_empty() || self.queues.iter().any(|queue| !queue.buffered.is_empty())
     }
 
     /// Returns the timestamp of the next record, -1 if that record is corrupt, or `None` if no
@@ -380,7 +403,9 @@ impl Task {
         let next_timestamp = self.next_timestamp();
         let mut is_ready = true;
         for queue in self.queues.iter_mut().filter(|_| idle >= 0) {
-            if queue.head.is_some() {
+            if queue.head.is_some()
+                || self.stages.iter().any(|stage| stage.input_of(queue.node).is_some())
+            {
                 queue.deadline = None;
             } else if queue.lag != Some(0) {
                 is_ready = false;
@@ -395,7 +420,10 @@ impl Task {
     /// Processes the head record with the lowest timestamp. Returns false if there is no record, or
     /// if the task is waiting for another input as `max.task.idle.ms` requires.
     pub fn process(&mut self) -> Result<bool> {
-        if !self.has_records() || !self.is_ready() {
+        if self.has_batch_stages() && self.process_batches()? > 0 {
+            return Ok(true);
+        }
+        if self.next.is_empty() || !self.is_ready() {
             return Ok(false);
         }
         let started_at = self.context().start_timer();
@@ -437,7 +465,7 @@ impl Task {
 
     /// Records a partition's next offset, with a fast path for consecutive records from the same
     /// partition.
-    fn mark_processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
+    pub(super) fn mark_processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
         match &mut self.last_offset {
             Some((last, last_partition, offset))
                 if Arc::ptr_eq(last, &topic) && *last_partition == partition =>
@@ -477,6 +505,9 @@ impl Task {
         if time == PunctuationType::StreamTime && now < 0 {
             return Ok(());
         }
+        if time == PunctuationType::WallClockTime {
+            self.tick_stages()?;
+        }
         while let Some((due, schedule)) = self.state.punctuations(time).take_due(now) {
             self.state.record = Some(RecordContext::for_punctuation(now));
             let mut context = self.context();
@@ -506,6 +537,7 @@ impl Task {
     /// written.
     pub fn commit(&mut self) -> Result<Offsets> {
         self.state.wants_commit = false;
+        self.flush_stages()?;
         let mut context = self.context();
         for store in 0..context.state.stores.len() {
             match context.slot(store).shape {
@@ -514,6 +546,9 @@ impl Task {
                     .flush_cache(store)
                     .map_err(|error| context.flush_failed(store, error))?,
             }
+        }
+        if let Some(journal) = &mut self.state.journal {
+            journal.commit();
         }
         let last = self.last_offset.take();
         self.offsets.extend(last.map(|(topic, partition, offset)| ((topic, partition), offset)));

@@ -9,8 +9,8 @@ use super::context::ProcessorContext;
 use super::node::SinkNode;
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::Nullable;
-use crate::gate::LeavingRecord;
-use crate::record::{Header, Record, RecordMetadata};
+use crate::gate::{GateRef, LeavingRecord};
+use crate::record::{Header, Record, RecordMetadata, content_bytes};
 use crate::serde::{RecordPart, Response, Serde, SerdeRef};
 use crate::value::Value;
 
@@ -31,6 +31,27 @@ pub struct ProducerRecord {
     pub timestamp: Option<i64>,
     /// The record's headers.
     pub headers: Vec<Header>,
+}
+
+impl ProducerRecord {
+    pub(super) fn content_bytes(&self) -> usize {
+        content_bytes(self.key.as_ref(), self.value.as_ref(), &self.headers)
+    }
+
+    /// Returns true unless the gate rejects the record.
+    pub(super) fn passes(&self, gate: &GateRef, now: i64, source: Option<&RecordMetadata>) -> bool {
+        let content =
+            || [&self.key, &self.value].map(|part| part.as_deref().unwrap_or_default()).concat();
+        let leaving = LeavingRecord {
+            key_bytes: self.key.as_ref().map(Bytes::len),
+            value_bytes: self.value.as_ref().map(Bytes::len),
+            headers: &self.headers,
+            timestamp: self.timestamp.unwrap_or_default(),
+            now,
+            source,
+        };
+        gate.takes_content(&leaving, &content)
+    }
 }
 
 /// Chooses the topic for each record.
@@ -125,18 +146,8 @@ impl SinkNode {
     /// Returns true unless the topic's gate rejects the record.
     fn accepts(&self, context: &ProcessorContext<'_>, record: &ProducerRecord) -> bool {
         let Some(gate) = &self.gate else { return true };
-        let content = || {
-            [&record.key, &record.value].map(|part| part.as_deref().unwrap_or_default()).concat()
-        };
-        let leaving = LeavingRecord {
-            key_bytes: record.key.as_ref().map(Bytes::len),
-            value_bytes: record.value.as_ref().map(Bytes::len),
-            headers: &record.headers,
-            timestamp: record.timestamp.unwrap_or_default(),
-            now: context.state.wall_clock,
-            source: context.state.record.as_ref().map(|record| &record.metadata),
-        };
-        gate.takes_content(&leaving, &content)
+        let source = context.state.record.as_ref().map(|record| &record.metadata);
+        record.passes(gate, context.state.wall_clock, source)
     }
 
     /// Returns the partitions chosen by the custom partitioner, or `None` to partition by key.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 
+use super::batch::Journal;
 use super::meters::TaskMeters;
 use super::observed_times::TaskTimes;
 use super::punctuation::{PunctuationType, Punctuations};
@@ -50,6 +51,8 @@ pub(crate) struct TaskState {
     by_stream_time: Punctuations,
     by_wall_clock: Punctuations,
     pub produced: Vec<ProducerRecord>,
+    /// Set if the task has a stateful batch stage.
+    pub journal: Option<Journal>,
     /// Arena for the keys and values in `produced`.
     pub output_arena: Arena,
     /// Arena for flushed rows waiting to be written to disk.
@@ -88,6 +91,7 @@ impl TaskState {
             by_stream_time: Punctuations::new(),
             by_wall_clock: Punctuations::new(),
             produced: Vec::new(),
+            journal: None,
             output_arena: Arena::default(),
             flush_arena: Arena::default(),
             key_buffer: BytesMut::new(),
@@ -105,6 +109,14 @@ impl TaskState {
         match time {
             PunctuationType::StreamTime => &mut self.by_stream_time,
             PunctuationType::WallClockTime => &mut self.by_wall_clock,
+        }
+    }
+
+    /// Adds a record to the output, or holds it until the commit if the store is journaled.
+    pub fn produce_with_store(&mut self, store: usize, record: ProducerRecord) {
+        match &mut self.journal {
+            Some(journal) if self.stores[store].is_journaled => journal.hold(&(&record).into()),
+            _ => self.produced.push(record),
         }
     }
 

@@ -61,17 +61,37 @@ impl DriverState {
 
     fn run(&mut self) -> Result<()> {
         self.capture()?;
-        while self.task.process()? {
-            self.task.punctuate(PunctuationType::StreamTime)?;
-            self.task.commit()?;
+        self.process_buffered()?;
+        while self.task.has_batch_stages() {
+            self.task.tick_stages()?;
+            if self.task.wants_commit() || self.task.has_deferred() {
+                self.task.commit()?;
+            }
             self.capture()?;
+            if !self.process_buffered()? && !self.task.has_work() {
+                break;
+            }
         }
         Ok(())
     }
 
+    /// Processes records until none is ready. Returns true if there were any.
+    fn process_buffered(&mut self) -> Result<bool> {
+        let mut has_processed = false;
+        while self.task.process()? {
+            self.task.punctuate(PunctuationType::StreamTime)?;
+            self.task.commit()?;
+            self.capture()?;
+            has_processed = true;
+        }
+        Ok(has_processed)
+    }
+
     /// Collects the output, and feeds back the records for topics that the topology reads.
     fn capture(&mut self) -> Result<()> {
-        for record in self.task.take_produced() {
+        let mut records = self.task.take_produced();
+        records.extend(std::iter::from_fn(|| self.task.take_next_round()).flatten());
+        for record in records {
             let topic = record.topic.clone();
             self.output.entry(topic.clone()).or_default().push_back(record.clone());
             if self.task.reads(&topic) || self.task.reads_globally(&topic) {

@@ -64,8 +64,9 @@ impl Topology {
             used.iter().enumerate().map(|(id, store)| (&store.spec.name[..], id)).collect();
         let node = |node| self.task_node(node, config, &stores);
         let nodes = self.nodes.iter().map(node).collect::<Result<Vec<_>>>()?;
-        let state = TaskState::new(settings, slots, nodes.len(), options.wall_clock);
-        Ok(Task::new(nodes, state))
+        let mut state = TaskState::new(settings, slots, nodes.len(), options.wall_clock);
+        let stages = self.create_stages(config, &nodes, &mut state)?;
+        Ok(Task::new(nodes, stages, state))
     }
 
     /// Serializes a key with a store's key serde. Fails if the store is unknown.

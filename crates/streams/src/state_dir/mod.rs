@@ -6,4 +6,4 @@ mod store_rows;
 mod task_state;
 
 pub(crate) use directory::StateDirectory;
-pub(crate) use task_state::{OpenError, Positions, TaskState, TopicIds};
+pub(crate) use task_state::{MemoryLimits, OpenError, Positions, TaskState, TopicIds};

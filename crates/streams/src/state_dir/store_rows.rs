@@ -16,7 +16,7 @@ use ottla_streams_core::store::{Bounds, StoredRange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use sha2::{Digest as _, Sha256};
 
-use super::task_state::{open_keyspace, store_error};
+use super::task_state::{MemoryLimits, open_keyspace, store_error};
 
 /// Name of the overflow keyspace. It is not a valid store name, so it cannot collide with a store.
 pub(super) const OVERFLOW: &str = "#overflow";
@@ -49,6 +49,7 @@ impl StoreRows {
     pub fn write(
         &self,
         database: &Database,
+        limits: MemoryLimits,
         batch: &mut OwnedWriteBatch,
         key: &[u8],
         value: Option<&[u8]>,
@@ -57,8 +58,8 @@ impl StoreRows {
             Some(value) if fits(key) => batch.insert(&self.rows, key, value),
             None if fits(key) => batch.remove(&self.rows, key),
             Some(value) => {
-                let overflow =
-                    open_keyspace(database, OVERFLOW).map_err(|error| store_error(&error))?;
+                let overflow = open_keyspace(database, OVERFLOW, limits)
+                    .map_err(|error| store_error(&error))?;
                 let overflow = self.overflow.get_or_init(|| overflow);
                 let rest = split(key).1;
                 let entry = [&(rest.len() as u64).to_be_bytes()[..], rest, value].concat();

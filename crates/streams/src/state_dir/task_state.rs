@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use fjall::config::PartitioningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use ottla_client::{TopicPartition, Uuid};
 use ottla_streams_core::store::{RowChange, StoredRows};
@@ -32,6 +33,8 @@ const OFFSET_SUM: &str = "offset-sum";
 const OFFSET_SUM_INTERVAL: Duration = Duration::from_secs(10);
 const CACHE_BYTES: u64 = 4 * 1024 * 1024;
 const MEMTABLE_BYTES: u64 = 4 * 1024 * 1024;
+/// Every commit adds to the positions' memtable, although only the last entries are live.
+const POSITIONS_MEMTABLE_BYTES: u64 = 256 * 1024;
 const JOURNAL_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Changelog positions: the offsets of the next records to restore.
@@ -43,7 +46,26 @@ pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 /// Sentinel partition number under which a topic's ID is stored in the positions keyspace.
 const TOPIC_ID_PARTITION: i32 = -1;
 
+/// The memory that the storage engine may use for one task. A store keeps the memtable size and the
+/// index layout that it was created with.
+#[derive(Clone, Copy)]
+pub(crate) struct MemoryLimits {
+    pub cache_bytes: u64,
+    /// The size of each store's memtable.
+    pub memtable_bytes: u64,
+    /// True to split each file's index and filter into small blocks that share the cache. Whole
+    /// blocks either stay in memory, or are read for every lookup if they do not fit in the cache.
+    pub partitions_indexes: bool,
+}
+
+impl Default for MemoryLimits {
+    fn default() -> Self {
+        Self { cache_bytes: CACHE_BYTES, memtable_bytes: MEMTABLE_BYTES, partitions_indexes: false }
+    }
+}
+
 pub(crate) struct TaskState {
+    limits: MemoryLimits,
     directory: PathBuf,
     /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
     offset_sum: Mutex<(i64, Instant)>,
@@ -68,17 +90,27 @@ pub(crate) enum OpenError {
 impl TaskState {
     /// Opens the state in a task directory, creating the directory if needed.
     pub fn open(directory: &Path, stores: &[Arc<str>]) -> std::result::Result<Self, OpenError> {
+        Self::open_with(directory, stores, MemoryLimits::default())
+    }
+
+    /// Like [`open`](Self::open), with explicit limits.
+    pub fn open_with(
+        directory: &Path,
+        stores: &[Arc<str>],
+        limits: MemoryLimits,
+    ) -> std::result::Result<Self, OpenError> {
         let open = || -> fjall::Result<Self> {
             std::fs::create_dir_all(directory)?;
             let builder = Database::builder(directory.join(DIRECTORY));
-            let builder = builder.worker_threads(1).cache_size(CACHE_BYTES);
+            let builder = builder.worker_threads(1).cache_size(limits.cache_bytes);
             let database = builder.max_journaling_size(JOURNAL_BYTES).open()?;
-            let keyspace = |name: &str| open_keyspace(&database, name);
+            let keyspace = |name: &str| open_keyspace(&database, name, limits);
             let overflow = Overflow::default();
             if database.keyspace_exists(OVERFLOW) {
                 let _ = overflow.set(keyspace(OVERFLOW)?);
             }
-            let positions = keyspace(POSITIONS)?;
+            let small = MemoryLimits { memtable_bytes: POSITIONS_MEMTABLE_BYTES, ..limits };
+            let positions = open_keyspace(&database, POSITIONS, small)?;
             let is_new = |store: &&Arc<str>| !database.keyspace_exists(store);
             let new_stores = stores.iter().filter(is_new).cloned().collect();
             let stores = stores
@@ -89,7 +121,7 @@ impl TaskState {
                 .collect::<fjall::Result<_>>()?;
             let directory = directory.to_owned();
             let offset_sum = Mutex::new((0, Instant::now()));
-            Ok(Self { directory, offset_sum, database, stores, new_stores, positions })
+            Ok(Self { limits, directory, offset_sum, database, stores, new_stores, positions })
         };
         open().map_err(|error| match error {
             fjall::Error::Locked => OpenError::Locked,
@@ -183,7 +215,7 @@ impl TaskState {
         for (store, changes) in changes {
             let Some(rows) = self.stores.get(&store) else { continue };
             for (key, value) in changes {
-                rows.write(&self.database, &mut batch, &key, value.as_deref())?;
+                rows.write(&self.database, self.limits, &mut batch, &key, value.as_deref())?;
             }
         }
         for (partition, offset) in positions {
@@ -238,8 +270,20 @@ fn decode_position_key(key: &[u8]) -> Option<TopicPartition> {
     Some(TopicPartition::new(std::str::from_utf8(topic).ok()?, i32::from_be_bytes(*index)))
 }
 
-pub(super) fn open_keyspace(database: &Database, name: &str) -> fjall::Result<Keyspace> {
-    database.keyspace(name, || KeyspaceCreateOptions::default().max_memtable_size(MEMTABLE_BYTES))
+pub(super) fn open_keyspace(
+    database: &Database,
+    name: &str,
+    limits: MemoryLimits,
+) -> fjall::Result<Keyspace> {
+    database.keyspace(name, || {
+        let options = KeyspaceCreateOptions::default().max_memtable_size(limits.memtable_bytes);
+        if !limits.partitions_indexes {
+            return options;
+        }
+        options
+            .index_block_partitioning_policy(PartitioningPolicy::all(true))
+            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
+    })
 }
 
 /// Returns true if the error indicates corrupt files rather than a disk or permission problem.

@@ -18,9 +18,9 @@ use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::progress::{self, Start};
 use crate::state::ThreadState;
-use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
+use crate::state_dir::{MemoryLimits, OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
-use crate::topics;
+use crate::{batch_settings, topics};
 
 /// A task's on-disk state, and what remains to be restored.
 struct LocalState {
@@ -270,7 +270,7 @@ impl Worker<'_> {
         let can_be_restored = stores.iter().all(|store| changelogs.contains_key(store));
         let topics = self.topic_ids(changelogs, &stores).await?;
         loop {
-            let state = match TaskState::open(&dir, &stores) {
+            let state = match TaskState::open_with(&dir, &stores, self.memory_limits(id, task)) {
                 Ok(state) => state,
                 Err(OpenError::Locked) => return Ok(None),
                 Err(OpenError::Corrupt(error)) if can_be_restored => {
@@ -301,6 +301,17 @@ impl Worker<'_> {
             drop(state);
             delete()?;
         }
+    }
+
+    fn memory_limits(&self, id: TaskId, task: &Task) -> MemoryLimits {
+        if !task.has_batch_stages() {
+            return MemoryLimits::default();
+        }
+        let own = self.subtopologies.iter().filter(|subtopology| subtopology.id == id.subtopology);
+        let partitions = own.flat_map(|subtopology| subtopology.repartitions.values().flatten());
+        let tasks = partitions.max().map_or(1, |count| count.unsigned_abs() as usize);
+        let cache_bytes = self.application.settings.cache_bytes;
+        batch_settings::memory_limits(cache_bytes, tasks, task.stores_on_disk().len())
     }
 
     /// Returns the topic IDs of the stores' changelogs, omitting topics for which the brokers
@@ -353,6 +364,10 @@ impl Worker<'_> {
                     continue;
                 }
                 if let Some(task) = tasks.get_mut(id) {
+                    if task.task.has_batch_stages() {
+                        // Restoration may have taken long, and a stage measures idleness from its start.
+                        task.task.set_time(self.now());
+                    }
                     task.task.init()?;
                     task.role = TaskRole::Running;
                     tracing::info!(thread = self.handle.name(), task = %id, "task running");

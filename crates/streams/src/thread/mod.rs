@@ -5,6 +5,8 @@
 
 mod assignment;
 mod backlog;
+mod batch;
+mod membership;
 mod offset_metadata;
 mod ordered;
 mod output;
@@ -16,7 +18,8 @@ mod streams_group;
 mod tasks;
 mod worker;
 
-pub(crate) use tasks::{StoreReplica, TaskManager, TaskRole, to_input_record};
+pub use tasks::to_input_record;
+pub(crate) use tasks::{StoreReplica, TaskManager, TaskRole};
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};

@@ -88,6 +88,11 @@ impl RecordCollector {
         })
     }
 
+    /// Makes every rejected record an error, regardless of the production exception handler.
+    pub fn disable_handler(&mut self) {
+        self.handler = None;
+    }
+
     /// Initializes the producer. Aborts any transaction left open under the same transactional ID.
     pub async fn init(&mut self) -> Result<()> {
         self.is_initialized = true;
@@ -304,6 +309,10 @@ impl RecordCollector {
             .await?;
         self.in_transaction = false;
         self.flush().await
+    }
+
+    pub fn written(&self) -> &Positions {
+        &self.written
     }
 
     /// Returns and clears the offsets in `written`.

@@ -5,14 +5,20 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use ottla_client::{RebalanceListener, TopicPartition};
+use ottla_streams_core::task::TaskId;
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::ThreadHandle;
+use super::membership::Membership;
 use super::output::{CommitOffsets, RecordCollector};
 use super::tasks::TaskManager;
 use crate::application::Application;
+
+/// Tasks share the rounds of their atomic commits until their changes reach this size. Flushing all
+/// caches before the first round would need several times the memory of the caches.
+const SHARED_ROUNDS_BYTES: usize = 8 * 1024 * 1024;
 
 /// State shared between a thread and its rebalance listener.
 pub(super) struct Shared {
@@ -31,8 +37,8 @@ pub(super) struct Shared {
 
 impl Shared {
     /// Commits everything the tasks have processed. Under at-least-once, flushes the output and
-    /// returns the offsets for the caller to commit.
-    pub async fn commit(&self) -> Result<CommitOffsets> {
+    /// returns the offsets for the caller to commit. `membership` is `None` inside a rebalance.
+    pub async fn commit(&self, mut membership: Option<Membership<'_>>) -> Result<CommitOffsets> {
         let mut output = self.output.lock().await;
         let running = self.tasks.lock().running_ids();
         let mut offsets = CommitOffsets::new();
@@ -40,12 +46,32 @@ impl Shared {
             // Before the first assignment there is no membership to commit with.
             return Ok(offsets);
         }
+        if let Some(error) = self.error.lock().clone() {
+            // An earlier commit has lost records, or the tasks belong to another member.
+            return Err(error);
+        }
+        let mut journaled = Vec::new();
+        let mut journaled_bytes = 0;
         for task in running {
             // One task at a time, so its records are in flight before the next task flushes its
             // caches.
             let (mut produced, read) = self.tasks.lock().prepare_commit(task)?;
             output.send(&mut produced).await?;
             offsets.extend(read);
+            if let Some(local) = self.tasks.lock().get_mut(task)
+                && local.task.has_rounds()
+            {
+                journaled.push(task);
+                journaled_bytes += local.task.unwritten_bytes();
+            }
+            if journaled_bytes >= SHARED_ROUNDS_BYTES {
+                self.write_rounds(&journaled, &mut output, &mut membership).await?;
+                journaled.clear();
+                journaled_bytes = 0;
+            }
+        }
+        if !journaled.is_empty() {
+            self.write_rounds(&journaled, &mut output, &mut membership).await?;
         }
         let progress_topic = self.progress_topic.lock().clone();
         if let Some(topic) = progress_topic {
@@ -65,6 +91,42 @@ impl Shared {
         tasks.save(&output.take_written())?;
         tasks.mark_committed();
         Ok(Vec::new())
+    }
+
+    /// Writes the rounds of the tasks' atomic commits, each after all earlier records have been
+    /// acknowledged. Under at-least-once, then writes the tasks' stores to disk.
+    async fn write_rounds(
+        &self,
+        tasks: &[TaskId],
+        output: &mut RecordCollector,
+        membership: &mut Option<Membership<'_>>,
+    ) -> Result<()> {
+        let has_rounds = |id: &TaskId| {
+            self.tasks.lock().get_mut(*id).is_some_and(|local| local.task.has_rounds())
+        };
+        output.flush().await?;
+        while tasks.iter().any(has_rounds) {
+            if let Some(membership) = membership
+                && !self.exactly_once
+            {
+                membership.confirm().await?;
+            }
+            for id in tasks {
+                let round =
+                    self.tasks.lock().get_mut(*id).and_then(|local| local.task.take_next_round());
+                output.send(&mut round.unwrap_or_default()).await?;
+            }
+            output.flush().await?;
+        }
+        if self.exactly_once {
+            return Ok(());
+        }
+        for id in tasks {
+            if let Some(local) = self.tasks.lock().get_mut(*id) {
+                local.save(output.written())?;
+            }
+        }
+        Ok(())
     }
 
     /// Writes the running tasks' stores to disk. Their changelogs must have been flushed.
@@ -103,7 +165,7 @@ impl RebalanceListener for Listener {
 
     fn revoked_with_topic_ids(&mut self, partitions: &[TopicPartition]) -> CommitOffsets {
         let committed = self.block_on(async {
-            let offsets = self.shared.commit().await?;
+            let offsets = self.shared.commit(None).await?;
             // The state on disk may get ahead of the committed offsets. At-least-once allows this:
             // records are reprocessed after a failure.
             if !self.shared.exactly_once {
@@ -163,7 +225,7 @@ mod tests {
                 assigned: Notify::new(),
                 error: Mutex::default(),
             };
-            assert_eq!(shared.commit().await.expect("an empty commit should succeed"), []);
+            assert_eq!(shared.commit(None).await.expect("an empty commit should succeed"), []);
         }
     }
 }

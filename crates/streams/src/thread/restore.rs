@@ -17,7 +17,7 @@ use crate::application::Application;
 use crate::errors::client_error;
 use crate::listeners::SuspendReason;
 use crate::state_dir::Positions;
-use crate::topics;
+use crate::{batch_settings, topics};
 
 /// Maximum bytes of restored rows that a task buffers before writing them to disk.
 const UNWRITTEN_MAX: usize = 4 * 1024 * 1024;
@@ -347,6 +347,12 @@ impl Restorer {
         if is_due {
             self.saved_at = Instant::now();
         }
+        let unwritten_max = if self.application.has_batch_stages() {
+            batch_settings::RESTORED_BYTES
+                / (owners.len() * self.application.settings.threads).max(1)
+        } else {
+            UNWRITTEN_MAX
+        };
         for owner in owners {
             let is_restored = !self.is_restoring(owner);
             let Some(task) = tasks.get_mut(owner) else { continue };
@@ -355,7 +361,7 @@ impl Restorer {
                 Some(changelog.end? - positions[&changelog.partition])
             });
             task.records_to_restore = left.sum();
-            if is_due || is_restored || task.task.unwritten_bytes() > UNWRITTEN_MAX {
+            if is_due || is_restored || task.task.unwritten_bytes() > unwritten_max {
                 let started_at = Instant::now();
                 task.save(positions)?;
                 self.saving_time += started_at.elapsed();

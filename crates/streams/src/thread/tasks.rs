@@ -43,8 +43,23 @@ pub(crate) struct Turn {
 }
 
 impl Turn {
-    /// Processes up to `RECORDS_PER_TURN` records for a task.
+    /// Processes a task's records, runs its punctuations and collects its output. `spare` supplies
+    /// reusable output buffers.
+    pub fn run(&mut self, task: &mut Task, spare: &mut Vec<Vec<ProducerRecord>>) -> Result<()> {
+        self.process(task)?;
+        self.punctuate(task)?;
+        let mut produced = spare.pop().unwrap_or_default();
+        task.exchange_produced(&mut produced);
+        self.produced.push(produced);
+        Ok(())
+    }
+
+    /// Processes up to `RECORDS_PER_TURN` records for a task, or one batch of each input.
     pub fn process(&mut self, task: &mut Task) -> Result<()> {
+        if task.has_batch_stages() {
+            self.processed += task.process_batches()? as u64;
+            return Ok(());
+        }
         for _ in 0..RECORDS_PER_TURN {
             if !task.process()? {
                 break;
@@ -135,6 +150,9 @@ impl LocalTask {
     fn set_partitions(&mut self, partitions: BTreeSet<TopicPartition>) {
         let topics = partitions.iter().map(|partition| Arc::clone(&partition.topic)).collect();
         self.task.read_topics(&topics);
+        if self.task.has_batch_stages() {
+            topics.iter().for_each(|topic| self.task.set_lag(topic, None));
+        }
         self.topic_ids.retain(|partition, _| partitions.contains(partition));
         self.offsets.retain(|partition, _| partitions.contains(partition));
         self.committed.retain(|partition, _| partitions.contains(partition));
@@ -289,10 +307,22 @@ impl TaskManager {
         }
     }
 
-    /// Divides the cache budget evenly among the tasks.
+    /// Divides the cache budget evenly among ordinary tasks. Of batch tasks, the stateless tasks
+    /// share a quarter, and the active stateful tasks share the rest.
     pub fn limit_caches(&mut self, bytes: usize) {
-        let share = bytes / self.tasks.len().max(1);
-        self.tasks.values_mut().for_each(|task| task.task.limit_caches(share));
+        let count = self.tasks.len();
+        let stateless = self.tasks.values().filter(|task| task.changelogs.is_empty()).count();
+        let stateful = self.by_role().0.len().saturating_sub(stateless);
+        for LocalTask { task, changelogs, .. } in self.tasks.values_mut() {
+            let share = if !task.has_batch_stages() {
+                bytes / count
+            } else if changelogs.is_empty() {
+                bytes / 4 / stateless
+            } else {
+                bytes / 4 * 3 / stateful.max(1)
+            };
+            task.limit_caches(share);
+        }
     }
 
     pub fn ids(&self) -> BTreeSet<TaskId> {
@@ -415,22 +445,22 @@ impl TaskManager {
         records: Vec<ConsumerRecord>,
     ) -> Result<Vec<(TopicPartition, i64)>> {
         let mut unread: Vec<(TopicPartition, i64)> = Vec::new();
-        let mut last: Option<(TopicPartition, Option<TaskId>)> = None;
-        for record in records {
-            let is_same = |(partition, _): &(TopicPartition, _)| {
-                partition.partition == record.partition && partition.topic == record.topic
+        let mut records = records.into_iter();
+        while let Some(first) = records.as_slice().first() {
+            let partition = first.topic_partition();
+            let offset = first.offset;
+            let is_same = |record: &&ConsumerRecord| {
+                record.partition == first.partition
+                    && (Arc::ptr_eq(&record.topic, &first.topic) || record.topic == first.topic)
             };
-            if !last.as_ref().is_some_and(is_same) {
-                let partition = record.topic_partition();
-                let owner = self.owners.get(&partition).copied();
-                if owner.is_none() {
-                    unread.push((partition.clone(), record.offset));
+            let count = records.as_slice().iter().take_while(is_same).count();
+            let run = records.by_ref().take(count);
+            match self.owner_mut(&partition) {
+                Some(task) => task.task.add_records(run.map(to_input_record))?,
+                None => {
+                    run.for_each(drop);
+                    unread.push((partition, offset));
                 }
-                last = Some((partition, owner));
-            }
-            let owner = last.as_ref().and_then(|(_, owner)| *owner);
-            if let Some(task) = owner.and_then(|owner| self.tasks.get_mut(&owner)) {
-                task.task.add_record(to_input_record(record))?;
             }
         }
         Ok(unread)
@@ -450,7 +480,18 @@ impl TaskManager {
 
     /// Returns true if any task is ready to process a record.
     pub fn have_work(&mut self) -> bool {
-        self.running().any(|task| task.task.has_records() && task.task.is_ready())
+        self.running().any(|task| task.task.has_work())
+    }
+
+    /// Returns true if a batch stage has results that may not have left its task.
+    pub fn have_deferred(&mut self) -> bool {
+        self.running().any(|task| task.task.has_deferred())
+    }
+
+    /// Returns the offset of the first record of a partition that a batch stage has not consumed yet.
+    pub fn next_batch_offset(&mut self, partition: &TopicPartition) -> Option<i64> {
+        let task = &self.owner_mut(partition)?.task;
+        task.next_batch_offset(&partition.topic).filter(|_| task.has_batch_stages())
     }
 
     /// Returns the active and standby task IDs.
@@ -501,11 +542,7 @@ impl TaskManager {
         let mut turn = Turn::default();
         for LocalTask { task, .. } in self.running() {
             task.set_time(now);
-            turn.process(task)?;
-            turn.punctuate(task)?;
-            let mut produced = spare.pop().unwrap_or_default();
-            task.exchange_produced(&mut produced);
-            turn.produced.push(produced);
+            turn.run(task, spare)?;
         }
         Ok(turn)
     }
@@ -522,14 +559,13 @@ impl TaskManager {
     /// Returns true if a processor requested a commit or unwritten changes exceed `unwritten_max`
     /// bytes.
     pub fn needs_commit(&mut self, unwritten_max: usize) -> bool {
-        let mut unwritten = 0;
-        for task in self.running() {
-            if task.task.wants_commit() {
-                return true;
-            }
-            unwritten += task.task.unwritten_bytes();
-        }
-        unwritten > unwritten_max
+        self.running().any(|task| task.task.wants_commit())
+            || self.unwritten_bytes() > unwritten_max
+    }
+
+    /// Returns the size of the running tasks' unwritten changes and held records.
+    pub fn unwritten_bytes(&mut self) -> usize {
+        self.running().map(|task| task.task.unwritten_bytes()).sum()
     }
 
     /// Returns the IDs of the running tasks, the only tasks that commit.
@@ -588,23 +624,28 @@ impl TaskManager {
         std::mem::take(&mut self.committed)
     }
 
-    /// Passes the consumer lag to the tasks that read more than one partition.
+    /// Passes the consumer lag to the tasks that read more than one partition or run a batch stage.
     pub fn set_lags(&mut self, lag: impl Fn(&TopicPartition) -> Option<i64>) {
         for LocalTask { task, partitions, .. } in
-            self.running().filter(|task| task.partitions.len() > 1)
+            self.running().filter(|task| task.partitions.len() > 1 || task.task.has_batch_stages())
         {
             partitions.iter().for_each(|partition| task.set_lag(&partition.topic, lag(partition)));
         }
     }
 
     /// Returns the partitions that have at least `limit` buffered records or whose task is not
-    /// running yet.
+    /// running yet. The inputs of batch stages are limited by size instead.
     pub fn full_partitions(&self, limit: usize) -> BTreeSet<TopicPartition> {
         let mut full = BTreeSet::new();
         for task in self.tasks.values() {
             let is_full = |partition: &&TopicPartition| {
-                task.role != TaskRole::Running
-                    || task.task.waiting_records(&partition.topic) >= limit
+                if task.role != TaskRole::Running {
+                    true
+                } else if task.task.has_batch_stages() {
+                    task.task.is_batch_input_full(&partition.topic)
+                } else {
+                    task.task.waiting_records(&partition.topic) >= limit
+                }
             };
             full.extend(task.partitions.iter().filter(is_full).cloned());
         }
@@ -613,7 +654,7 @@ impl TaskManager {
 }
 
 /// Converts a consumer record to a task's input record.
-pub(crate) fn to_input_record(record: ConsumerRecord) -> InputRecord {
+pub fn to_input_record(record: ConsumerRecord) -> InputRecord {
     let headers = record.headers.into_iter();
     InputRecord {
         topic: record.topic,

@@ -21,6 +21,8 @@ use tokio::time::Instant;
 
 use super::ThreadHandle;
 use super::backlog::Backlog;
+use super::batch::{BatchScheduler, DEFERRED_TICK_INTERVAL};
+use super::membership::Membership;
 use super::ordered::{OrderedScheduler, TurnContext};
 use super::output::RecordCollector;
 use super::rebalance::{Listener, Shared};
@@ -33,7 +35,7 @@ use crate::meters::Activity;
 use crate::state::ThreadState;
 use crate::task_assignor::TaskAssignor;
 use crate::task_timeout::TaskTimeout;
-use crate::{predecessor, progress, topics};
+use crate::{batch_settings, predecessor, progress, topics};
 
 /// Timeout for each step of a thread's shutdown.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,6 +58,7 @@ pub(super) struct Worker<'a> {
     pub subtopologies: Vec<SubtopologyTopics>,
     /// Set if the thread preserves timestamp order across repartition topics.
     ordered: Option<OrderedScheduler>,
+    pub batch: BatchScheduler,
     /// The contents of the progress topic, if the assignment being applied has needed them.
     pub history: Option<progress::History>,
     /// True if a gap has been reported since the last commit.
@@ -69,6 +72,8 @@ pub(super) struct Worker<'a> {
     /// True while another thread still holds the lock on an assigned task's state.
     pub waits_for_state: bool,
     committed_at: Instant,
+    /// When the last offset commit that succeeded was started.
+    confirmed_at: Instant,
     /// When the current rebalance started.
     rebalancing_since: Option<Instant>,
     purged_at: Instant,
@@ -83,7 +88,7 @@ pub(super) struct Worker<'a> {
     /// The missing output topics that the thread waits for before it joins again.
     missing_sinks: Vec<Arc<str>>,
     /// Output buffers to reuse in the next turn.
-    spare_buffers: Vec<Vec<ProducerRecord>>,
+    pub spare_buffers: Vec<Vec<ProducerRecord>>,
 }
 
 /// The result of the poll at the start of a loop iteration.
@@ -157,7 +162,10 @@ impl<'a> Worker<'a> {
             streams_group,
             restorer: Restorer::new(restore, Arc::clone(application))?,
             backlog: Backlog::default(),
-            ordered: settings.keeps_order.then(|| OrderedScheduler::new(&subtopologies)).flatten(),
+            batch: BatchScheduler::default(),
+            ordered: (settings.keeps_order && !application.has_batch_stages())
+                .then(|| OrderedScheduler::new(&subtopologies))
+                .flatten(),
             subtopologies,
             history: None,
             has_skipped_gap: false,
@@ -166,6 +174,7 @@ impl<'a> Worker<'a> {
             is_assigned: false,
             waits_for_state: false,
             committed_at: Instant::now(),
+            confirmed_at: Instant::now(),
             rebalancing_since: None,
             purged_at: Instant::now(),
             summarized_at: Instant::now(),
@@ -332,12 +341,19 @@ impl<'a> Worker<'a> {
 
     async fn run_once(&mut self) -> Result<()> {
         let is_paused = self.application.is_paused();
-        let is_blocked =
-            is_paused || self.ordered.as_ref().is_some_and(|each| !each.has_progressed);
+        let is_blocked = is_paused
+            || self.batch.awaits_commit
+            || self.ordered.as_ref().is_some_and(|each| !each.has_progressed);
         let has_work = self.restorer.is_restoring_active()
             || !is_blocked && self.shared.tasks.lock().have_work();
-        let timeout =
-            if has_work { Duration::ZERO } else { self.application.settings.poll_timeout };
+        let poll_timeout = self.application.settings.poll_timeout;
+        let timeout = if has_work {
+            Duration::ZERO
+        } else if self.shared.tasks.lock().have_deferred() {
+            poll_timeout.min(DEFERRED_TICK_INTERVAL)
+        } else {
+            poll_timeout
+        };
         let started_at = Instant::now();
         let Some(polled) = self.poll(timeout).await? else { return Ok(()) };
         let records =
@@ -365,11 +381,18 @@ impl<'a> Worker<'a> {
             self.consumer.enforce_rebalance().map_err(|error| client_error(&error))?;
         }
         self.restore().await?;
-        // A paused instance keeps polling to stay in the group, and fetches until its buffers are
-        // full.
-        self.pause_full_partitions()?;
         // Read the flag again, because `pause` may have been called during the poll.
-        if !self.application.is_paused() {
+        if self.application.is_paused() {
+            // A paused instance keeps polling to stay in the group, and fetches until its buffers
+            // are full.
+            self.pause_full_partitions()?;
+        } else if self.application.has_batch_stages() {
+            self.process_batches().await?;
+            // A turn usually consumes the whole poll, so only what remains counts as buffered.
+            self.pause_full_partitions()?;
+            self.check_batch_backlog().await?;
+        } else {
+            self.pause_full_partitions()?;
             self.process().await?;
             self.check_backlog();
         }
@@ -411,7 +434,7 @@ impl<'a> Worker<'a> {
     /// Under at-least-once, that is when buffered store changes must be written. Under
     /// exactly-once, it is before the transaction times out, which works because transactional
     /// offset commits are accepted until the very end of a rebalance.
-    fn must_commit(&mut self) -> bool {
+    pub fn must_commit(&mut self) -> bool {
         let settings = &self.application.settings;
         let is_full = self.shared.tasks.lock().needs_commit(settings.unwritten_bytes);
         if !self.consumer.is_rebalancing() {
@@ -461,6 +484,12 @@ impl<'a> Worker<'a> {
             tasks.set_lags(|partition| self.consumer.lag(partition));
             tasks.process(now, &mut self.spare_buffers)?
         };
+        self.finish_turn(turn, started_at).await
+    }
+
+    /// Updates the meters for a turn, and sends its output to the producer.
+    pub async fn finish_turn(&mut self, turn: Turn, started_at: Instant) -> Result<()> {
+        let now = self.now();
         let Turn { processed, punctuated, punctuation_time, produced } = turn;
         let meters = &self.handle.meters;
         if processed > 0 {
@@ -527,10 +556,16 @@ impl<'a> Worker<'a> {
 
     async fn flush_and_commit(&mut self) -> Result<CommitOutcome> {
         let started_at = Instant::now();
-        let offsets = self.shared.commit().await?;
+        let membership =
+            Membership { consumer: &mut self.consumer, confirmed_at: &mut self.confirmed_at };
+        let offsets = self.shared.commit(Some(membership)).await?;
         if !offsets.is_empty() {
+            let sent_at = Instant::now();
             match self.consumer.commit_topic_offsets(&offsets).await {
-                Ok(()) => self.task_timeout.clear(),
+                Ok(()) => {
+                    self.confirmed_at = sent_at;
+                    self.task_timeout.clear();
+                }
                 Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {
                     tracing::debug!(
                         thread = self.handle.name(),
@@ -686,5 +721,10 @@ fn create_record_collector(
         let application = &settings.application_id;
         config.transactional_id = Some(format!("{application}-{process}-{}", handle.index));
     }
-    RecordCollector::new(config, &application.config, Arc::clone(handle))
+    let mut collector = RecordCollector::new(config, &application.config, Arc::clone(handle))?;
+    if batch_settings::has_state(&application.topology) {
+        // Like a transaction, an atomic commit cannot leave out a record.
+        collector.disable_handler();
+    }
+    Ok(collector)
 }

@@ -1,0 +1,103 @@
+//! Batch stages: processors that receive many undecoded records at a time.
+//!
+//! A stage is a subtopology with one source for each input, one processor, and one sink for each
+//! output. Its tasks are assigned, restored and committed like any other task. The SQL engine is the
+//! only intended user, and this API is not stable.
+
+mod context;
+mod journal;
+mod journal_format;
+mod run;
+#[cfg(test)]
+mod tests;
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use super::InputRecord;
+use crate::config::StreamsConfig;
+use crate::dsl::AutoOffsetReset;
+use crate::error::Result;
+use crate::record::Header;
+use crate::store::StoreBuilder;
+
+pub use context::BatchContext;
+pub(crate) use context::{Output, StageLayout};
+pub(crate) use journal::Journal;
+pub(super) use run::InputState;
+pub(crate) use run::Stage;
+
+/// Maximum number of records in a batch.
+pub const RECORDS_MAX: usize = 4096;
+/// The setting that raises [`message_bytes_max`].
+pub const MESSAGE_BYTES_SETTING: &str = "topic.max.message.bytes";
+/// A state entry or a repartition record can combine several input records of 1 MB each.
+const MESSAGE_BYTES_MIN: usize = 8 << 20;
+
+/// Returns the `max.message.bytes` that the internal topics of batch stages must have.
+pub fn message_bytes_max(config: &StreamsConfig) -> Result<usize> {
+    let configured = config.number(MESSAGE_BYTES_SETTING)?.unwrap_or(0);
+    Ok(usize::try_from(configured).unwrap_or(0).max(MESSAGE_BYTES_MIN))
+}
+
+/// The logic of a batch stage. Each task has its own instance.
+pub trait BatchProcessor: Send {
+    /// Called once after the stores have been restored.
+    fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()>;
+
+    /// Receives up to [`RECORDS_MAX`] records (and about 1 MB) of one input partition. Returns the
+    /// number of leading records that it consumed. If that is 0, the input is blocked, and is
+    /// offered again after other input or the next tick.
+    fn process(
+        &mut self,
+        context: &mut BatchContext<'_>,
+        input: usize,
+        records: &[InputRecord],
+    ) -> Result<usize>;
+
+    /// Called in every turn, also when there is no input. Returns true if it has more work.
+    fn tick(&mut self, context: &mut BatchContext<'_>) -> Result<bool>;
+
+    /// Writes all state and output that result from the consumed records. Called before a commit.
+    fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()>;
+
+    /// Returns true if data has been processed since the last flush, so that its results may not
+    /// have left the task. Heartbeats are not data.
+    fn has_deferred(&self) -> bool;
+}
+
+/// The definition of a batch stage.
+#[derive(Clone)]
+pub struct BatchStage {
+    /// The name of the processor node.
+    pub name: String,
+    /// The input topics, each with its override of `auto.offset.reset`.
+    pub inputs: Vec<(String, Option<AutoOffsetReset>)>,
+    /// The output topics.
+    pub outputs: Vec<String>,
+    /// The name of the stage's persistent store of raw bytes. A stage that has such a store commits
+    /// atomically under both processing guarantees.
+    pub state: Option<String>,
+    /// Additional ordinary stores.
+    pub stores: Vec<StoreBuilder>,
+    /// Creates the processor for each task.
+    pub supplier: Arc<dyn Fn() -> Box<dyn BatchProcessor> + Send + Sync>,
+}
+
+/// A serialized record for one of a stage's outputs.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct OutputRecord {
+    /// The destination partition. `None` partitions by key.
+    pub partition: Option<i32>,
+    /// The bytes to hash for partitioning. `None` hashes the key.
+    pub partition_by: Option<Bytes>,
+    /// Key, or null.
+    pub key: Option<Bytes>,
+    /// Value, or null.
+    pub value: Option<Bytes>,
+    /// Milliseconds since the Unix epoch.
+    pub timestamp: i64,
+    /// The record's headers.
+    pub headers: Vec<Header>,
+}

@@ -1,0 +1,92 @@
+//! The turn of a thread whose topology has batch stages.
+//!
+//! A batch can produce much more output and state than a turn of an ordinary task. To bound its
+//! memory, the thread sends the output and checks the commit threshold after every batch.
+
+use std::collections::HashMap;
+use std::time::Duration;
+
+use ottla_client::TopicPartition;
+use ottla_streams_core::Result;
+use ottla_streams_core::task::TaskId;
+use tokio::time::Instant;
+
+use super::tasks::Turn;
+use super::worker::Worker;
+
+/// Maximum number of batches for each input in one turn. This is enough for the largest poll.
+const BATCHES_PER_TURN: usize = 5;
+/// Maximum time between the ticks of a stage that has deferred results.
+pub(super) const DEFERRED_TICK_INTERVAL: Duration = Duration::from_millis(25);
+
+/// What a thread with batch stages remembers between turns.
+#[derive(Default)]
+pub(super) struct BatchScheduler {
+    /// When each recently paused partition was last seen paused.
+    paused_at: HashMap<TopicPartition, Instant>,
+    /// True while the tasks wait for a commit that a rebalance delays.
+    pub awaits_commit: bool,
+}
+
+impl Worker<'_> {
+    /// Gives each task a turn and sends the output to the producer.
+    pub async fn process_batches(&mut self) -> Result<()> {
+        self.set_batch_lags();
+        let running = self.shared.tasks.lock().running_ids();
+        for id in running {
+            for _ in 0..BATCHES_PER_TURN {
+                if !self.make_room().await? {
+                    return Ok(());
+                }
+                if !self.step(id).await? {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Passes the consumer's lags to the tasks. The end offset of a paused partition is out of date
+    /// until the pending fetch and the next fetch have returned, so a lag of 0 means nothing.
+    fn set_batch_lags(&mut self) {
+        let now = Instant::now();
+        let stale_for = 3 * self.application.settings.consumer.fetch_wait_max;
+        let paused_at = &mut self.batch.paused_at;
+        paused_at.retain(|_, time| now - *time < stale_for);
+        paused_at.extend(self.consumer.paused().into_iter().map(|partition| (partition, now)));
+        // A partition that has never been fetched has no end offset that could be out of date.
+        paused_at.retain(|partition, _| self.consumer.lag(partition).is_some());
+        self.shared.tasks.lock().set_lags(|partition| {
+            self.consumer
+                .lag(partition)
+                .filter(|lag| *lag > 0 || !paused_at.contains_key(partition))
+        });
+    }
+
+    /// Commits if the unwritten changes exceed their limit. Returns false if that is not possible.
+    async fn make_room(&mut self) -> Result<bool> {
+        let limit = self.application.settings.unwritten_bytes;
+        let is_full = self.shared.tasks.lock().unwritten_bytes() > limit;
+        self.batch.awaits_commit = is_full && !self.must_commit();
+        if is_full && !self.batch.awaits_commit {
+            self.commit().await?;
+        }
+        Ok(!self.batch.awaits_commit)
+    }
+
+    /// Processes one batch of each of a task's inputs, and ticks. Returns true if work remains.
+    async fn step(&mut self, id: TaskId) -> Result<bool> {
+        let started_at = Instant::now();
+        let mut turn = Turn::default();
+        let has_work = {
+            let mut tasks = self.shared.tasks.lock();
+            let Some(local) = tasks.get_mut(id) else { return Ok(false) };
+            local.task.set_time(self.now());
+            turn.run(&mut local.task, &mut self.spare_buffers)?;
+            self.backlog.has_new_data |= local.task.has_deferred();
+            local.task.has_work()
+        };
+        self.finish_turn(turn, started_at).await?;
+        Ok(has_work)
+    }
+}
