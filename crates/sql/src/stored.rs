@@ -19,6 +19,25 @@ use crate::row::RowValue;
 /// Maximum nesting depth when decoding.
 const DEPTH_MAX: u32 = 200;
 
+/// The first byte of each value.
+pub(crate) mod tag {
+    pub const NULL: u8 = 0;
+    pub const FALSE: u8 = 1;
+    pub const TRUE: u8 = 2;
+    pub const INTEGER: u8 = 3;
+    pub const BIGINT: u8 = 4;
+    pub const DOUBLE: u8 = 5;
+    pub const DECIMAL: u8 = 6;
+    pub const STRING: u8 = 7;
+    pub const BYTES: u8 = 8;
+    pub const DATE: u8 = 9;
+    pub const TIME: u8 = 10;
+    pub const TIMESTAMP: u8 = 11;
+    pub const ARRAY: u8 = 12;
+    pub const MAP: u8 = 13;
+    pub const STRUCT: u8 = 14;
+}
+
 /// Serde for the internal row encoding.
 pub(crate) struct RowSerde;
 
@@ -170,11 +189,40 @@ pub(crate) fn read_value(bytes: &mut &[u8]) -> Option<Datum> {
     read(bytes, 1)
 }
 
+/// Applies zigzag encoding, which moves the sign to the lowest bit.
+pub(crate) fn zigzag(number: i64) -> u64 {
+    (number.cast_unsigned() << 1) ^ (number >> 63).cast_unsigned()
+}
+
+/// Writes a zigzag varint.
+pub(crate) fn write_varint(number: i64, bytes: &mut impl BufMut) {
+    let mut rest = zigzag(number);
+    while rest > 0x7F {
+        bytes.put_u8(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    bytes.put_u8(rest as u8);
+}
+
+/// Reads a zigzag varint and advances `bytes` past it.
+pub(crate) fn read_varint(bytes: &mut &[u8]) -> Option<i64> {
+    let mut number = 0;
+    for shift in (0..u64::BITS).step_by(7) {
+        let byte = bytes.try_get_u8().ok()?;
+        number |= u64::from(byte & 0x7F) << shift;
+        if byte & 0x80 == 0 {
+            return Some((number >> 1).cast_signed() ^ -(number & 1).cast_signed());
+        }
+    }
+    None
+}
+
 fn write_length(count: usize, bytes: &mut impl BufMut) {
     bytes.put_u32(u32::try_from(count).unwrap_or(u32::MAX));
 }
 
-fn write_bytes(content: &[u8], bytes: &mut impl BufMut) {
+/// Appends a length and the content.
+pub(crate) fn write_bytes(content: &[u8], bytes: &mut impl BufMut) {
     write_length(content.len(), bytes);
     bytes.put_slice(content);
 }
@@ -190,7 +238,7 @@ fn write_all<'d>(
 
 /// Encodes a row with a single string column, which is the common case for keys.
 fn write_single_string(text: &str, bytes: &mut BytesMut) {
-    let mut head = [0, 0, 0, 1, 7, 0, 0, 0, 0];
+    let mut head = [0, 0, 0, 1, tag::STRING, 0, 0, 0, 0];
     head[5..].copy_from_slice(&u32::try_from(text.len()).unwrap_or(u32::MAX).to_be_bytes());
     bytes.put_slice(&head);
     bytes.put_slice(text.as_bytes());
@@ -199,51 +247,51 @@ fn write_single_string(text: &str, bytes: &mut BytesMut) {
 /// Encodes a value and appends it to `bytes`.
 pub(crate) fn write(value: &Datum, bytes: &mut impl BufMut) {
     match value {
-        Datum::Null => bytes.put_u8(0),
-        Datum::Boolean(value) => bytes.put_u8(if *value { 2 } else { 1 }),
+        Datum::Null => bytes.put_u8(tag::NULL),
+        Datum::Boolean(value) => bytes.put_u8(if *value { tag::TRUE } else { tag::FALSE }),
         Datum::Integer(number) => {
-            bytes.put_u8(3);
+            bytes.put_u8(tag::INTEGER);
             bytes.put_i32(*number);
         }
         Datum::Bigint(number) => {
-            bytes.put_u8(4);
+            bytes.put_u8(tag::BIGINT);
             bytes.put_i64(*number);
         }
         Datum::Double(number) => {
-            bytes.put_u8(5);
+            bytes.put_u8(tag::DOUBLE);
             bytes.put_f64(*number);
         }
         Datum::Decimal(number) => {
-            bytes.put_u8(6);
+            bytes.put_u8(tag::DECIMAL);
             bytes.put_i32(number.scale);
             write_bytes(&number.unscaled.to_signed_bytes_be(), bytes);
         }
         Datum::String(text) => {
-            bytes.put_u8(7);
+            bytes.put_u8(tag::STRING);
             write_bytes(text.as_bytes(), bytes);
         }
         Datum::Bytes(content) => {
-            bytes.put_u8(8);
+            bytes.put_u8(tag::BYTES);
             write_bytes(content, bytes);
         }
         Datum::Date(number) => {
-            bytes.put_u8(9);
+            bytes.put_u8(tag::DATE);
             bytes.put_i32(*number);
         }
         Datum::Time(number) => {
-            bytes.put_u8(10);
+            bytes.put_u8(tag::TIME);
             bytes.put_i32(*number);
         }
         Datum::Timestamp(number) => {
-            bytes.put_u8(11);
+            bytes.put_u8(tag::TIMESTAMP);
             bytes.put_i64(*number);
         }
         Datum::Array(elements) => {
-            bytes.put_u8(12);
+            bytes.put_u8(tag::ARRAY);
             write_all(elements.iter(), bytes);
         }
         Datum::Map(entries) => {
-            bytes.put_u8(13);
+            bytes.put_u8(tag::MAP);
             write_length(entries.len(), bytes);
             for (key, value) in entries.iter() {
                 write(key, bytes);
@@ -251,7 +299,7 @@ pub(crate) fn write(value: &Datum, bytes: &mut impl BufMut) {
             }
         }
         Datum::Struct(fields) => {
-            bytes.put_u8(14);
+            bytes.put_u8(tag::STRUCT);
             write_length(fields.len(), bytes);
             for (name, value) in fields.iter() {
                 write_bytes(name.as_bytes(), bytes);
@@ -266,7 +314,8 @@ fn read_length(bytes: &mut &[u8]) -> Option<usize> {
     (count <= bytes.len()).then_some(count)
 }
 
-fn read_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
+/// Reads a length and the content, and advances `bytes` past them.
+pub(crate) fn read_bytes<'b>(bytes: &mut &'b [u8]) -> Option<&'b [u8]> {
     let count = read_length(bytes)?;
     let (content, rest) = bytes.split_at(count);
     *bytes = rest;
@@ -295,29 +344,29 @@ fn read(bytes: &mut &[u8], depth: u32) -> Option<Datum> {
         return None;
     }
     Some(match bytes.try_get_u8().ok()? {
-        0 => Datum::Null,
-        1 => Datum::Boolean(false),
-        2 => Datum::Boolean(true),
-        3 => Datum::Integer(bytes.try_get_i32().ok()?),
-        4 => Datum::Bigint(bytes.try_get_i64().ok()?),
-        5 => Datum::Double(bytes.try_get_f64().ok()?),
-        6 => {
+        tag::NULL => Datum::Null,
+        tag::FALSE => Datum::Boolean(false),
+        tag::TRUE => Datum::Boolean(true),
+        tag::INTEGER => Datum::Integer(bytes.try_get_i32().ok()?),
+        tag::BIGINT => Datum::Bigint(bytes.try_get_i64().ok()?),
+        tag::DOUBLE => Datum::Double(bytes.try_get_f64().ok()?),
+        tag::DECIMAL => {
             let scale = bytes.try_get_i32().ok()?;
             Datum::Decimal(Decimal::new(BigInt::from_signed_bytes_be(read_bytes(bytes)?), scale))
         }
-        7 => Datum::String(read_text(bytes)?),
-        8 => Datum::Bytes(Bytes::copy_from_slice(read_bytes(bytes)?)),
-        9 => Datum::Date(bytes.try_get_i32().ok()?),
-        10 => Datum::Time(bytes.try_get_i32().ok()?),
-        11 => Datum::Timestamp(bytes.try_get_i64().ok()?),
-        12 => Datum::Array(read_all(bytes, depth)?.into()),
-        13 => {
+        tag::STRING => Datum::String(read_text(bytes)?),
+        tag::BYTES => Datum::Bytes(Bytes::copy_from_slice(read_bytes(bytes)?)),
+        tag::DATE => Datum::Date(bytes.try_get_i32().ok()?),
+        tag::TIME => Datum::Time(bytes.try_get_i32().ok()?),
+        tag::TIMESTAMP => Datum::Timestamp(bytes.try_get_i64().ok()?),
+        tag::ARRAY => Datum::Array(read_all(bytes, depth)?.into()),
+        tag::MAP => {
             let count = read_length(bytes)?;
             let entries =
                 (0..count).map(|_| Some((read(bytes, depth + 1)?, read(bytes, depth + 1)?)));
             Datum::Map(Arc::new(entries.collect::<Option<_>>()?))
         }
-        14 => {
+        tag::STRUCT => {
             let count = read_length(bytes)?;
             let fields = (0..count).map(|_| Some((read_text(bytes)?, read(bytes, depth + 1)?)));
             Datum::Struct(fields.collect::<Option<_>>()?)

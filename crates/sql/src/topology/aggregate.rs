@@ -259,18 +259,28 @@ impl AggregateCall {
     }
 }
 
+impl WindowClause {
+    /// Returns the grace period that the clause gives, or the default.
+    pub(crate) fn grace_ms(&self, is_final: bool) -> i64 {
+        let (WindowKind::Tumbling(size) | WindowKind::Hopping(size, _) | WindowKind::Session(size)) =
+            self.kind;
+        self.grace.unwrap_or(if is_final { 0 } else { (DEFAULT_GRACE - size).max(0) })
+    }
+
+    /// Fails if a duration is out of range.
+    pub(crate) fn validate(&self) -> Result<()> {
+        windows(self, false).map(drop)
+    }
+}
+
 fn windows(clause: &WindowClause, is_final: bool) -> Result<AnyWindows> {
-    let grace = |size: i64| {
-        clause.grace.unwrap_or(if is_final { 0 } else { (DEFAULT_GRACE - size).max(0) })
-    };
+    let grace = clause.grace_ms(is_final);
     Ok(match clause.kind {
-        WindowKind::Tumbling(size) => TimeWindows::of_size_and_grace(size, grace(size))?.into(),
+        WindowKind::Tumbling(size) => TimeWindows::of_size_and_grace(size, grace)?.into(),
         WindowKind::Hopping(size, advance) => {
-            TimeWindows::of_size_and_grace(size, grace(size))?.advance_by(advance)?.into()
+            TimeWindows::of_size_and_grace(size, grace)?.advance_by(advance)?.into()
         }
-        WindowKind::Session(gap) => {
-            SessionWindows::of_inactivity_gap_and_grace(gap, grace(gap))?.into()
-        }
+        WindowKind::Session(gap) => SessionWindows::of_inactivity_gap_and_grace(gap, grace)?.into(),
     })
 }
 
@@ -306,10 +316,14 @@ fn rows_serde(rows: &Relation) -> SerdeRef {
 
 impl TopologyBuilder<'_> {
     fn error_context(&self, step: &AggregateStep) -> Option<ErrorContext> {
-        let (query, reporter) = self.reporting.clone()?;
+        let (query, reporter) = self.environment.reporting.clone()?;
         let changelog = format!("{}-{STORE}-changelog", self.application_id);
-        let limits =
-            self.limits.as_ref().map(|limits| limits.for_topic(&changelog)).unwrap_or_default();
+        let limits = self
+            .environment
+            .limits
+            .as_ref()
+            .map(|limits| limits.for_topic(&changelog))
+            .unwrap_or_default();
         let indexes = LocationColumns::new(&step.input.columns);
         Some(ErrorContext { reporting: (query, reporter), location_columns: indexes, limits })
     }

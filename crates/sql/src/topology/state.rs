@@ -18,7 +18,9 @@ use ottla_streams_core::value::Value;
 
 use crate::datum::Datum;
 use crate::row::RowValue;
-use crate::stored::{self, has_exact_len, read_row, read_value, value_len};
+use crate::stored::{
+    self, has_exact_len, read_row, read_value, read_varint, value_len, write_varint, zigzag,
+};
 
 /// The format byte.
 const FORMAT: u8 = 1;
@@ -103,11 +105,6 @@ fn read_state(bytes: &mut &[u8]) -> Option<Datum> {
     read_varint(bytes).map(Datum::Bigint)
 }
 
-/// Applies zigzag encoding, which moves the sign to the lowest bit.
-fn zigzag(number: i64) -> u64 {
-    (number.cast_unsigned() << 1) ^ (number >> 63).cast_unsigned()
-}
-
 /// Returns an upper bound on a state's encoded size.
 fn state_len(state: &Datum) -> usize {
     match state {
@@ -117,28 +114,6 @@ fn state_len(state: &Datum) -> usize {
         }
         state => value_len(state),
     }
-}
-
-/// Writes a zigzag varint.
-fn write_varint(number: i64, bytes: &mut impl BufMut) {
-    let mut rest = zigzag(number);
-    while rest > 0x7F {
-        bytes.put_u8(rest as u8 | 0x80);
-        rest >>= 7;
-    }
-    bytes.put_u8(rest as u8);
-}
-
-fn read_varint(bytes: &mut &[u8]) -> Option<i64> {
-    let mut number = 0;
-    for shift in (0..u64::BITS).step_by(7) {
-        let byte = bytes.try_get_u8().ok()?;
-        number |= u64::from(byte & 0x7F) << shift;
-        if byte & 0x80 == 0 {
-            return Some((number >> 1).cast_signed() ^ -(number & 1).cast_signed());
-        }
-    }
-    None
 }
 
 #[cfg(test)]

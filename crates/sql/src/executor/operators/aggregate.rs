@@ -1,0 +1,172 @@
+//! Aggregation, with or without grouping and windows.
+//!
+//! An operator assigns each input row to its groups, and [`Groups`] then updates one aggregate
+//! call at a time for the whole batch. Results are deferred until the next flush.
+
+mod accumulator;
+mod exact_sum;
+mod groups;
+mod kernels;
+mod layout;
+mod partial;
+#[cfg(test)]
+mod tests;
+mod values;
+mod windowed;
+mod windows;
+
+use std::sync::Arc;
+
+use ottla_streams_core::Result;
+use ottla_streams_core::error::{Error, ErrorKind};
+
+use self::groups::Groups;
+use self::layout::Layout;
+use self::partial::PartialAggregate;
+use self::windowed::WindowedAggregate;
+use crate::batch::{Batch, ValueRef};
+use crate::datum::Datum;
+use crate::executor::operator::{Context, Operator, OperatorFactory, State};
+use crate::executor::progress::Progress;
+use crate::plan::Columns;
+use crate::standard::plan::{Aggregate, Node, QueryMode};
+
+/// The first byte of a state key. The module that writes each kind of entry documents it.
+mod prefix {
+    pub const GROUPS: u8 = 0;
+    pub const VALUES: u8 = 1;
+    pub const SEQUENCE: u8 = 2;
+    pub const WATERMARK: u8 = 3;
+    pub const TIMERS: u8 = 4;
+    pub const SESSIONS: u8 = 5;
+}
+
+/// An aggregation that is split around a shuffle.
+pub(crate) struct TwoPhase {
+    /// The columns of the shuffled rows. The grouping columns come first.
+    pub columns: Columns,
+    /// Combines the input rows between two flushes, and has no state.
+    pub partial: OperatorFactory,
+    pub merge: OperatorFactory,
+}
+
+/// Returns the operator for an input that is partitioned by the grouping columns.
+pub(crate) fn single(
+    aggregate: &Aggregate,
+    input: &Node,
+    output: &Node,
+    mode: QueryMode,
+) -> OperatorFactory {
+    let layout = Arc::new(Layout::new(aggregate, input, output, mode));
+    match aggregate.window {
+        Some(clause) => Arc::new(move || Box::new(WindowedAggregate::new(&layout, &clause))),
+        None => Arc::new(move || Box::new(GroupAggregate::new(&layout, InputKind::Rows))),
+    }
+}
+
+/// Splits a persistent query's aggregation. Returns `None` for a table, for windows, and for
+/// functions whose state can grow or depends on the order of the rows.
+pub(crate) fn two_phase(aggregate: &Aggregate, input: &Node, output: &Node) -> Option<TwoPhase> {
+    let layout = Arc::new(Layout::new(aggregate, input, output, QueryMode::Persistent));
+    if layout.has_retractions || layout.has_windows || layout.other_functions() > 0 {
+        return None;
+    }
+    let partial_layout = Arc::clone(&layout);
+    Some(TwoPhase {
+        columns: partial::columns(&layout),
+        partial: Arc::new(move || Box::new(PartialAggregate::new(&partial_layout))),
+        merge: Arc::new(move || Box::new(GroupAggregate::new(&layout, InputKind::Partials))),
+    })
+}
+
+#[derive(Clone, Copy)]
+enum InputKind {
+    Rows,
+    /// The output of [`PartialAggregate`].
+    Partials,
+}
+
+/// An aggregation without windows.
+struct GroupAggregate {
+    layout: Arc<Layout>,
+    input: InputKind,
+    key_columns: Vec<usize>,
+    groups: Groups,
+}
+
+impl GroupAggregate {
+    fn new(layout: &Arc<Layout>, input: InputKind) -> Self {
+        let key_columns = match input {
+            InputKind::Rows => layout.groups.clone(),
+            InputKind::Partials => (0..layout.groups.len()).collect(),
+        };
+        Self { layout: Arc::clone(layout), input, key_columns, groups: Groups::new(layout) }
+    }
+}
+
+impl Operator for GroupAggregate {
+    fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+        // `SELECT DISTINCT` over a stream does not need to count duplicates.
+        let skips_duplicates = self.layout.calls.is_empty() && !self.layout.has_retractions;
+        let mut key = Vec::new();
+        for row in 0..batch.len() {
+            key.clear();
+            batch.write_key(row, &self.key_columns, &mut key);
+            let slot = self.groups.load(context, &key)?;
+            if skips_duplicates && self.groups.rows(slot) > 0 {
+                continue;
+            }
+            match self.input {
+                InputKind::Rows => self.groups.assign(&batch, row, slot),
+                InputKind::Partials => {
+                    let column = &batch.columns[self.key_columns.len()];
+                    let ValueRef::Other(Datum::Bytes(partial)) = column.value(row) else {
+                        return Err(malformed());
+                    };
+                    self.groups.merge_partial(context, slot, partial, batch.times[row])?;
+                }
+            }
+        }
+        self.groups.accumulate(context, &batch)
+    }
+
+    fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        let is_finished = self.layout.mode == QueryMode::OneTime && inputs[0].is_end();
+        if is_finished && self.layout.is_global() {
+            let slot = self.groups.load(context, &[])?;
+            if !self.groups.has_result(slot) {
+                self.groups.mark_changed(slot);
+            }
+        }
+        Ok(false)
+    }
+
+    fn has_deferred(&self) -> bool {
+        self.groups.has_changes()
+    }
+
+    fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
+        self.groups.flush(context)
+    }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.groups.save(state)
+    }
+
+    fn evict(&mut self) {
+        self.groups.evict();
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.groups.memory_bytes()
+    }
+}
+
+fn malformed() -> Error {
+    Error::new(ErrorKind::Serialization, "the data is not a valid aggregation state")
+}
+
+/// Returns the memory that a vector has allocated for its elements.
+fn capacity_bytes<T>(elements: &Vec<T>) -> usize {
+    elements.capacity() * size_of::<T>()
+}

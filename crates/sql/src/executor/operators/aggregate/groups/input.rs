@@ -1,0 +1,179 @@
+//! Adds rows, partial aggregates and other groups to a group.
+
+use std::sync::Arc;
+
+use ottla_streams_core::Result;
+
+use super::Groups;
+use crate::batch::Batch;
+use crate::executor::operator::Context;
+use crate::executor::operators::aggregate::accumulator::Assignment;
+use crate::executor::operators::aggregate::kernels::{Update, add_count};
+use crate::executor::operators::aggregate::layout::CallInput;
+use crate::executor::operators::aggregate::values::DistinctValue;
+use crate::executor::operators::aggregate::{malformed, partial};
+use crate::stored::{read_value, read_varint};
+
+impl Groups {
+    /// Assigns a row to a group. [`accumulate`](Self::accumulate) must follow, with the same batch.
+    pub fn assign(&mut self, batch: &Batch, row: usize, slot: usize) {
+        // A group cannot lose more rows than it has.
+        let weight = batch.weights[row].max(-self.groups[slot].rows);
+        self.count_rows(slot, weight, batch.times[row]);
+        let update = Update { weight, order: self.sequence };
+        self.assignments.push(Assignment { row, slot, update });
+        self.sequence = self.sequence.wrapping_add(weight.max(0));
+    }
+
+    /// Returns the number of assignments that have not been accumulated.
+    pub fn assigned(&self) -> usize {
+        self.assignments.len()
+    }
+
+    /// Adds the assigned rows to their groups' states, one call at a time.
+    pub fn accumulate(&mut self, context: &mut dyn Context, batch: &Batch) -> Result<()> {
+        if self.assignments.is_empty() {
+            return Ok(());
+        }
+        let layout = Arc::clone(&self.layout);
+        let mut assignments = std::mem::take(&mut self.assignments);
+        for (index, call) in layout.calls.iter().enumerate() {
+            match call.input {
+                CallInput::Rows => self.accumulators[index].add_rows(context, batch, &assignments),
+                CallInput::Sorted { is_descending } => {
+                    let column = &batch.columns[call.arguments[0]];
+                    for &Assignment { row, slot, update } in &assignments {
+                        if call.accepts(batch, row) && !column.is_null(row) {
+                            let map = self.values.map(context, self.keys.key(slot), index);
+                            map.add_sorted(&column.get(row), is_descending, update.weight)?;
+                        }
+                    }
+                }
+                CallInput::Distinct => {}
+            }
+        }
+        let mut key = Vec::new();
+        for set in &layout.distinct_sets {
+            for &Assignment { row, slot, update } in &assignments {
+                let calls = layout.accepting_calls(set, batch, row);
+                if calls != 0 {
+                    key.clear();
+                    batch.write_key(row, &set.arguments, &mut key);
+                    let value = DistinctValue { set, calls, key: &key };
+                    self.add_distinct(context, slot, value, update)?;
+                }
+            }
+        }
+        assignments.clear();
+        self.assignments = assignments;
+        Ok(())
+    }
+
+    /// Adds a partial aggregate, whose encoding [`partial`] describes.
+    pub fn merge_partial(
+        &mut self,
+        context: &mut dyn Context,
+        slot: usize,
+        mut bytes: &[u8],
+        time: i64,
+    ) -> Result<()> {
+        let rows = read_varint(&mut bytes).ok_or_else(malformed)?;
+        // Only retractions need an exact count. Counting a continuation keeps its group alive.
+        self.count_rows(slot, rows.max(1), time);
+        for (call, accumulator) in self.layout.calls.iter().zip(&mut self.accumulators) {
+            if rows > 0 && call.input == CallInput::Rows {
+                accumulator.merge(context, slot, &mut bytes)?;
+            }
+        }
+        if bytes.is_empty() {
+            return Ok(());
+        }
+        let layout = Arc::clone(&self.layout);
+        while !bytes.is_empty() {
+            let value = partial::read_distinct(&layout, &mut bytes).ok_or_else(malformed)?;
+            self.add_distinct(context, slot, value, Update::ADD_ONE)?;
+        }
+        Ok(())
+    }
+
+    /// Merges two groups of a stream and returns the slot of the result. The other group is left
+    /// without rows, so the next flush retracts it.
+    pub fn merge(
+        &mut self,
+        context: &mut dyn Context,
+        earlier: usize,
+        later: usize,
+    ) -> Result<usize> {
+        assert!(self.assignments.is_empty(), "rows are accumulated before their groups merge");
+        // Keeping the larger group moves each distinct value at most a logarithmic number of times.
+        let (target, source) = if self.rows(earlier) >= self.rows(later) {
+            (earlier, later)
+        } else {
+            (later, earlier)
+        };
+        self.mark_changed(source);
+        let rows = std::mem::take(&mut self.groups[source].rows);
+        self.count_rows(target, rows, self.groups[source].time);
+
+        let layout = Arc::clone(&self.layout);
+        for (call, accumulator) in layout.calls.iter().zip(&mut self.accumulators) {
+            if call.input == CallInput::Rows {
+                let mut states = Vec::new();
+                accumulator.write(earlier, &mut states);
+                accumulator.write(later, &mut states);
+                let mut states = &states[..];
+                accumulator.read(target, &mut states)?;
+                accumulator.merge(context, target, &mut states)?;
+            }
+        }
+        for set in &layout.distinct_sets {
+            loop {
+                let page =
+                    self.values.map(context, self.keys.key(source), set.calls[0]).take_page()?;
+                if page.is_empty() {
+                    break;
+                }
+                for (key, counts) in &page {
+                    let value = DistinctValue::from_entry(set, key, counts)?;
+                    let update = Update { weight: 1, order: self.sequence };
+                    self.sequence += 1;
+                    self.add_distinct(context, target, value, update)?;
+                }
+            }
+        }
+        Ok(target)
+    }
+
+    fn count_rows(&mut self, slot: usize, weight: i64, time: i64) {
+        self.mark_changed(slot);
+        let group = &mut self.groups[slot];
+        add_count(&mut group.rows, weight);
+        group.time = group.time.max(time);
+    }
+
+    fn add_distinct(
+        &mut self,
+        context: &mut dyn Context,
+        slot: usize,
+        value: DistinctValue<'_>,
+        update: Update,
+    ) -> Result<()> {
+        let map = self.values.map(context, self.keys.key(slot), value.set.calls[0]);
+        let changed_calls = map.add_distinct(value, update.weight)?;
+        if changed_calls == 0 {
+            return Ok(());
+        }
+        self.arguments.clear();
+        let mut key = value.key;
+        for _ in &value.set.arguments {
+            self.arguments.push(read_value(&mut key).ok_or_else(malformed)?);
+        }
+        let update = Update { weight: update.weight.signum(), ..update };
+        for (position, call) in value.set.calls.iter().enumerate() {
+            if changed_calls & (1 << position) != 0 {
+                self.accumulators[*call].add(context, slot, &self.arguments, update);
+            }
+        }
+        Ok(())
+    }
+}

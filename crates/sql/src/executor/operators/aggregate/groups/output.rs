@@ -1,0 +1,128 @@
+//! Tracks the changed groups and emits their rows.
+
+use ottla_streams_core::Result;
+
+use super::{Groups, WindowId};
+use crate::batch::BatchBuilder;
+use crate::datum::Datum;
+use crate::executor::operator::Context;
+use crate::executor::operators::aggregate::kernels::Update;
+use crate::executor::operators::aggregate::layout::CallInput;
+use crate::stored;
+
+impl Groups {
+    /// Must be called before a group changes, to remember the results that were emitted.
+    pub fn mark_changed(&mut self, slot: usize) {
+        let group = &mut self.groups[slot];
+        if group.is_changed {
+            return;
+        }
+        group.is_changed = true;
+        if !group.is_unsaved {
+            group.is_unsaved = true;
+            self.unsaved.push(slot);
+        }
+        let mut results = std::mem::take(&mut self.previous_results);
+        let start = results.len();
+        if group.has_result && !self.layout.is_final {
+            // Any error was reported when the row was emitted.
+            self.write_results(slot, &mut results, |_| {});
+        }
+        self.changed.push((slot, start..results.len()));
+        self.previous_results = results;
+    }
+
+    pub fn has_changes(&self) -> bool {
+        !self.changed.is_empty()
+    }
+
+    /// Emits the changed rows, unless only final results are emitted, and removes empty groups.
+    pub fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
+        if !self.has_changes() {
+            return Ok(());
+        }
+        let previous_results = std::mem::take(&mut self.previous_results);
+        let mut output = BatchBuilder::new(&self.layout.output);
+        let mut results = Vec::new();
+        for (slot, range) in std::mem::take(&mut self.changed) {
+            let group = &mut self.groups[slot];
+            let previous = group.has_result.then(|| &previous_results[range]);
+            let has_result = group.rows > 0 || self.layout.is_global();
+            group.has_result = has_result;
+            group.is_changed = false;
+            if !self.layout.is_final {
+                results.clear();
+                if has_result {
+                    self.refresh_extremes(context, slot)?;
+                    self.write_results(slot, &mut results, |error| context.report(None, error));
+                }
+                let current = has_result.then_some(&results[..]);
+                if current != previous {
+                    if let Some(previous) = previous {
+                        self.push_row(context, &mut output, slot, previous, -1)?;
+                    }
+                    if let Some(current) = current {
+                        self.push_row(context, &mut output, slot, current, 1)?;
+                    }
+                }
+            }
+            if !has_result {
+                // Values are left only if a retraction did not match any row.
+                while self.remove_values(context, slot)? > 0 {}
+                self.remove(context, slot)?;
+            }
+        }
+        if output.is_empty() { Ok(()) } else { context.emit(output.finish()) }
+    }
+
+    /// Appends a group's current row to `output`, which is emitted if it is full.
+    pub fn push_result(
+        &self,
+        context: &mut dyn Context,
+        output: &mut BatchBuilder,
+        slot: usize,
+    ) -> Result<()> {
+        let mut results = Vec::new();
+        self.write_results(slot, &mut results, |error| context.report(None, error));
+        self.push_row(context, output, slot, &results, 1)
+    }
+
+    fn refresh_extremes(&mut self, context: &mut dyn Context, slot: usize) -> Result<()> {
+        for (index, call) in self.layout.calls.iter().enumerate() {
+            if matches!(call.input, CallInput::Sorted { .. }) {
+                let first = self.values.map(context, self.keys.key(slot), index).first_sorted()?;
+                self.accumulators[index].reset(slot);
+                self.accumulators[index].add(context, slot, &[first], Update::ADD_ONE);
+            }
+        }
+        Ok(())
+    }
+
+    /// Encodes the columns after the grouping columns. A call that fails is NULL.
+    fn write_results(&self, slot: usize, out: &mut Vec<u8>, mut on_error: impl FnMut(&str)) {
+        for accumulator in &self.accumulators {
+            let result = accumulator.result(slot).inspect_err(|error| on_error(error));
+            stored::write(&result.unwrap_or_default(), out);
+        }
+        if let Some(window) = self.groups[slot].window {
+            stored::write(&Datum::Bigint(window.start), out);
+            stored::write(&Datum::Bigint(window.end), out);
+        }
+    }
+
+    fn push_row(
+        &self,
+        context: &mut dyn Context,
+        output: &mut BatchBuilder,
+        slot: usize,
+        results: &[u8],
+        weight: i64,
+    ) -> Result<()> {
+        let key = self.keys.key(slot);
+        let id_bytes = if self.layout.has_windows { size_of::<WindowId>() } else { 0 };
+        output.push_encoded(&key[..key.len() - id_bytes])?;
+        output.push_encoded(results)?;
+        output.end_row(weight, self.groups[slot].time);
+        if output.is_full() { context.emit(output.finish()) } else { Ok(()) }
+    }
+}

@@ -1,0 +1,193 @@
+//! Aggregates a stream's rows before they are shuffled.
+//!
+//! An output row has the grouping columns and a partial aggregate in a `BYTES` column:
+//!
+//! 1. The number of input rows, as a varint.
+//! 2. Unless that number is 0, the state of each call that does not keep distinct values.
+//! 3. Any number of distinct values. Each has three varints, which are the index of its set, its
+//!    [`CallMask`] and its length, followed by the arguments encoded as a key.
+//!
+//! A group with many distinct values continues in further rows, whose number of input rows is 0.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_streams_core::Result;
+
+use super::accumulator::{Accumulators, Assignment};
+use super::kernels::{Update, add_count};
+use super::layout::{CallInput, CallMask, Layout};
+use super::values::DistinctValue;
+use crate::batch::{Batch, BatchBuilder};
+use crate::datum::Datum;
+use crate::executor::byte_map::ByteMap;
+use crate::executor::operator::{Context, Operator};
+use crate::plan::Columns;
+use crate::stored::{read_varint, write_varint};
+use crate::types::SqlType;
+
+/// The size of a partial aggregate beyond which distinct values continue in another row.
+const PARTIAL_BYTES_MAX: usize = 8 * 1024;
+
+/// Returns the columns of the output.
+pub(super) fn columns(layout: &Layout) -> Columns {
+    let mut columns = layout.output[..layout.groups.len()].to_vec();
+    columns.push(("PARTIAL".to_owned(), SqlType::Bytes));
+    columns
+}
+
+/// Reads a distinct value of a partial aggregate and advances `bytes` past it.
+pub(super) fn read_distinct<'a, 'b: 'a>(
+    layout: &'a Layout,
+    bytes: &mut &'b [u8],
+) -> Option<DistinctValue<'a>> {
+    let set = layout.distinct_sets.get(usize::try_from(read_varint(bytes)?).ok()?)?;
+    let calls = CallMask::try_from(read_varint(bytes)?).ok()?;
+    let length = usize::try_from(read_varint(bytes)?).ok()?;
+    Some(DistinctValue { set, calls, key: bytes.split_off(..length)? })
+}
+
+pub(super) struct PartialAggregate {
+    layout: Arc<Layout>,
+    groups: ByteMap<Group>,
+    /// Only for the calls that do not keep distinct values.
+    accumulators: Accumulators,
+    /// Each key is a `usize` that identifies the group and the set, followed by the arguments.
+    values: ByteMap<Value>,
+}
+
+#[derive(Default)]
+struct Group {
+    rows: i64,
+    time: i64,
+    /// The head of a linked list in [`PartialAggregate::values`].
+    first_value: Option<usize>,
+}
+
+struct Value {
+    set: usize,
+    calls: CallMask,
+    next: Option<usize>,
+}
+
+impl PartialAggregate {
+    pub fn new(layout: &Arc<Layout>) -> Self {
+        let calls = layout.calls.iter().zip(layout.accumulators());
+        let accumulators =
+            calls.filter(|(call, _)| call.input == CallInput::Rows).map(|(_, states)| states);
+        Self {
+            layout: Arc::clone(layout),
+            groups: ByteMap::default(),
+            accumulators: accumulators.collect(),
+            values: ByteMap::default(),
+        }
+    }
+
+    fn assign(&mut self, batch: &Batch) -> Vec<Assignment> {
+        let mut assignments = Vec::with_capacity(batch.len());
+        let mut key = Vec::new();
+        for (row, &weight) in batch.weights.iter().enumerate() {
+            key.clear();
+            batch.write_key(row, &self.layout.groups, &mut key);
+            let slot = self.groups.find(&key).unwrap_or_else(|| {
+                let slot = self.groups.insert(&key, Group::default());
+                for accumulator in &mut self.accumulators {
+                    accumulator.reset(slot);
+                }
+                slot
+            });
+            let group = self.groups.value_mut(slot);
+            add_count(&mut group.rows, weight);
+            group.time = group.time.max(batch.times[row]);
+            assignments.push(Assignment { row, slot, update: Update { weight, order: 0 } });
+        }
+        assignments
+    }
+
+    fn add_distinct(&mut self, batch: &Batch, assignments: &[Assignment]) {
+        let sets = &self.layout.distinct_sets;
+        let mut key = Vec::new();
+        for (index, set) in sets.iter().enumerate() {
+            for &Assignment { row, slot, .. } in assignments {
+                let calls = self.layout.accepting_calls(set, batch, row);
+                if calls == 0 {
+                    continue;
+                }
+                key.clear();
+                key.extend_from_slice(&(slot * sets.len() + index).to_ne_bytes());
+                batch.write_key(row, &set.arguments, &mut key);
+                if let Some(value) = self.values.find(&key) {
+                    self.values.value_mut(value).calls |= calls;
+                } else {
+                    let first = &mut self.groups.value_mut(slot).first_value;
+                    let value = Value { set: index, calls, next: *first };
+                    *first = Some(self.values.insert(&key, value));
+                }
+            }
+        }
+    }
+
+    fn push_row(
+        &self,
+        context: &mut dyn Context,
+        output: &mut BatchBuilder,
+        slot: usize,
+        partial: &[u8],
+    ) -> Result<()> {
+        output.push_encoded(self.groups.key(slot))?;
+        output.push(Datum::Bytes(Bytes::copy_from_slice(partial)));
+        output.end_row(1, self.groups.value(slot).time);
+        if output.is_full() { context.emit(output.finish()) } else { Ok(()) }
+    }
+}
+
+impl Operator for PartialAggregate {
+    fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+        let assignments = self.assign(&batch);
+        for accumulator in &mut self.accumulators {
+            accumulator.add_rows(context, &batch, &assignments);
+        }
+        self.add_distinct(&batch, &assignments);
+        Ok(())
+    }
+
+    fn has_deferred(&self) -> bool {
+        !self.groups.is_empty()
+    }
+
+    fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
+        let mut output = BatchBuilder::new(&columns(&self.layout));
+        let mut partial = Vec::new();
+        for (slot, (_, group)) in self.groups.iter().enumerate() {
+            partial.clear();
+            write_varint(group.rows, &mut partial);
+            for accumulator in &self.accumulators {
+                accumulator.write(slot, &mut partial);
+            }
+            let mut next = group.first_value;
+            while let Some(index) = next {
+                let value = self.values.value(index);
+                next = value.next;
+                let key = &self.values.key(index)[size_of::<usize>()..];
+                if partial.len() + key.len() > PARTIAL_BYTES_MAX {
+                    self.push_row(context, &mut output, slot, &partial)?;
+                    partial.clear();
+                    write_varint(0, &mut partial);
+                }
+                write_varint(value.set as i64, &mut partial);
+                write_varint(value.calls.into(), &mut partial);
+                write_varint(key.len() as i64, &mut partial);
+                partial.extend_from_slice(key);
+            }
+            self.push_row(context, &mut output, slot, &partial)?;
+        }
+        *self = Self::new(&self.layout);
+        if output.is_empty() { Ok(()) } else { context.emit(output.finish()) }
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.groups.memory_bytes()
+            + self.values.memory_bytes()
+            + self.accumulators.iter().map(|states| states.memory_bytes()).sum::<usize>()
+    }
+}
