@@ -109,6 +109,11 @@ impl Source {
         self.columns.iter().filter(|column| column.role == ColumnRole::Value)
     }
 
+    /// Returns the index of the first key column in [`row_columns`](Self::row_columns).
+    pub(crate) fn first_key_index(&self) -> usize {
+        self.columns.len() - self.key().count() + ROW_COLUMNS.len()
+    }
+
     /// Returns the columns of a row inside a query, in this order: value columns, header columns,
     /// pseudocolumns, key columns and window bounds.
     pub fn row_columns(&self) -> Vec<(String, SqlType)> {

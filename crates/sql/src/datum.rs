@@ -187,7 +187,7 @@ impl Ord for Datum {
 }
 
 /// Compares strings by UTF-16 code units, as Java does.
-fn compare_utf16(left: &str, right: &str) -> Ordering {
+pub(crate) fn compare_utf16(left: &str, right: &str) -> Ordering {
     if left.is_ascii() || right.is_ascii() {
         return left.cmp(right);
     }

@@ -6,13 +6,10 @@
 mod aggregate;
 mod client;
 mod flow;
-mod gate;
 mod joins;
 mod materialized;
-mod serdes;
 mod shared_topic;
 mod sink;
-mod sink_codecs;
 mod source;
 mod state;
 mod table_store;
@@ -22,23 +19,20 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use jiff::tz::TimeZone;
-use ottla_streams_core::dsl::{AutoOffsetReset, Stream, StreamsBuilder, Table};
+use ottla_streams_core::dsl::{Stream, StreamsBuilder, Table};
 use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::{Mapper, Nullable, Predicate};
 use ottla_streams_core::value::Value;
-use ottla_streams_core::windows::{Window, WindowedKey};
 
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
-use crate::error::refuse;
-use crate::expression::{Settings, TypedExpr};
-use crate::limits::QueryLimits;
+use crate::environment::QueryEnvironment;
+use crate::environment::serdes::split_key;
+use crate::expression::TypedExpr;
 use crate::parser::syntax::SourceKind;
 use crate::plan::{Columns, Relation, Step, TableFunctionCall, evaluate_or_null};
-use crate::processing_errors::{ErrorReporter, LocationColumns, with_error_reporting};
+use crate::processing_errors::{LocationColumns, with_error_reporting};
 use crate::row::RowValue;
-use crate::schemas::Schemas;
 use crate::stored::RowSerde;
 
 pub use client::{ResultRow, RowReceiver};
@@ -59,21 +53,9 @@ pub(crate) struct TopologyBuilder<'b> {
     pub streams: &'b StreamsBuilder,
     /// Application ID, which is the prefix of the internal topic names.
     pub application_id: String,
-    pub schemas: Arc<dyn Schemas>,
     /// All of the query's sources.
     pub sources: Vec<Arc<Source>>,
-    /// Whether a record with an invalid timestamp fails the query.
-    pub fails_on_invalid_time: bool,
-    /// Default time zone.
-    pub zone: TimeZone,
-    /// Offset reset policies for the sources.
-    pub resets: ResetPolicies,
-    /// Whether to skip records whose timestamp is missing or too far in the future.
-    pub checks_timestamps: bool,
-    /// Limits of the topics that the query writes to.
-    pub limits: Option<QueryLimits>,
-    /// Query ID and the callback for processing errors.
-    pub reporting: Option<(String, ErrorReporter)>,
+    pub environment: QueryEnvironment,
     /// Numbers in the names of stores and internal topics.
     pub numbers: RefCell<NodeNumbers>,
 }
@@ -94,58 +76,6 @@ pub(crate) struct NodeNumbers {
 impl NodeNumbers {
     pub fn new(planned: BTreeMap<String, u32>) -> Self {
         Self { planned, steps: BTreeMap::new() }
-    }
-}
-
-/// Where a query starts reading its sources if it has no committed offsets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ResetPolicies {
-    pub streams: AutoOffsetReset,
-    pub tables: AutoOffsetReset,
-}
-
-impl ResetPolicies {
-    /// Reads the policies from a session's settings. By default, streams start at the latest offset
-    /// and tables at the earliest.
-    pub fn new(settings: &Settings) -> crate::error::Result<Self> {
-        const KEYS: [&str; 2] = ["auto.offset.reset", "ksql.streams.auto.offset.reset"];
-        let both = |reset| Ok(Self { streams: reset, tables: reset });
-        match KEYS.iter().find_map(|key| settings.get(*key)).map(|reset| reset.to_lowercase()) {
-            None => {
-                Ok(Self { streams: AutoOffsetReset::Latest, tables: AutoOffsetReset::Earliest })
-            }
-            Some(reset) if reset == "earliest" => both(AutoOffsetReset::Earliest),
-            Some(reset) if reset == "latest" => both(AutoOffsetReset::Latest),
-            Some(reset) => refuse!(
-                "Invalid value {reset} for property auto.offset.reset: expected earliest or latest"
-            ),
-        }
-    }
-
-    /// Returns true if this kind of source starts at the earliest offset.
-    pub fn is_earliest(self, kind: SourceKind) -> bool {
-        self.for_kind(kind) == AutoOffsetReset::Earliest
-    }
-
-    /// Returns the policy for this kind of source.
-    pub fn for_kind(self, kind: SourceKind) -> AutoOffsetReset {
-        match kind {
-            SourceKind::Stream => self.streams,
-            SourceKind::Table => self.tables,
-        }
-    }
-}
-
-/// Returns a key's columns and window.
-fn split_key(key: Nullable<'_>) -> (&[Datum], Option<Window>) {
-    if let Some(columns) = RowValue::columns(key) {
-        return (columns, None);
-    }
-    match key.and_then(Value::get::<WindowedKey>) {
-        Some(windowed) => {
-            (RowValue::columns(Some(&windowed.key)).unwrap_or_default(), Some(windowed.window))
-        }
-        None => (&[], None),
     }
 }
 
@@ -185,7 +115,7 @@ impl TopologyBuilder<'_> {
 
     /// Wraps an expression over `columns` so that its errors are reported.
     fn with_error_reporting(&self, typed: &TypedExpr, columns: &Columns) -> TypedExpr {
-        match &self.reporting {
+        match &self.environment.reporting {
             Some((query, reporter)) => with_error_reporting(typed, columns, query, reporter),
             None => typed.clone(),
         }
@@ -213,7 +143,7 @@ impl TopologyBuilder<'_> {
     ) -> UsedColumns {
         let used = UsedColumns::from_expressions(expressions.clone());
         let can_fail = expressions.into_iter().any(|expression| expression.as_column().is_none());
-        if can_fail && self.reporting.is_some() && !is_stream_source(input) {
+        if can_fail && self.environment.reporting.is_some() && !is_stream_source(input) {
             used.union(LocationColumns::new(&input.columns).indexes())
         } else {
             used
@@ -351,19 +281,9 @@ fn apply_table_functions(row: &[Datum], calls: &[TableFunctionCall]) -> Vec<Row>
     let evaluate = |call: &TableFunctionCall| {
         let arguments: Row =
             call.arguments.iter().map(|argument| evaluate_or_null(argument, row)).collect();
-        if arguments.iter().any(Datum::is_null) {
-            return Datum::Null;
-        }
-        (call.body)(&arguments).unwrap_or_default()
+        call.apply(&arguments)
     };
-    let evaluate: Vec<_> = calls.iter().map(evaluate).collect();
-    let elements = |array: &Datum| -> Arc<[Datum]> {
-        match array {
-            Datum::Array(elements) => elements.clone(),
-            _ => Arc::default(),
-        }
-    };
-    let columns: Vec<_> = evaluate.iter().map(elements).collect();
+    let columns: Vec<_> = calls.iter().map(evaluate).collect();
     let count = columns.iter().map(|column| column.len()).max().unwrap_or(0);
     let output_row = |number: usize| {
         let added = columns.iter().map(|column| column.get(number).cloned().unwrap_or_default());

@@ -110,7 +110,7 @@ impl Compiler<'_> {
 
     /// Coerces an item to a type. Literals inside arrays, maps and structs are converted in place.
     pub(super) fn coerce(&mut self, item: &Expr, kind: &SqlType) -> Result<TypedExpr> {
-        ensure_stack(|| self.coerce_elements(item, kind))
+        self.subexpression(|compiler| compiler.coerce_elements(item, kind))
     }
 
     fn coerce_elements(&mut self, item: &Expr, kind: &SqlType) -> Result<TypedExpr> {
@@ -139,7 +139,7 @@ impl Compiler<'_> {
             }
             (Expr::Literal(value), _) => {
                 let value = coerce_literal(value, kind).map_err(Error::new)?;
-                return Ok(TypedExpr::new(kind.clone(), move |_| Ok(value.clone())));
+                return Ok(TypedExpr::literal(Some(kind.clone()), value));
             }
             _ => {
                 let typed = self.compile_expression(item)?;

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use super::coerce::decimal_type;
 use super::like::Pattern;
 use super::operators::{arithmetic, cast_to, compare, evaluate_comparison};
-use super::{Compiler, Scope, TypedExpr, cast, is_enabled};
+use super::{Call, Compiler, Form, Scope, TypedExpr, cast, is_enabled};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::functions::{CallResult, HIGHER_ORDER_FUNCTIONS};
+use crate::functions::{CallResult, HIGHER_ORDER_FUNCTIONS, split_part};
 use crate::parser::syntax::{Comparison, Expr};
-use crate::stack::ensure_stack;
 use crate::time;
 use crate::types::SqlType;
 
@@ -55,27 +54,21 @@ impl Compiler<'_> {
     pub(super) fn compile_expression(&mut self, expression: &Expr) -> Result<TypedExpr> {
         self.depth += 1;
         let is_deep = self.depth.is_multiple_of(STACK_CHECK_INTERVAL);
-        let typed = ensure_stack(|| self.compile_node(expression));
+        let typed = self.subexpression(|compiler| compiler.compile_node(expression));
         self.depth -= 1;
         Ok(if is_deep { typed?.with_stack_growth() } else { typed? })
     }
 
     fn compile_node(&mut self, expression: &Expr) -> Result<TypedExpr> {
         match expression {
-            Expr::Literal(value) => {
-                let kind = literal_type(value);
-                let value = value.clone();
-                Ok(TypedExpr::new(kind, move |_| Ok(value.clone())))
-            }
-            Expr::Unit(unit) => {
-                let unit = Datum::string(unit);
-                Ok(TypedExpr::new(None, move |_| Ok(unit.clone())))
-            }
+            Expr::Literal(value) => Ok(TypedExpr::literal(literal_type(value), value.clone())),
+            Expr::Unit(unit) => Ok(TypedExpr::literal(None, Datum::string(unit))),
             Expr::Column(_, name, _) => {
                 let Some(index) = self.columns.iter().position(|(column, _)| column == name) else {
                     refuse!("Unknown column {name}.");
                 };
                 let kind = self.columns[index].1.clone();
+                self.used_columns.insert(index);
                 Ok(TypedExpr::column(kind, index))
             }
             Expr::Variable(name) => {
@@ -94,6 +87,9 @@ impl Compiler<'_> {
                 self.higher_order(name, arguments)
             }
             Expr::Call(name, arguments) => self.call(name, arguments),
+            Expr::Aggregate(_) | Expr::Over(_) | Expr::Resolved(_) => {
+                refuse!("{expression} cannot be used here.")
+            }
             Expr::Lambda(..) => refuse!("A lambda must be an argument of a function: {expression}"),
             Expr::Negate(inner) => self.negation(expression, inner),
             Expr::Plus(inner) => self.compile_expression(inner),
@@ -116,14 +112,16 @@ impl Compiler<'_> {
             Expr::Or(left, right) => {
                 let left = self.condition(left)?;
                 let right = self.condition(right)?;
-                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                let form = Form::Or(left.clone(), right.clone());
+                Ok(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
                     let holds = to_boolean((left.eval)(scope))? || to_boolean((right.eval)(scope))?;
                     Ok(Datum::Boolean(holds))
                 }))
             }
             Expr::Not(inner) => {
                 let inner = self.condition(inner)?;
-                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                let form = Form::Not(inner.clone());
+                Ok(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
                     Ok(Datum::Boolean(!to_boolean((inner.eval)(scope))?))
                 }))
             }
@@ -159,7 +157,8 @@ impl Compiler<'_> {
             Expr::IsNull(inner) | Expr::IsNotNull(inner) => {
                 let expected = matches!(expression, Expr::IsNull(_));
                 let inner = self.compile_expression(inner)?;
-                Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+                let form = Form::IsNull { inner: inner.clone(), expected };
+                Ok(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
                     inner.with_value(scope, |value| Datum::Boolean(value.is_null() == expected))
                 }))
             }
@@ -242,6 +241,17 @@ impl Compiler<'_> {
     fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<TypedExpr> {
         let typed = self.compile_expression(inner)?;
         let index = self.compile_expression(index)?;
+        // A single part of a string is found without building the array.
+        if matches!(inner, Expr::Call(name, _) if name == "SPLIT")
+            && typed.kind == Some(SqlType::array(SqlType::String))
+            && let Form::Call(split) = &*typed.form
+            && let Form::Literal(Datum::Integer(position @ 1..)) = *index.form
+        {
+            let body = Arc::new(move |arguments: &[Datum]| {
+                Ok(split_part(arguments, position as usize - 1))
+            });
+            return Ok(Call { body, ..split.clone() }.into_expression(Some(SqlType::String)));
+        }
         match &typed.kind {
             Some(SqlType::Array(element)) => {
                 let element = (**element).clone();
@@ -317,37 +327,16 @@ impl Compiler<'_> {
                 _ => argument,
             })
             .collect();
-        let is_strict = function.is_strict;
-        let body = function.body;
-        Ok(TypedExpr::new(function.result, move |scope| {
-            if let [argument] = &arguments[..] {
-                return argument.with_value(scope, |value| {
-                    if is_strict && value.is_null() {
-                        Datum::Null
-                    } else {
-                        body(std::slice::from_ref(value)).unwrap_or_default()
-                    }
-                });
-            }
-            let mut values = Vec::with_capacity(arguments.len());
-            for argument in &arguments {
-                let value = (argument.eval)(scope)?;
-                if is_strict && value.is_null() {
-                    return Ok(Datum::Null);
-                }
-                values.push(value);
-            }
-            // A failed function call evaluates to null, and evaluation of the enclosing expression
-            // continues.
-            Ok(body(&values).unwrap_or_default())
-        }))
+        let call = Call { arguments, is_strict: function.is_strict, body: function.body };
+        Ok(call.into_expression(function.result))
     }
 
     fn in_list(&mut self, value: &Expr, items: &[Expr]) -> Result<TypedExpr> {
         let all: Vec<_> = std::iter::once(value).chain(items).collect();
         let mut typed = self.coerce_to_common_type(&all)?.1;
         let value = typed.remove(0);
-        Ok(TypedExpr::new(SqlType::Boolean, move |scope| {
+        let form = Form::In(value.clone(), typed.clone());
+        Ok(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
             let expected = (value.eval)(scope)?;
             for item in &typed {
                 if evaluate_comparison(Comparison::Equal, &expected, &(item.eval)(scope)?) {
@@ -392,14 +381,7 @@ impl Compiler<'_> {
         let Some(kind) = kind else {
             refuse!("Invalid Case expression. All case branches have a NULL type");
         };
-        Ok(TypedExpr::new(kind, move |scope| {
-            for (condition, then) in &branches {
-                if to_boolean((condition.eval)(scope))? {
-                    return (then.eval)(scope);
-                }
-            }
-            otherwise.as_ref().map_or(Ok(Datum::Null), |otherwise| (otherwise.eval)(scope))
-        }))
+        Ok(case(Some(kind), branches, otherwise))
     }
 
     fn array(&mut self, items: &[Expr]) -> Result<TypedExpr> {
@@ -510,18 +492,38 @@ impl Compiler<'_> {
     }
 }
 
+/// Builds a `CASE` expression from its conditions and results.
+pub(super) fn case(
+    kind: Option<SqlType>,
+    branches: Vec<(TypedExpr, TypedExpr)>,
+    otherwise: Option<TypedExpr>,
+) -> TypedExpr {
+    let otherwise = otherwise.unwrap_or_else(|| TypedExpr::literal(None, Datum::Null));
+    let form = Form::Case(branches.clone(), otherwise.clone());
+    TypedExpr::with_form(kind, form, move |scope| {
+        for (condition, then) in &branches {
+            if to_boolean((condition.eval)(scope))? {
+                return (then.eval)(scope);
+            }
+        }
+        (otherwise.eval)(scope)
+    })
+}
+
 fn and(left: TypedExpr, right: TypedExpr) -> TypedExpr {
-    TypedExpr::new(SqlType::Boolean, move |scope| {
+    let form = Form::And(left.clone(), right.clone());
+    TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
         Ok(Datum::Boolean(to_boolean((left.eval)(scope))? && to_boolean((right.eval)(scope))?))
     })
 }
 
 fn null_on_error(inner: TypedExpr) -> TypedExpr {
-    let kind = inner.kind.clone();
-    TypedExpr::new(kind, move |scope| {
-        Ok((inner.eval)(scope).unwrap_or_else(|error| {
+    let fallible = inner.eval.clone();
+    let eval = move |scope: Scope<'_>| {
+        Ok(fallible(scope).unwrap_or_else(|error| {
             scope.on_error.inspect(|report| report(&error));
             Datum::Null
         }))
-    })
+    };
+    TypedExpr { eval: Arc::new(eval), ..inner }
 }

@@ -3,10 +3,11 @@
 pub mod cast;
 mod coerce;
 mod compile;
+mod form;
 mod insert_values;
 mod lambda;
 mod like;
-mod operators;
+pub(crate) mod operators;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,6 +20,8 @@ use crate::processing_errors::RecordLocation;
 use crate::row::RowRef;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
+
+pub(crate) use form::{Call, Form};
 
 /// An optional callback that locates the source record of a row.
 pub type RecordLocator<'a> = Option<&'a dyn Fn() -> Option<RecordLocation>>;
@@ -44,10 +47,10 @@ pub type Eval = Arc<dyn Fn(Scope<'_>) -> CallResult + Send + Sync>;
 #[derive(Clone)]
 pub struct TypedExpr {
     pub kind: Option<SqlType>,
+    pub(crate) form: Arc<Form>,
     pub eval: Eval,
     /// Indexes of the columns that the expression reads.
     pub used_columns: Arc<[usize]>,
-    column: Option<usize>,
 }
 
 /// The value used for a column missing from the row.
@@ -58,13 +61,34 @@ impl TypedExpr {
         kind: impl Into<Option<SqlType>>,
         eval: impl Fn(Scope<'_>) -> CallResult + Send + Sync + 'static,
     ) -> Self {
-        Self { kind: kind.into(), eval: Arc::new(eval), used_columns: Arc::default(), column: None }
+        Self::with_form(kind, Form::Other, eval)
+    }
+
+    fn with_form(
+        kind: impl Into<Option<SqlType>>,
+        form: Form,
+        eval: impl Fn(Scope<'_>) -> CallResult + Send + Sync + 'static,
+    ) -> Self {
+        let form = Arc::new(form);
+        Self { kind: kind.into(), form, eval: Arc::new(eval), used_columns: Arc::default() }
     }
 
     /// Creates an expression that reads a column.
-    fn column(kind: SqlType, index: usize) -> Self {
+    pub(crate) fn column(kind: SqlType, index: usize) -> Self {
         let read = move |scope: Scope<'_>| Ok(scope.row.get(index).cloned().unwrap_or_default());
-        Self { column: Some(index), ..Self::new(kind, read) }
+        Self { used_columns: [index].into(), ..Self::with_form(kind, Form::Column(index), read) }
+    }
+
+    /// Creates a constant.
+    pub(crate) fn literal(kind: Option<SqlType>, value: Datum) -> Self {
+        Self::with_form(kind, Form::Literal(value.clone()), move |_| Ok(value.clone()))
+    }
+
+    /// Returns `CASE WHEN condition THEN self END`.
+    pub(crate) fn only_if(self, condition: Self) -> Self {
+        let used = self.used_columns.iter().chain(&*condition.used_columns);
+        let used_columns = used.copied().collect();
+        Self { used_columns, ..compile::case(self.kind.clone(), vec![(condition, self)], None) }
     }
 
     /// Returns a copy of the expression with a different evaluation function.
@@ -77,7 +101,10 @@ impl TypedExpr {
 
     /// Returns the column index if the expression is a plain column reference, which cannot fail.
     pub(crate) fn as_column(&self) -> Option<usize> {
-        self.column
+        match *self.form {
+            Form::Column(index) => Some(index),
+            _ => None,
+        }
     }
 
     /// Wraps the expression in a conversion to another type.
@@ -87,16 +114,17 @@ impl TypedExpr {
         Self { used_columns, ..operators::cast_to(self, kind) }
     }
 
-    /// Evaluates the expression and passes the value to `operation`. A column's value is borrowed
-    /// instead of copied.
+    /// Evaluates the expression and passes the value to `operation`. A column or a literal is
+    /// borrowed instead of copied.
     fn with_value<T>(
         &self,
         scope: Scope<'_>,
         operation: impl FnOnce(&Datum) -> T,
     ) -> std::result::Result<T, String> {
-        match self.column {
-            Some(index) => Ok(operation(scope.row.get(index).unwrap_or(&NULL))),
-            None => (self.eval)(scope).map(|value| operation(&value)),
+        match &*self.form {
+            Form::Column(index) => Ok(operation(scope.row.get(*index).unwrap_or(&NULL))),
+            Form::Literal(value) => Ok(operation(value)),
+            _ => (self.eval)(scope).map(|value| operation(&value)),
         }
     }
 
@@ -137,6 +165,8 @@ pub struct Compiler<'c> {
     variables: Vec<(String, Option<SqlType>)>,
     /// Nesting depth of the current expression.
     depth: usize,
+    /// The columns that the current expression has read so far.
+    used_columns: BTreeSet<usize>,
 }
 
 impl<'c> Compiler<'c> {
@@ -146,28 +176,35 @@ impl<'c> Compiler<'c> {
         functions: &'c FunctionRegistry,
         settings: &'c Settings,
     ) -> Self {
-        Self { columns, functions, settings, variables: Vec::new(), depth: 0 }
+        Self {
+            columns,
+            functions,
+            settings,
+            variables: Vec::new(),
+            depth: 0,
+            used_columns: BTreeSet::new(),
+        }
     }
 
     /// Type-checks and compiles an expression.
     pub fn compile(&mut self, expression: &Expr) -> Result<TypedExpr> {
-        let typed = self.compile_expression(expression)?;
-        Ok(TypedExpr { used_columns: self.used_columns(expression), ..typed })
+        self.compile_expression(expression)
     }
 
     /// Compiles an expression and coerces it to `kind`.
     pub fn compile_as(&mut self, expression: &Expr, kind: &SqlType) -> Result<TypedExpr> {
-        let typed = self.coerce(expression, kind)?;
-        Ok(TypedExpr { used_columns: self.used_columns(expression), ..typed })
+        self.coerce(expression, kind)
     }
 
-    fn used_columns(&self, expression: &Expr) -> Arc<[usize]> {
-        let mut indexes = BTreeSet::new();
-        expression.visit(&mut |part| {
-            if let Expr::Column(_, name, _) = part {
-                indexes.extend(self.columns.iter().position(|(column, _)| column == name));
-            }
-        });
-        indexes.into_iter().collect()
+    /// Compiles a subexpression, and records in it the columns that it reads.
+    fn subexpression(
+        &mut self,
+        compile: impl FnOnce(&mut Self) -> Result<TypedExpr>,
+    ) -> Result<TypedExpr> {
+        let outer = std::mem::take(&mut self.used_columns);
+        let typed = ensure_stack(|| compile(self));
+        let used_columns = self.used_columns.iter().copied().collect();
+        self.used_columns.extend(outer);
+        Ok(TypedExpr { used_columns, ..typed? })
     }
 }

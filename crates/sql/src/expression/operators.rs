@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use ottla_java::decimal::{Decimal, Rounding};
 
 use super::cast::fit_decimal;
-use super::{Scope, TypedExpr};
+use super::{Form, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
 use crate::functions::CallResult;
@@ -75,20 +75,20 @@ pub(super) fn arithmetic(
         );
     };
     let result = kind.clone();
+    let form = Form::Arithmetic(operator, left.clone(), right.clone());
     let eval = move |scope: Scope<'_>| {
-        let apply = |a: &Datum, b: &Datum| {
-            if a.is_null() || b.is_null() {
-                Err("an operand is null".to_owned())
-            } else {
-                calculate(operator, a, b, &result)
-            }
-        };
-        left.with_value(scope, |a| right.with_value(scope, |b| apply(a, b))?)?
+        left.with_value(scope, |a| {
+            right.with_value(scope, |b| calculate(operator, a, b, &result))?
+        })?
     };
-    Ok(TypedExpr::new(kind, eval))
+    Ok(TypedExpr::with_form(kind, form, eval))
 }
 
-fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> CallResult {
+/// Computes the result of an arithmetic operation, which has the type `kind`.
+pub(crate) fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> CallResult {
+    if a.is_null() || b.is_null() {
+        return Err("an operand is null".to_owned());
+    }
     let by_zero = || "/ by zero".to_owned();
     match kind {
         SqlType::String => {
@@ -98,13 +98,7 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
         SqlType::Double => {
             let a = a.as_f64().unwrap_or(f64::NAN);
             let b = b.as_f64().unwrap_or(f64::NAN);
-            Ok(Datum::Double(match operator {
-                Arithmetic::Add => a + b,
-                Arithmetic::Subtract => a - b,
-                Arithmetic::Multiply => a * b,
-                Arithmetic::Divide => a / b,
-                Arithmetic::Modulo => a % b,
-            }))
+            Ok(Datum::Double(calculate_double(operator, a, b)))
         }
         SqlType::Decimal(precision, scale) => {
             let (Some(a), Some(b)) = (a.as_decimal(), b.as_decimal()) else {
@@ -124,6 +118,17 @@ fn calculate(operator: Arithmetic, a: &Datum, b: &Datum, kind: &SqlType) -> Call
             };
             Datum::from_integer(result, kind)
         }
+    }
+}
+
+#[inline]
+pub(crate) fn calculate_double(operator: Arithmetic, a: f64, b: f64) -> f64 {
+    match operator {
+        Arithmetic::Add => a + b,
+        Arithmetic::Subtract => a - b,
+        Arithmetic::Multiply => a * b,
+        Arithmetic::Divide => a / b,
+        Arithmetic::Modulo => a % b,
     }
 }
 
@@ -184,12 +189,13 @@ pub(super) fn compare(
         ),
     }
     let (first, second) = coerce_temporal(first, second);
+    let form = Form::Compare(operator, first.clone(), second.clone());
     let eval = move |scope: Scope<'_>| {
         first.with_value(scope, |a| {
             second.with_value(scope, |b| Datum::Boolean(evaluate_comparison(operator, a, b)))
         })?
     };
-    Ok(TypedExpr::new(SqlType::Boolean, eval))
+    Ok(TypedExpr::with_form(SqlType::Boolean, form, eval))
 }
 
 /// Converts a string operand to the other operand's temporal type, and a date to a timestamp where
@@ -215,7 +221,8 @@ fn coerce_temporal(left: TypedExpr, right: TypedExpr) -> (TypedExpr, TypedExpr) 
 /// Wraps an expression in a conversion to `kind`.
 pub(super) fn cast_to(inner: TypedExpr, kind: SqlType) -> TypedExpr {
     let to = kind.clone();
-    TypedExpr::new(kind, move |scope| super::cast::convert(&(inner.eval)(scope)?, &to))
+    let form = Form::Cast(inner.clone());
+    TypedExpr::with_form(kind, form, move |scope| super::cast::convert(&(inner.eval)(scope)?, &to))
 }
 
 /// Compares two values. Returns `None` if either is NaN.
@@ -226,17 +233,30 @@ fn compare_values(a: &Datum, b: &Datum) -> Option<Ordering> {
     }
 }
 
-pub(super) fn evaluate_comparison(operator: Comparison, a: &Datum, b: &Datum) -> bool {
-    let are_equal = || compare_values(a, b) == Some(Ordering::Equal);
+/// Returns the result of a comparison.
+pub(crate) fn evaluate_comparison(operator: Comparison, a: &Datum, b: &Datum) -> bool {
+    if a.is_null() || b.is_null() {
+        return match operator {
+            Comparison::Distinct => a.is_null() != b.is_null(),
+            Comparison::NotDistinct => a.is_null() == b.is_null(),
+            _ => false,
+        };
+    }
+    match compare_values(a, b) {
+        Some(ordering) => satisfies(operator, ordering),
+        None => matches!(operator, Comparison::NotEqual | Comparison::Distinct),
+    }
+}
+
+/// Returns the result of a comparison whose operands have this order.
+#[inline]
+pub(crate) fn satisfies(operator: Comparison, ordering: Ordering) -> bool {
     match operator {
-        Comparison::Distinct => a.is_null() != b.is_null() || !a.is_null() && !are_equal(),
-        Comparison::NotDistinct => a.is_null() == b.is_null() && (a.is_null() || are_equal()),
-        _ if a.is_null() || b.is_null() => false,
-        Comparison::Equal => are_equal(),
-        Comparison::NotEqual => !are_equal(),
-        Comparison::Less => compare_values(a, b).is_some_and(Ordering::is_lt),
-        Comparison::LessOrEqual => compare_values(a, b).is_some_and(Ordering::is_le),
-        Comparison::Greater => compare_values(a, b).is_some_and(Ordering::is_gt),
-        Comparison::GreaterOrEqual => compare_values(a, b).is_some_and(Ordering::is_ge),
+        Comparison::Equal | Comparison::NotDistinct => ordering.is_eq(),
+        Comparison::NotEqual | Comparison::Distinct => ordering.is_ne(),
+        Comparison::Less => ordering.is_lt(),
+        Comparison::LessOrEqual => ordering.is_le(),
+        Comparison::Greater => ordering.is_gt(),
+        Comparison::GreaterOrEqual => ordering.is_ge(),
     }
 }

@@ -38,6 +38,11 @@ pub trait Codec: Send + Sync {
         Ok(())
     }
 
+    /// Returns the codec if it is the plain `JSON` codec, which also reads and writes vectors.
+    fn as_json(&self) -> Option<&json_text::JsonCodec> {
+        None
+    }
+
     /// Deserializes the value of a single-column row. Returns `None` if the caller must use
     /// [`read`](Self::read) instead.
     fn read_single_column(&self, _bytes: &Bytes) -> Option<std::result::Result<Datum, String>> {

@@ -16,10 +16,12 @@ use ottla_java::decimal::{Decimal, Rounding};
 use ottla_registry::decoding::Budget;
 use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
-use self::writer::{write_object, write_value};
+use self::flat::FlatReader;
+use self::writer::{member_prefixes, write_members, write_value};
 use super::codec::Codec;
 use super::exact;
 use super::infer::{are_union_fields, union_field_index};
+use crate::batch::{ValueRef, Vector};
 use crate::datum::{Datum, Row};
 use crate::json::Json;
 use crate::time;
@@ -38,8 +40,10 @@ pub type TruncationListener = Box<dyn Fn(&str) + Send + Sync>;
 pub struct JsonCodec {
     columns: Vec<(String, SqlType)>,
     is_unwrapped: bool,
-    /// True if the fast path for flat objects applies to the columns.
-    is_flat: bool,
+    /// The fast path for flat objects, if it applies to the columns.
+    flat: Option<FlatReader>,
+    /// The text that precedes each column's value in an object.
+    member_prefixes: Vec<String>,
     truncates_fractions: bool,
     on_truncation: Option<TruncationListener>,
 }
@@ -48,8 +52,16 @@ impl JsonCodec {
     /// Creates a codec for the given columns.
     pub fn new(columns: Vec<(String, SqlType)>, is_unwrapped: bool) -> Self {
         let is_unwrapped = is_unwrapped && columns.len() == 1;
-        let is_flat = !is_unwrapped && flat::supports(&columns);
-        Self { columns, is_unwrapped, is_flat, truncates_fractions: true, on_truncation: None }
+        let flat = FlatReader::new(&columns).filter(|_| !is_unwrapped);
+        let member_prefixes = member_prefixes(columns.iter().map(|(name, _)| &name[..]));
+        Self {
+            columns,
+            is_unwrapped,
+            flat,
+            member_prefixes,
+            truncates_fractions: true,
+            on_truncation: None,
+        }
     }
 
     /// Rejects a fraction in an integer column. By default, the fraction is dropped, as in ksqlDB.
@@ -82,6 +94,30 @@ impl JsonCodec {
         self.parse_used_columns(text, &|_| true)
     }
 
+    /// Appends a flat object to the vectors of the used columns, which have `rows` rows. Returns
+    /// false and changes nothing if the caller must use [`Codec::read_used`] instead.
+    pub(crate) fn read_into(
+        &self,
+        text: &[u8],
+        vectors: &mut [Option<Vector>],
+        rows: usize,
+    ) -> bool {
+        self.flat.as_ref().is_some_and(|flat| flat.read_into(text, vectors, rows))
+    }
+
+    /// Appends a serialized row to a buffer.
+    pub(crate) fn write_values<'a>(
+        &self,
+        mut values: impl Iterator<Item = ValueRef<'a>>,
+        out: &mut BytesMut,
+    ) {
+        if self.is_unwrapped {
+            write_value(values.next().unwrap_or(ValueRef::Null), out);
+        } else {
+            write_members(&self.member_prefixes, values, out);
+        }
+    }
+
     /// Converts a parsed document with Base64-encoded decimals to a row.
     pub(super) fn document_to_row(
         &self,
@@ -99,8 +135,8 @@ impl JsonCodec {
         text: &[u8],
         is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
-        if self.is_flat
-            && let Some(row) = flat::read_row(&self.columns, text, is_used)
+        if let Some(flat) = &self.flat
+            && let Some(row) = flat.read_row(text, is_used)
         {
             return Ok(row);
         }
@@ -152,12 +188,12 @@ impl Codec for JsonCodec {
     }
 
     fn write_into(&self, row: &[Datum], out: &mut BytesMut) -> Result<bool, String> {
-        let written = if self.is_unwrapped {
-            write_value(row.first().unwrap_or(&Datum::Null), out)
-        } else {
-            write_object(self.columns.iter().map(|(name, _)| name).zip(row), out)
-        };
-        written.map(|()| true).map_err(|error| error.to_string())
+        self.write_values(row.iter().map(ValueRef::from), out);
+        Ok(true)
+    }
+
+    fn as_json(&self) -> Option<&Self> {
+        Some(self)
     }
 
     fn read(&self, bytes: &Bytes) -> Result<Row, String> {

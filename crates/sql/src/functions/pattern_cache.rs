@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use fancy_regex::{Regex, RegexBuilder};
 
-use crate::time::Pattern;
+use super::date_formatter::DateFormatter;
 
 /// A cache is cleared when it would exceed this number of patterns.
 const ENTRIES_MAX: usize = 64;
@@ -26,7 +26,7 @@ type Compiled<T> = Result<Rc<T>, String>;
 thread_local! {
     static REGEXES: RefCell<Cache<Rc<Regex>>> = const { RefCell::new(BTreeMap::new()) };
     static LARGE_REGEXES: RefCell<Cache<Compiled<Regex>>> = const { RefCell::new(BTreeMap::new()) };
-    static DATE_PATTERNS: RefCell<Cache<Rc<Pattern>>> = const { RefCell::new(BTreeMap::new()) };
+    static DATE_PATTERNS: RefCell<Cache<Rc<DateFormatter>>> = const { RefCell::new(BTreeMap::new()) };
 }
 
 /// Compiles a regular expression in Java's syntax. Fails for an invalid pattern, as Java does.
@@ -47,12 +47,12 @@ pub(super) fn regex(pattern: &str) -> Compiled<Regex> {
     large
 }
 
-/// Returns a date pattern compiled by [`Pattern::unchecked`].
-pub(super) fn date_pattern(pattern: &str) -> Compiled<Pattern> {
-    let compile = || Pattern::unchecked(pattern).ok();
+/// Returns a compiled date pattern.
+pub(super) fn date_pattern(pattern: &str) -> Compiled<DateFormatter> {
+    let compile = || DateFormatter::new(pattern).ok();
     match DATE_PATTERNS.with_borrow_mut(|cache| cached(cache, pattern, compile)) {
         Some(compiled) => Ok(compiled),
-        None => Pattern::unchecked(pattern).map(Rc::new),
+        None => DateFormatter::new(pattern).map(Rc::new),
     }
 }
 

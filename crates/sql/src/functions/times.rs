@@ -1,7 +1,5 @@
 //! Date, time and timestamp functions.
 
-use std::rc::Rc;
-
 use jiff::tz::TimeZone;
 
 use super::pattern_cache::date_pattern;
@@ -84,8 +82,8 @@ fn format_time(
     let pattern = string_arg(arguments, 1);
     let zone = zone_arg(arguments, default_zone)?;
     // Queries from earlier releases may use patterns that Java rejects.
-    let text = date_pattern(pattern).map(|compiled| time::format(&compiled, milliseconds, &zone));
-    text.map(Datum::string).map_err(|error| {
+    let text = date_pattern(pattern).map(|compiled| compiled.format(milliseconds, &zone));
+    text.map(Datum::String).map_err(|error| {
         format!("Failed to format {kind} {} with formatter '{pattern}': {error}", arguments[0])
     })
 }
@@ -133,9 +131,13 @@ fn parse_time(
     let text = string_arg(arguments, 0);
     let pattern = string_arg(arguments, 1);
     let zone = zone_arg(arguments, default_zone)?;
-    let compiled =
-        if is_simple { Pattern::simple(pattern).map(Rc::new) } else { date_pattern(pattern) };
-    compiled.and_then(|compiled| time::parse(&compiled, text, &zone)).map_err(|error| {
+    let parse = |pattern: &Pattern| time::parse(pattern, text, &zone);
+    let parsed = if is_simple {
+        Pattern::simple(pattern).and_then(|pattern| parse(&pattern))
+    } else {
+        date_pattern(pattern).and_then(|compiled| parse(&compiled.pattern))
+    };
+    parsed.map_err(|error| {
         format!("Failed to parse {kind} '{text}' with formatter '{pattern}': {error}")
     })
 }

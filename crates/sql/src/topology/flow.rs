@@ -11,9 +11,10 @@ use ottla_streams_core::task::{FixedKeyProcessor, FixedKeyRecord, Processor, Pro
 use ottla_streams_core::value::Value;
 
 use super::aggregate::Aggregation;
-use super::source::{RowConverter, TimestampReader};
+use super::source::RowConverter;
 use super::{key_value, split_key};
 use crate::datum::{Datum, Row};
+use crate::environment::TimestampReader;
 use crate::expression::{RecordLocator, TypedExpr};
 use crate::plan::evaluate_or_null;
 use crate::processing_errors::RecordLocation;

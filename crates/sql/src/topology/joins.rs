@@ -11,11 +11,11 @@ use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::JoinWindows;
 
 use super::flow::{Flow, Projection};
-use super::serdes::windowed;
 use super::used_columns::UsedColumns;
 use super::{StreamOrTable, TableUse, TopologyBuilder, key_value, split_key};
 use crate::catalog::KeyWindow;
 use crate::datum::Datum;
+use crate::environment::serdes::windowed;
 use crate::expression::TypedExpr;
 use crate::parser::syntax::{JoinType, SourceKind, Within};
 use crate::plan::{Partitioning, Relation, evaluate_or_null};
@@ -226,7 +226,7 @@ impl TopologyBuilder<'_> {
     /// Returns the key serde for a topic with the given partitioning.
     fn partitioning_serde(&self, by: &Partitioning, window: Option<KeyWindow>) -> Result<SerdeRef> {
         match by {
-            Partitioning::Format(source) => self.key_serde(source),
+            Partitioning::Format(source) => self.environment.key_serde(source),
             Partitioning::Internal => Ok(windowed(RowSerde::shared(), window)),
             Partitioning::Unknown(_) | Partitioning::Rekeyed => {
                 unreachable!("the planner repartitions only by a format that a query can write")

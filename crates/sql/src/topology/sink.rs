@@ -5,20 +5,17 @@ use std::sync::Arc;
 use ottla_streams_core::dsl::{Materialized, Produced, Table};
 use ottla_streams_core::error::Result;
 use ottla_streams_core::functions::{Nullable, Predicate};
-use ottla_streams_core::serde::SerdeRef;
 
 use super::aggregate::Aggregation;
 use super::flow::{Flow, Projection};
 use super::materialized::{RESULT_STORE, aggregate_below};
-use super::serdes::{CodecSerde, windowed};
 use super::used_columns::UsedColumns;
 use super::{StreamOrTable, TableUse, TopologyBuilder, predicate};
 use crate::catalog::Source;
 use crate::datum::Datum;
+use crate::environment::has_nullable_value;
+use crate::environment::serdes::{CodecSerde, windowed};
 use crate::expression::TypedExpr;
-use crate::formats::FormatKind;
-use crate::formats::codec::{CodecRef, Layout};
-use crate::limits::RecordLimits;
 use crate::parser::syntax::SourceKind;
 use crate::plan::{PlannedQuery, Relation, Step, evaluate_or_null};
 use crate::row::RowValue;
@@ -34,31 +31,11 @@ pub(crate) struct Sink<'s> {
 }
 
 impl TopologyBuilder<'_> {
-    /// Returns the serde for a source's keys.
-    pub(super) fn key_serde(&self, source: &Source) -> Result<SerdeRef> {
-        Ok(windowed(CodecSerde::for_keys(self.key_codec(source)?), source.format.window))
-    }
-
-    fn key_codec(&self, source: &Source) -> Result<CodecRef> {
-        let format = &source.format;
-        let columns: Vec<_> =
-            source.key().map(|column| (column.name.clone(), column.kind.clone())).collect();
-        let subject = format!("{}-key", format.topic);
-        let layout =
-            Layout { columns: &columns, is_unwrapped: format.is_key_unwrapped, subject: &subject };
-        self.codec(&format.key, &layout)
-    }
-
     /// Builds a query's nodes, including its sink.
     pub fn write(&self, sink: &Sink<'_>) -> Result<()> {
         let format = &sink.source.format;
-        let columns: Vec<_> =
-            sink.source.value().map(|column| (column.name.clone(), column.kind.clone())).collect();
-        let topic = &format.topic;
-        let key = self.key_codec(sink.source)?;
-        let key = self.validating(key, &format.key, topic, RecordLimits::validates_keys);
-        let value = self.omitting(self.value_codec(sink.source)?, sink.source);
-        let value = self.validating(value, &format.value, topic, RecordLimits::validates_values);
+        let key = self.environment.sink_key_codec(sink.source)?;
+        let value = self.environment.sink_value_codec(sink.source)?;
         let rows = &sink.planned.rows.columns;
         let values: Vec<_> = sink
             .planned
@@ -66,18 +43,10 @@ impl TopologyBuilder<'_> {
             .iter()
             .map(|value| self.with_error_reporting(value, rows))
             .collect();
-        let can_be_null = columns.len() == 1
-            && (format.is_value_unwrapped && format.value.kind.can_unwrap()
-                || format.value.kind == FormatKind::Kafka);
+        let can_be_null = has_nullable_value(sink.source);
         let projection = Projection { values, can_be_null, groups: None };
         let mut flow = self.projected(sink, projection)?;
-        if let Some(timestamp) = &sink.source.timestamp {
-            let keys = sink.source.key().map(|column| &column.name);
-            let mut names = columns.iter().map(|(name, _)| name).chain(keys);
-            let index = names.position(|name| *name == timestamp.name).unwrap_or(usize::MAX);
-            let format = timestamp.format.as_deref();
-            flow.steps.clock = Some(self.timestamp_reader(Some(index), columns.len(), format));
-        }
+        flow.steps.clock = self.environment.column_timestamps(sink.source);
         let options = Produced {
             key_serde: Some(windowed(CodecSerde::for_keys(key), format.window)),
             value_serde: Some(CodecSerde::for_values(value)),

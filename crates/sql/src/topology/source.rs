@@ -2,43 +2,28 @@
 
 use std::sync::Arc;
 
-use jiff::tz::TimeZone;
 use ottla_registry::framing::{KEY_HEADER, VALUE_HEADER};
 use ottla_streams_core::dsl::{Consumed, Stream, Table};
-use ottla_streams_core::error::{Error, ErrorKind, Result};
-use ottla_streams_core::extractor::{ConsumedRecord, TimestampExtractor};
+use ottla_streams_core::error::Result;
+use ottla_streams_core::extractor::TimestampExtractor;
 use ottla_streams_core::functions::Nullable;
-use ottla_streams_core::record::{Header, Headers};
+use ottla_streams_core::record::Headers;
 use ottla_streams_core::serde::SerdeRef;
 use ottla_streams_core::task::ProcessorContext;
 use ottla_streams_core::value::Value;
-use ottla_streams_core::windows::Window;
 
 use super::flow::Flow;
-use super::serdes::CodecSerde;
 use super::shared_topic::{ConcatenatingSerde, select_columns};
 use super::used_columns::UsedColumns;
 use super::{TableUse, TopologyBuilder, split_key};
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
-use crate::formats::codec::{CodecRef, Layout, codec};
-use crate::formats::json_text::JsonCodec;
-use crate::formats::{Format, FormatKind};
-use crate::limits::QueryLimits;
-use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
+use crate::environment::serdes::CodecSerde;
+use crate::environment::{DefaultTime, ExtraColumn, RecordParts};
+use crate::processing_errors::UNKNOWN;
 use crate::row::RowValue;
 use crate::stored::SourceRowSerde;
-use crate::time::{self, Pattern};
-use crate::types::{Column, ColumnRole, SqlType};
-
-/// Converts a format error to a topology error.
-pub(super) fn topology_error(error: &crate::error::Error) -> Error {
-    Error::new(ErrorKind::Topology, error.message.clone())
-}
-
-fn pairs<'c>(columns: impl Iterator<Item = &'c Column>) -> Vec<(String, SqlType)> {
-    columns.map(|column| (column.name.clone(), column.kind.clone())).collect()
-}
+use crate::types::Column;
 
 /// Returns the name of the state store for an input table.
 pub(super) fn store_name(source: &Source) -> String {
@@ -46,27 +31,6 @@ pub(super) fn store_name(source: &Source) -> String {
 }
 
 impl TopologyBuilder<'_> {
-    /// Creates a timestamp extractor for the column at index `index`, or for the record's timestamp
-    /// if `None`. The key columns follow the `values` value columns.
-    pub(super) fn timestamp_reader(
-        &self,
-        index: Option<usize>,
-        values: usize,
-        format: Option<&str>,
-    ) -> TimestampReader {
-        TimestampReader {
-            index,
-            values,
-            // Patterns are validated when a stream is created. Patterns from earlier releases must
-            // keep working.
-            pattern: format.map(Pattern::unchecked),
-            zone: self.zone.clone(),
-            fails_on_invalid: self.fails_on_invalid_time,
-            limits: self.limits.clone(),
-            reporting: self.reporting.clone(),
-        }
-    }
-
     /// Builds a table from a source's topic. Unused columns are null.
     pub(super) fn source(
         &self,
@@ -106,7 +70,7 @@ impl TopologyBuilder<'_> {
                 || source.timestamp.as_ref().is_some_and(|time| time.name == column.name)
         };
         let columns = source.value().enumerate().map(is_used).collect();
-        let values = CodecSerde::for_used_columns(self.value_codec(source)?, columns);
+        let values = CodecSerde::for_used_columns(self.environment.value_codec(source)?, columns);
         self.streams.stream(&source.format.topic[..], self.consumed(source, &[source], values)?)
     }
 
@@ -114,7 +78,10 @@ impl TopologyBuilder<'_> {
     fn shared_records(&self, source: &Source, readers: &[&Source]) -> Result<Stream> {
         let mut parts = Vec::new();
         for reader in readers {
-            parts.push((CodecSerde::for_values(self.value_codec(reader)?), reader.value().count()));
+            parts.push((
+                CodecSerde::for_values(self.environment.value_codec(reader)?),
+                reader.value().count(),
+            ));
         }
         let consumed = self.consumed(source, readers, Arc::new(ConcatenatingSerde { parts }))?;
         let stream = self.streams.stream(&source.format.topic[..], consumed)?;
@@ -128,58 +95,29 @@ impl TopologyBuilder<'_> {
     fn consumed(&self, source: &Source, readers: &[&Source], values: SerdeRef) -> Result<Consumed> {
         let keyed = readers.iter().find(|reader| reader.has_key());
         let key_serde = match keyed {
-            Some(keyed) => self.key_serde(keyed)?,
+            Some(keyed) => self.environment.key_serde(keyed)?,
             None => <bytes::Bytes as ottla_streams_core::serde::Basic>::serde(),
         };
         let value_columns = || readers.iter().flat_map(|reader| reader.value());
         let column = source.timestamp.as_ref().and_then(|timestamp| {
             let mut columns = value_columns().chain(source.key());
             let index = columns.position(|column| column.name == timestamp.name)?;
-            Some(self.timestamp_reader(
+            Some(self.environment.timestamp_reader(
                 Some(index),
                 value_columns().count(),
                 timestamp.format.as_deref(),
             ))
         });
+        let is_checked = self.environment.default_time == DefaultTime::Checked;
         let clock =
-            column.or_else(|| self.checks_timestamps.then(|| self.timestamp_reader(None, 0, None)));
+            column.or_else(|| is_checked.then(|| self.environment.timestamp_reader(None, 0, None)));
         Ok(Consumed {
             key_serde: Some(key_serde),
             value_serde: Some(values),
             timestamp_extractor: clock.map(|clock| Arc::new(clock) as Arc<dyn TimestampExtractor>),
-            offset_reset_policy: Some(self.resets.for_kind(source.kind)),
+            offset_reset_policy: Some(self.environment.resets.for_kind(source.kind)),
             ..Consumed::default()
         })
-    }
-
-    pub(super) fn value_codec(&self, source: &Source) -> Result<CodecRef> {
-        let format = &source.format;
-        let subject = format!("{}-value", format.topic);
-        let layout = Layout {
-            columns: &pairs(source.value()),
-            is_unwrapped: format.is_value_unwrapped,
-            subject: &subject,
-        };
-        self.codec(&format.value, &layout)
-    }
-
-    /// Creates a codec. In the `JSON` format, it reports each number whose fraction it drops.
-    pub(super) fn codec(&self, format: &Format, layout: &Layout<'_>) -> Result<CodecRef> {
-        let (FormatKind::Json, Some((query, reporter))) = (format.kind, self.reporting.clone())
-        else {
-            return codec(format, layout, &self.schemas).map_err(|error| topology_error(&error));
-        };
-        let subject = layout.subject.to_owned();
-        let report = move |number: &str| {
-            let message = format!(
-                "The fraction of the number {number} in {subject} was dropped. Declare its column \
-                 as DOUBLE or DECIMAL to keep it."
-            );
-            let query = query.clone();
-            reporter(ProcessingError { query, message, location: None, raw_value: None });
-        };
-        let json = JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped);
-        Ok(Arc::new(json.with_truncation_listener(Box::new(report))))
     }
 }
 
@@ -193,39 +131,12 @@ pub(super) struct RowConverter {
     first_key_index: usize,
 }
 
-/// A column that is not part of the record's value.
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum ExtraColumn {
-    /// All headers, or the last header with the given key.
-    Header(Option<String>),
-    Time,
-    Partition,
-    Offset,
-    Key(usize),
-    WindowStart,
-    WindowEnd,
-    /// A column that stays null, since nothing reads it.
-    Unused,
-}
-
 impl RowConverter {
     /// Creates a converter that appends the non-value columns of [`Source::row_columns`].
     fn new(source: &Source, used: &UsedColumns) -> Self {
         let values = source.value().count();
-        let mut added: Vec<_> = source
-            .columns
-            .iter()
-            .filter_map(|column| match &column.role {
-                ColumnRole::Header(key) => Some(ExtraColumn::Header(key.clone())),
-                _ => None,
-            })
-            .collect();
-        added.extend([ExtraColumn::Time, ExtraColumn::Partition, ExtraColumn::Offset]);
-        let first_key_index = values + added.len();
-        added.extend((0..source.key().count()).map(ExtraColumn::Key));
-        if source.format.window.is_some() {
-            added.extend([ExtraColumn::WindowStart, ExtraColumn::WindowEnd]);
-        }
+        let mut added = ExtraColumn::all(source);
+        let first_key_index = source.first_key_index();
         for (index, column) in added.iter_mut().enumerate() {
             if !used.contains(values + index) {
                 *column = ExtraColumn::Unused;
@@ -329,112 +240,9 @@ impl RowConverter {
             None
         };
         let (key, window) = split_key(key);
-        let end = |end: fn(Window) -> i64| {
-            window.map_or(Datum::Null, |window| Datum::Bigint(end(window)))
-        };
-        row.extend(self.added.iter().map(|added| match added {
-            ExtraColumn::Header(predicate) => header(&headers, predicate.as_deref()),
-            ExtraColumn::Time => Datum::Bigint(timestamp),
-            ExtraColumn::Partition => {
-                Datum::Integer(index.as_ref().map_or(UNKNOWN, |index| index.partition))
-            }
-            ExtraColumn::Offset => Datum::Bigint(index.as_ref().map_or(-1, |index| index.offset)),
-            ExtraColumn::Key(index) => key.get(*index).cloned().unwrap_or_default(),
-            ExtraColumn::WindowStart => end(|window| window.start),
-            ExtraColumn::WindowEnd => end(|window| window.end),
-            ExtraColumn::Unused => Datum::Null,
-        }));
-    }
-}
-
-/// Returns all headers, or the value of the last header with the given key.
-fn header(headers: &[Header], name: Option<&str>) -> Datum {
-    let bytes = |value: &Option<bytes::Bytes>| value.clone().map_or(Datum::Null, Datum::Bytes);
-    if let Some(name) = name {
-        let found = headers.iter().rev().find(|(key, _)| key == name);
-        return found.map_or(Datum::Null, |(_, value)| bytes(value));
-    }
-    Datum::array(headers.iter().map(|(key, value)| {
-        Datum::Struct([("KEY".into(), Datum::string(key)), ("VALUE".into(), bytes(value))].into())
-    }))
-}
-
-/// Extracts a timestamp from a column or from the record, and rejects timestamps that are too far
-/// in the future.
-#[derive(Clone)]
-pub(super) struct TimestampReader {
-    /// Index of the timestamp column, counting key columns after value columns. `None` uses the
-    /// record's timestamp.
-    index: Option<usize>,
-    /// Number of value columns.
-    values: usize,
-    pattern: Option<std::result::Result<Pattern, String>>,
-    zone: TimeZone,
-    fails_on_invalid: bool,
-    limits: Option<QueryLimits>,
-    reporting: Option<(String, ErrorReporter)>,
-}
-
-impl TimestampReader {
-    /// Reports a row that is dropped for an invalid timestamp. Fails if
-    /// `ksql.timestamp.throw.on.invalid` is set.
-    pub fn drop_row(&self, error: &str, location: Option<RecordLocation>) -> Result<()> {
-        if let Some((query, reporter)) = &self.reporting {
-            let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
-            let message = format!("Failed to extract timestamp from row{at}: {error}");
-            reporter(ProcessingError { query: query.clone(), message, location, raw_value: None });
-        }
-        if self.fails_on_invalid {
-            Err(Error::new(
-                ErrorKind::Streams,
-                format!("Fatal user code error in TimestampExtractor callback for record: {error}"),
-            ))
-        } else {
-            Ok(())
-        }
-    }
-
-    /// Reads the timestamp column, in milliseconds since the Unix epoch.
-    pub fn read(&self, values: &[Datum], key: &[Datum]) -> std::result::Result<i64, String> {
-        let value = self.index.and_then(|index| match index.checked_sub(self.values) {
-            Some(index) => key.get(index),
-            None => values.get(index),
-        });
-        let time = match (value, &self.pattern) {
-            (Some(Datum::String(text)), Some(pattern)) => {
-                let pattern = pattern.as_ref().map_err(Clone::clone);
-                pattern.and_then(|pattern| time::parse(pattern, text, &self.zone))
-            }
-            (value, _) => value
-                .and_then(Datum::as_i64)
-                .ok_or_else(|| "the column has no timestamp".to_owned()),
-        }?;
-        if time < 0 { Err(format!("the timestamp {time} is negative")) } else { Ok(time) }
-    }
-
-    /// Returns the timestamp of a consumed record.
-    fn record_timestamp(&self, record: &ConsumedRecord) -> std::result::Result<i64, String> {
-        match RowValue::columns(record.value.as_ref()).filter(|_| self.index.is_some()) {
-            Some(row) => self.read(row, split_key(record.key.as_ref()).0),
-            None if record.timestamp < 0 => Err("the record has no timestamp".to_owned()),
-            None => Ok(record.timestamp),
-        }
-    }
-}
-
-impl TimestampExtractor for TimestampReader {
-    fn extract(&self, record: &ConsumedRecord, _partition_time: i64) -> Result<i64> {
-        // Drop a future-dated record here, because it would advance stream time for all windows.
-        let limits = self.limits.as_ref();
-        let rejection = |time| {
-            limits.and_then(|query_limits| query_limits.timestamp_error(time, record.wall_clock))
-        };
-        let time =
-            self.record_timestamp(record).and_then(|time| rejection(time).map_or(Ok(time), Err));
-        time.or_else(|error| {
-            let topic = Some(record.topic.to_string());
-            let index = RecordLocation { topic, partition: UNKNOWN, offset: record.offset };
-            self.drop_row(&error, Some(index)).map(|()| -1)
-        })
+        let (partition, offset) =
+            index.map_or((UNKNOWN, -1), |index| (index.partition, index.offset));
+        let parts = RecordParts { key, window, timestamp, partition, offset, headers: &headers };
+        row.extend(self.added.iter().map(|added| added.read(&parts)));
     }
 }

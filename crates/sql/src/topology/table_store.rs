@@ -5,8 +5,8 @@ use ottla_streams_core::error::Result;
 use ottla_streams_core::serde::SerdeRef;
 
 use super::TopologyBuilder;
-use super::serdes::{PartitionedKeySerde, windowed};
 use crate::catalog::KeyWindow;
+use crate::environment::serdes::{PartitionedKeySerde, windowed};
 use crate::plan::Partitioning;
 use crate::stored::RowSerde;
 
@@ -34,7 +34,7 @@ impl TopologyBuilder<'_> {
         // Kafka Streams writes subscriptions with the right-hand table's key serde.
         let key_serde = match table_use {
             TableUse::Subscribed(Partitioning::Format(source)) => {
-                PartitionedKeySerde::shared(self.key_serde(source)?)
+                PartitionedKeySerde::shared(self.environment.key_serde(source)?)
             }
             _ => windowed(RowSerde::shared(), window),
         };

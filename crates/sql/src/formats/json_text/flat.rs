@@ -1,12 +1,13 @@
-//! A fast path that reads an object of scalars into a row without building a [`Json`] tree.
+//! A fast path that reads an object of scalars without building a [`Json`] tree.
 //!
 //! It either returns the same row as the general reader or declines. Errors, nested values and
 //! repeated members are left to the general reader.
 
 use ottla_registry::decoding::Budget;
 
-use super::scanner::{Scanner, Token};
+use super::scanner::{NamePattern, Scanner, Token, needs_escapes};
 use super::{Reader, Scales};
+use crate::batch::{IntegerKind, SmallDecimal, ValueRef, Vector};
 use crate::datum::{Datum, Row};
 use crate::formats::codec::ADDED_COLUMNS;
 use crate::formats::infer::are_union_fields;
@@ -19,85 +20,162 @@ const DOCUMENT_BYTES_MAX: usize = 1 << 20;
 /// A bit for each column.
 type ColumnSet = u128;
 
-/// Returns true if all columns are scalars, and no member name can match two of them.
-pub(super) fn supports(columns: &[(String, SqlType)]) -> bool {
-    columns.len() <= ColumnSet::BITS as usize
-        && !are_union_fields(columns)
-        && columns.iter().enumerate().all(|(index, (name, kind))| {
-            name.is_ascii()
-                && !matches!(kind, SqlType::Array(_) | SqlType::Map(..) | SqlType::Struct(_))
-                && !columns[..index].iter().any(|(other, _)| other.eq_ignore_ascii_case(name))
-        })
+/// Reads flat objects for a list of columns.
+pub(super) struct FlatReader {
+    columns: Vec<FlatColumn>,
 }
 
-/// Reads a row in which unused columns are null. Returns `None` if the general reader is needed.
-pub(super) fn read_row(
-    columns: &[(String, SqlType)],
-    text: &[u8],
-    is_used: &dyn Fn(usize) -> bool,
-) -> Option<Row> {
-    if text.len() > DOCUMENT_BYTES_MAX {
-        return None;
+struct FlatColumn {
+    name: String,
+    pattern: NamePattern,
+    kind: SqlType,
+}
+
+impl FlatReader {
+    /// Returns a reader if all columns are scalars, and no member name can match two of them.
+    pub fn new(columns: &[(String, SqlType)]) -> Option<Self> {
+        let is_supported = columns.len() <= ColumnSet::BITS as usize
+            && !are_union_fields(columns)
+            && columns.iter().enumerate().all(|(index, (name, kind))| {
+                name.is_ascii()
+                    && !needs_escapes(name)
+                    && !kind.is_nested()
+                    && !columns[..index].iter().any(|(other, _)| other.eq_ignore_ascii_case(name))
+            });
+        let column = |(name, kind): &(String, SqlType)| FlatColumn {
+            name: name.clone(),
+            pattern: NamePattern::new(name),
+            kind: kind.clone(),
+        };
+        is_supported.then(|| Self { columns: columns.iter().map(column).collect() })
     }
-    let mut scanner = Scanner::new(str::from_utf8(text).ok()?);
-    scanner.consume(b'{')?;
-    let mut row = Row::with_capacity(columns.len() + ADDED_COLUMNS);
-    row.resize_with(columns.len(), Datum::default);
-    let mut seen: ColumnSet = 0;
-    let mut next_column = 0;
-    loop {
-        let Token::String(name) = scanner.scalar()? else { return None };
-        scanner.consume(b':')?;
-        let token = scanner.scalar()?;
-        if let Some(index) = find_column(columns, name, next_column) {
-            if seen & (1 << index) != 0 {
-                return None;
-            }
-            seen |= 1 << index;
-            next_column = index + 1;
-            let kind = &columns[index].1;
+
+    /// Reads a row in which unused columns are null. Returns `None` if the general reader is needed.
+    pub fn read_row(&self, text: &[u8], is_used: &dyn Fn(usize) -> bool) -> Option<Row> {
+        let mut row = Row::with_capacity(self.columns.len() + ADDED_COLUMNS);
+        row.resize_with(self.columns.len(), Datum::default);
+        self.scan(text, |index, value| {
             if is_used(index) {
-                row[index] = convert(token, kind)?;
-            } else if !matches!((token, kind), (Token::String(_), SqlType::String)) {
-                convert(token, kind)?;
+                row[index] = value.to_datum();
             }
-        } else if !name.is_ascii() {
-            // The name may still match in uppercase: `ß` becomes `SS`.
+        })?;
+        Some(row)
+    }
+
+    /// Appends a row to vectors that have `rows` rows. Returns false if the general reader is needed.
+    pub fn read_into(&self, text: &[u8], vectors: &mut [Option<Vector>], rows: usize) -> bool {
+        let found = self.scan(text, |index, value| {
+            if let Some(vector) = &mut vectors[index] {
+                vector.push_value(value);
+            }
+        });
+        if found != Some(self.columns.len()) {
+            for vector in vectors.iter_mut().flatten() {
+                vector.resize(rows + usize::from(found.is_some()));
+            }
+        }
+        found.is_some()
+    }
+
+    /// Calls `visit` at most once for each column, and returns the number of calls.
+    #[inline]
+    fn scan(&self, text: &[u8], mut visit: impl FnMut(usize, ValueRef<'_>)) -> Option<usize> {
+        if text.len() > DOCUMENT_BYTES_MAX {
             return None;
-        } else if let Token::Other(source) = token {
-            Json::parse_exact(source).ok()?;
         }
-        if scanner.peek()? == b'}' {
-            scanner.consume(b'}')?;
-            return scanner.peek().is_none().then_some(row);
+        let mut scanner = Scanner::new(str::from_utf8(text).ok()?);
+        scanner.consume(b'{')?;
+        let mut seen: ColumnSet = 0;
+        let mut found = 0;
+        let mut converted;
+        // Members are usually in column order.
+        let mut next = 0;
+        loop {
+            let column = match self.columns.get(next) {
+                Some(column) if scanner.skip_name(&column.pattern) => Some(next),
+                _ => self.find_column(read_name(&mut scanner)?, next),
+            };
+            let token = scanner.scalar()?;
+            if let Some(index) = column {
+                if seen & (1 << index) != 0 {
+                    return None;
+                }
+                seen |= 1 << index;
+                found += 1;
+                next = index + 1;
+                let kind = &self.columns[index].kind;
+                let value = match borrow(token, kind) {
+                    Some(value) => value,
+                    None => {
+                        converted = convert(token, kind)?;
+                        ValueRef::from(&converted)
+                    }
+                };
+                visit(index, value);
+            } else if let Token::Other(source) = token {
+                Json::parse_exact(source).ok()?;
+            }
+            if scanner.peek()? == b'}' {
+                scanner.consume(b'}')?;
+                return scanner.peek().is_none().then_some(found);
+            }
+            scanner.consume(b',')?;
         }
-        scanner.consume(b',')?;
+    }
+
+    /// Finds a member's column. The search starts at `first`.
+    fn find_column(&self, member: &str, first: usize) -> Option<usize> {
+        (first..self.columns.len()).chain(0..first).find(|index| {
+            let name = &self.columns[*index].name;
+            let mut pairs = member.bytes().zip(name.bytes());
+            name.len() == member.len()
+                && (pairs.all(|(byte, expected)| byte.to_ascii_uppercase() == expected)
+                    || name == member)
+        })
     }
 }
 
-/// Finds a member's column. The search starts at `first`, since members are usually in column order.
-fn find_column(columns: &[(String, SqlType)], member: &str, first: usize) -> Option<usize> {
-    (first..columns.len()).chain(0..first).find(|index| {
-        let name = &columns[*index].0;
-        let mut pairs = member.bytes().zip(name.bytes());
-        name.len() == member.len()
-            && (pairs.all(|(byte, expected)| byte.to_ascii_uppercase() == expected)
-                || name == member)
+/// Reads a member's name and its colon.
+fn read_name<'a>(scanner: &mut Scanner<'a>) -> Option<&'a str> {
+    let Token::String(name) = scanner.scalar()? else { return None };
+    scanner.consume(b':')?;
+    // Any other name may match a column in uppercase: `ß` becomes `SS`.
+    name.is_ascii().then_some(name)
+}
+
+/// Returns a token's value if it is written in the usual way for the column's type.
+#[inline(always)]
+fn borrow<'a>(token: Token<'a>, kind: &SqlType) -> Option<ValueRef<'a>> {
+    Some(match (token, kind) {
+        (Token::Null, _) => ValueRef::Null,
+        (Token::String(text), SqlType::String) => ValueRef::String(text),
+        (Token::Boolean(value), SqlType::Boolean) => ValueRef::boolean(value),
+        (Token::Number(number, _), SqlType::Double) => ValueRef::Double(number.to_double()?),
+        (Token::Number(number, _), SqlType::Decimal(precision, scale)) => {
+            ValueRef::Decimal(number.fit(*precision, *scale)?)
+        }
+        (Token::Number(SmallDecimal { unscaled, scale: 0 }, _), _) => {
+            let kind = match kind {
+                SqlType::Bigint => IntegerKind::Bigint,
+                SqlType::Timestamp => IntegerKind::Timestamp,
+                SqlType::Integer if i32::try_from(unscaled).is_ok() => IntegerKind::Integer,
+                SqlType::Date if i32::try_from(unscaled).is_ok() => IntegerKind::Date,
+                _ => return None,
+            };
+            ValueRef::Integer(kind, unscaled)
+        }
+        _ => return None,
     })
 }
 
-/// Converts a token to a column's type. Returns `None` if the token is invalid for that type.
+/// Converts a token as the general reader does. Returns `None` if it is invalid for the type.
 fn convert(token: Token<'_>, kind: &SqlType) -> Option<Datum> {
-    let value = match (token, kind) {
-        (Token::String(text), SqlType::String) => return Some(Datum::string(text)),
-        (Token::Integer(number), SqlType::Bigint) => return Some(Datum::Bigint(number)),
-        (Token::Integer(number), SqlType::Timestamp) => return Some(Datum::Timestamp(number)),
-        (Token::Integer(number), SqlType::Integer) => {
-            return number.try_into().ok().map(Datum::Integer);
-        }
-        (Token::String(text), _) => Json::from(text),
-        (Token::Integer(number), _) => Json::Number(number.to_string()),
-        (Token::Other(source), _) => Json::parse_exact(source).ok()?,
+    let value = match token {
+        Token::Null => Json::Null,
+        Token::Boolean(value) => Json::Boolean(value),
+        Token::String(text) => Json::from(text),
+        Token::Number(_, source) => Json::Number(source.to_owned()),
+        Token::Other(source) => Json::parse_exact(source).ok()?,
     };
     Reader::new(&Scales::new(), Budget::unlimited(), false).read(&value, kind).ok()
 }
@@ -108,9 +186,11 @@ mod tests {
 
     use super::super::JsonCodec;
     use super::*;
+    use crate::stored::write_row;
 
-    const NAMES: &str = r"A a ID id Id MASS maß \u0041 other";
+    const NAMES: &str = r"A a ID id Id MASS maß \u0041 other LONG_NAME long_name";
     const VALUES: &str = r#"0 -0 7 -12 007 +1 1.50 1e3 4294967297 9223372036854775808 true null nul
+        -0.0 0.1 -0.005 1. .5 - 9999.99 10000 1.5E1 0.30000000000000004 -9223372036854775808
         "" "12" "YQ==" "2020-01-31" "é,}:long-text" "a\"\\" "\ud83d" "\é" [1] {"A":1}"#;
     const TYPES: [SqlType; 9] = [
         SqlType::String,
@@ -146,20 +226,30 @@ mod tests {
             let _guard = SeedGuard(seed);
             let rng = SimRng::new(seed);
             let mut fast_reads = 0;
-            for _ in 0..1000 {
+            for _ in 0..3000 {
                 let column =
                     |_| (word(&rng, NAMES).to_owned(), rng.pick(&TYPES.each_ref()).clone());
                 let mut codec = JsonCodec::new((0..3).map(column).collect(), false);
                 let unused = rng.below(4) as usize;
                 let is_used = |index| index != unused;
                 let text = document(&rng);
-                if codec.is_flat
-                    && let Some(row) = read_row(&codec.columns, &text, &is_used)
-                {
+                let Some(flat) = codec.flat.take() else { continue };
+                let vector =
+                    |index: usize| is_used(index).then(|| Vector::new(&codec.columns[index].1));
+                let mut vectors = [0, 1, 2].map(vector);
+                let is_read = flat.read_into(&text, &mut vectors, 0);
+                assert!(
+                    vectors.iter().flatten().all(|vector| vector.len() == usize::from(is_read))
+                );
+                if let Some(row) = flat.read_row(&text, &is_used) {
                     fast_reads += 1;
-                    codec.is_flat = false;
-                    let expected = codec.parse_used_columns(&text, &is_used);
-                    assert_eq!(Ok(row), expected, "{}", text.escape_ascii());
+                    let expected =
+                        codec.parse_used_columns(&text, &is_used).map(|row| write_row(&row));
+                    assert_eq!(Ok(write_row(&row)), expected, "{}", text.escape_ascii());
+                    assert_eq!(
+                        row,
+                        vectors.map(|vector| vector.map_or(Datum::Null, |vector| vector.get(0)))
+                    );
                 }
             }
             assert!(fast_reads > 20, "only {fast_reads} documents took the fast path");

@@ -1,14 +1,49 @@
 //! Splits JSON text into borrowed tokens.
 
+use crate::batch::SmallDecimal;
+
+/// Any number with this many digits fits in 64 bits.
+const DIGITS_MAX: usize = 18;
+
 /// A scalar value.
 #[derive(Clone, Copy)]
 pub(super) enum Token<'a> {
     /// The content of a string without escape sequences.
     String(&'a str),
-    /// A number without a fraction or exponent, other than `-0`.
-    Integer(i64),
+    /// A number without an exponent whose digits fit in 64 bits, other than a negative zero, and
+    /// its source text.
+    Number(SmallDecimal, &'a str),
+    Boolean(bool),
+    Null,
     /// The source text of any other scalar. It has not been validated.
     Other(&'a str),
+}
+
+/// The text `"name":`, prepared for comparing eight bytes at a time.
+pub(super) struct NamePattern {
+    /// Each word of the text, with a mask of the bits that must match.
+    words: Vec<(u64, u64)>,
+    length: usize,
+}
+
+impl NamePattern {
+    /// Creates a pattern for an ASCII name that needs no escapes. A name without lowercase letters
+    /// matches in any case.
+    pub fn new(name: &str) -> Self {
+        let text = format!("\"{name}\":");
+        let ignores_case = !name.bytes().any(|byte| byte.is_ascii_lowercase());
+        let word = |chunk: &[u8]| {
+            let mut word = [0; 8];
+            let mut mask = [0; 8];
+            for (index, byte) in chunk.iter().enumerate() {
+                word[index] = *byte;
+                mask[index] =
+                    if ignores_case && byte.is_ascii_uppercase() { !(b'a' ^ b'A') } else { !0 };
+            }
+            (u64::from_le_bytes(word), u64::from_le_bytes(mask))
+        };
+        Self { words: text.as_bytes().chunks(8).map(word).collect(), length: text.len() }
+    }
 }
 
 /// A position in a document. After a method returns `None`, the position is unspecified.
@@ -39,13 +74,27 @@ impl<'a> Scanner<'a> {
         (self.peek()? == byte).then(|| self.position += 1)
     }
 
-    /// Reads a member's name or value. Returns `None` for an array or object.
+    /// Consumes a name and its colon if they are next. It may miss them near the end of the text.
     #[inline]
+    pub fn skip_name(&mut self, pattern: &NamePattern) -> bool {
+        self.peek();
+        let (words, _) = self.text.as_bytes()[self.position..].as_chunks::<8>();
+        let mut pairs = words.iter().zip(&pattern.words);
+        let is_next = words.len() >= pattern.words.len()
+            && pairs.all(|(word, (expected, mask))| u64::from_le_bytes(*word) & mask == *expected);
+        if is_next {
+            self.position += pattern.length;
+        }
+        is_next
+    }
+
+    /// Reads a member's name or value. Returns `None` for an array or object.
+    #[inline(always)]
     pub fn scalar(&mut self) -> Option<Token<'a>> {
         match self.peek()? {
             b'"' => self.string(),
             b'[' | b'{' => None,
-            _ => self.literal(),
+            _ => self.number().or_else(|| self.literal()),
         }
     }
 
@@ -74,25 +123,75 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    #[inline]
+    /// Reads a short number. Returns `None` without advancing if anything else is next.
+    #[inline(always)]
+    fn number(&mut self) -> Option<Token<'a>> {
+        let bytes = self.text.as_bytes();
+        let is_negative = bytes.get(self.position) == Some(&b'-');
+        let start = self.position + usize::from(is_negative);
+        let mut magnitude = 0;
+        let mut end = read_digits(bytes, start, &mut magnitude)?;
+        let integer_digits = end - start;
+        let mut scale = 0;
+        if bytes.get(end) == Some(&b'.') {
+            let fraction_start = end + 1;
+            end = read_digits(bytes, fraction_start, &mut magnitude)?;
+            scale = end - fraction_start;
+        }
+        if integer_digits + scale > DIGITS_MAX
+            || integer_digits > 1 && bytes[start] == b'0'
+            || is_negative && magnitude == 0
+            || matches!(bytes.get(end), Some(b'e' | b'E'))
+        {
+            return None;
+        }
+        let source = self.text.get(self.position..end)?;
+        self.position = end;
+        let unscaled = if is_negative { -magnitude } else { magnitude };
+        Some(Token::Number(SmallDecimal { unscaled, scale: scale as u8 }, source))
+    }
+
     fn literal(&mut self) -> Option<Token<'a>> {
         let rest = self.text.get(self.position..)?;
         let length = rest.bytes().position(|byte| matches!(byte, b',' | b'}'))?;
         self.position += length;
         let literal = &rest[..length];
-        // Unlike JSON, Rust accepts a plus sign and leading zeros.
-        if matches!(literal.as_bytes(), [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..])
-            && let Ok(integer) = literal.parse()
-        {
-            return Some(Token::Integer(integer));
-        }
-        Some(Token::Other(literal))
+        Some(match literal.as_bytes() {
+            b"null" => Token::Null,
+            b"true" => Token::Boolean(true),
+            b"false" => Token::Boolean(false),
+            // Unlike JSON, Rust accepts a plus sign and leading zeros.
+            [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]
+                if let Ok(integer) = literal.parse::<i64>() =>
+            {
+                Token::Number(integer.into(), literal)
+            }
+            _ => Token::Other(literal),
+        })
     }
+}
+
+/// Appends the digits at `start` to a number, which may wrap. Returns the position after them, or
+/// `None` if there are none.
+#[inline(always)]
+fn read_digits(bytes: &[u8], start: usize, number: &mut i64) -> Option<usize> {
+    let mut end = start;
+    while let Some(digit @ b'0'..=b'9') = bytes.get(end) {
+        *number = number.wrapping_mul(10).wrapping_add((digit - b'0').into());
+        end += 1;
+    }
+    (end > start).then_some(end)
+}
+
+/// Returns true if a string contains a quote, a backslash or a control character.
+#[inline]
+pub(super) fn needs_escapes(text: &str) -> bool {
+    unescaped_len(text.as_bytes()) < text.len()
 }
 
 /// Returns the number of bytes before the first quote, backslash or control character.
 #[inline]
-pub(super) fn unescaped_len(bytes: &[u8]) -> usize {
+fn unescaped_len(bytes: &[u8]) -> usize {
     let repeated = |byte: u8| u64::from_le_bytes([byte; 8]);
     // Sets the high bit of each byte below `limit`. A borrow can also mark later bytes, but the
     // first mark is always correct.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::TopologyBuilder;
+use super::QueryEnvironment;
 use crate::catalog::Source;
 use crate::datum::{Datum, Row};
 use crate::formats::codec::{Codec, CodecRef};
@@ -58,7 +58,7 @@ impl Codec for OmittingCodec {
     }
 }
 
-impl TopologyBuilder<'_> {
+impl QueryEnvironment {
     /// Makes a sink's codec validate its output whenever `is_validated` holds for the topic.
     pub(super) fn validating(
         &self,

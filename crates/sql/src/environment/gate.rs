@@ -7,22 +7,23 @@ use ottla_streams_core::gate::{Gate, LeavingRecord};
 use ottla_streams_core::record::RecordMetadata;
 use ottla_streams_core::{StreamsConfig, Topology};
 
-use super::TopologyBuilder;
+use super::QueryEnvironment;
 use crate::limits::RecordLimits;
-use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
+use crate::processing_errors::RecordLocation;
 
 struct TopicGate {
     topic: String,
     limits: RecordLimits,
-    /// Query ID and the callback for processing errors.
-    reporting: (String, ErrorReporter),
+    environment: QueryEnvironment,
 }
 
-impl TopologyBuilder<'_> {
+impl QueryEnvironment {
     /// Installs a gate for every topic that the query writes to. A query without a reporter gets no
     /// gates and fails instead.
     pub fn install_gates(&self, topology: &Topology, config: &mut StreamsConfig) -> Result<()> {
-        let Some(reporting) = self.reporting.clone() else { return Ok(()) };
+        if self.reporting.is_none() {
+            return Ok(());
+        }
         let limits = self.limits.clone();
         if let Some(limits) = &limits {
             let parts = topology.topics(config)?;
@@ -33,21 +34,38 @@ impl TopologyBuilder<'_> {
                 own.map(|changelog| &*changelog.topic).chain(sinks.map(|name| &**name)),
             );
         }
+        let environment = self.clone();
         config.guard_topics(Arc::new(move |topic| {
             let limits = limits.as_ref().map(|limits| limits.for_topic(topic)).unwrap_or_default();
-            Arc::new(TopicGate { topic: topic.to_owned(), limits, reporting: reporting.clone() })
+            Arc::new(TopicGate {
+                topic: topic.to_owned(),
+                limits,
+                environment: environment.clone(),
+            })
         }));
         Ok(())
     }
-}
 
-impl TopicGate {
-    fn report(&self, source: Option<&RecordMetadata>, reason: &str) {
-        let (query, reporter) = &self.reporting;
+    /// Reports a row that cannot be serialized. Returns false if the query must fail instead.
+    pub fn skips_unwritable(
+        &self,
+        topic: &str,
+        error: &Error,
+        source: Option<&RecordMetadata>,
+    ) -> bool {
+        // Some errors, such as a missing schema, affect every record.
+        let is_skipped = self.reporting.is_some() && error.kind() == ErrorKind::Serialization;
+        if is_skipped {
+            self.report_unwritten(topic, source, error.message());
+        }
+        is_skipped
+    }
+
+    /// Reports a row that is not written to a topic.
+    pub fn report_unwritten(&self, topic: &str, source: Option<&RecordMetadata>, reason: &str) {
         let location = source.map(RecordLocation::from_metadata);
         let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
-        let message = format!("Result of the row{at} not written to {}: {reason}", self.topic);
-        reporter(ProcessingError { query: query.clone(), message, location, raw_value: None });
+        self.report(format!("Result of the row{at} not written to {topic}: {reason}"), location);
     }
 }
 
@@ -57,16 +75,12 @@ impl Gate for TopicGate {
     }
 
     fn takes_content(&self, record: &LeavingRecord<'_>, content: &dyn Fn() -> Vec<u8>) -> bool {
-        let error = self.limits.rejection(record, content);
-        error.inspect(|reason| self.report(record.source, reason)).is_none()
+        let Some(reason) = self.limits.rejection(record, content) else { return true };
+        self.environment.report_unwritten(&self.topic, record.source, &reason);
+        false
     }
 
     fn leaves_out(&self, error: &Error, source: Option<&RecordMetadata>) -> bool {
-        // Some errors, such as a missing schema, affect every record and must fail the query.
-        let is_about_record = error.kind() == ErrorKind::Serialization;
-        if is_about_record {
-            self.report(source, error.message());
-        }
-        is_about_record
+        self.environment.skips_unwritable(&self.topic, error, source)
     }
 }

@@ -5,19 +5,21 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use ottla_registry::framing::{KEY_HEADER, VALUE_HEADER};
 use ottla_streams_core::error::{Error, ErrorKind, Result};
+use ottla_streams_core::functions::Nullable;
 use ottla_streams_core::record::Header;
 use ottla_streams_core::serde::{Serde, SerdeRef, SessionWindowedSerde, TimeWindowedSerde};
 use ottla_streams_core::value::Value;
+use ottla_streams_core::windows::{Window, WindowedKey};
 
 use crate::catalog::KeyWindow;
-use crate::datum::Row;
+use crate::datum::{Datum, Row};
 use crate::formats::codec::CodecRef;
 use crate::row::RowValue;
 use crate::schemas::{NO_SCHEMA, OUTAGE};
 use crate::stored::RowSerde;
 
 /// A serde that wraps a codec.
-pub(super) struct CodecSerde {
+pub(crate) struct CodecSerde {
     codec: CodecRef,
     /// Name of the record header that may carry the schema ID.
     id_header: &'static str,
@@ -101,7 +103,8 @@ impl Serde for CodecSerde {
     }
 }
 
-fn serialization_error(topic: &str, error: &str) -> Error {
+/// Converts the message of a codec that cannot write a row.
+pub(crate) fn serialization_error(topic: &str, error: &str) -> Error {
     let message = format!("Error serializing message to topic: {topic}. {error}");
     let kind = match error {
         NO_SCHEMA => ErrorKind::IllegalState,
@@ -112,7 +115,7 @@ fn serialization_error(topic: &str, error: &str) -> Error {
 
 /// Serde for keys that use the internal format but are partitioned as if they had a source's key
 /// format.
-pub(super) struct PartitionedKeySerde {
+pub(crate) struct PartitionedKeySerde {
     source_keys: SerdeRef,
 }
 
@@ -143,12 +146,25 @@ impl Serde for PartitionedKeySerde {
 }
 
 /// Wraps a key serde in a windowed serde if the keys are windowed.
-pub(super) fn windowed(key: SerdeRef, window: Option<KeyWindow>) -> SerdeRef {
+pub(crate) fn windowed(key: SerdeRef, window: Option<KeyWindow>) -> SerdeRef {
     match window {
         None => key,
         Some(KeyWindow::Session) => SessionWindowedSerde::of(key),
         Some(KeyWindow::Hopping(size) | KeyWindow::Tumbling(size)) => {
             TimeWindowedSerde::of(key, size)
         }
+    }
+}
+
+/// Returns a key's columns and window.
+pub(crate) fn split_key(key: Nullable<'_>) -> (&[Datum], Option<Window>) {
+    if let Some(columns) = RowValue::columns(key) {
+        return (columns, None);
+    }
+    match key.and_then(Value::get::<WindowedKey>) {
+        Some(windowed) => {
+            (RowValue::columns(Some(&windowed.key)).unwrap_or_default(), Some(windowed.window))
+        }
+        None => (&[], None),
     }
 }

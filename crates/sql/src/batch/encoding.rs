@@ -1,0 +1,96 @@
+//! Moves values between vectors and the [`stored`] encoding.
+//!
+//! Keys are stored, so their canonical form must never change. At any depth, `-0.0` becomes `0.0`,
+//! every NaN becomes [`CANONICAL_NAN`], and a decimal gets the lowest scale that holds it exactly
+//! and is at least the scale of its type.
+
+use super::{IntegerKind, ValueRef, Vector};
+use crate::datum::Datum;
+use crate::stored::{self, tag};
+use crate::types::SqlType;
+
+const CANONICAL_NAN: f64 = f64::from_bits(0x7ff8_0000_0000_0000);
+
+/// Appends the same bytes as [`stored::write`].
+#[inline]
+pub(super) fn write_value(value: ValueRef<'_>, out: &mut Vec<u8>) {
+    match value {
+        ValueRef::Integer(IntegerKind::Bigint, number) => {
+            out.push(tag::BIGINT);
+            out.extend_from_slice(&number.to_be_bytes());
+        }
+        ValueRef::String(text) => {
+            out.push(tag::STRING);
+            stored::write_bytes(text.as_bytes(), out);
+        }
+        ValueRef::Decimal(number) => {
+            out.push(tag::DECIMAL);
+            out.extend_from_slice(&i32::from(number.scale).to_be_bytes());
+            let sign_bits = number.unscaled.leading_zeros().max(number.unscaled.leading_ones());
+            let redundant_bytes = (sign_bits as usize - 1) / 8;
+            stored::write_bytes(&number.unscaled.to_be_bytes()[redundant_bytes..], out);
+        }
+        ValueRef::Other(value) => stored::write(value, out),
+        fixed_size => stored::write(&fixed_size.to_datum(), out),
+    }
+}
+
+/// Appends the canonical form of a value of type `kind`.
+#[inline]
+pub(super) fn write_key_value(value: ValueRef<'_>, kind: &SqlType, out: &mut Vec<u8>) {
+    let is_canonical = match (value, kind) {
+        (ValueRef::Null | ValueRef::Integer(..) | ValueRef::String(_), _) => true,
+        (ValueRef::Decimal(number), SqlType::Decimal(_, scale)) => {
+            *scale == u32::from(number.scale)
+        }
+        _ => false,
+    };
+    if is_canonical {
+        write_value(value, out);
+    } else {
+        stored::write(&canonical(&value.to_datum(), kind), out);
+    }
+}
+
+fn canonical(value: &Datum, kind: &SqlType) -> Datum {
+    match (value, kind) {
+        (Datum::Double(number), _) if number.is_nan() => Datum::Double(CANONICAL_NAN),
+        (Datum::Double(number), _) if *number == 0.0 => Datum::Double(0.0),
+        (Datum::Decimal(number), SqlType::Decimal(_, scale)) => {
+            let lowest = i32::try_from(*scale).unwrap_or(number.scale);
+            let exact = (lowest..).find_map(|scale| number.with_exact_scale(scale));
+            Datum::Decimal(exact.expect("a number is exact at its own scale and above"))
+        }
+        (Datum::Array(elements), SqlType::Array(kind)) => {
+            Datum::array(elements.iter().map(|element| canonical(element, kind)))
+        }
+        (Datum::Map(entries), SqlType::Map(keys, values)) => Datum::map(
+            entries.iter().map(|(key, value)| (canonical(key, keys), canonical(value, values))),
+        ),
+        (Datum::Struct(fields), SqlType::Struct(kinds)) => {
+            let fields = fields.iter().zip(kinds);
+            let fields =
+                fields.map(|((name, value), (_, kind))| (name.clone(), canonical(value, kind)));
+            Datum::Struct(fields.collect())
+        }
+        _ => value.clone(),
+    }
+}
+
+/// Decodes one value into a vector and advances `bytes`. Returns `None` if the data is malformed.
+#[inline]
+pub(super) fn read_into(bytes: &mut &[u8], vector: &mut Vector) -> Option<()> {
+    match *bytes {
+        [tag::BIGINT, rest @ ..] => {
+            let (number, rest) = rest.split_first_chunk()?;
+            *bytes = rest;
+            vector.push_value(ValueRef::Integer(IntegerKind::Bigint, i64::from_be_bytes(*number)));
+        }
+        [tag::STRING, rest @ ..] => {
+            *bytes = rest;
+            vector.push_value(ValueRef::String(str::from_utf8(stored::read_bytes(bytes)?).ok()?));
+        }
+        _ => vector.push(stored::read_value(bytes)?),
+    }
+    Some(())
+}

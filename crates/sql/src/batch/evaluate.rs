@@ -1,0 +1,332 @@
+//! Evaluates an expression for a whole batch, one operation at a time.
+//!
+//! An expression's closure defines its meaning. This module never decides what an error leads to: it
+//! marks each row in which any operation fails, and then runs the whole closure for those rows.
+
+use std::cell::{Cell, RefCell};
+use std::cmp::Ordering;
+use std::sync::Arc;
+
+use super::{Batch, IntegerKind, ValueRef, Vector, gather, kernels};
+use crate::datum::{Datum, Row};
+use crate::expression::cast::convert;
+use crate::expression::operators::{calculate, satisfies};
+use crate::expression::{Call, Form, Scope, TypedExpr};
+use crate::functions::CallResult;
+use crate::parser::syntax::{Arithmetic, Comparison};
+use crate::types::SqlType;
+
+/// Returns an expression's value for each row. Errors go to `on_error` with the row's index, and a
+/// row for which the whole expression fails is null.
+pub fn evaluate(
+    expression: &TypedExpr,
+    batch: &Batch,
+    on_error: &mut dyn FnMut(usize, &str),
+) -> Arc<Vector> {
+    match *expression.form {
+        Form::Column(column) => return Arc::clone(&batch.columns[column]),
+        Form::Literal(Datum::Null) => {
+            let mut nulls = Vector::new(result_type(expression));
+            nulls.resize(batch.len());
+            return Arc::new(nulls);
+        }
+        _ => {}
+    }
+    let scratch = vec![Datum::Null; batch.columns.len()];
+    let mut evaluator = Evaluator { batch, has_failed: vec![false; batch.len()], scratch };
+    let rows: Vec<_> = (0..batch.len()).collect();
+    let values = evaluator.evaluate(expression, &rows);
+    if !values.is_constant && !evaluator.has_failed.contains(&true) {
+        return values.vector;
+    }
+    let on_error = RefCell::new(on_error);
+    let mut result = Vector::with_capacity(result_type(expression), batch.len());
+    for row in rows {
+        if evaluator.has_failed[row] {
+            let report = |message: &str| on_error.borrow_mut()(row, message);
+            result.push(evaluator.run_closure(expression, row, &report));
+        } else {
+            result.push_value(values.value(row));
+        }
+    }
+    Arc::new(result)
+}
+
+/// Returns the type of an expression's vector. Any type can hold an untyped null.
+fn result_type(expression: &TypedExpr) -> &SqlType {
+    expression.kind.as_ref().unwrap_or(&SqlType::Boolean)
+}
+
+/// The values of a subexpression for a list of rows, by position in that list.
+struct Operand {
+    vector: Arc<Vector>,
+    /// Whether the vector has one value, which applies to all rows.
+    is_constant: bool,
+}
+
+impl Operand {
+    fn constant(value: &Datum, kind: &SqlType) -> Self {
+        let mut vector = Vector::new(kind);
+        vector.push(value.clone());
+        Self { vector: Arc::new(vector), is_constant: true }
+    }
+
+    #[inline(always)]
+    fn value(&self, position: usize) -> ValueRef<'_> {
+        self.vector.value(if self.is_constant { 0 } else { position })
+    }
+
+    fn get(&self, position: usize) -> Datum {
+        self.value(position).to_datum()
+    }
+
+    fn integers_without_nulls(&self) -> Option<&[i64]> {
+        self.vector.integers().filter(|_| !self.vector.has_nulls())
+    }
+}
+
+impl From<Vector> for Operand {
+    fn from(vector: Vector) -> Self {
+        Self { vector: Arc::new(vector), is_constant: false }
+    }
+}
+
+struct Evaluator<'a> {
+    batch: &'a Batch,
+    /// Whether an operation failed, for each row of the batch. Such a row's values are meaningless.
+    has_failed: Vec<bool>,
+    /// The row that closures read.
+    scratch: Row,
+}
+
+impl Evaluator<'_> {
+    /// Evaluates an expression for some rows, which are in ascending order.
+    fn evaluate(&mut self, expression: &TypedExpr, rows: &[usize]) -> Operand {
+        let kind = result_type(expression);
+        let vector = match &*expression.form {
+            Form::Column(column) if rows.len() == self.batch.len() => {
+                let vector = Arc::clone(&self.batch.columns[*column]);
+                return Operand { vector, is_constant: false };
+            }
+            Form::Column(column) => self.batch.columns[*column].take(rows),
+            Form::Literal(value) => return Operand::constant(value, kind),
+            Form::Arithmetic(operator, left, right) => {
+                self.arithmetic(*operator, left, right, kind, rows)
+            }
+            Form::Compare(operator, left, right) => self.compare(*operator, left, right, rows),
+            Form::In(value, items) => self.in_list(value, items, rows),
+            Form::And(left, right) => self.short_circuit(left, right, false, rows),
+            Form::Or(left, right) => self.short_circuit(left, right, true, rows),
+            Form::Not(inner) => {
+                Vector::from_booleans(self.condition(inner, rows).into_iter().map(|holds| !holds))
+            }
+            Form::IsNull { inner, expected } => {
+                let inner = self.evaluate(inner, rows);
+                let holds = |position| matches!(inner.value(position), ValueRef::Null) == *expected;
+                Vector::from_booleans((0..rows.len()).map(holds))
+            }
+            Form::Case(branches, otherwise) => return self.case(branches, otherwise, kind, rows),
+            Form::Cast(inner) => return self.cast(inner, kind, rows),
+            Form::Call(call) => self.call(call, kind, rows),
+            Form::Other => self.row_by_row(expression, rows),
+        };
+        vector.into()
+    }
+
+    fn arithmetic(
+        &mut self,
+        operator: Arithmetic,
+        left: &TypedExpr,
+        right: &TypedExpr,
+        kind: &SqlType,
+        rows: &[usize],
+    ) -> Vector {
+        let left = self.evaluate(left, rows);
+        let right = self.evaluate(right, rows);
+        let mut result = Vector::with_capacity(kind, rows.len());
+        for (position, row) in rows.iter().enumerate() {
+            match kernels::calculate(operator, left.value(position), right.value(position), kind) {
+                Some(value) => result.push_value(value),
+                None => {
+                    let value =
+                        calculate(operator, &left.get(position), &right.get(position), kind);
+                    result.push(self.check(*row, value));
+                }
+            }
+        }
+        result
+    }
+
+    fn compare(
+        &mut self,
+        operator: Comparison,
+        left: &TypedExpr,
+        right: &TypedExpr,
+        rows: &[usize],
+    ) -> Vector {
+        let left = self.evaluate(left, rows);
+        let right = self.evaluate(right, rows);
+        if right.is_constant
+            && !left.is_constant
+            && let ValueRef::Integer(_, bound) = right.value(0)
+            && let Some(numbers) = left.integers_without_nulls()
+        {
+            let results = [Ordering::Less, Ordering::Equal, Ordering::Greater]
+                .map(|ordering| satisfies(operator, ordering));
+            let holds = |number: &i64| results[(number.cmp(&bound) as isize + 1) as usize];
+            return Vector::from_booleans(numbers.iter().map(holds));
+        }
+        let holds =
+            |position| kernels::compare(operator, left.value(position), right.value(position));
+        Vector::from_booleans((0..rows.len()).map(holds))
+    }
+
+    fn in_list(&mut self, value: &TypedExpr, items: &[TypedExpr], rows: &[usize]) -> Vector {
+        let value = self.evaluate(value, rows);
+        let mut found = vec![false; rows.len()];
+        for item in items {
+            let item = self.evaluate(item, rows);
+            for (position, is_found) in found.iter_mut().enumerate() {
+                *is_found = *is_found
+                    || kernels::compare(
+                        Comparison::Equal,
+                        value.value(position),
+                        item.value(position),
+                    );
+            }
+        }
+        Vector::from_booleans(found)
+    }
+
+    /// Evaluates `AND` or `OR`. The right side is skipped where the left side equals `decisive`.
+    fn short_circuit(
+        &mut self,
+        left: &TypedExpr,
+        right: &TypedExpr,
+        decisive: bool,
+        rows: &[usize],
+    ) -> Vector {
+        let mut results = self.condition(left, rows);
+        let undecided = positions(&results, !decisive);
+        let right = self.condition(right, &gather(rows, &undecided));
+        for (position, holds) in undecided.into_iter().zip(right) {
+            results[position] = holds;
+        }
+        Vector::from_booleans(results)
+    }
+
+    /// Evaluates a condition, which fails where it is null.
+    fn condition(&mut self, condition: &TypedExpr, rows: &[usize]) -> Vec<bool> {
+        let values = self.evaluate(condition, rows);
+        if let Some(numbers) = values.integers_without_nulls().filter(|_| !values.is_constant) {
+            return numbers.iter().map(|number| *number != 0).collect();
+        }
+        let holds = |(position, row): (usize, &usize)| match values.value(position) {
+            ValueRef::Integer(IntegerKind::Boolean, number) => number != 0,
+            _ => {
+                self.has_failed[*row] = true;
+                false
+            }
+        };
+        rows.iter().enumerate().map(holds).collect()
+    }
+
+    fn case(
+        &mut self,
+        branches: &[(TypedExpr, TypedExpr)],
+        otherwise: &TypedExpr,
+        kind: &SqlType,
+        rows: &[usize],
+    ) -> Operand {
+        let mut undecided: Vec<_> = (0..rows.len()).collect();
+        let mut choices = vec![branches.len(); rows.len()];
+        let mut results = Vec::new();
+        for (branch, (condition, then)) in branches.iter().enumerate() {
+            let holds = self.condition(condition, &gather(rows, &undecided));
+            if undecided.len() == rows.len() && !holds.contains(&false) && then.kind.is_some() {
+                return self.evaluate(then, rows);
+            }
+            let chosen = gather(&undecided, &positions(&holds, true));
+            results.push(self.evaluate(then, &gather(rows, &chosen)));
+            for position in chosen {
+                choices[position] = branch;
+            }
+            undecided = gather(&undecided, &positions(&holds, false));
+        }
+        results.push(self.evaluate(otherwise, &gather(rows, &undecided)));
+        let mut next_positions = vec![0; results.len()];
+        let mut merged = Vector::with_capacity(kind, rows.len());
+        for branch in choices {
+            merged.push_value(results[branch].value(next_positions[branch]));
+            next_positions[branch] += 1;
+        }
+        merged.into()
+    }
+
+    fn cast(&mut self, inner: &TypedExpr, kind: &SqlType, rows: &[usize]) -> Operand {
+        let inner = self.evaluate(inner, rows);
+        if inner.is_constant
+            && let Ok(value) = convert(&inner.get(0), kind)
+        {
+            return Operand::constant(&value, kind);
+        }
+        let mut result = Vector::with_capacity(kind, rows.len());
+        for (position, row) in rows.iter().enumerate() {
+            result.push(self.check(*row, convert(&inner.get(position), kind)));
+        }
+        result.into()
+    }
+
+    fn call(&mut self, call: &Call, kind: &SqlType, rows: &[usize]) -> Vector {
+        let operands: Vec<_> =
+            call.arguments.iter().map(|argument| self.evaluate(argument, rows)).collect();
+        let mut arguments = vec![Datum::Null; operands.len()];
+        let mut result = Vector::with_capacity(kind, rows.len());
+        for (position, row) in rows.iter().enumerate() {
+            for (argument, operand) in arguments.iter_mut().zip(&operands) {
+                if position == 0 || !operand.is_constant {
+                    *argument = operand.get(position);
+                }
+            }
+            result.push(if self.has_failed[*row] { Datum::Null } else { call.apply(&arguments) });
+        }
+        result
+    }
+
+    fn row_by_row(&mut self, expression: &TypedExpr, rows: &[usize]) -> Vector {
+        let mut result = Vector::with_capacity(result_type(expression), rows.len());
+        for row in rows {
+            let has_failed = Cell::new(false);
+            result.push(self.run_closure(expression, *row, &|_| has_failed.set(true)));
+            self.has_failed[*row] |= has_failed.get();
+        }
+        result
+    }
+
+    fn run_closure(&mut self, expression: &TypedExpr, row: usize, report: &dyn Fn(&str)) -> Datum {
+        for column in expression.used_columns.iter() {
+            self.scratch[*column] = self.batch.columns[*column].get(row);
+        }
+        let row = self.scratch[..].into();
+        let scope = Scope { row, variables: &[], locator: None, on_error: Some(report) };
+        (expression.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default()
+    }
+
+    /// Marks the row if an operation failed.
+    fn check(&mut self, row: usize, result: CallResult) -> Datum {
+        self.has_failed[row] |= result.is_err();
+        result.unwrap_or_default()
+    }
+}
+
+/// Returns the positions of the flags that equal `expected`. The loop has no branch to mispredict.
+fn positions(flags: &[bool], expected: bool) -> Vec<usize> {
+    let mut positions = vec![0; flags.len()];
+    let mut count = 0;
+    for (position, flag) in flags.iter().enumerate() {
+        positions[count] = position;
+        count += usize::from(*flag == expected);
+    }
+    positions.truncate(count);
+    positions
+}

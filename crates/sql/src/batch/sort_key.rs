@@ -1,0 +1,109 @@
+//! An encoding whose byte order is the order of the values. It is stored, so it must never change.
+//!
+//! NULL is the byte 1. Any other value is the byte 2, followed by:
+//! - integers, booleans and times: 8 big-endian bytes with the sign bit inverted
+//! - doubles: the bits with the sign bit inverted, or with all bits inverted if the sign is negative
+//! - decimals: 0, 1 or 2 for negative, zero or positive. Unless the number is zero, the position of
+//!   the decimal point as an integer and the digits without trailing zeros as a string follow, both
+//!   inverted if the number is negative
+//! - strings: each UTF-8 byte plus 1 (plus 8 for `EE` and `EF`), and then 0
+//! - bytes: each byte, with `00` written as `00 FF`, and then `00 00`
+//! - nested values: the elements, the keys and values, or the fields, and then 0
+//!
+//! No encoding is a prefix of another, so inverting all bits gives the descending order.
+
+use ottla_java::decimal::Decimal;
+
+use super::ValueRef;
+use crate::datum::Datum;
+
+const END: u8 = 0;
+const NULL: u8 = 1;
+const PRESENT: u8 = 2;
+
+/// Appends bytes that sort as the value does among the values of its type. NULL is the lowest value.
+pub fn write_sort_value(value: &Datum, is_descending: bool, out: &mut Vec<u8>) {
+    write(value.into(), is_descending, out);
+}
+
+pub(super) fn write(value: ValueRef<'_>, is_descending: bool, out: &mut Vec<u8>) {
+    let start = out.len();
+    out.push(if matches!(value, ValueRef::Null) { NULL } else { PRESENT });
+    match value {
+        ValueRef::Null => {}
+        ValueRef::Integer(_, number) => write_integer(number, out),
+        ValueRef::Double(number) => {
+            let bits = number.to_bits().cast_signed();
+            write_integer(if bits < 0 { bits ^ i64::MAX } else { bits }, out);
+        }
+        ValueRef::Decimal(number) => {
+            write_decimal(itoa::Buffer::new().format(number.unscaled), number.scale.into(), out);
+        }
+        ValueRef::String(text) => write_string(text, out),
+        ValueRef::Other(value) => write_other(value, out),
+    }
+    if is_descending {
+        invert(&mut out[start..]);
+    }
+}
+
+fn write_other(value: &Datum, out: &mut Vec<u8>) {
+    match value {
+        Datum::Decimal(Decimal { unscaled, scale }) => {
+            write_decimal(&unscaled.to_string(), *scale, out);
+        }
+        Datum::Bytes(bytes) => {
+            for byte in bytes {
+                out.push(*byte);
+                if *byte == END {
+                    out.push(u8::MAX);
+                }
+            }
+            out.extend([END, END]);
+        }
+        Datum::Array(elements) => write_list(elements.iter(), out),
+        Datum::Map(entries) => {
+            write_list(entries.iter().flat_map(|(key, value)| [key, value]), out)
+        }
+        Datum::Struct(fields) => write_list(fields.iter().map(|(_, value)| value), out),
+        _ => unreachable!("`ValueRef` has a variant for every other type"),
+    }
+}
+
+fn write_list<'a>(values: impl Iterator<Item = &'a Datum>, out: &mut Vec<u8>) {
+    for value in values {
+        write(value.into(), false, out);
+    }
+    out.push(END);
+}
+
+fn write_integer(number: i64, out: &mut Vec<u8>) {
+    out.extend_from_slice(&(number ^ i64::MIN).to_be_bytes());
+}
+
+fn write_string(text: &str, out: &mut Vec<u8>) {
+    // Strings sort by UTF-16 code units, so U+E000 to U+FFFF follow the characters above U+FFFF.
+    out.extend(text.bytes().map(|byte| byte + if matches!(byte, 0xee | 0xef) { 8 } else { 1 }));
+    out.push(END);
+}
+
+fn write_decimal(unscaled: &str, scale: i32, out: &mut Vec<u8>) {
+    if unscaled == "0" {
+        return out.push(1);
+    }
+    let is_negative = unscaled.starts_with('-');
+    out.push(if is_negative { 0 } else { 2 });
+    let start = out.len();
+    let digits = unscaled.trim_start_matches('-');
+    write_integer(digits.len() as i64 - i64::from(scale), out);
+    write_string(digits.trim_end_matches('0'), out);
+    if is_negative {
+        invert(&mut out[start..]);
+    }
+}
+
+fn invert(bytes: &mut [u8]) {
+    for byte in bytes {
+        *byte = !*byte;
+    }
+}

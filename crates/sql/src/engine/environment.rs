@@ -1,0 +1,46 @@
+//! Derives a query's environment from the engine's settings.
+
+use super::Engine;
+use crate::environment::{DefaultTime, QueryEnvironment, ResetPolicies};
+use crate::error::Result;
+use crate::limits::{ProducerLimits, QueryLimits};
+
+impl Engine {
+    /// Returns true if a setting selects a Kafka Streams class that is called for single records. A
+    /// ksqlDB statement then runs a record at a time, so that the class has its full effect.
+    pub(super) fn has_record_hooks(&self) -> bool {
+        const SUFFIXES: [&str; 3] =
+            [".exception.handler", ".timestamp.extractor", ".wrapper.class"];
+        self.application_settings()
+            .any(|(key, _)| SUFFIXES.iter().any(|suffix| key.ends_with(suffix)))
+    }
+
+    /// Returns the environment for the query with this ID.
+    pub(crate) fn environment(&self, id: &str) -> Result<QueryEnvironment> {
+        let setting = |name: &str| {
+            let matching = self.application_settings().filter(|(key, _)| *key == name);
+            matching.last().map(|(_, value)| value)
+        };
+        let default_time = match setting("default.timestamp.extractor") {
+            Some(class) => DefaultTime::from_class(class),
+            None if self.reporter.is_some() => DefaultTime::Checked,
+            None => DefaultTime::FailOnInvalid,
+        };
+        // The processing log replaces the handler that the setting's deprecated name selects.
+        let handler = setting("deserialization.exception.handler").or_else(|| {
+            setting("default.deserialization.exception.handler").filter(|_| self.reporter.is_none())
+        });
+        let throws = self.setting("ksql.timestamp.throw.on.invalid");
+        let producer = ProducerLimits::new(setting, self.compressed_size);
+        Ok(QueryEnvironment {
+            schemas: self.schemas.clone(),
+            zone: self.functions.zone.clone(),
+            resets: ResetPolicies::new(&self.settings)?,
+            default_time,
+            fails_on_invalid_time: throws.is_some_and(|throws| throws.eq_ignore_ascii_case("true")),
+            fails_on_unreadable: handler.is_some_and(|class| !class.contains(".LogAndContinue")),
+            limits: self.limits.clone().map(|lookup| QueryLimits::new(lookup, producer)),
+            reporting: self.reporter.clone().map(|reporter| (id.to_owned(), reporter)),
+        })
+    }
+}

@@ -1,0 +1,92 @@
+//! Creates the codecs for a stream or a table.
+
+use std::sync::Arc;
+
+use ottla_streams_core::error::{Error, ErrorKind, Result};
+use ottla_streams_core::serde::SerdeRef;
+
+use super::QueryEnvironment;
+use super::serdes::{CodecSerde, windowed};
+use crate::catalog::Source;
+use crate::formats::codec::{CodecRef, Layout, codec};
+use crate::formats::json_text::JsonCodec;
+use crate::formats::{Format, FormatKind};
+use crate::limits::RecordLimits;
+use crate::processing_errors::ProcessingError;
+use crate::types::{Column, SqlType};
+
+impl QueryEnvironment {
+    /// Returns the codec that writes a sink's keys, without their windows.
+    pub fn sink_key_codec(&self, sink: &Source) -> Result<CodecRef> {
+        let format = &sink.format;
+        let codec = self.key_codec(sink)?;
+        Ok(self.validating(codec, &format.key, &format.topic, RecordLimits::validates_keys))
+    }
+
+    /// Returns the codec that writes a sink's values.
+    pub fn sink_value_codec(&self, sink: &Source) -> Result<CodecRef> {
+        let format = &sink.format;
+        let codec = self.omitting(self.value_codec(sink)?, sink);
+        Ok(self.validating(codec, &format.value, &format.topic, RecordLimits::validates_values))
+    }
+
+    /// Returns the serde for a source's keys.
+    pub fn key_serde(&self, source: &Source) -> Result<SerdeRef> {
+        Ok(windowed(CodecSerde::for_keys(self.key_codec(source)?), source.format.window))
+    }
+
+    /// Returns the codec for a source's keys, without their windows.
+    pub fn key_codec(&self, source: &Source) -> Result<CodecRef> {
+        let format = &source.format;
+        let subject = format!("{}-key", format.topic);
+        let layout = Layout {
+            columns: &pairs(source.key()),
+            is_unwrapped: format.is_key_unwrapped,
+            subject: &subject,
+        };
+        self.codec(&format.key, &layout)
+    }
+
+    /// Returns the codec for a source's values.
+    pub fn value_codec(&self, source: &Source) -> Result<CodecRef> {
+        let format = &source.format;
+        let subject = format!("{}-value", format.topic);
+        let layout = Layout {
+            columns: &pairs(source.value()),
+            is_unwrapped: format.is_value_unwrapped,
+            subject: &subject,
+        };
+        self.codec(&format.value, &layout)
+    }
+
+    /// Creates a codec. In the `JSON` format, it reports each number whose fraction it drops.
+    fn codec(&self, format: &Format, layout: &Layout<'_>) -> Result<CodecRef> {
+        let (FormatKind::Json, Some((query, reporter))) = (format.kind, self.reporting.clone())
+        else {
+            return codec(format, layout, &self.schemas)
+                .map_err(|error| Error::new(ErrorKind::Topology, error.message.clone()));
+        };
+        let subject = layout.subject.to_owned();
+        let report = move |number: &str| {
+            let message = format!(
+                "The fraction of the number {number} in {subject} was dropped. Declare its column \
+                 as DOUBLE or DECIMAL to keep it."
+            );
+            let query = query.clone();
+            reporter(ProcessingError { query, message, location: None, raw_value: None });
+        };
+        let json = JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped);
+        Ok(Arc::new(json.with_truncation_listener(Box::new(report))))
+    }
+}
+
+/// Returns true if ksqlDB writes a null value when the sink's only value column is null.
+pub(crate) fn has_nullable_value(sink: &Source) -> bool {
+    let kind = sink.format.value.kind;
+    sink.value().count() == 1
+        && (sink.format.is_value_unwrapped && kind.can_unwrap() || kind == FormatKind::Kafka)
+}
+
+fn pairs<'c>(columns: impl Iterator<Item = &'c Column>) -> Vec<(String, SqlType)> {
+    columns.map(|column| (column.name.clone(), column.kind.clone())).collect()
+}

@@ -1,0 +1,250 @@
+//! Decodes a source's records into batches.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_streams_core::record::RecordMetadata;
+use ottla_streams_core::serde::SerdeRef;
+use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::value::Value;
+use ottla_streams_core::{Error, ErrorKind, Result};
+
+use crate::batch::{Batch, ValueRef, Vector};
+use crate::datum::Datum;
+use crate::environment::serdes::{CodecSerde, split_key};
+use crate::environment::{
+    DefaultTime, ExtraColumn, QueryEnvironment, RecordParts, TimestampReader,
+};
+use crate::formats::codec::CodecRef;
+use crate::parser::syntax::SourceKind;
+use crate::processing_errors::{ProcessingError, RecordLocation};
+use crate::row::RowValue;
+use crate::standard::plan::Scan;
+use crate::types::SqlType;
+
+/// Converts the records of a stream or table to the rows of a [`Scan`].
+///
+/// A stream's rows have the weight 1. A table's rows are upserts with the weight 1, and tombstones
+/// with the weight -1 and no value columns. Invalid records are reported and skipped.
+#[derive(Clone)]
+pub(crate) struct SourceReader {
+    scan: Scan,
+    /// The type of each of the source's row columns, or `None` if the column is not needed.
+    types: Vec<Option<SqlType>>,
+    value_count: usize,
+    /// The needed columns that are not part of the value, with their indexes.
+    extra_columns: Vec<(usize, ExtraColumn)>,
+    reads_null_values: bool,
+    /// `None` if the source has no key column.
+    keys: Option<SerdeRef>,
+    values: SerdeRef,
+    value_codec: CodecRef,
+    timestamps: TimestampReader,
+    /// The highest time read so far, or -1.
+    highest_time: i64,
+    environment: QueryEnvironment,
+}
+
+impl SourceReader {
+    pub fn new(scan: &Scan, environment: &QueryEnvironment) -> Result<Self> {
+        let source = &scan.source;
+        let value_count = source.value().count();
+        let timestamps = environment.column_timestamps(source);
+        let timestamps = timestamps.unwrap_or_else(|| environment.timestamp_reader(None, 0, None));
+        let time_column = timestamps.index.filter(|index| *index < value_count);
+        let is_needed = |index: usize| scan.columns.contains(&index) || time_column == Some(index);
+        let columns = source.row_columns().into_iter().enumerate();
+        let types: Vec<_> =
+            columns.map(|(index, (_, kind))| is_needed(index).then_some(kind)).collect();
+        let extra_columns = (value_count..).zip(ExtraColumn::all(source));
+        let value_codec = environment.value_codec(source)?;
+        let used_values = (0..value_count).map(is_needed).collect();
+        Ok(Self {
+            scan: scan.clone(),
+            reads_null_values: source.kind == SourceKind::Table || is_needed(types.len()),
+            types,
+            value_count,
+            extra_columns: extra_columns.filter(|(index, _)| is_needed(*index)).collect(),
+            keys: source.has_key().then(|| environment.key_serde(source)).transpose()?,
+            values: CodecSerde::for_used_columns(Arc::clone(&value_codec), used_values),
+            value_codec,
+            timestamps,
+            highest_time: -1,
+            environment: environment.clone(),
+        })
+    }
+
+    /// Decodes records. `now` is the wall-clock time. The rows' origins are indexes into `records`.
+    pub fn read(&mut self, records: &[InputRecord], now: i64) -> Result<Batch> {
+        let is_table = self.scan.source.kind == SourceKind::Table;
+        let vector = |kind: &SqlType| Vector::with_capacity(kind, records.len());
+        let mut vectors: Vec<_> = self.types.iter().map(|kind| kind.as_ref().map(vector)).collect();
+        let mut weights = Vec::with_capacity(records.len());
+        let mut times = Vec::with_capacity(records.len());
+        let mut origins = Vec::with_capacity(records.len());
+        for (origin, record) in (0..).zip(records) {
+            let Some(time) = self.read_record(record, &mut vectors, weights.len(), now)? else {
+                resize(&mut vectors, weights.len());
+                continue;
+            };
+            self.highest_time = self.highest_time.max(time);
+            weights.push(if is_table && record.value.is_none() { -1 } else { 1 });
+            times.push(time);
+            origins.push(origin);
+        }
+        let vectors: Vec<_> = vectors.into_iter().map(|vector| vector.map(Arc::new)).collect();
+        let has_value = |origin: &u32| records[*origin as usize].value.is_some();
+        let column = |index: &usize| match vectors.get(*index) {
+            Some(vector) => vector.clone().expect("every column of the scan is needed"),
+            None => Arc::new(Vector::from_booleans(origins.iter().map(has_value))),
+        };
+        Ok(Batch {
+            columns: self.scan.columns.iter().map(column).collect(),
+            weights,
+            times,
+            origins,
+        })
+    }
+
+    /// Appends a record to the vectors as row number `row`, and returns its time. Returns `None` if
+    /// the record is skipped, and the caller must then remove what was appended.
+    fn read_record(
+        &self,
+        record: &InputRecord,
+        vectors: &mut [Option<Vector>],
+        row: usize,
+        now: i64,
+    ) -> Result<Option<i64>> {
+        let values = &mut vectors[..self.value_count];
+        let key = match self.deserialize(record, values, row) {
+            Ok(key) => key,
+            Err(error) => return self.skip_unreadable(record, error).map(|()| None),
+        };
+        let (key, window) = split_key(key.as_ref());
+        let time_column = self.timestamps.index.filter(|_| record.value.is_some()).map(|index| {
+            let value = match index.checked_sub(self.value_count) {
+                Some(index) => key.get(index).map(ValueRef::from),
+                None => values[index].as_ref().map(|vector| vector.value(row)),
+            };
+            value.unwrap_or(ValueRef::Null)
+        });
+        let Some(timestamp) = self.time(record, time_column, now)? else { return Ok(None) };
+        if record.value.is_none() && !self.reads_null_values {
+            return Ok(None);
+        }
+        if self.scan.source.kind == SourceKind::Table && matches!(key, [] | [Datum::Null]) {
+            let location = locate(record);
+            let message = format!("Skipped the table row{}: the key is null", location.describe());
+            self.environment.report(message, Some(location));
+            return Ok(None);
+        }
+        let InputRecord { partition, offset, ref headers, .. } = *record;
+        let parts = RecordParts { key, window, timestamp, partition, offset, headers };
+        for (index, column) in &self.extra_columns {
+            if let Some(vector) = &mut vectors[*index] {
+                vector.push(column.read(&parts));
+            }
+        }
+        Ok(Some(timestamp))
+    }
+
+    /// Appends a record's value columns to their vectors, and returns its key.
+    fn deserialize(
+        &self,
+        record: &InputRecord,
+        vectors: &mut [Option<Vector>],
+        row: usize,
+    ) -> Result<Option<Value>> {
+        let read = |serde: &SerdeRef, bytes: &Bytes| {
+            serde.deserialize_with_headers(&record.topic, &record.headers, bytes)
+        };
+        let key = match (&self.keys, &record.key) {
+            (Some(serde), Some(bytes)) => Some(read(serde, bytes)?),
+            _ => None,
+        };
+        let Some(bytes) = &record.value else {
+            resize(vectors, row + 1);
+            return Ok(key);
+        };
+        if !self.value_codec.as_json().is_some_and(|json| json.read_into(bytes, vectors, row)) {
+            let value = read(&self.values, bytes)?;
+            let columns = value.cast::<RowValue>()?;
+            for (index, vector) in vectors.iter_mut().enumerate() {
+                if let Some(vector) = vector {
+                    vector.push_value(columns.get(index).map_or(ValueRef::Null, ValueRef::from));
+                }
+            }
+        }
+        Ok(key)
+    }
+
+    /// Reports a record that cannot be deserialized, or fails if it must not be skipped.
+    fn skip_unreadable(&self, record: &InputRecord, error: Error) -> Result<()> {
+        let location = locate(record);
+        // After a timeout, the record may be readable once the schema registry is available again.
+        if error.kind() == ErrorKind::Timeout || self.environment.fails_on_unreadable {
+            let message =
+                format!("Cannot read the record{}: {}", location.describe(), error.message());
+            return Err(Error::new(ErrorKind::Streams, message).caused_by(error));
+        }
+        if let Some((query, reporter)) = &self.environment.reporting {
+            reporter(ProcessingError {
+                query: query.clone(),
+                message: error.message().to_owned(),
+                location: Some(location),
+                raw_value: Some(record.value.clone().unwrap_or_default()),
+            });
+        }
+        Ok(())
+    }
+
+    /// Returns a record's event time, or `None` if the record is skipped.
+    fn time(
+        &self,
+        record: &InputRecord,
+        column: Option<ValueRef<'_>>,
+        now: i64,
+    ) -> Result<Option<i64>> {
+        let default_time = &self.environment.default_time;
+        if self.timestamps.index.is_some() || matches!(default_time, DefaultTime::Checked) {
+            return match self.timestamps.record_time(column, record.timestamp, now) {
+                Ok(time) => Ok(Some(time)),
+                Err(error) => self.timestamps.drop_row(&error, Some(locate(record))).map(|()| None),
+            };
+        }
+        let fail = |message: String| Err(Error::new(ErrorKind::Streams, message));
+        match default_time {
+            DefaultTime::Unknown(class) => fail(format!(
+                "The class {class} of default.timestamp.extractor could not be found."
+            )),
+            DefaultTime::WallClock => Ok(Some(now)),
+            _ if record.timestamp >= 0 => Ok(Some(record.timestamp)),
+            DefaultTime::SkipInvalid => Ok(None),
+            DefaultTime::PartitionTimeOnInvalid if self.highest_time >= 0 => {
+                Ok(Some(self.highest_time))
+            }
+            _ => fail(format!(
+                "Input record{} has invalid (negative) timestamp {}.",
+                locate(record).describe(),
+                record.timestamp
+            )),
+        }
+    }
+}
+
+/// Returns a record's topic, partition and offset.
+pub(super) fn metadata(record: &InputRecord) -> RecordMetadata {
+    let topic = Some(Arc::clone(&record.topic));
+    RecordMetadata { topic, partition: record.partition, offset: record.offset }
+}
+
+/// Returns a record's location for the processing log.
+pub(super) fn locate(record: &InputRecord) -> RecordLocation {
+    RecordLocation::from_metadata(&metadata(record))
+}
+
+fn resize(vectors: &mut [Option<Vector>], rows: usize) {
+    for vector in vectors.iter_mut().flatten() {
+        vector.resize(rows);
+    }
+}

@@ -1,0 +1,85 @@
+//! The structure of a compiled expression, which lets a batch evaluate it one operation at a time.
+
+use super::{Scope, TypedExpr};
+use crate::datum::Datum;
+use crate::functions::{CallResult, FunctionBody};
+use crate::parser::syntax::{Arithmetic, Comparison};
+use crate::types::SqlType;
+
+/// A call with up to this many arguments needs no allocation.
+const INLINE_ARGUMENTS_MAX: usize = 3;
+
+/// What an expression computes for the rows in which no operation fails.
+///
+/// Forms are never deeply nested, because an expression that grows the stack is [`Form::Other`].
+pub(crate) enum Form {
+    Column(usize),
+    Literal(Datum),
+    Arithmetic(Arithmetic, TypedExpr, TypedExpr),
+    Compare(Comparison, TypedExpr, TypedExpr),
+    In(TypedExpr, Vec<TypedExpr>),
+    And(TypedExpr, TypedExpr),
+    Or(TypedExpr, TypedExpr),
+    Not(TypedExpr),
+    /// `IS NULL`, or `IS NOT NULL` if `expected` is false.
+    IsNull {
+        inner: TypedExpr,
+        expected: bool,
+    },
+    /// Conditions with their results, and the default result.
+    Case(Vec<(TypedExpr, TypedExpr)>, TypedExpr),
+    /// A conversion to the expression's type.
+    Cast(TypedExpr),
+    Call(Call),
+    /// Only the closure can evaluate the expression.
+    Other,
+}
+
+/// A call to a scalar function.
+#[derive(Clone)]
+pub(crate) struct Call {
+    pub arguments: Vec<TypedExpr>,
+    /// Whether the result is null if any argument is null.
+    pub is_strict: bool,
+    pub body: FunctionBody,
+}
+
+impl Call {
+    /// Returns an expression that makes the call.
+    pub(super) fn into_expression(self, kind: Option<SqlType>) -> TypedExpr {
+        TypedExpr::with_form(kind, Form::Call(self.clone()), move |scope| self.evaluate(scope))
+    }
+
+    /// Evaluates the arguments for a row and calls the function.
+    fn evaluate(&self, scope: Scope<'_>) -> CallResult {
+        match &self.arguments[..] {
+            [argument] => {
+                argument.with_value(scope, |value| self.apply(std::slice::from_ref(value)))
+            }
+            arguments if arguments.len() <= INLINE_ARGUMENTS_MAX => {
+                let mut values = [const { Datum::Null }; INLINE_ARGUMENTS_MAX];
+                self.evaluate_with(scope, &mut values[..arguments.len()])
+            }
+            arguments => self.evaluate_with(scope, &mut vec![Datum::Null; arguments.len()]),
+        }
+    }
+
+    /// Calls the function. A failed call is null, and the enclosing expression continues.
+    #[inline]
+    pub fn apply(&self, values: &[Datum]) -> Datum {
+        if self.is_strict && values.iter().any(Datum::is_null) {
+            return Datum::Null;
+        }
+        (self.body)(values).unwrap_or_default()
+    }
+
+    fn evaluate_with(&self, scope: Scope<'_>, values: &mut [Datum]) -> CallResult {
+        for (value, argument) in values.iter_mut().zip(&self.arguments) {
+            *value = (argument.eval)(scope)?;
+            if self.is_strict && value.is_null() {
+                return Ok(Datum::Null);
+            }
+        }
+        Ok(self.apply(values))
+    }
+}
