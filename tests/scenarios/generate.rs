@@ -35,7 +35,10 @@ pub fn scenario(seed: u64) -> Scenario {
     let mut random = Random::from_seed(seed);
     let has_long_groups = random.one_in(5);
     let mut generator = Generator { random, has_long_groups };
-    let mut deployment = generator.deployment(KINDS[seed as usize % KINDS.len()]);
+    let kind = KINDS[seed as usize % KINDS.len()];
+    // Half of the SQL deployments.
+    let is_standard_sql = kind == Kind::Sql && seed % 4 == 3;
+    let mut deployment = generator.deployment(kind, is_standard_sql);
     let history = if generator.random.one_in(2) { generator.events() } else { Vec::new() };
 
     let mut step_generators = generator.subset(step_generators(&deployment), 4);
@@ -102,19 +105,24 @@ fn step_generators(deployment: &Deployment) -> Vec<StepGenerator> {
         steps.push(|_| Step::Redeploy);
     }
     if has(Output::Filtered) {
-        let is_replaceable = deployment.kind == Kind::Sql;
+        let is_replaceable = deployment.kind == Kind::Sql && !deployment.is_standard_sql;
         steps.push(if is_replaceable { Generator::update_or_replace } else { Generator::update });
     }
     steps
 }
 
 impl Generator {
-    fn deployment(&mut self, kind: Kind) -> Deployment {
+    fn deployment(&mut self, kind: Kind, is_standard_sql: bool) -> Deployment {
         let is_exactly_once = self.random.one_in(2);
         let has_queries = matches!(kind, Kind::Streams | Kind::Sql);
         let outputs = match kind {
             Kind::Clients => vec![Output::Copied],
             Kind::Connect => vec![Output::Copied, Output::Lines],
+            // Which rows are late for a standard query's window depends on timing across partitions.
+            Kind::Sql if is_standard_sql => self.subset(
+                vec![Output::Copied, Output::Regrouped, Output::Joined, Output::Filtered],
+                4,
+            ),
             Kind::Streams | Kind::Sql => {
                 let mut outputs = vec![
                     Output::Copied,
@@ -146,6 +154,7 @@ impl Generator {
             threads: 1,
             is_exactly_once,
             starts_at_latest: has_queries && self.random.one_in(2),
+            is_standard_sql,
             membership,
         }
     }

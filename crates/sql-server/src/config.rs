@@ -102,6 +102,7 @@ pub(crate) fn is_recognized(key: &str) -> bool {
     let key = strip_streams_prefix(key);
     let client_key = KEY_PREFIXES.iter().find_map(|prefix| key.strip_prefix(prefix)).unwrap_or(key);
     key.starts_with("ksql.")
+        || keys::standard_key(key).is_some()
         || key == EMIT_INTERVAL
         || StreamsConfig::is_known_key(key)
         || of_clients::find(client_key).is_some()

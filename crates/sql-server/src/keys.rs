@@ -1,13 +1,15 @@
-//! The table of ksqlDB settings. Kafka Streams and the clients have their own tables.
+//! The table of the server's settings. Kafka Streams and the clients have their own tables.
 
 use std::time::Duration;
 
 use ottla_http_server::confluent::{NO_LIMITS, NO_NAMES, guard};
 use ottla_settings::Kind::{Boolean, Class, Double, Int, List, Long, Short, String as Text};
 use ottla_settings::{Key, Rule, Value};
+use ottla_sql::executor::{MEMORY_LIMIT, WATERMARK_IDLE};
 use ottla_sql::expression::Settings;
 use ottla_sql::formats::AVRO_LEGACY_BYTES;
 use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
+use ottla_sql::standard;
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it configures Java metrics";
@@ -221,6 +223,26 @@ pub static SERVER_KEYS: &[Key] = &[
 
 /// Settings that requests may override.
 pub static QUERY_KEYS: &[Key] = &[
+    Key::new(
+        standard::ENABLED,
+        Boolean,
+        "Run queries that ksqlDB rejects as standard SQL. Existing queries are not affected.",
+    )
+    .or("true"),
+    Key::new(
+        WATERMARK_IDLE,
+        Long,
+        "Time after which a fully read, silent partition no longer holds back a standard query's watermark. -1 means never.",
+    )
+    .or("10000")
+    .rule(Rule::AtLeast(-1)),
+    Key::new(
+        MEMORY_LIMIT,
+        Long,
+        "Maximum memory of a one-time query or a standard push query. Requests cannot exceed the value in the configuration file.",
+    )
+    .or("536870912")
+    .rule(Rule::AtLeast(1)),
     Key::new("ksql.output.topic.name.prefix", Text, "Prefix for the default names of output topics.").or(""),
     Key::new("ksql.persistence.default.format.key", Text, "Key format if KEY_FORMAT is not specified.")
         .or("KAFKA"),
@@ -442,6 +464,11 @@ pub static QUERY_KEYS: &[Key] = &[
 /// Returns all settings.
 pub(crate) fn all() -> impl Iterator<Item = &'static Key> {
     SERVER_KEYS.iter().chain(QUERY_KEYS)
+}
+
+/// Returns the setting of standard SQL that has this name.
+pub(crate) fn standard_key(name: &str) -> Option<&'static Key> {
+    all().find(|key| key.name == name && name.starts_with("ottla.sql."))
 }
 
 fn value(settings: &Settings, name: &str) -> Value {

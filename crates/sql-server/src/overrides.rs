@@ -8,11 +8,12 @@ use std::collections::BTreeSet;
 
 use ottla_settings::list_items;
 use ottla_sql::engine::TopicFilter;
+use ottla_sql::executor::MEMORY_LIMIT;
 use ottla_sql::expression::Settings;
 use ottla_streams::KEY_PREFIXES;
 
 use crate::config::{EMIT_INTERVAL, STREAMS_PREFIX, is_recognized, strip_streams_prefix};
-use crate::keys::SERVER_KEYS;
+use crate::keys::{self, SERVER_KEYS};
 
 const MODE: &str = "ksql.properties.overrides.validation.mode";
 const DENIED: &str = "ksql.properties.overrides.denylist";
@@ -159,7 +160,27 @@ pub(crate) fn check(settings: &Settings, key: &str, value: &str) -> Result<(), S
     if strip_streams_prefix(key) == EMIT_INTERVAL && value.trim().parse::<i64>().is_err() {
         return Err(format!("Invalid value {value} for property {key}: not a number"));
     }
+    check_standard(settings, strip_streams_prefix(key), value)?;
     check_stored(settings, key, value)
+}
+
+/// Validates the value if the setting belongs to standard SQL.
+fn check_standard(settings: &Settings, key: &str, value: &str) -> Result<(), String> {
+    let Some(definition) = keys::standard_key(key) else { return Ok(()) };
+    definition.validate(value).map_err(|error| error.to_string())?;
+    if value != value.trim() {
+        return Err(format!("Invalid value '{value}' for property {key}: remove the spaces"));
+    }
+    if key == MEMORY_LIMIT
+        && let Some(limit) = keys::number::<i64>(settings, key)
+        && !value.parse().is_ok_and(|requested: i64| requested <= limit)
+    {
+        return Err(format!(
+            "{}: {value} exceeds the limit in the server's configuration file, {limit}",
+            rejection_message(key)
+        ));
+    }
+    Ok(())
 }
 
 /// Validates the setting in a stored `ALTER SYSTEM` command. Earlier releases accepted names of any
@@ -190,6 +211,25 @@ mod tests {
             let expected = format!("Invalid value 1s for property {key}: not a number");
             assert_eq!(check(&settings(&[]), &key, "1s"), Err(expected));
         }
+    }
+
+    #[test]
+    fn standard_settings_are_validated_and_the_memory_limit_cannot_be_raised() {
+        let server = settings(&[(MEMORY_LIMIT, "1000")]);
+        for (key, valid, invalid) in [
+            ("ottla.sql.standard", "false", "no"),
+            ("ottla.sql.standard", "TRUE", "false "),
+            ("ottla.sql.watermark.idle.ms", "-1", "-2"),
+            (MEMORY_LIMIT, "1", "0"),
+            (MEMORY_LIMIT, "1000", "1001"),
+        ] {
+            for key in [key.to_owned(), format!("{STREAMS_PREFIX}{key}")] {
+                assert_eq!(check(&server, &key, valid), Ok(()));
+                assert!(check(&server, &key, invalid).is_err(), "{key}={invalid}");
+            }
+        }
+        assert!(check(&settings(&[]), MEMORY_LIMIT, "536870913").is_err());
+        assert!(check(&server, "ottla.sql.standart", "true").is_err());
     }
 
     #[test]

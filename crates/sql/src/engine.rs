@@ -4,6 +4,10 @@
 //! query or producing a record.
 
 mod create;
+mod dialect;
+mod environment;
+mod explain;
+mod local;
 mod partitions;
 mod planning;
 mod properties;
@@ -11,6 +15,8 @@ mod pull;
 mod queries;
 mod running;
 mod select;
+mod sink;
+mod standard;
 mod statement_plan;
 mod topic_filter;
 mod values;
@@ -35,21 +41,24 @@ use crate::processing_errors::{ErrorReporter, HANDLER};
 use crate::schemas::Schemas;
 use crate::time::{UTC, parse_server_zone, server_zone};
 pub use crate::topology::{Materialization, ResultRow, RowReceiver};
+pub use explain::{Explanation, KSQLDB_HEADING, STANDARD_HEADING};
+pub use local::{RowOutput, StandardClientQuery};
 pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, InputTopic};
-pub use statement_plan::{PlannedSchemas, QueryPlan, StatementPlan};
+pub use statement_plan::{PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 pub use topic_filter::{TopicFilter, processing_log_topic};
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
-const SERVER_SETTING_PREFIXES: [&str; 9] = [
+const SERVER_SETTING_PREFIXES: [&str; 10] = [
     "access.control.",
     "authentication.",
     "java.security.",
     "ksql.",
     "listener",
+    "ottla.sql.",
     "response.http.",
     "ssl.client.",
     "ssl.keystore.reload",
@@ -115,10 +124,14 @@ pub struct RunningQuery {
     pub reads: Vec<String>,
     /// Stream or table that the query writes to.
     pub writes: String,
-    /// Output of `EXPLAIN`: the statement, the plan and the Kafka Streams topology.
+    /// Output of `EXPLAIN`: the kind of query, its text and its plan.
     pub explanation: String,
     /// State store that holds the result, if the result is a table.
     pub materialization: Option<Materialization>,
+    /// The layout of a standard query, or `None` for a ksqlDB query.
+    pub standard: Option<StandardLayout>,
+    /// Everything that determines a standard query's rows, to recognize an unchanged replacement.
+    definition: String,
 }
 
 /// A session's streams, tables and queries.
@@ -157,11 +170,13 @@ pub struct Engine {
     planned_application_id: Option<String>,
     /// Numbers that the stored plan assigns to the next query's state stores and internal topics.
     node_numbers: BTreeMap<String, u32>,
-    /// State layout of each query that was built, by query ID.
+    /// State layout of each ksqlDB query that was built, by query ID.
     layouts: BTreeMap<String, QueryLayout>,
     /// Whether a previously accepted statement is being replayed. Checks added by later releases
     /// must not reject it.
     is_replaying: bool,
+    /// Whether plans are not stored, so that only the topics show how a query has run before.
+    is_headless: bool,
     /// The planning rules for the next statement, unless it replaces a running query.
     version: PlanVersion,
 }
@@ -177,6 +192,7 @@ struct QueryLayout {
     conditions: BTreeMap<String, Option<TypedExpr>>,
     /// Source topics for any of the query's joins whose sides are not co-partitioned.
     mispartitioned_topics: Vec<String>,
+    is_stateless: bool,
 }
 
 impl Engine {
@@ -202,6 +218,7 @@ impl Engine {
             node_numbers: BTreeMap::new(),
             layouts: BTreeMap::new(),
             is_replaying: false,
+            is_headless: false,
             version: PlanVersion::LATEST,
         };
         // Fall back to UTC if the rules of the server's time zone are unavailable.
@@ -299,7 +316,7 @@ impl Engine {
                 refuse!("SELECT queries are not run by this engine: use CREATE STREAM … AS SELECT")
             }
             Statement::Explain(explained) => {
-                self.explain(explained).map(StatementOutcome::Explained)
+                self.explain(explained).map(|explained| StatementOutcome::Explained(explained.plan))
             }
             Statement::ExplainQuery(id) => match self.running.get(id) {
                 Some(query) => Ok(StatementOutcome::Explained(query.explanation.clone())),

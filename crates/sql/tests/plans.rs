@@ -4,6 +4,8 @@
 mod partitioned;
 #[path = "plans/partitions.rs"]
 mod partitions;
+#[path = "plans/standard.rs"]
+mod standard;
 #[path = "plans/versions.rs"]
 mod versions;
 

@@ -1,9 +1,13 @@
 //! End-to-end tests that run statements and check the output records.
 
+#[path = "queries/batches.rs"]
+mod batches;
 #[path = "queries/ksqldb.rs"]
 mod ksqldb;
 #[path = "queries/rejected.rs"]
 mod rejected;
+#[path = "queries/standard.rs"]
+mod standard;
 
 use std::sync::{Arc, Mutex};
 
@@ -310,6 +314,7 @@ fn inserted_values_are_widened_and_never_truncated() {
 #[test]
 fn topics_are_joined_partition_by_partition() {
     let mut engine = engine();
+    run(&mut engine, "SET 'ottla.sql.standard'='false';");
     engine.topics.insert("users".to_owned(), TopicSize { partitions: 2, replicas: 1 });
     let by_key = "CREATE STREAM keyed (id INT KEY, page STRING) WITH (KAFKA_TOPIC='clicks', VALUE_FORMAT='JSON');
                   CREATE STREAM a AS SELECT k.id, name FROM keyed k JOIN users u ON k.id = u.id;";

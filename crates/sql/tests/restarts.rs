@@ -10,6 +10,8 @@ mod push;
 mod repairs;
 #[path = "restarts/replacements.rs"]
 mod replacements;
+#[path = "restarts/standard.rs"]
+mod standard;
 #[path = "restarts/topics.rs"]
 mod topics;
 

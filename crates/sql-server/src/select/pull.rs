@@ -44,6 +44,7 @@ const STANDBY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout for a server that may hold a key written with a different partitioner.
 const MISPARTITIONED_KEY_TIMEOUT: Duration = Duration::from_secs(1);
 const RETRY_BACKOFF: Duration = Duration::from_millis(50);
+const NO_HOST: &str = "no server currently hosts the key's partition";
 
 pub(super) async fn run(
     server: &Arc<Server>,
@@ -299,7 +300,7 @@ impl PullExecution {
             progress.is_partially_sent = result.sent > sent;
             return outcome;
         }
-        if let Some(key_partitions) = self.partitions_of_keys(&streams).await? {
+        if let Some(key_partitions) = self.partitions_of_keys(&streams, &locations).await? {
             locations.retain(|location| key_partitions.contains(&location.partition));
         }
         locations.retain(|location| !progress.read.contains(&location.partition));
@@ -351,15 +352,23 @@ impl PullExecution {
     async fn partitions_of_keys(
         &self,
         streams: &KafkaStreams,
+        locations: &[KeyQueryMetadata],
     ) -> Result<Option<BTreeSet<i32>>, String> {
         let Some(keys) = &self.query.keys else { return Ok(None) };
         let mut partitions = BTreeSet::new();
         for key in keys {
+            if let Some(partition) = self.query.materialization.partition(key) {
+                if !locations.iter().any(|location| location.partition == partition) {
+                    return Err(NO_HOST.to_owned());
+                }
+                partitions.insert(partition);
+                continue;
+            }
             let key = Value::new(RowValue::from(key.clone()));
             let store = &self.query.materialization.store;
             match streams.query_metadata_for_input_key(store, &key).await {
                 Ok(Some(location)) => drop(partitions.insert(location.partition)),
-                Ok(None) => return Err("no server currently hosts the key's partition".to_owned()),
+                Ok(None) => return Err(NO_HOST.to_owned()),
                 // The topic's keys contain more than the query specifies, such as a window.
                 Err(_) => return Ok(None),
             }

@@ -7,11 +7,10 @@ use std::sync::Arc;
 use ottla_client::TopicPartition;
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
 use ottla_sql::catalog::Source;
+use ottla_sql::engine::Explanation;
 use ottla_sql::functions::description as description_of;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Parsed, SourceKind, Statement};
-use ottla_sql::schemas::DryRunSchemas;
-use ottla_sql::{Engine, StatementOutcome};
 
 use super::Session;
 use super::show::query_entry;
@@ -276,8 +275,8 @@ pub(super) async fn explain(
         if stores_plans {
             engine.select_window_partitioning(&explained)?;
         }
-        engine.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
-        explanation(&mut engine, &explained).map(|explanation| (explained, explanation))
+        let explanation = engine.explain(&explained).map_err(|error| error.message)?;
+        Ok::<_, String>((explained, explanation))
     };
     let result = tokio::task::spawn_blocking(work)
         .await
@@ -293,7 +292,7 @@ pub(super) async fn explain(
                 ("id", text("")),
                 ("statementText", text(format!("{};", explained.text))),
                 ("windowType", Json::Null),
-                ("fields", columns),
+                ("fields", Json::Array(columns.iter().map(field).collect())),
                 ("sources", strings(sources)),
                 ("sinks", Json::Array(Vec::new())),
                 ("topology", text(topology)),
@@ -307,40 +306,6 @@ pub(super) async fn explain(
             ]),
         ),
     ]))
-}
-
-struct Explanation {
-    columns: Json,
-    sources: Vec<String>,
-    topology: String,
-    plan: String,
-}
-
-fn explanation(engine: &mut Engine, explained: &Parsed) -> Result<Explanation, String> {
-    if let Statement::Select(query) = &explained.statement {
-        let discard = Arc::new(|_| {});
-        let result = engine.client_query(query, discard).map_err(|error| error.message)?;
-        return Ok(Explanation {
-            columns: Json::Array(result.columns.iter().map(field).collect()),
-            sources: vec![query.from.name.clone()],
-            topology: result.topology.describe().to_string(),
-            plan: format!("{query}"),
-        });
-    }
-    match engine.execute(explained).map_err(|error| error.message)? {
-        StatementOutcome::Query(query) => {
-            let running = engine.running.get(&query.id).ok_or("There is no such query")?;
-            let sink = engine.catalog.sources.get(&running.writes);
-            let columns = sink.map(|sink| sink.columns.iter().map(field).collect());
-            Ok(Explanation {
-                columns: Json::Array(columns.unwrap_or_default()),
-                sources: running.reads.clone(),
-                topology: query.topology.describe().to_string(),
-                plan: running.explanation.clone(),
-            })
-        }
-        _ => Err("Only statements that start a query can be explained.".to_owned()),
-    }
 }
 
 pub(super) fn function(server: &Server, name: &str) -> Result<Json, ApiError> {

@@ -9,6 +9,7 @@ use axum::http::{Method, Request, header};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use ottla_sql::Engine;
+use ottla_sql::engine::{KSQLDB_HEADING, STANDARD_HEADING};
 use ottla_sql::json::Json;
 use ottla_sql::parser::quoted;
 
@@ -182,6 +183,7 @@ fn push_entry(query: &ClientQueryDescription) -> Json {
 }
 
 fn push_description(server: &Server, query: &ClientQueryDescription) -> Json {
+    let heading = if query.is_standard { STANDARD_HEADING } else { KSQLDB_HEADING };
     let listener = server.config.listeners.first().map_or("", String::as_str);
     object([
         ("id", text(&query.id)),
@@ -191,7 +193,7 @@ fn push_description(server: &Server, query: &ClientQueryDescription) -> Json {
         ("sources", strings(&query.sources)),
         ("sinks", Json::Array(Vec::new())),
         ("topology", text(&query.topology)),
-        ("executionPlan", text(&query.topology)),
+        ("executionPlan", text(format!("{heading}\n{}", query.topology))),
         ("overriddenProperties", Json::Object(Vec::new())),
         ("ksqlHostQueryStatus", object([(listener, text(RUNNING))])),
         ("queryType", text(PUSH)),

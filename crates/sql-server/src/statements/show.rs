@@ -154,7 +154,11 @@ fn properties(server: &Server, session: &Session) -> Json {
     let overrides = OverridePolicy::from_settings(&server.config.settings);
     let is_editable = |key: &str| overrides.as_ref().is_ok_and(|overrides| overrides.allows(key));
     let property = |key: &String, value: &str| {
-        let scope = if key.starts_with("ksql.") { "KSQL" } else { "KAFKA" };
+        let scope = if key.starts_with("ksql.") || key.starts_with("ottla.sql.") {
+            "KSQL"
+        } else {
+            "KAFKA"
+        };
         let value = (!is_secret(key)).then(|| without_logins(value));
         object([
             ("name", text(key)),

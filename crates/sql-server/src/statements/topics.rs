@@ -46,7 +46,7 @@ pub(super) async fn ensure_topic(
         }
         (None, _) => {
             let query = parsed.statement.query();
-            let input = query.and_then(|query| engine.catalog.sources.get(&query.from.name));
+            let input = query.and_then(|query| engine.catalog.sources.get(query.sources().next()?));
             let input = input
                 .map(|input| &input.format.topic[..])
                 .filter(|input| existing.contains_key(*input));

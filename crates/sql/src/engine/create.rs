@@ -201,13 +201,18 @@ impl Engine {
 
     /// Returns the size of a topic that exists or that was just created for another stream or
     /// table.
-    fn topic_size(&self, topic: &str) -> Option<TopicSize> {
+    pub(super) fn topic_size(&self, topic: &str) -> Option<TopicSize> {
         let created = || {
             let created =
                 self.catalog.sources.values().find(|source| source.format.topic == topic)?;
             Some(TopicSize { partitions: created.partitions, replicas: created.replicas })
         };
         self.topics.get(topic).copied().or_else(created)
+    }
+
+    /// Returns the current number of partitions of a source's topic.
+    pub(super) fn partition_count(&self, source: &Source) -> i32 {
+        self.topic_size(&source.format.topic).map_or(source.partitions, |size| size.partitions)
     }
 
     fn formats(&self, with_clause: &WithClause<'_>) -> Result<(Format, Format)> {
@@ -373,7 +378,9 @@ impl Engine {
         ];
         for (part, kind, is_unwrapped, columns) in parts {
             let subject = format!("{}-{part}", format.topic);
-            if kind.kind.uses_registry() && !columns.is_empty() {
+            // A result that has only key columns is written with an empty record as its value.
+            let is_written = !columns.is_empty() || part == "value" && source.query.is_some();
+            if kind.kind.uses_registry() && is_written {
                 let layout = Layout { columns: &columns, is_unwrapped, subject: &subject };
                 let record = record_name(&source.name, part == "key");
                 registered::ensure_registered(

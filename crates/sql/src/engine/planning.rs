@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_streams_core::{StreamsConfig, Topology};
 
+use super::sink::{fit_to_sink, schema_mismatch};
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
 use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome};
 use crate::catalog::Source;
@@ -14,7 +15,7 @@ use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
 use crate::plan::{PlannedQuery, TABLE_FIRST};
 use crate::time::UTC;
-use crate::types::{ColumnRole, column_list};
+use crate::types::ColumnRole;
 
 /// Default `max.task.idle.ms` for a stream-table join whose table passes through a repartition
 /// topic. That topic can show no lag while another thread or server is still sending the table's
@@ -93,7 +94,11 @@ impl Engine {
                 .unwrap_or_default();
             let layout = self.layouts.get(&query.id);
             let numbers = layout.map(|layout| layout.node_numbers.clone()).unwrap_or_default();
-            plan.version = layout.map_or(self.version, |layout| layout.version);
+            let standard = running.and_then(|running| running.standard.clone());
+            plan.version = match standard {
+                Some(_) => PlanVersion::Standard,
+                None => layout.map_or(self.version, |layout| layout.version),
+            };
             plan.query = Some(QueryPlan {
                 application_id: Some(query.config.application_id().to_owned()),
                 id: query.id,
@@ -101,6 +106,7 @@ impl Engine {
                 reads,
                 writes,
                 node_numbers: numbers,
+                standard,
             });
             plan.schemas = recording.schemas();
         }
@@ -296,6 +302,11 @@ impl Engine {
             }
             _ => refuse!("The columns of the result are not known yet."),
         };
+        if let Some(layout) = &plan.standard {
+            let planned = fit_to_sink(self.plan_standard(query)?, query, &sink)?;
+            let restored = self.restore_standard(&id, query, planned, layout)?;
+            return self.build_standard(id, query, restored, &sink);
+        }
         let is_insert = matches!(parsed.statement, Statement::InsertSelect { .. });
         let time = sink.timestamp.as_ref().filter(|_| !is_insert).map(|time| &time.name[..]);
         let mut planned = self.plan_query(&id, query, &sink.name, time)?;
@@ -327,6 +338,8 @@ impl Engine {
             writes: plan.writes.clone(),
             explanation: format!("The query cannot run: {error}"),
             materialization: None,
+            standard: plan.standard.clone(),
+            definition: String::new(),
         };
         self.running.insert(plan.id.clone(), running);
         self.next_query_number += 1;
@@ -384,11 +397,7 @@ pub(super) fn convert_to_sink_types(planned: &mut PlannedQuery, sink: &Source) -
                 && (is_value || left.kind == right.kind)
         });
     if !fits {
-        refuse!(
-            "Incompatible schema between results and sink.\nResult schema is {}\nSink schema is {}",
-            column_list(&planned.columns),
-            column_list(&sink.columns)
-        );
+        return Err(schema_mismatch(&planned.columns, &sink.columns));
     }
     let sink_types = sink.value().map(|column| column.kind.clone());
     let values = std::mem::take(&mut planned.values).into_iter().zip(sink_types);

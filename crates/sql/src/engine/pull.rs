@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::explain::KSQLDB_HEADING;
 use super::select::PULL_HINT;
 use super::{Engine, Materialization, PersistentQuery, RunningQuery, StatementOutcome};
 use crate::catalog::{Source, WINDOW_COLUMNS};
@@ -10,7 +11,7 @@ use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
 use crate::expression::{Compiler, TypedExpr, is_enabled};
 use crate::parser::syntax::{Comparison, Expr, Query, SourceKind};
-use crate::plan::{Planner, Step, evaluate_or_null};
+use crate::plan::{Step, evaluate_or_null};
 use crate::processing_errors::{ErrorReporter, with_error_reporting};
 use crate::topology::TopologyBuilder;
 use crate::types::{Column, ColumnRole, SqlType};
@@ -57,16 +58,11 @@ impl Engine {
     /// ID.
     pub fn pull_query(&self, query: &Query, reporter: &ErrorReporter) -> Result<PullQuery> {
         self.check_pull_clauses(query)?;
-        let planner = Planner {
-            catalog: &self.catalog,
-            functions: &self.functions,
-            settings: &self.settings,
-        };
         if let Some(source) = self.catalog.sources.get(&query.from.name) {
             self.check_predicates(source, query.filter.as_ref())?;
         }
         let planned =
-            planner.plan_for_client(query).map_err(|error| with_statement(error, query))?;
+            self.planner().plan_for_client(query).map_err(|error| with_statement(error, query))?;
         let source = planned.first.clone();
         let running = source.query.as_ref().and_then(|id| self.running.get_key_value(id));
         let materialized =
@@ -146,17 +142,19 @@ impl Engine {
         let builder: TopologyBuilder<'_> = self.builder(&streams, &id, vec![Arc::clone(&table)])?;
         builder.materialize(&table).map_err(to_error)?;
         let topology = streams.build().map_err(to_error)?;
-        builder.install_gates(&topology, &mut config).map_err(to_error)?;
+        builder.environment.install_gates(&topology, &mut config).map_err(to_error)?;
         let running = RunningQuery {
             application_id: config.application_id().to_owned(),
             reads: vec![name.clone()],
             writes: name.clone(),
             explanation: format!(
-                "Table {name} of topic {}\n{}",
+                "{KSQLDB_HEADING}\nTable {name} of topic {}\n{}",
                 source.format.topic,
                 topology.describe()
             ),
             materialization: Some(Materialization::for_source(source)),
+            standard: None,
+            definition: String::new(),
         };
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;

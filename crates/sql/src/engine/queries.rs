@@ -5,24 +5,32 @@ use std::sync::Arc;
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::dsl::StreamsBuilder;
 
-use super::create::{check_replacement, is_key_unwrapped};
+use super::create::check_replacement;
+use super::dialect::DialectPlan;
+use super::explain::KSQLDB_HEADING;
 use super::planning::convert_to_sink_types;
 use super::properties::WithClause;
-use super::statement_plan::KSQL_OUTPUT_TOPIC_NAME_PREFIX;
+use super::sink::{check_columns, fit_to_sink};
+use super::versions::is_stateless;
 use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome};
-use crate::catalog::{Source, TopicFormat};
+use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
+use crate::executor::LoweredQuery;
 use crate::formats::registered;
-use crate::functions::signature::widens;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
 use crate::plan::{PlannedQuery, Planner, QueryShape, Step, Target};
 use crate::processing_errors::{HANDLER, ReportingHandler};
+use crate::standard::syntax_refusal;
 use crate::topology::{Materialization, Sink};
-use crate::types::{Column, ColumnRole, SqlType, column_list};
+use crate::types::column_list;
 
 impl Engine {
-    /// Plans a query that writes to `sink`. `time` is the sink's timestamp column, if any.
+    pub(super) fn planner(&self) -> Planner<'_> {
+        Planner { catalog: &self.catalog, functions: &self.functions, settings: &self.settings }
+    }
+
+    /// Plans a ksqlDB query that writes to `sink`. `time` is the sink's timestamp column, if any.
     pub(super) fn plan_query(
         &self,
         id: &str,
@@ -30,13 +38,11 @@ impl Engine {
         sink: &str,
         time: Option<&str>,
     ) -> Result<PlannedQuery> {
-        let planner = Planner {
-            catalog: &self.catalog,
-            functions: &self.functions,
-            settings: &self.settings,
-        };
+        if query.has_standard_syntax() {
+            return Err(syntax_refusal(query));
+        }
         let version = self.plan_version(id);
-        planner.plan(
+        self.planner().plan(
             query,
             Target { name: sink, timestamp_column: time, version, is_stored: self.is_replaying },
         )
@@ -56,22 +62,30 @@ impl Engine {
         }
         let time = WithClause::new(&create.properties, false)?.timestamp().map(|time| time.name);
         let id = self.query_id_for(create);
-        let planned = self.plan_query(&id, &create.query, name, time.as_deref())?;
-        if planned.rows.kind != kind {
-            let result = super::uppercase_name(planned.rows.kind);
-            let expected = super::uppercase_name(kind);
-            refuse!(
-                "Invalid result type. Your SELECT query produces a {result}. Please use CREATE {result} AS SELECT statement \
-                 instead of CREATE {expected} AS SELECT."
-            );
-        }
-        let sink = self.build_sink(create, &planned, &id)?;
+        let plan_ksqldb = || {
+            let planned = self.plan_query(&id, &create.query, name, time.as_deref())?;
+            self.ksqldb_sink(create, &planned, &id).map(|sink| (planned, sink))
+        };
+        let plan_standard = || {
+            let plan = self.plan_standard(&create.query)?;
+            self.standard_sink(create, &plan, &id).map(|sink| (plan, sink))
+        };
+        let (plan, sink) = self.plan_in_dialect(&id, &create.query, plan_ksqldb, plan_standard)?;
         if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replaying) {
             check_replacement(existing, &sink)?;
         }
-        self.check_state(&id, &planned)?;
-        self.register_schemas(&sink)?;
-        let query = self.build_query(id, &create.query, &planned, &sink)?;
+        let query = match plan {
+            DialectPlan::Ksqldb(planned) => {
+                self.check_state(&id, &planned)?;
+                self.register_schemas(&sink)?;
+                self.build_query(id, &create.query, &planned, &sink)?
+            }
+            DialectPlan::Standard(plan) => {
+                let prepared = self.prepare_standard(&id, &create.query, plan)?;
+                self.register_schemas(&sink)?;
+                self.build_standard(id, &create.query, prepared, &sink)?
+            }
+        };
         self.topics
             .entry(sink.format.topic.clone())
             .or_insert(super::TopicSize { partitions: sink.partitions, replicas: sink.replicas });
@@ -83,73 +97,13 @@ impl Engine {
     fn check_state(&self, id: &str, planned: &PlannedQuery) -> Result<()> {
         // A terminated query leaves no state.
         let is_running = self.running.contains_key(id) && !self.is_replaying;
+        if is_running && self.running[id].standard.is_some() {
+            return self.check_stateless_replacement(id, has_no_state(planned));
+        }
         match self.layouts.get(id).filter(|_| is_running) {
             Some(old) => old.shape.check_replacement(&QueryShape::new(planned, &self.functions)),
             None => Ok(()),
         }
-    }
-
-    /// Returns the stream or table that holds a query's result.
-    fn build_sink(&self, create: &CreateAs, planned: &PlannedQuery, id: &str) -> Result<Source> {
-        let with_clause = WithClause::new(&create.properties, false)?;
-        let first = &planned.first.format;
-        let default_key = self.setting("ksql.persistence.default.format.key");
-        let inherited_key = match planned.rows.key_format.kind {
-            crate::formats::FormatKind::None
-                if planned.columns.iter().any(|column| column.role == ColumnRole::Key) =>
-            {
-                default_key.map_or(
-                    Ok(crate::formats::FormatKind::Kafka),
-                    crate::formats::FormatKind::from_name,
-                )?
-            }
-            kind => kind,
-        };
-        let key = with_clause.format("KEY")?.unwrap_or(inherited_key);
-        let value = with_clause.format("VALUE")?.unwrap_or(first.value.kind);
-        let key = with_clause.with_properties("KEY", key, Some(&planned.rows.key_format))?;
-        let value = with_clause.with_properties("VALUE", value, Some(&first.value))?;
-        let values =
-            planned.columns.iter().filter(|column| column.role == ColumnRole::Value).count();
-        let is_value_unwrapped =
-            self.is_value_unwrapped(&value, values, with_clause.boolean("WRAP_SINGLE_VALUE")?)?;
-        let prefix = self.setting(KSQL_OUTPUT_TOPIC_NAME_PREFIX).unwrap_or_default();
-        let topic =
-            with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
-        let mut format = TopicFormat {
-            topic,
-            is_key_unwrapped: is_key_unwrapped(&key),
-            key,
-            value,
-            is_value_unwrapped,
-            window: planned.rows.window,
-        };
-        self.select_bytes_encoding(&create.name, &mut format);
-        let timestamp = with_clause.timestamp();
-        if planned.has_nested_state && value_is_flat(&format) {
-            refuse!(
-                "One of the functions used in the statement has an intermediate type that the value format can not handle. \
-                 Please remove the function or change the format."
-            );
-        }
-        let written = CreateAs { query: planned.expanded_query.clone(), ..create.clone() };
-        self.check_source(&planned.columns, &format, timestamp.as_ref())
-            .map_err(|error| Error::new(format!("{error}\nStatement: {written}")))?;
-        let partitions =
-            with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
-        let replicas =
-            with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
-        Ok(Source {
-            name: create.name.clone(),
-            kind: create.kind,
-            columns: planned.columns.clone(),
-            format,
-            timestamp,
-            is_read_only: false,
-            query: Some(id.to_owned()),
-            partitions: partitions.unwrap_or(planned.first.partitions),
-            replicas: replicas.unwrap_or(planned.first.replicas),
-        })
     }
 
     /// Returns a query's application ID, which is its group ID and the name prefix of its state
@@ -217,14 +171,21 @@ impl Engine {
             planned.expanded_query.having.as_ref().map(ToString::to_string).unwrap_or_default();
         conditions.remove(&having);
         let earlier_conditions: &Vec<_> = &conditions.values().cloned().collect();
-        builder.write(&Sink { source: sink, planned, earlier_conditions }).map_err(to_error)?;
+        let topology = match LoweredQuery::new(planned, sink) {
+            Some(lowered) if !self.has_record_hooks() => {
+                lowered.topology(&builder.environment, &self.settings)?
+            }
+            _ => {
+                let sink = Sink { source: sink, planned, earlier_conditions };
+                builder.write(&sink).and_then(|()| streams.build()).map_err(to_error)?
+            }
+        };
         let condition = match &*planned.rows.step {
             Step::Filter(_, condition) if query.having.is_some() => Some(condition.clone()),
             _ => None,
         };
         conditions.insert(having, condition);
-        let topology = streams.build().map_err(to_error)?;
-        builder.install_gates(&topology, &mut config).map_err(to_error)?;
+        builder.environment.install_gates(&topology, &mut config).map_err(to_error)?;
         let numbers = builder.numbers.take().planned;
         let topic = |name: &String| {
             self.catalog.sources.get(name).map(|source| source.format.topic.clone())
@@ -232,7 +193,7 @@ impl Engine {
         let reads: Vec<_> = query.sources().map(str::to_owned).collect();
         let source_topics = reads.iter().filter_map(topic).collect();
         let explanation = format!(
-            "{}\n\nResult: {}\n{}\n{}",
+            "{KSQLDB_HEADING}\n{}\n\nResult: {}\n{}\n{}",
             planned.expanded_query,
             column_list(&planned.columns),
             planned.rows,
@@ -249,6 +210,8 @@ impl Engine {
             writes: sink.name.clone(),
             explanation,
             materialization,
+            standard: None,
+            definition: String::new(),
         };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);
@@ -262,6 +225,7 @@ impl Engine {
                 version,
                 conditions,
                 mispartitioned_topics,
+                is_stateless: has_no_state(planned),
             },
         );
         self.next_query_number += 1;
@@ -298,22 +262,34 @@ impl Engine {
             refuse!("INSERT INTO statements don't support LIMIT clause.");
         }
         let id = self.insert_query_id(properties);
-        let mut planned = self.plan_query(&id, query, target, None)?;
-        if planned.rows.kind == SourceKind::Table {
-            refuse!(
-                "INSERT INTO can only be used to insert into a stream. The query produces a \
-                 table."
-            );
-        }
-        check_columns(&planned.columns, &sink.columns)?;
-        convert_to_sink_types(&mut planned, &sink)?;
+        let plan_ksqldb = || {
+            let mut planned = self.plan_query(&id, query, target, None)?;
+            check_insertable(planned.rows.kind)?;
+            check_columns(&planned.columns, &sink.columns)?;
+            convert_to_sink_types(&mut planned, &sink)?;
+            Ok((planned, Source::clone(&sink)))
+        };
+        let plan_standard = || {
+            let plan = self.plan_standard(query)?;
+            check_insertable(plan.result().kind)?;
+            Ok((fit_to_sink(plan, query, &sink)?, Source::clone(&sink)))
+        };
+        let (plan, sink) = self.plan_in_dialect(&id, query, plan_ksqldb, plan_standard)?;
         for (part, format) in [("key", &sink.format.key), ("value", &sink.format.value)] {
             let subject = format!("{}-{part}", sink.format.topic);
             registered::check_writer(format, &subject, &*self.schemas)?;
         }
         self.check_value_fields(&sink)?;
-        self.check_state(&id, &planned)?;
-        let query = self.build_query(id, query, &planned, &sink)?;
+        let query = match plan {
+            DialectPlan::Ksqldb(planned) => {
+                self.check_state(&id, &planned)?;
+                self.build_query(id, query, &planned, &sink)?
+            }
+            DialectPlan::Standard(plan) => {
+                let prepared = self.prepare_standard(&id, query, plan)?;
+                self.build_standard(id, query, prepared, &sink)?
+            }
+        };
         Ok(StatementOutcome::Query(Box::new(query)))
     }
 
@@ -324,42 +300,15 @@ impl Engine {
     }
 }
 
-fn value_is_flat(format: &TopicFormat) -> bool {
-    matches!(
-        format.value.kind,
-        crate::formats::FormatKind::Delimited | crate::formats::FormatKind::Kafka
-    )
+fn has_no_state(planned: &PlannedQuery) -> bool {
+    planned.rows.kind == SourceKind::Stream && is_stateless(&planned.expanded_query)
 }
 
-/// Returns true if `from` widens to `to`. Numbers widen in the order INTEGER, BIGINT, DECIMAL,
-/// DOUBLE.
-fn widens_to(from: &SqlType, to: &SqlType) -> bool {
-    let rank = |kind: &SqlType| match kind {
-        SqlType::Integer => Some(1),
-        SqlType::Bigint => Some(2),
-        SqlType::Decimal(..) => Some(3),
-        SqlType::Double => Some(4),
-        _ => None,
-    };
-    let are_decimals = matches!((from, to), (SqlType::Decimal(..), SqlType::Decimal(..)));
-    let is_wider = matches!((rank(from), rank(to)), (Some(from), Some(to)) if from < to);
-    if are_decimals { widens(from, to) } else { is_wider }
-}
-
-/// Rejects a result whose columns do not match the sink's. Value types may be widened.
-fn check_columns(result: &[Column], sink: &[Column]) -> Result<()> {
-    let fits = |(left, right): (&Column, &Column)| {
-        let is_value = left.role == ColumnRole::Value;
-        left.name == right.name
-            && left.role == right.role
-            && (left.kind == right.kind || is_value && widens_to(&left.kind, &right.kind))
-    };
-    if result.len() == sink.len() && result.iter().zip(sink).all(fits) {
-        return Ok(());
+fn check_insertable(result: SourceKind) -> Result<()> {
+    if result == SourceKind::Table {
+        refuse!(
+            "INSERT INTO can only be used to insert into a stream. The query produces a table."
+        );
     }
-    refuse!(
-        "Incompatible schema between results and sink.\nResult schema is {}\nSink schema is {}",
-        column_list(result),
-        column_list(sink)
-    )
+    Ok(())
 }

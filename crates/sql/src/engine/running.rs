@@ -1,12 +1,9 @@
-//! Statements that act on running queries: `TERMINATE`, `DROP` and `EXPLAIN`.
-
-use std::sync::Arc;
+//! Statements that act on running queries: `TERMINATE` and `DROP`.
 
 use super::{Engine, StatementOutcome, uppercase_name};
 use crate::catalog::Source;
 use crate::error::{Result, refuse};
-use crate::parser::syntax::{Parsed, SourceKind};
-use crate::schemas::DryRunSchemas;
+use crate::parser::syntax::SourceKind;
 
 impl Engine {
     pub(super) fn terminate(&mut self, query: Option<&str>) -> Result<StatementOutcome> {
@@ -108,18 +105,5 @@ impl Engine {
             );
         }
         Ok(())
-    }
-
-    /// Explains a statement that would start a query. Nothing is created.
-    pub(super) fn explain(&self, explained: &Parsed) -> Result<String> {
-        let schemas = Arc::new(DryRunSchemas::new(self.schemas.clone()));
-        let mut dry_run = Self { schemas, ..self.clone() };
-        match dry_run.execute(explained)? {
-            StatementOutcome::Query(query) => Ok(dry_run
-                .running
-                .remove(&query.id)
-                .map_or_else(String::new, |query| query.explanation)),
-            _ => refuse!("Only statements that start a query can be explained."),
-        }
     }
 }

@@ -21,7 +21,7 @@ pub(super) const KSQL_OUTPUT_TOPIC_NAME_PREFIX: &str = "ksql.output.topic.name.p
 
 /// Prefixes of the settings that affect a statement's meaning. A query keeps the values that it was
 /// planned with. All other settings may change across restarts.
-const PLANNING_SETTINGS: [&str; 10] = [
+const PLANNING_SETTINGS: [&str; 11] = [
     TABLE_FIRST,
     REPARTITION_SOURCES,
     REPARTITION_WINDOWS,
@@ -31,6 +31,7 @@ const PLANNING_SETTINGS: [&str; 10] = [
     "ksql.persistence.default.format.",
     "ksql.persistence.wrap.single.values",
     "ksql.source.table.materialization.enabled",
+    "ottla.sql.watermark.",
     "topology.optimization",
 ];
 
@@ -71,6 +72,18 @@ pub struct QueryPlan {
     pub writes: String,
     /// Numbers in the names of state stores and internal topics, by plan step.
     pub node_numbers: BTreeMap<String, u32>,
+    /// The layout of a standard query, or `None` for a ksqlDB query.
+    pub standard: Option<StandardLayout>,
+}
+
+/// What a standard query's state and internal topics depend on.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct StandardLayout {
+    /// Number of stateful tasks: the sources' highest partition count when the query was created.
+    pub tasks: i32,
+    /// The 64-bit XXH3 hash of the physical plan's state layout in hexadecimal, or `None` if the
+    /// query has no state. A release that computes a different hash must not run the query.
+    pub state_hash: Option<String>,
 }
 
 /// The schemas stored in a plan.

@@ -26,6 +26,7 @@ impl Engine {
     /// statement leaves no such trace. It stays on version 1 if that version accepts it, so that an
     /// upgrade does not change its columns and formats.
     pub fn select_version_by_topics(&mut self, parsed: &Parsed) {
+        self.is_headless = true;
         if parsed.statement.query().is_none_or(is_stateless) {
             let is_accepted = self.dry_run(parsed, PlanVersion::V1).is_some();
             self.version = if is_accepted { PlanVersion::V1 } else { PlanVersion::LATEST };
@@ -79,6 +80,6 @@ impl Engine {
     }
 }
 
-fn is_stateless(query: &Query) -> bool {
+pub(super) fn is_stateless(query: &Query) -> bool {
     query.joins.is_empty() && query.group_by.is_none()
 }

@@ -315,7 +315,9 @@ impl Planner<'_> {
         // The left side may have any partitioning: a response goes to the partition that subscribed.
         let (subscriptions, name) = match version {
             PlanVersion::V1 => (Partitioning::Internal, None),
-            PlanVersion::V2 | PlanVersion::V3 => (right.partitioning.clone(), Some("Join")),
+            PlanVersion::V2 | PlanVersion::V3 | PlanVersion::Standard => {
+                (right.partitioning.clone(), Some("Join"))
+            }
         };
         let columns = left.columns.iter().chain(&right.columns).cloned().collect();
         let relation = Relation { columns, ..left.clone() };

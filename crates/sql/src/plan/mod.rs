@@ -45,10 +45,13 @@ pub enum PlanVersion {
     /// A query's application ID is stored in its plan, and top-level Avro `bytes` have no length prefix.
     /// Avro and Protobuf convert between strings and bytes with UTF-8.
     V3 = 3,
+    /// A standard query. No other statement has this version, so that a release without standard
+    /// SQL can read the plans of a service that has never used it.
+    Standard = 4,
 }
 
 impl PlanVersion {
-    /// The version used for new statements.
+    /// The version used for new statements other than standard queries.
     pub const LATEST: Self = Self::V3;
 }
 
@@ -81,6 +84,19 @@ pub struct AggregateCall {
 pub struct TableFunctionCall {
     pub arguments: Vec<TypedExpr>,
     pub body: FunctionBody,
+}
+
+impl TableFunctionCall {
+    /// Returns a value for each output row. There are none if an argument is null or the call fails.
+    pub(crate) fn apply(&self, arguments: &[Datum]) -> Arc<[Datum]> {
+        if arguments.iter().any(Datum::is_null) {
+            return Arc::default();
+        }
+        match (self.body)(arguments) {
+            Ok(Datum::Array(elements)) => elements,
+            _ => Arc::default(),
+        }
+    }
 }
 
 /// A step in a query plan.

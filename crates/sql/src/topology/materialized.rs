@@ -12,6 +12,7 @@ use super::used_columns::UsedColumns;
 use super::{TableUse, TopologyBuilder};
 use crate::catalog::{KeyWindow, Source};
 use crate::datum::{Datum, Row};
+use crate::executor::{ResultPartitioner, result};
 use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
 use crate::formats::codec::{CodecRef, Layout, codec};
@@ -36,6 +37,8 @@ pub struct Materialization {
     values: ToValues,
     /// Whether the stored rows already have all the columns that queries expect.
     has_all_columns: bool,
+    /// Assigns the rows of a standard query to its tasks.
+    partitioner: Option<ResultPartitioner>,
 }
 
 impl fmt::Debug for Materialization {
@@ -57,6 +60,12 @@ impl Materialization {
         Some(row)
     }
 
+    /// Returns the store partition that holds a key, or `None` if the partitioning of the query's
+    /// input topic determines it.
+    pub fn partition(&self, key: &[Datum]) -> Option<i32> {
+        self.partitioner.as_ref().map(|partitioner| partitioner.partition(key))
+    }
+
     /// Returns the materialization of a source table.
     pub(crate) fn for_source(source: &Source) -> Self {
         Self {
@@ -64,10 +73,27 @@ impl Materialization {
             window: source.format.window,
             values: Arc::new(|_, _, row| Some(row.clone())),
             has_all_columns: true,
+            partitioner: None,
         }
     }
 
-    /// Returns the materialization of a query's result.
+    /// Returns the materialization of a standard query's result.
+    pub(crate) fn for_standard(
+        sink: &Source,
+        partitioner: ResultPartitioner,
+        schemas: &Arc<dyn Schemas>,
+    ) -> crate::error::Result<Self> {
+        let round_trip = round_trip_converter(sink, schemas)?;
+        Ok(Self {
+            store: result::RESULT_STORE.to_owned(),
+            window: sink.format.window,
+            values: Arc::new(move |_, _, row| Some(round_trip(row.clone()))),
+            has_all_columns: false,
+            partitioner: Some(partitioner),
+        })
+    }
+
+    /// Returns the materialization of a ksqlDB query's result.
     pub(crate) fn for_result(
         planned: &PlannedQuery,
         sink: &Source,
@@ -88,6 +114,7 @@ impl Materialization {
                     Some(round_trip(row.iter().zip(&kinds).map(widen).collect()))
                 }),
                 has_all_columns: false,
+                partitioner: None,
             });
         };
         let groups = Aggregation::new(step);
@@ -106,6 +133,7 @@ impl Materialization {
             window: planned.rows.window,
             values: Arc::new(values),
             has_all_columns: false,
+            partitioner: None,
         })
     }
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use ottla_sql::json::Json;
 
 /// A test case with one combination of format and settings.
+#[derive(Clone)]
 pub struct Case {
     /// Directory, file, name, format and setting.
     pub id: String,

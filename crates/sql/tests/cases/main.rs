@@ -2,6 +2,9 @@
 //!
 //! `SQL_CASES` sets the directory of ksqlDB's cases, relative to the project root. An argument after
 //! `--` selects the cases whose ID contains it. Exactly the cases in `known-failures.txt` must fail.
+//!
+//! Every case runs with both values of `ottla.sql.standard`. With `true`, exactly the statements in
+//! `standard-answers.txt` must be accepted although their cases expect a refusal.
 
 mod case;
 mod compare;
@@ -20,9 +23,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use case::Case;
+use ottla_sql::standard::ENABLED;
 
 const DEFAULT_DIRECTORY: &str = "../shared/sql-cases";
 const KNOWN_FAILURES: &str = include_str!("known-failures.txt");
+const STANDARD_ANSWERS: &str = include_str!("standard-answers.txt");
+/// Starts the error of a case whose statements were accepted although it expects a refusal.
+const NOT_REFUSED: &str = "not refused";
 const QUERY_THREADS: usize = 2;
 
 fn main() -> ExitCode {
@@ -45,40 +52,67 @@ fn main() -> ExitCode {
         println!("skipped: ksqlDB's cases are not in {}", ksqldb.display());
     }
 
-    let mut errors = run_all(&queries, QUERY_THREADS, |case, _| run::run(case));
-    errors.extend(rest::run_all(&requests));
+    let mut failed = 0;
+    for is_standard in [false, true] {
+        let [queries, requests] =
+            [&queries, &requests].map(|cases| with_setting(cases, is_standard));
+        let mut errors = run_all(&queries, QUERY_THREADS, |case, _| run::run(case));
+        errors.extend(rest::run_all(&requests));
+        failed += report(is_standard, queries.iter().chain(&requests).zip(errors));
+    }
     println!(
         "four partitions: {} queries compared, {} left out",
         partitions::COMPARED.load(Ordering::Relaxed),
         partitions::SKIPPED.load(Ordering::Relaxed)
     );
     let cases = queries.iter().chain(&requests);
-    let status = report(cases.clone().zip(errors));
     if ksqldb.is_dir() && filter.is_none() {
-        for id in KNOWN_FAILURES.lines().filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        for id in KNOWN_FAILURES
+            .lines()
+            .chain(STANDARD_ANSWERS.lines())
+            .filter(|line| !line.is_empty() && !line.starts_with('#'))
+        {
             assert!(cases.clone().any(|case| case.id == id), "this case did not run: {id}");
         }
     }
-    status
+    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
-fn report<'a>(results: impl Iterator<Item = (&'a Case, Option<String>)>) -> ExitCode {
+fn with_setting(cases: &[Case], is_standard: bool) -> Vec<Case> {
+    let mut cases = cases.to_vec();
+    for case in &mut cases {
+        case.properties.insert(0, (ENABLED.to_owned(), is_standard.to_string()));
+    }
+    cases
+}
+
+/// Prints the results for one value of the setting. Returns the number of failures.
+fn report<'a>(
+    is_standard: bool,
+    results: impl Iterator<Item = (&'a Case, Option<String>)>,
+) -> usize {
     let mut passed = 0;
+    let mut answered = 0;
     let mut failed = 0;
     for (Case { id, .. }, error) in results {
         let is_known = KNOWN_FAILURES.lines().any(|line| line == id);
+        let is_answered = is_standard && STANDARD_ANSWERS.lines().any(|line| line == id);
         match error {
-            None if !is_known => passed += 1,
-            Some(_) if is_known => println!("known failure: {id}"),
+            None if !is_known && !is_answered => passed += 1,
+            Some(error) if is_answered && error.starts_with(NOT_REFUSED) => answered += 1,
+            Some(_) if is_known => println!("known failure: {id} ({ENABLED}={is_standard})"),
             error => {
-                let reason = error.as_deref().unwrap_or("it passes, but is in known-failures.txt");
-                println!("not ok {id}: {reason}");
+                let list = if is_known { "known-failures.txt" } else { "standard-answers.txt" };
+                let reason = error.unwrap_or_else(|| format!("it passes, but is in {list}"));
+                println!("not ok {id} ({ENABLED}={is_standard}): {reason}");
                 failed += 1;
             }
         }
     }
-    println!("cases: {passed} passed, {failed} failed");
-    if failed == 0 { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    println!(
+        "cases: {passed} passed, {failed} failed, {answered} refusals answered ({ENABLED}={is_standard})"
+    );
+    failed
 }
 
 /// Calls `run` with each case and its index. Returns each case's error, or `None` if it passed.

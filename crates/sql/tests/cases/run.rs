@@ -15,6 +15,7 @@ use ottla_sql::types::Column;
 use ottla_sql::{Engine, Error, ErrorKind, StatementOutcome};
 use ottla_streams_core::TopologyTestDriver;
 
+use crate::NOT_REFUSED;
 use crate::case::Case;
 use crate::compare::check_record;
 use crate::records::{Record, record};
@@ -131,11 +132,13 @@ pub fn run(case: &Case) -> Result<(), String> {
     let expected = case.json.get("expectedException");
     let has_inputs = !list(&case.json, "inputs").is_empty();
     let outcome = execute(&mut engine, case, &mut topics);
+    let has_standard_query = engine.running.values().any(|query| query.standard.is_some());
     let queries = match (outcome, expected) {
+        (Ok(_), None) if has_standard_query => return Err("planned as a standard query".to_owned()),
         (Ok(queries), None) => queries,
-        (Ok(queries), Some(_)) if has_inputs => queries,
+        (Ok(queries), Some(_)) if has_inputs && !has_standard_query => queries,
         (Ok(_), Some(expected)) => {
-            return Err(format!("not refused: {}", string_member(expected, "message")));
+            return Err(format!("{NOT_REFUSED}: {}", string_member(expected, "message")));
         }
         (Err((error, _)), None) => return Err(format!("refused: {error}")),
         (Err((error, is_last)), Some(expected)) => return check_error(&error, is_last, expected),

@@ -121,7 +121,7 @@ impl Setup {
         let mut planner = self.engine.clone();
         let plan = match version {
             PlanVersion::V1 => planner.plan_legacy(&parsed),
-            PlanVersion::V2 | PlanVersion::V3 => planner.plan(&parsed),
+            _ => planner.plan(&parsed),
         };
         query(self.engine.execute_plan(&parsed, &plan.expect(select)).expect(select))
     }
@@ -292,6 +292,7 @@ fn third_source_with_another_partition_count_is_named() {
         setup.engine.topics.insert(topic.to_owned(), TopicSize { partitions, replicas: 1 });
     }
     let select = "SELECT a.id, b.f, c.f FROM a JOIN b ON a.f = b.id JOIN c ON a.id = c.id";
+    setup.engine.settings.insert(ottla_sql::standard::ENABLED.to_owned(), "false".to_owned());
     let query = setup.query(select, PlanVersion::LATEST);
     let message = setup.engine.check_partitions(&query).expect_err("the counts differ").message;
     assert!(message.contains("`A` partitions = 4; `C` partitions = 3"), "{message}");

@@ -24,7 +24,7 @@ fn delete(cluster: &Cluster, topic: &str) {
 }
 
 /// Writes rows with key 1 to a partition.
-fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
+pub(super) fn write(cluster: &Cluster, topic: &str, partition: i32, rows: usize) {
     cluster.runtime.block_on(async {
         // Use a new producer, because the shared producer may have cached the old topic.
         let producer =
@@ -47,7 +47,7 @@ fn latest<'c>(cluster: &'c Cluster, service: &str) -> TestServer<'c> {
     TestServer::new(cluster, config)
 }
 
-fn wait_until(condition: impl Fn() -> bool, what: &str) {
+pub(super) fn wait_until(condition: impl Fn() -> bool, what: &str) {
     let start = Instant::now();
     while !condition() {
         assert!(start.elapsed() < WAIT_TIMEOUT, "{what}");

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ottla_registry::schema::{Dependency, SchemaType};
 
-use super::{PlanVersion, PlannedSchemas, QueryPlan, StatementPlan};
+use super::{PlanVersion, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
@@ -79,8 +79,9 @@ impl StatementPlan {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
             3 => PlanVersion::V3,
+            4 => PlanVersion::Standard,
             other => {
-                let latest = PlanVersion::LATEST as u32;
+                let latest = PlanVersion::Standard as u32;
                 return Err(format!(
                     "its version is {other}, but the highest supported version is {latest}"
                 ));
@@ -103,14 +104,29 @@ impl StatementPlan {
 }
 
 fn query_json(query: &QueryPlan) -> Json {
-    object([
+    let mut json = object([
         ("id", text(&query.id)),
         ("applicationId", Json::text_or_null(query.application_id.as_ref())),
         ("isPaused", Json::Boolean(query.is_paused)),
         ("reads", list(&query.reads, text)),
         ("writes", text(&query.writes)),
         ("numbers", numbers(&query.node_numbers)),
-    ])
+    ]);
+    if let (Json::Object(members), Some(layout)) = (&mut json, &query.standard) {
+        let hash = Json::text_or_null(layout.state_hash.as_ref());
+        members.push((
+            "standard".to_owned(),
+            object([("tasks", number(layout.tasks)), ("stateHash", hash)]),
+        ));
+    }
+    json
+}
+
+fn layout_from_json(json: &Json) -> DecodeResult<StandardLayout> {
+    Ok(StandardLayout {
+        tasks: integer(member(json, "tasks")?, "tasks")?,
+        state_hash: json.get("stateHash").and_then(Json::as_str).map(str::to_owned),
+    })
 }
 
 fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
@@ -121,6 +137,7 @@ fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
         reads: strings(json.get("reads")),
         writes: string_member(json, "writes")?,
         node_numbers: number_map(json.get("numbers"))?,
+        standard: json.get("standard").map(layout_from_json).transpose()?,
     })
 }
 
@@ -401,6 +418,7 @@ mod tests {
                 reads: vec!["A".to_owned(), "B".to_owned()],
                 writes: "Clicks".to_owned(),
                 node_numbers: [("join-0".to_owned(), 12)].into(),
+                standard: Some(StandardLayout { tasks: 4, state_hash: Some("0f".to_owned()) }),
             }),
             schemas: PlannedSchemas {
                 subjects: [("clicks-key".to_owned(), 7)].into(),
@@ -429,9 +447,9 @@ mod tests {
             assert!(error.contains(unknown), "{error}");
         }
         // A newer version means that the plan's unknown fields must not be ignored.
-        let later = Json::parse_exact(r#"{"version":4,"source":{}}"#).expect("JSON");
+        let later = Json::parse_exact(r#"{"version":5,"source":{}}"#).expect("JSON");
         let error = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(error, "its version is 4, but the highest supported version is 3");
+        assert_eq!(error, "its version is 5, but the highest supported version is 4");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }

@@ -14,6 +14,7 @@ use ottla_sql::json::Json;
 use super::cluster::{Cluster, Server};
 use super::protobuf;
 use super::responses::{check_rows, matches};
+use crate::NOT_REFUSED;
 use crate::case::Case;
 use crate::compare::check_record;
 use crate::records::{Record, record};
@@ -259,7 +260,7 @@ impl<'c> Run<'c> {
             }
         }
         if let Some(expected) = self.case.json.get("expectedError") {
-            return Err(format!("not refused: {}", string_member(expected, "message")));
+            return Err(format!("{NOT_REFUSED}: {}", string_member(expected, "message")));
         }
         self.check_outputs()
     }

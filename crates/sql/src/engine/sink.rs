@@ -1,0 +1,261 @@
+//! The stream or table that holds a persistent query's result: its columns, formats and topic.
+
+use super::create::is_key_unwrapped;
+use super::properties::WithClause;
+use super::statement_plan::KSQL_OUTPUT_TOPIC_NAME_PREFIX;
+use super::{Engine, uppercase_name};
+use crate::catalog::{KeyWindow, Source, TopicFormat, WINDOW_COLUMNS};
+use crate::error::{Error, Result, refuse};
+use crate::expression::TypedExpr;
+use crate::formats::{Format, FormatKind, NULLABLE, support};
+use crate::functions::signature::widens;
+use crate::parser::syntax::{CreateAs, Query, SourceKind, WindowKind};
+use crate::plan::PlannedQuery;
+use crate::standard::{Node, Operation, Plan, Scalar};
+use crate::types::{Column, ColumnRole, SqlType, column_list};
+
+/// What a sink gets from its query. The `WITH` clause can override the formats and the topic's size.
+struct SinkDefaults<'a> {
+    columns: Vec<Column>,
+    key: Format,
+    value: Format,
+    window: Option<KeyWindow>,
+    /// The query's first source.
+    first: &'a Source,
+}
+
+impl Engine {
+    /// Returns the sink of a ksqlDB query.
+    pub(super) fn ksqldb_sink(
+        &self,
+        create: &CreateAs,
+        planned: &PlannedQuery,
+        id: &str,
+    ) -> Result<Source> {
+        check_kind(planned.rows.kind, create.kind)?;
+        let mut key = planned.rows.key_format.clone();
+        if key.kind == FormatKind::None
+            && planned.columns.iter().any(|column| column.role == ColumnRole::Key)
+        {
+            let default = self.setting("ksql.persistence.default.format.key");
+            key = default.map_or(Ok(FormatKind::Kafka), FormatKind::from_name)?.into();
+        }
+        let defaults = SinkDefaults {
+            columns: planned.columns.clone(),
+            key,
+            value: planned.first.format.value.clone(),
+            window: planned.rows.window,
+            first: &planned.first,
+        };
+        let sink = self.sink(create, defaults, id)?;
+        if planned.has_nested_state
+            && matches!(sink.format.value.kind, FormatKind::Delimited | FormatKind::Kafka)
+        {
+            refuse!(
+                "One of the functions used in the statement has an intermediate type that the value format can not handle. \
+                 Please remove the function or change the format."
+            );
+        }
+        let written = CreateAs { query: planned.expanded_query.clone(), ..create.clone() };
+        self.check_source(&sink.columns, &sink.format, sink.timestamp.as_ref())
+            .map_err(|error| Error::new(format!("{error}\nStatement: {written}")))?;
+        Ok(sink)
+    }
+
+    /// Returns the sink of a standard query.
+    pub(super) fn standard_sink(&self, create: &CreateAs, plan: &Plan, id: &str) -> Result<Source> {
+        check_kind(plan.result().kind, create.kind)?;
+        let Some(first) = plan.sources().next() else {
+            refuse!("A persistent query must read a stream or a table.");
+        };
+        let columns = result_columns(plan);
+        let keys: Vec<_> = columns.iter().filter(|column| column.role == ColumnRole::Key).collect();
+        let has_values = keys.len() < columns.len();
+        let holds_values = |format: &Format| has_values || !format.kind.is_always_unwrapped();
+        let or_json = |format: &Format, fits: bool| {
+            if fits { format.clone() } else { FormatKind::Json.into() }
+        };
+        let inherited = &first.format;
+        let key = or_json(&inherited.key, holds_key(&inherited.key, &keys, create.kind));
+        let value = or_json(&inherited.value, holds_values(&inherited.value));
+        let window = plan.window.map(|window| match window.kind {
+            WindowKind::Tumbling(size) => KeyWindow::Tumbling(size),
+            WindowKind::Hopping(size, _) => KeyWindow::Hopping(size),
+            WindowKind::Session(_) => KeyWindow::Session,
+        });
+        let sink = self.sink(create, SinkDefaults { columns, key, value, window, first }, id)?;
+        if !holds_values(&sink.format.value) {
+            refuse!(
+                "All columns of the result are key columns, and the '{}' format cannot hold an empty value. \
+                 Use another VALUE_FORMAT, such as JSON.",
+                sink.format.value.kind
+            );
+        }
+        self.check_source(&sink.columns, &sink.format, sink.timestamp.as_ref())?;
+        Ok(sink)
+    }
+
+    fn sink(&self, create: &CreateAs, defaults: SinkDefaults<'_>, id: &str) -> Result<Source> {
+        let SinkDefaults { columns, key, value, window, first } = defaults;
+        let with_clause = WithClause::new(&create.properties, false)?;
+        let key_kind = with_clause.format("KEY")?.unwrap_or(key.kind);
+        let value_kind = with_clause.format("VALUE")?.unwrap_or(value.kind);
+        let key = with_clause.with_properties("KEY", key_kind, Some(&key))?;
+        let value = with_clause.with_properties("VALUE", value_kind, Some(&value))?;
+        let values = columns.iter().filter(|column| column.role == ColumnRole::Value).count();
+        let is_value_unwrapped =
+            self.is_value_unwrapped(&value, values, with_clause.boolean("WRAP_SINGLE_VALUE")?)?;
+        let prefix = self.setting(KSQL_OUTPUT_TOPIC_NAME_PREFIX).unwrap_or_default();
+        let topic =
+            with_clause.string("KAFKA_TOPIC").unwrap_or_else(|| format!("{prefix}{}", create.name));
+        let mut format = TopicFormat {
+            topic,
+            is_key_unwrapped: is_key_unwrapped(&key),
+            key,
+            value,
+            is_value_unwrapped,
+            window,
+        };
+        self.select_bytes_encoding(&create.name, &mut format);
+        let partitions =
+            with_clause.integer("PARTITIONS")?.and_then(|number| i32::try_from(number).ok());
+        let replicas =
+            with_clause.integer("REPLICAS")?.and_then(|number| i16::try_from(number).ok());
+        Ok(Source {
+            name: create.name.clone(),
+            kind: create.kind,
+            columns,
+            format,
+            timestamp: with_clause.timestamp(),
+            is_read_only: false,
+            query: Some(id.to_owned()),
+            partitions: partitions.unwrap_or(first.partitions),
+            replicas: replicas.unwrap_or(first.replicas),
+        })
+    }
+}
+
+fn check_kind(result: SourceKind, expected: SourceKind) -> Result<()> {
+    if result == expected {
+        return Ok(());
+    }
+    let result = uppercase_name(result);
+    let expected = uppercase_name(expected);
+    refuse!(
+        "Invalid result type. Your SELECT query produces a {result}. Please use CREATE {result} AS SELECT statement \
+         instead of CREATE {expected} AS SELECT."
+    )
+}
+
+/// Returns a standard query's key columns, followed by its value columns. A selected window bound
+/// is a value column.
+fn result_columns(plan: &Plan) -> Vec<Column> {
+    let result = plan.result();
+    let bounds = if plan.window.is_some() { WINDOW_COLUMNS.len() } else { 0 };
+    let key = result.key.as_ref().map_or(&[][..], |key| &key[..key.len() - bounds]);
+    let column = |index: usize, role| {
+        let (name, kind) = result.columns[index].clone();
+        Column { name, kind, role }
+    };
+    let values = (0..plan.selected).filter(|index| !key.contains(index));
+    let keys = key.iter().map(|index| column(*index, ColumnRole::Key));
+    keys.chain(values.map(|index| column(index, ColumnRole::Value))).collect()
+}
+
+/// Returns true if a format can serialize the key. A table's key of several columns may contain
+/// NULL, which must stay distinct from zero and from the empty string.
+fn holds_key(format: &Format, key: &[&Column], kind: SourceKind) -> bool {
+    let loses_nulls = match format.kind {
+        FormatKind::Protobuf | FormatKind::ProtobufNosr => format.property(NULLABLE).is_none(),
+        FormatKind::Delimited => {
+            key.iter().any(|column| matches!(column.kind, SqlType::String | SqlType::Bytes))
+        }
+        _ => false,
+    };
+    let needs_nulls = kind == SourceKind::Table && key.len() > 1;
+    support::check(format, key, false).is_ok() && !(needs_nulls && loses_nulls)
+}
+
+/// Matches a standard query's columns with those of an existing sink, by name, and widens their
+/// types. A stream gets the sink's key, which `PARTITION BY` must not contradict.
+pub(super) fn fit_to_sink(mut plan: Plan, query: &Query, sink: &Source) -> Result<Plan> {
+    let result = plan.result();
+    let columns = result_columns(&plan);
+    if sink.format.window.is_some() && plan.window.is_none() {
+        refuse!("A standard query cannot insert into the windowed stream {}.", sink.name);
+    }
+    if result.kind == sink.kind && columns == sink.columns {
+        return Ok(plan);
+    }
+    let is_stream = result.kind == SourceKind::Stream && sink.kind == SourceKind::Stream;
+    let fits = |target: &Column| {
+        !matches!(target.role, ColumnRole::Header(_))
+            && columns.iter().any(|column| {
+                column.name == target.name
+                    && (column.kind == target.kind || widens_to(&column.kind, &target.kind))
+                    && (column.role == target.role || query.partition_by.is_none())
+            })
+    };
+    if !is_stream || columns.len() != sink.columns.len() || !sink.columns.iter().all(fits) {
+        return Err(schema_mismatch(&columns, &sink.columns));
+    }
+    let convert = |target: &Column| {
+        let index = result.columns.iter().position(|(name, _)| *name == target.name);
+        let index = index.expect("the result has all of the sink's columns");
+        let kind = &result.columns[index].1;
+        let column = TypedExpr::column(kind.clone(), index);
+        let typed = if *kind == target.kind { column } else { column.cast_to(target.kind.clone()) };
+        Scalar { typed, text: target.name.clone() }
+    };
+    let converted = Node {
+        operation: Operation::Project(sink.columns.iter().map(convert).collect()),
+        inputs: vec![plan.nodes.len() - 1],
+        columns: sink
+            .columns
+            .iter()
+            .map(|column| (column.name.clone(), column.kind.clone()))
+            .collect(),
+        kind: SourceKind::Stream,
+        key: sink.has_key().then(|| (0..sink.key().count()).collect()),
+    };
+    plan.nodes.push(converted);
+    Ok(plan)
+}
+
+/// Returns the error for a result that does not fit its sink.
+pub(super) fn schema_mismatch(result: &[Column], sink: &[Column]) -> Error {
+    Error::new(format!(
+        "Incompatible schema between results and sink.\nResult schema is {}\nSink schema is {}",
+        column_list(result),
+        column_list(sink)
+    ))
+}
+
+/// Returns true if `from` widens to `to`. Numbers widen in the order INTEGER, BIGINT, DECIMAL,
+/// DOUBLE.
+fn widens_to(from: &SqlType, to: &SqlType) -> bool {
+    let rank = |kind: &SqlType| match kind {
+        SqlType::Integer => Some(1),
+        SqlType::Bigint => Some(2),
+        SqlType::Decimal(..) => Some(3),
+        SqlType::Double => Some(4),
+        _ => None,
+    };
+    let are_decimals = matches!((from, to), (SqlType::Decimal(..), SqlType::Decimal(..)));
+    let is_wider = matches!((rank(from), rank(to)), (Some(from), Some(to)) if from < to);
+    if are_decimals { widens(from, to) } else { is_wider }
+}
+
+/// Rejects a ksqlDB query whose columns do not match the sink's. Value types may be widened.
+pub(super) fn check_columns(result: &[Column], sink: &[Column]) -> Result<()> {
+    let fits = |(left, right): (&Column, &Column)| {
+        let is_value = left.role == ColumnRole::Value;
+        left.name == right.name
+            && left.role == right.role
+            && (left.kind == right.kind || is_value && widens_to(&left.kind, &right.kind))
+    };
+    if result.len() == sink.len() && result.iter().zip(sink).all(fits) {
+        return Ok(());
+    }
+    Err(schema_mismatch(result, sink))
+}

@@ -1,0 +1,203 @@
+//! Builds persistent standard queries, and keeps them from reading state that another plan wrote.
+
+use std::collections::BTreeSet;
+
+use twox_hash::XxHash3_64;
+
+use super::explain::STANDARD_HEADING;
+use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
+use crate::catalog::Source;
+use crate::error::{Error, Result, refuse};
+use crate::executor::PhysicalPlan;
+use crate::executor::result::result_sink;
+use crate::expression::is_enabled;
+use crate::parser::quoted;
+use crate::parser::syntax::{Query, SourceKind};
+use crate::standard::{self, Plan, QueryMode};
+use crate::topology::Materialization;
+use crate::types::column_list;
+
+/// Precedes the plan's hash in the application ID of a query whose plan is not stored. The names of
+/// its internal topics then show which plan wrote them.
+const HASH_MARKER: &str = "_plan_";
+
+/// A standard query that has passed all checks.
+pub(super) struct StandardQuery {
+    plan: Plan,
+    physical: PhysicalPlan,
+    layout: StandardLayout,
+    application_id: String,
+    definition: String,
+}
+
+impl Engine {
+    pub(super) fn plan_standard(&self, query: &Query) -> Result<Plan> {
+        standard::plan_query(query, &self.planner(), QueryMode::Persistent)
+    }
+
+    /// Lays out a new query, and checks that it can use any state that exists under its ID.
+    pub(super) fn prepare_standard(
+        &self,
+        id: &str,
+        query: &Query,
+        plan: Plan,
+    ) -> Result<StandardQuery> {
+        let replaced = self.running.get(id);
+        let inherited =
+            replaced.and_then(|replaced| replaced.standard.as_ref()).map(|layout| layout.tasks);
+        let tasks = inherited
+            .or_else(|| {
+                self.earlier_topics(id, HASH_MARKER).map(|(_, partitions)| partitions).next()
+            })
+            .or_else(|| plan.sources().map(|source| self.partition_count(source)).max());
+        let mut new = self.lay_out(id, query, plan, tasks.unwrap_or(1))?;
+        if let Some(replaced) = replaced {
+            if replaced.standard.as_ref() != Some(&new.layout)
+                || replaced.definition != new.definition
+            {
+                self.check_stateless_replacement(id, !new.physical.is_stateful())?;
+            }
+        } else if self.is_headless
+            && let Some(state_hash) = &new.layout.state_hash
+        {
+            // An edited statement can have the same layout.
+            let hash = hash(&format!("{state_hash} {query}"));
+            new.application_id = format!("{}{HASH_MARKER}{hash}", new.application_id);
+            let mut topics =
+                self.earlier_topics(id, HASH_MARKER).chain(self.earlier_topics(id, "-"));
+            if let Some((topic, _)) =
+                topics.find(|(topic, _)| !topic.starts_with(&new.application_id))
+            {
+                refuse!(
+                    "Query {id} has run with a different plan, and cannot use its state in the topic {topic}. \
+                     To start it with empty state, give the query another name in the queries file."
+                );
+            }
+        }
+        Ok(new)
+    }
+
+    /// Lays out a query according to its stored plan.
+    pub(super) fn restore_standard(
+        &self,
+        id: &str,
+        query: &Query,
+        plan: Plan,
+        stored: &StandardLayout,
+    ) -> Result<StandardQuery> {
+        let restored = self.lay_out(id, query, plan, stored.tasks)?;
+        if restored.layout != *stored {
+            refuse!(
+                "This release plans query {id} differently from the release that created it, and cannot use its \
+                 state. Start that release again, or terminate the query and create it again."
+            );
+        }
+        Ok(restored)
+    }
+
+    fn lay_out(&self, id: &str, query: &Query, plan: Plan, tasks: i32) -> Result<StandardQuery> {
+        let physical = PhysicalPlan::new(&plan, tasks, &self.settings)?;
+        let state_hash = physical.is_stateful().then(|| hash(&physical.state_layout()));
+        let layout = StandardLayout { tasks, state_hash };
+        let columns: Vec<_> = plan.nodes.iter().map(|node| &node.columns).collect();
+        let nests_nulls = is_enabled(&self.settings, "ksql.nested.error.set.null");
+        let definition = format!("{query} {columns:?} {} {nests_nulls}", self.zone);
+        Ok(StandardQuery {
+            plan,
+            physical,
+            layout,
+            application_id: self.application_id(id),
+            definition,
+        })
+    }
+
+    /// Rejects a changed replacement of the running query `id`, unless neither query has state. The
+    /// stored rows of a standard query depend on all of its expressions.
+    pub(super) fn check_stateless_replacement(&self, id: &str, is_stateless: bool) -> Result<()> {
+        let was_stateless =
+            match self.running.get(id).and_then(|replaced| replaced.standard.as_ref()) {
+                Some(layout) => layout.state_hash.is_none(),
+                None => self.layouts.get(id).is_some_and(|layout| layout.is_stateless),
+            };
+        if was_stateless && is_stateless {
+            return Ok(());
+        }
+        refuse!(
+            "Query is not upgradeable. A replacement that involves a standard query must leave the query unchanged, \
+             unless neither query has state. To rebuild the result, create it under another name, or drop it with \
+             DELETE TOPIC and create it again, with 'auto.offset.reset' set to 'earliest'. To keep the rows in its \
+             topic and continue with empty state, run TERMINATE {}; and repeat this statement.",
+            quoted(id)
+        )
+    }
+
+    /// Returns true if a query whose plan is not stored has left the state of a standard query.
+    pub(super) fn has_run_as_standard(&self, id: &str) -> bool {
+        self.earlier_topics(id, HASH_MARKER).next().is_some()
+    }
+
+    /// For a query whose plan is not stored, returns the names and partition counts of the topics
+    /// that start with its application ID and `separator`.
+    fn earlier_topics(&self, id: &str, separator: &str) -> impl Iterator<Item = (&str, i32)> {
+        let prefix = format!("{}{separator}", self.application_id(id));
+        let topics = self
+            .topics
+            .iter()
+            .filter(move |(name, _)| self.is_headless && name.starts_with(&prefix));
+        topics.map(|(name, size)| (&name[..], size.partitions))
+    }
+
+    /// Builds a query's topology and registers the query.
+    pub(super) fn build_standard(
+        &mut self,
+        id: String,
+        query: &Query,
+        prepared: StandardQuery,
+        sink: &Source,
+    ) -> Result<PersistentQuery> {
+        let StandardQuery { plan, physical, layout, application_id, definition } = prepared;
+        let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
+        let (_, mut config) = self.new_application(&id)?;
+        config.set("application.id", &application_id[..]);
+        let environment = self.environment(&id)?;
+        let result = result_sink(&plan, sink, &environment).map_err(to_error)?;
+        let topology = physical.topology(&environment, result).map_err(to_error)?;
+        environment.install_gates(&topology, &mut config).map_err(to_error)?;
+        let materialization = match sink.kind {
+            SourceKind::Table => Some(Materialization::for_standard(
+                sink,
+                physical.result_partitioner(),
+                &self.schemas,
+            )?),
+            SourceKind::Stream => None,
+        };
+        let running = RunningQuery {
+            application_id,
+            reads: query.sources().map(str::to_owned).collect(),
+            writes: sink.name.clone(),
+            explanation: format!(
+                "{STANDARD_HEADING}\n{query}\n\nResult: {}\n{physical}",
+                column_list(&sink.columns)
+            ),
+            materialization,
+            standard: Some(layout),
+            definition,
+        };
+        self.running.insert(id.clone(), running);
+        self.layouts.remove(&id);
+        self.next_query_number += 1;
+        let topics: BTreeSet<_> =
+            plan.sources().map(|source| source.format.topic.clone()).collect();
+        Ok(PersistentQuery {
+            id,
+            source_topics: topics.into_iter().collect(),
+            sink_topic: sink.format.topic.clone(),
+            topology,
+            config,
+        })
+    }
+}
+
+fn hash(text: &str) -> String {
+    format!("{:016x}", XxHash3_64::oneshot(text.as_bytes()))
+}

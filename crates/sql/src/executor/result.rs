@@ -1,0 +1,270 @@
+//! Writes a persistent query's result to its topic and, for a table, to a store for pull queries.
+//!
+//! The store's keys and values are [`stored`](crate::stored) rows of the sink's key columns and
+//! value columns. Keys are normalized by [`Batch::write_key`], so that a lookup finds any equal key.
+//! The store has no cache, because the changes of each key have already been combined.
+
+use std::sync::Arc;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use ottla_streams_core::serde::{Serde, SerdeRef};
+use ottla_streams_core::store::StoreBuilder;
+use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::BatchContext;
+use ottla_streams_core::value::Value;
+use ottla_streams_core::windows::Window;
+use ottla_streams_core::{Error, ErrorKind, Result, Stores};
+
+use super::sink::SinkEncoder;
+use super::{ResultSink, ResultWriter};
+use crate::batch::{Batch, BatchBuilder};
+use crate::catalog::{Source, WINDOW_COLUMNS};
+use crate::environment::QueryEnvironment;
+use crate::expression::cast::convert;
+use crate::parser::syntax::{SourceKind, WindowClause, WindowKind};
+use crate::plan::Columns;
+use crate::row::RowValue;
+use crate::standard::Plan;
+use crate::stored::RowSerde;
+use crate::types::SqlType;
+
+/// Name of the store that pull queries read.
+pub(crate) const RESULT_STORE: &str = "Result";
+
+/// The minimum time for which a window can be read if the query has no `RETENTION` clause.
+const DEFAULT_RETENTION_MS: i64 = 86_400_000;
+
+/// Returns the output of a plan whose result has the columns of `sink`.
+pub(crate) fn result_sink(
+    plan: &Plan,
+    sink: &Source,
+    environment: &QueryEnvironment,
+) -> Result<ResultSink> {
+    let result = plan.result();
+    let full_key = result.key.clone().unwrap_or_default();
+    let (key, bounds) = full_key.split_at(sink.key().count());
+    let values: Vec<_> = (0..plan.selected).filter(|index| !key.contains(index)).collect();
+    let encoder = SinkEncoder::new(sink, full_key.clone(), values.clone(), environment)?;
+    let topic = sink.format.topic.clone();
+    if sink.kind == SourceKind::Stream {
+        return Ok(stream_sink(sink, encoder));
+    }
+    let key_columns = key.iter().map(|index| result.columns[*index].clone()).collect();
+    let store = Some(store_builder(plan.window, key_columns)?);
+    let window = plan.window.map(|window| {
+        (window.kind, bounds.try_into().expect("a windowed key ends with both bounds"))
+    });
+    let writer = TableWriter { encoder, store: ResultStore { key: key.to_vec(), values, window } };
+    Ok(ResultSink { topic, store, writer: Arc::new(move || Box::new(writer.clone())) })
+}
+
+/// Returns the output that writes rows to a stream.
+pub(super) fn stream_sink(sink: &Source, encoder: SinkEncoder) -> ResultSink {
+    let writer = StreamWriter { encoder };
+    let topic = sink.format.topic.clone();
+    ResultSink { topic, store: None, writer: Arc::new(move || Box::new(writer.clone())) }
+}
+
+fn store_builder(window: Option<WindowClause>, key_columns: Columns) -> Result<StoreBuilder> {
+    let supplier = match window {
+        None => Stores::persistent_timestamped_key_value_store(RESULT_STORE),
+        Some(window) => match window.kind {
+            WindowKind::Session(gap) => {
+                Stores::persistent_session_store(RESULT_STORE, retention_ms(window, gap)?)?
+            }
+            WindowKind::Tumbling(size) | WindowKind::Hopping(size, _) => {
+                Stores::persistent_timestamped_window_store(
+                    RESULT_STORE,
+                    retention_ms(window, size)?,
+                    size,
+                    false,
+                )?
+            }
+        },
+    };
+    let keys: SerdeRef = Arc::new(KeySerde { columns: key_columns });
+    let values: SerdeRef = Arc::new(EncodedRowSerde);
+    Ok(Stores::timestamped_store_builder(supplier, Some(keys), Some(values))
+        .with_caching_disabled())
+}
+
+fn retention_ms(window: WindowClause, size_ms: i64) -> Result<i64> {
+    let open_ms = size_ms.saturating_add(window.grace.unwrap_or(0));
+    match window.retention {
+        None => Ok(open_ms.max(DEFAULT_RETENTION_MS)),
+        Some(retention_ms) if retention_ms >= open_ms => Ok(retention_ms),
+        Some(retention_ms) => Err(Error::new(
+            ErrorKind::Topology,
+            format!(
+                "RETENTION is {retention_ms} ms, but must be at least the window's size plus its grace period, {open_ms} ms."
+            ),
+        )),
+    }
+}
+
+#[derive(Clone)]
+struct StreamWriter {
+    encoder: SinkEncoder,
+}
+
+impl ResultWriter for StreamWriter {
+    fn write(
+        &mut self,
+        batch: &Batch,
+        records: &[InputRecord],
+        output: usize,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        self.encoder.encode(batch, records, &mut |row, record| {
+            let source = batch.origin(row).and_then(|origin| records.get(origin as usize));
+            context.send(output, record, source).map(drop)
+        })
+    }
+}
+
+#[derive(Clone)]
+struct TableWriter {
+    encoder: SinkEncoder,
+    store: ResultStore,
+}
+
+impl ResultWriter for TableWriter {
+    fn write(
+        &mut self,
+        batch: &Batch,
+        records: &[InputRecord],
+        output: usize,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        let Self { encoder, store } = self;
+        let values = batch.select(&store.values);
+        let mut key_buffer = RowBuffer::new();
+        let mut value_buffer = RowBuffer::new();
+        encoder.encode(batch, records, &mut |row, record| {
+            let key = key_buffer.fill(store.key.len(), |out| batch.write_key(row, &store.key, out));
+            let value = record
+                .value
+                .is_some()
+                .then(|| value_buffer.fill(store.values.len(), |out| values.write_row(row, out)));
+            // The topic and the changelog can each reject a row, which must reach both or neither.
+            if context.accepts(output, &record)
+                && store.put(context, batch, row, key, value, record.timestamp)?
+            {
+                context.send_with_state(output, record)?;
+            }
+            Ok(())
+        })
+    }
+}
+
+/// The result columns that make up the store's entries.
+#[derive(Clone)]
+struct ResultStore {
+    key: Vec<usize>,
+    values: Vec<usize>,
+    /// The window type and the columns of the bounds.
+    window: Option<(WindowKind, [usize; WINDOW_COLUMNS.len()])>,
+}
+
+impl ResultStore {
+    /// Writes the entry for a row. Returns false if the changelog's gate rejected and reported it.
+    fn put(
+        &self,
+        context: &mut BatchContext<'_>,
+        batch: &Batch,
+        row: usize,
+        key: &Value,
+        value: Option<&Value>,
+        timestamp: i64,
+    ) -> Result<bool> {
+        let bound = |column: usize| {
+            batch.columns[column].integers().expect("a window bound is a BIGINT")[row]
+        };
+        let mut stores = context.stores();
+        let written = match self.window {
+            None => stores.key_value_store(RESULT_STORE)?.put(key, value, timestamp),
+            Some((WindowKind::Session(_), [start, end])) => {
+                let window = Window { start: bound(start), end: bound(end) };
+                stores.session_store(RESULT_STORE)?.put(key, window, value)
+            }
+            Some((_, [start, _])) => {
+                stores.window_store(RESULT_STORE)?.put(key, value, timestamp, bound(start))
+            }
+        };
+        match written {
+            Err(error) if error.kind() == ErrorKind::InvalidRecord => Ok(false),
+            written => written.map(|()| true),
+        }
+    }
+}
+
+/// A reusable [`Value`] that holds an encoded row as a `Vec<u8>`.
+struct RowBuffer(Value);
+
+impl RowBuffer {
+    fn new() -> Self {
+        Self(Value::new(Vec::<u8>::new()))
+    }
+
+    /// Replaces the row. `write` appends the encodings of its `count` values.
+    fn fill(&mut self, count: usize, write: impl FnOnce(&mut Vec<u8>)) -> &Value {
+        let bytes = self.0.get_mut::<Vec<u8>>().expect("a store without a cache keeps only bytes");
+        bytes.clear();
+        bytes.put_u32(u32::try_from(count).expect("a statement's size limits its columns"));
+        write(bytes);
+        &self.0
+    }
+}
+
+/// Writes the content of a [`RowBuffer`], and reads it as a [`RowValue`].
+struct EncodedRowSerde;
+
+impl Serde for EncodedRowSerde {
+    fn serialize(&self, _topic: &str, value: &Value) -> Result<Bytes> {
+        Ok(Bytes::copy_from_slice(value.cast::<Vec<u8>>()?))
+    }
+
+    fn serialize_into(&self, _topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {
+        Ok(value.get::<Vec<u8>>().inspect(|bytes| out.put_slice(bytes)).is_some())
+    }
+
+    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
+        RowSerde.deserialize(topic, bytes)
+    }
+}
+
+/// Like [`EncodedRowSerde`], but also writes the [`RowValue`] that a pull query looks up.
+struct KeySerde {
+    columns: Columns,
+}
+
+impl Serde for KeySerde {
+    fn serialize(&self, topic: &str, value: &Value) -> Result<Bytes> {
+        let Some(key) = RowValue::columns(Some(value)) else {
+            return EncodedRowSerde.serialize(topic, value);
+        };
+        let mut builder = BatchBuilder::new(&self.columns);
+        key.iter().for_each(|value| builder.push(value.clone()));
+        builder.end_row(1, 0);
+        let columns: Vec<_> = (0..key.len()).collect();
+        let write = |out: &mut Vec<u8>| builder.finish().write_key(0, &columns, out);
+        EncodedRowSerde.serialize(topic, RowBuffer::new().fill(key.len(), write))
+    }
+
+    fn serialize_into(&self, topic: &str, value: &Value, out: &mut BytesMut) -> Result<bool> {
+        EncodedRowSerde.serialize_into(topic, value, out)
+    }
+
+    fn deserialize(&self, topic: &str, bytes: &Bytes) -> Result<Value> {
+        let mut key = RowSerde.deserialize(topic, bytes)?.take::<RowValue>()?;
+        for (value, (_, kind)) in key.iter_mut().zip(&self.columns) {
+            // Normalization loses the scale.
+            if kind.any(&|kind| matches!(kind, SqlType::Decimal(..)))
+                && let Ok(scaled) = convert(value, kind)
+            {
+                *value = scaled;
+            }
+        }
+        Ok(Value::new(key))
+    }
+}

@@ -1,0 +1,142 @@
+//! The columns, formats and records of a standard query's sink.
+
+use ottla_sql::types::column_list;
+
+use super::*;
+
+#[test]
+fn sink_has_its_key_in_select_order_and_formats_that_hold_it() {
+    const PAIRS: &str = "TABLE r AS SELECT COUNT(DISTINCT v) AS n, v, k FROM s GROUP BY k, v";
+    const PAIR_COLUMNS: &str = "`V` INTEGER KEY, `K` STRING KEY, `N` BIGINT";
+    for (format, statement, columns, formats) in [
+        ("AVRO", PAIRS, PAIR_COLUMNS, ["AVRO", "AVRO"]),
+        ("KAFKA", PAIRS, PAIR_COLUMNS, ["JSON", "KAFKA"]),
+        ("PROTOBUF", PAIRS, PAIR_COLUMNS, ["JSON", "PROTOBUF"]),
+        ("DELIMITED", PAIRS, PAIR_COLUMNS, ["JSON", "DELIMITED"]),
+        ("KAFKA", "TABLE r AS SELECT DISTINCT v FROM s", "`V` INTEGER KEY", ["KAFKA", "JSON"]),
+        (
+            "JSON",
+            "TABLE r AS SELECT COUNT(*) AS n FROM s",
+            "`ROWKEY` INTEGER KEY, `N` BIGINT",
+            ["JSON", "JSON"],
+        ),
+    ] {
+        let mut engine = engine();
+        run(
+            &mut engine,
+            &format!(
+                "CREATE STREAM s (k STRING KEY, v INT) WITH (KAFKA_TOPIC='clicks', FORMAT='{format}'); CREATE {statement};"
+            ),
+        );
+        let sink = &engine.catalog.sources["R"];
+        assert_eq!(column_list(&sink.columns), columns);
+        assert_eq!([sink.format.key.kind.name(), sink.format.value.kind.name()], formats);
+    }
+}
+
+#[test]
+fn invalid_sinks_are_rejected() {
+    for (statement, expected) in [
+        ("CREATE STREAM r AS SELECT DISTINCT page FROM clicks;", "produces a TABLE"),
+        (
+            "CREATE TABLE r WITH (VALUE_FORMAT='KAFKA') AS SELECT DISTINCT page FROM clicks;",
+            "cannot hold an empty value",
+        ),
+        (
+            "CREATE TABLE r WITH (KEY_FORMAT='KAFKA') AS SELECT DISTINCT page, user_id FROM clicks;",
+            "single field",
+        ),
+        (
+            "CREATE TABLE r WITH (TIMESTAMP='t') AS SELECT DISTINCT page FROM clicks;",
+            "does not exist",
+        ),
+        ("CREATE TABLE r AS SELECT DISTINCT page AS a, user_id AS a FROM clicks;", "`A`"),
+        ("CREATE TABLE r AS SELECT DISTINCT ROWTIME FROM clicks;", "ROWTIME"),
+        ("INSERT INTO clicks SELECT page FROM (SELECT * FROM clicks);", "Incompatible schema"),
+        (
+            "INSERT INTO clicks SELECT * FROM (SELECT * FROM clicks) PARTITION BY user_id;",
+            "Incompatible schema",
+        ),
+        ("INSERT INTO clicks SELECT DISTINCT page FROM clicks;", "produces a table"),
+    ] {
+        let (_, message) = rejection(statement);
+        assert!(message.contains(expected), "{statement}: {message}");
+    }
+}
+
+#[test]
+fn insert_matches_columns_by_name_and_fills_the_key() {
+    let statements = "CREATE STREAM r (n BIGINT KEY, page STRING) WITH (KAFKA_TOPIC='r', FORMAT='JSON', PARTITIONS=1, TIMESTAMP='n');
+        INSERT INTO r SELECT page, user_id AS n FROM clicks UNION ALL SELECT 'b', user_id + 1 FROM clicks;";
+    let query = run(&mut engine(), statements).expect("a query");
+    let mut written = output(&query, [test_record(&("clicks", b"a", r#"{"user_id":7}"#, 1))]);
+    written.sort();
+    let expected = [("r", &b"7"[..], r#"{"PAGE":"a"}"#, 7), ("r", b"8", r#"{"PAGE":"b"}"#, 8)];
+    assert_eq!(written, expected.map(|record| test_record(&record).1));
+}
+
+#[test]
+fn result_with_only_key_columns_is_readable_in_every_format() {
+    for format in ["JSON", "JSON_SR", "AVRO", "PROTOBUF", "PROTOBUF_NOSR"] {
+        let mut engine = engine();
+        let create = format!(
+            "CREATE TABLE r WITH (VALUE_FORMAT='{format}') AS SELECT DISTINCT page FROM clicks;"
+        );
+        let query = run(&mut engine, &create).expect("a query");
+        let written = output(&query, [test_record(&("clicks", b"a", "{}", 1))]);
+        for (name, from) in [("ksqldb", "r"), ("standard", "(SELECT * FROM r)")] {
+            let copy = format!(
+                "CREATE TABLE {name} WITH (VALUE_FORMAT='JSON') AS SELECT page, 1 AS n FROM {from};"
+            );
+            let copy = run(&mut engine, &copy).expect("a query");
+            let copied =
+                output(&copy, written.iter().map(|record| ("R".to_owned(), record.clone())));
+            assert_eq!(copied, [test_record(&("", b"a", r#"{"N":1}"#, 1)).1], "{format} {name}");
+        }
+    }
+}
+
+#[test]
+fn skipped_row_reaches_neither_the_topic_nor_the_store() {
+    for limited in ["PAGES", "Result-changelog"] {
+        let (mut engine, reported) = reporting_engine();
+        engine.limits = Some(Arc::new(move |topic| {
+            let limits = TopicLimits::default();
+            if topic.ends_with(limited) {
+                limits.set(300, i64::MAX);
+            }
+            Arc::new(limits)
+        }));
+        let query = run(&mut engine, "CREATE TABLE pages AS SELECT DISTINCT page FROM clicks;")
+            .expect("a query");
+        let mut driver =
+            TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+        for key in [Some(Bytes::from("x".repeat(400))), None, Some(Bytes::from("a"))] {
+            driver
+                .pipe_input("clicks", (key, Some(Bytes::from("{}"))), 0, Vec::new())
+                .expect("a record");
+        }
+        let changelog = format!("{}-Result-changelog", query.config.application_id());
+        assert_eq!(
+            ["PAGES", &changelog].map(|topic| driver.read_output(topic).len()),
+            [1, 1],
+            "{limited}"
+        );
+        assert_eq!(reported.lock().expect("not poisoned").len(), 2, "{reported:?}");
+    }
+}
+
+#[test]
+fn explain_names_the_kind_of_every_select() {
+    let engine = engine();
+    for (select, kind) in [
+        ("SELECT * FROM clicks EMIT CHANGES;", "ksqlDB"),
+        ("SELECT * FROM clicks;", "ksqlDB"),
+        ("SELECT DISTINCT page FROM clicks EMIT CHANGES;", "standard"),
+        ("SELECT COUNT(*) FROM users;", "standard"),
+        ("SELECT 1;", "standard"),
+    ] {
+        let plan = engine.explain(&engine.parse(select).expect(select)[0]).expect(select).plan;
+        assert!(plan.starts_with(&format!("Kind: {kind} query\n")), "{plan}");
+    }
+}

@@ -1,0 +1,143 @@
+//! Standard queries across restarts, servers and partition counts, read with pull queries.
+
+use ottla_client::admin::NewPartitions;
+
+use super::topics::{wait_until, write};
+use super::*;
+
+fn server<'c>(cluster: &'c Cluster, directory: &str, settings: &[(&str, &str)]) -> TestServer<'c> {
+    let mut config = cluster.config("standard_", "", directory);
+    config.registry_url = None;
+    config
+        .settings
+        .extend(settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+    TestServer::new(cluster, config)
+}
+
+/// Waits until a pull query returns exactly these rows, which are sorted as text.
+fn wait_for_rows(sql: &TestServer<'_>, query: &str, expected: &str) {
+    let start = Instant::now();
+    loop {
+        let (status, response) = sql.request("/query", &body(query));
+        let rows = response.elements().iter().filter_map(|part| part.get("row")?.get("columns"));
+        let mut rows: Vec<_> = rows.map(Json::to_string).collect();
+        rows.sort();
+        if status == 200 && rows.join(" ") == expected {
+            return;
+        }
+        assert!(start.elapsed() < WAIT_TIMEOUT, "{query}: {response} instead of {expected}");
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+#[test]
+fn state_is_restored_and_deleted_with_its_query() {
+    for guarantee in ["at_least_once", "exactly_once_v2"] {
+        let cluster = Cluster::start();
+        let guarantee = ("processing.guarantee", guarantee);
+        let mut sql = server(&cluster, "first", &[guarantee]);
+        sql.run(
+            "CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON', PARTITIONS=3);
+             CREATE TABLE totals AS SELECT MIN(v) AS low, COUNT(DISTINCT v) AS n FROM t;
+             CREATE TABLE pairs AS SELECT a.k AS x, b.k AS y FROM t a JOIN t b ON a.v = b.v AND a.k < b.k;
+             CREATE TABLE top AS SELECT rn, v FROM (SELECT v, ROW_NUMBER() OVER (ORDER BY v) AS rn FROM t) WHERE rn <= 2;
+             INSERT INTO t VALUES (1, 10); INSERT INTO t VALUES (2, 10); INSERT INTO t VALUES (3, 30);",
+        );
+        let expect = |sql: &TestServer<'_>, totals, pairs, top| {
+            wait_for_rows(sql, "SELECT low, n FROM totals WHERE ROWKEY = 0;", totals);
+            wait_for_rows(sql, "SELECT * FROM pairs;", pairs);
+            wait_for_rows(sql, "SELECT * FROM pairs WHERE x = 1 AND y IN (2, 3);", pairs);
+            wait_for_rows(sql, "SELECT * FROM top WHERE rn IN (1, 2);", top);
+        };
+        expect(&sql, "[10,2]", "[1,2]", "[1,10] [2,10]");
+        sql.stop();
+        sql.start();
+        sql.run("INSERT INTO t VALUES (1, 30);");
+        expect(&sql, "[10,2]", "[1,3]", "[1,10] [2,30]");
+        sql.stop();
+        // This server has no local state, and would not accept the statements.
+        let mut sql = server(&cluster, "second", &[guarantee, ("ottla.sql.standard", "false")]);
+        sql.rejection("CREATE TABLE refused AS SELECT COUNT(*) AS n FROM t;");
+        sql.run("INSERT INTO t VALUES (2, 40);");
+        expect(&sql, "[30,2]", "[1,3]", "[1,30] [2,30]");
+        let described = sql.run("EXPLAIN CTAS_PAIRS_2; DESCRIBE pairs EXTENDED;").to_string();
+        for expected in ["Kind: standard query", r#""sources":["T"]"#, r#""kafkaTopic":"t""#] {
+            assert!(described.contains(expected), "{described}");
+        }
+        sql.run("TERMINATE ALL;");
+        wait_until(
+            || !sql.run("SHOW ALL TOPICS;").to_string().contains("query_"),
+            "internal topics remain",
+        );
+        sql.stop();
+        cluster.stop();
+    }
+}
+
+#[test]
+fn every_server_finds_every_key_and_window() {
+    let cluster = Cluster::start();
+    let settings =
+        [("num.standby.replicas", "1"), ("ksql.query.pull.enable.standby.reads", "true")];
+    let [mut first, mut second] = ["first", "second"].map(|name| server(&cluster, name, &settings));
+    first.run(
+        "SET 'ottla.sql.watermark.idle.ms'='100';
+         CREATE STREAM s (k INT KEY, d DECIMAL(4, 2)) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=4);
+         CREATE TABLE amounts AS SELECT DISTINCT d FROM s;
+         CREATE TABLE seconds AS SELECT k, COUNT(DISTINCT d) AS n FROM s WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 1 HOUR) GROUP BY k;
+         CREATE TABLE visits AS SELECT k, COUNT(DISTINCT d) AS n FROM s WINDOW SESSION (1 SECOND, GRACE PERIOD 1 HOUR) GROUP BY k;",
+    );
+    for time in [0, 1800, 900] {
+        for key in 1..7 {
+            first.run(&format!("INSERT INTO s (ROWTIME, k, d) VALUES ({time}, {key}, {key}.5);"));
+        }
+    }
+    let expect = |sql: &TestServer<'_>| {
+        wait_for_rows(sql, "SELECT * FROM amounts WHERE d < 3;", "[1.50] [2.50]");
+        for key in 1..7 {
+            wait_for_rows(
+                sql,
+                &format!("SELECT * FROM amounts WHERE d = {key}.5;"),
+                &format!("[{key}.50]"),
+            );
+            let windows =
+                |table| format!("SELECT WINDOWSTART, WINDOWEND, n FROM {table} WHERE k = {key};");
+            wait_for_rows(sql, &windows("seconds"), "[0,1000,1] [1000,2000,1]");
+            wait_for_rows(sql, &windows("visits"), "[0,1800,1]");
+        }
+    };
+    expect(&first);
+    expect(&second);
+    first.stop();
+    expect(&second);
+    second.stop();
+    cluster.stop();
+}
+
+#[test]
+fn added_partitions_need_no_repair() {
+    const TOTAL: &str = "CREATE OR REPLACE TABLE c AS SELECT x, COUNT(*) FILTER (WHERE v = 1) AS n FROM a GROUP BY x;";
+    let cluster = Cluster::start();
+    let mut sql = server(
+        &cluster,
+        "grown",
+        &[("metadata.max.age.ms", "200"), ("auto.offset.reset", "latest")],
+    );
+    sql.run("CREATE STREAM a (x INT KEY, v INT) WITH (KAFKA_TOPIC='a', VALUE_FORMAT='JSON', PARTITIONS=2);");
+    sql.run(TOTAL);
+    write(&cluster, "a", 0, 2);
+    wait_for_rows(&sql, "SELECT n FROM c WHERE x = 1;", "[2]");
+    let grown = NewPartitions { topic: "a".to_owned(), total: 3, assignments: None };
+    let grown = cluster.runtime.block_on(cluster.admin.create_partitions(&[grown], false));
+    assert!(grown.expect("a response").iter().all(|(_, grown)| grown.is_ok()));
+    write(&cluster, "a", 2, 3);
+    wait_for_rows(&sql, "SELECT n FROM c WHERE x = 1;", "[5]");
+    sql.run(TOTAL);
+    sql.stop();
+    write(&cluster, "a", 2, 1);
+    sql.start();
+    wait_for_rows(&sql, "SELECT n FROM c WHERE x = 1;", "[6]");
+    assert_eq!(sql.queries(), running(&["CTAS_C_1"]));
+    sql.stop();
+    cluster.stop();
+}
