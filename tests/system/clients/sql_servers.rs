@@ -2,7 +2,7 @@
 //! inserts.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use hyper::{Method, Request};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -86,16 +86,16 @@ async fn start_sharing_servers(
     servers[0].run(&rows.concat());
     // A server also has only some of the keys while it is still processing or about to hand over
     // tasks, so wait until the servers have all keys between them.
-    let started_at = Instant::now();
-    let own = loop {
+    let own = retry_async(WAIT_TIMEOUT, async || {
         let is_share = |keys: &BTreeSet<String>| !keys.is_empty() && keys.len() < KEYS;
         let first = keys_until(&servers[0], SKIP_FORWARDING, is_share).await;
         let second = keys_until(&servers[1], SKIP_FORWARDING, is_share).await;
         if first.is_disjoint(&second) && first.len() + second.len() == KEYS {
-            break [first, second];
+            return Ok([first, second]);
         }
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "keys are not split: {first:?} {second:?}");
-    };
+        Err(format!("keys are not split: {first:?} {second:?}"))
+    })
+    .await;
     for server in &servers {
         keys_until(server, "{}", |keys| keys.len() == KEYS).await;
     }

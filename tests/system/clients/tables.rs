@@ -5,8 +5,9 @@ mod rows;
 
 use std::net::TcpListener;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use anyhow::ensure;
 use bytes::Bytes;
 use ottla_client::admin::{
     Acl, AclOperation, AclPermission, AlterConfigOp, ConfigAlteration, ConfigResource,
@@ -25,6 +26,7 @@ use tempfile::TempDir;
 use self::rows::Row;
 use crate::clients::node::Node;
 use crate::harness::address::free_address;
+use crate::harness::wait::retry_async;
 
 const WAIT_TIMEOUT: Duration = Duration::from_secs(120);
 const TABLES: &str = "/v1/namespaces/topics/tables";
@@ -84,12 +86,11 @@ impl IcebergNode {
 
     /// Waits until retention has deleted the records before an offset.
     async fn expect_log_start(&self, topic: &str, offset: i64) {
-        let started_at = Instant::now();
-        let mut ticks = tokio::time::interval(Duration::from_millis(50));
-        while self.log_start(topic).await != offset {
-            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic} does not start at {offset}");
-            ticks.tick().await;
-        }
+        retry_async(WAIT_TIMEOUT, async || {
+            ensure!(self.log_start(topic).await == offset, "{topic} does not start at {offset}");
+            Ok(())
+        })
+        .await;
     }
 
     /// Sends a request such as `GET /v1/config`, and returns the response status and body.
@@ -110,22 +111,16 @@ impl IcebergNode {
 
     /// Waits until a table has at least `count` rows.
     async fn rows(&self, topic: &str, login: &str, count: usize) -> Vec<Row> {
-        let started_at = Instant::now();
-        let mut ticks = tokio::time::interval(Duration::from_millis(50));
-        loop {
+        retry_async(WAIT_TIMEOUT, async || {
             let (status, mut response) =
                 self.request(&format!("GET {TABLES}/{topic}"), login, "").await;
-            if status == 200 {
-                let table = serde_json::from_value(response["metadata"].take()).expect("a table");
-                let rows = rows::rows(&*self.store, &table).await;
-                if rows.len() >= count {
-                    return rows;
-                }
-                response = format!("{rows:?}").into();
-            }
-            assert!(started_at.elapsed() < WAIT_TIMEOUT, "{topic} lacks rows: {status} {response}");
-            ticks.tick().await;
-        }
+            ensure!(status == 200, "{topic} lacks rows: {status} {response}");
+            let table = serde_json::from_value(response["metadata"].take()).expect("a table");
+            let rows = rows::rows(&*self.store, &table).await;
+            ensure!(rows.len() >= count, "{topic} lacks rows: {rows:?}");
+            Ok(rows)
+        })
+        .await
     }
 
     /// Waits until the table `t` has rows with these partitions, offsets and values.
@@ -225,12 +220,12 @@ async fn records_that_wait_for_their_commit_are_committed_when_the_topic_is_dele
             producer.send(ProducerRecord::new("t", value)).await.expect("the record is queued");
         delivery.await.expect("the write succeeds");
     }
-    let started_at = Instant::now();
-    let mut ticks = tokio::time::interval(Duration::from_millis(50));
-    while lake.store.list("iceberg/topics/t/data/", None).await.expect("listed").len() < 2 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "the writer has not read the records");
-        ticks.tick().await;
-    }
+    retry_async(WAIT_TIMEOUT, async || {
+        let files = lake.store.list("iceberg/topics/t/data/", None).await.expect("listed");
+        ensure!(files.len() >= 2, "the writer has not read the records");
+        Ok(())
+    })
+    .await;
     lake.node.delete("t").await;
     lake.rows("t", "", 2).await;
 }
@@ -300,15 +295,14 @@ async fn upserts_follow_keys_whose_schema_and_partition_change() {
         producer.flush().await;
     };
     let expect = async |version: u8, count: usize| {
-        let started_at = Instant::now();
         let last_round = i64::from(version) * 600 - 20;
-        loop {
+        retry_async(WAIT_TIMEOUT, async || {
             let rows = lake.rows("t", "", count).await;
-            if rows.len() == count && rows.iter().all(|(_, offset, _)| *offset >= last_round) {
-                return;
-            }
-            assert!(started_at.elapsed() < WAIT_TIMEOUT, "version {version}: {rows:?}");
-        }
+            let is_current = rows.iter().all(|(_, offset, _)| *offset >= last_round);
+            ensure!(rows.len() == count && is_current, "version {version}: {rows:?}");
+            Ok(())
+        })
+        .await;
     };
     write(1, 0, "int").await;
     write(2, 10, "long").await;

@@ -232,11 +232,11 @@ async fn timed_out(node: &Node, id: &str) -> Producer {
     producer.begin_transaction().expect("the transaction begins");
     send(&producer, "t", 0..2).await;
     producer.flush().await;
-    let since = Instant::now();
-    while description(node, id).await.state != "CompleteAbort" {
-        assert!(since.elapsed() < POLL, "timed out waiting for the abort");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
+    retry_async(POLL, async || {
+        let is_aborted = description(node, id).await.state == "CompleteAbort";
+        is_aborted.then_some(()).ok_or("the transaction is not aborted")
+    })
+    .await;
     producer
 }
 

@@ -7,7 +7,7 @@ use ottla_client::AcknowledgeType;
 
 use super::TOPIC;
 use super::single::{EARLIEST, Queue, accept, commit, take};
-use crate::harness::wait::WAIT_TIMEOUT;
+use crate::harness::wait::{WAIT_TIMEOUT, retry_async};
 
 const LOCK: Duration = Duration::from_secs(10);
 
@@ -15,16 +15,13 @@ const LOCK: Duration = Duration::from_secs(10);
 async fn partition_without_a_delivery_keeps_its_start_while_workers_restart() {
     let queue = Queue::start(2);
     let mut member = queue.member().await;
-    let started_at = Instant::now();
     // The group starts at the latest offsets, and only a delivery shows that it has started.
-    let probes = loop {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "timed out waiting for a delivery");
+    let probes = retry_async(WAIT_TIMEOUT, async || {
         queue.send(0, "probe").await;
         let records = member.poll(Duration::from_millis(200)).await.expect("the poll succeeds");
-        if !records.is_empty() {
-            break records;
-        }
-    };
+        if records.is_empty() { Err("no record was delivered") } else { Ok(records) }
+    })
+    .await;
     commit(&mut member, &probes, AcknowledgeType::Accept).await;
     member.close(WAIT_TIMEOUT).await.expect("close succeeds");
     let queue = queue.crash(|_| {});

@@ -1,7 +1,5 @@
 //! Compares copied tables and topics with the source tables, row by row.
 
-use std::time::{Duration, Instant};
-
 use ottla_connect::api::json::Json;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -12,7 +10,7 @@ use super::subject::{Side, TestDatabase, sink};
 use super::topics;
 use crate::clients::connect::Worker;
 use crate::clients::node::Node;
-use crate::harness::wait::WAIT_TIMEOUT;
+use crate::harness::wait::{WAIT_TIMEOUT, retry};
 
 /// Waits until the target database has the same rows as the source database.
 pub fn copy(database: &impl TestDatabase, tables: &[Table], worker: &Worker, event: &str) {
@@ -95,21 +93,17 @@ pub fn every_kind_is_copied<S: TestDatabase>(database: &S) {
 /// Waits until a query returns the same result in both databases.
 fn equal(database: &impl TestDatabase, sql: &str, worker: &Worker, sink: &str, title: &str) {
     let original = database.rows(sql);
-    let started_at = Instant::now();
-    loop {
+    retry(WAIT_TIMEOUT, || {
         let copy = database.try_rows(Side::Copy, sql).unwrap_or_else(|error| error);
         if copy == original {
-            return;
+            return Ok(());
         }
         let state = |name| worker.send("GET", &format!("/connectors/{name}/status"), None).1;
         let states = ["source", sink].map(state).join("\n");
-        assert!(
-            started_at.elapsed() < WAIT_TIMEOUT && !states.contains("FAILED"),
-            "{title} differs:\n{}\n{states}",
-            differences(&original, &copy)
-        );
-        std::thread::sleep(Duration::from_millis(100));
-    }
+        let message = format!("{title} differs:\n{}\n{states}", differences(&original, &copy));
+        assert!(!states.contains("FAILED"), "{message}");
+        Err(message)
+    });
 }
 
 /// Returns the first few lines that appear in only one of the two results.

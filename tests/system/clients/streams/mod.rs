@@ -14,6 +14,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use anyhow::ensure;
 use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{
@@ -29,7 +30,7 @@ use tempfile::TempDir;
 
 use crate::clients::node::Node;
 use crate::harness::child::ChildProcess;
-use crate::harness::wait::WAIT_TIMEOUT;
+use crate::harness::wait::{WAIT_TIMEOUT, retry_async};
 
 /// The environment variable that passes settings to an instance in a separate process.
 const INSTANCE: &str = "STREAMS_INSTANCE";
@@ -154,6 +155,17 @@ impl Counts {
     }
 }
 
+/// Reads counts until both instances have `count` active tasks.
+async fn await_tasks(counts: &mut Counts, instances: [&KafkaStreams; 2], count: usize) {
+    retry_async(WAIT_TIMEOUT, async || {
+        counts.read_more().await;
+        let found = instances.map(tasks);
+        ensure!(found.iter().all(|own| own.len() == count), "the active tasks are {found:?}");
+        Ok(())
+    })
+    .await;
+}
+
 async fn running(node: &Node, state: &TempDir, settings: &[(&str, &str)]) -> KafkaStreams {
     let config = config(node, state, settings);
     started(&word_count(&config), config).await
@@ -256,11 +268,7 @@ async fn instances_share_tasks_and_take_over() {
     assert_eq!(tasks(&first).len(), 4);
 
     let second = running(&node, &directories[1], &[]).await;
-    let started_at = Instant::now();
-    while tasks(&first).len() != 2 || tasks(&second).len() != 2 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
-        counts.read_more().await;
-    }
+    await_tasks(&mut counts, [&first, &second], 2).await;
     let all: BTreeSet<_> = tasks(&first).into_iter().chain(tasks(&second)).collect();
     assert_eq!(all.len(), 4);
     write(&node, ["a b c d"]).await;
@@ -282,22 +290,20 @@ async fn standbys_have_the_rows_of_active_tasks() {
     let mut counts = Counts::new(&node).await;
     write(&node, ["a b c d e f"; 10]).await;
     counts.read_to(&[("a", 10), ("f", 10)]).await;
-    let started_at = Instant::now();
-    loop {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", second.metadata_for_local_threads());
+    retry_async(WAIT_TIMEOUT, async || {
+        counts.read_more().await;
         let threads = [&first, &second].map(KafkaStreams::metadata_for_local_threads).concat();
         let standbys: BTreeSet<_> =
             threads.iter().flat_map(|thread| &thread.standby_tasks).collect();
+        ensure!(standbys.len() == 2, "expected two standby tasks: {threads:?}");
         let lags = second.all_local_store_partition_lags().await.expect("the server responds");
-        let lags = lags.get("counts");
-        if standbys.len() == 2
-            && lags
-                .is_some_and(|lags| lags.len() == 2 && lags.values().all(|lag| lag.offset_lag == 0))
-        {
-            break;
-        }
-        counts.read_more().await;
-    }
+        let is_caught_up = lags
+            .get("counts")
+            .is_some_and(|lags| lags.len() == 2 && lags.values().all(|lag| lag.offset_lag == 0));
+        ensure!(is_caught_up, "the second instance has not caught up: {threads:?}");
+        Ok(())
+    })
+    .await;
     let key = Value::new("a".to_owned());
     let found = first
         .query_metadata_for_key("counts", &key)

@@ -222,11 +222,12 @@ async fn offsets_that_are_older_than_the_progress_topic_are_kept_and_idle_tasks_
     // An idle poll outlasts the commit interval, so each one is followed by a chance to commit.
     let polls = || queries::value(&streams.metrics(), "stream-thread-metrics", "poll-total");
     let first_poll = polls();
-    let started_at = Instant::now();
-    while polls() < first_poll + 5.0 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "the thread does not poll");
+    retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
-    }
+        ensure!(polls() >= first_poll + 5.0, "the thread does not poll");
+        Ok(())
+    })
+    .await;
     assert!(streams.close(WAIT_TIMEOUT).await);
     let query = [(TopicPartition::new(PROGRESS_TOPIC, 0), OffsetSpec::Latest)];
     let end = node.admin().list_offsets(&query, IsolationLevel::ReadUncommitted).await;
@@ -371,12 +372,11 @@ async fn thread_waits_for_a_missing_output_topic() {
         let is_waiting = |error: ottla_streams::Error| {
             error.message().contains("output topic words does not exist")
         };
-        let started_at = Instant::now();
-        let mut checks = tokio::time::interval(Duration::from_millis(20));
-        while !streams.retriable_error().is_some_and(is_waiting) {
-            assert!(started_at.elapsed() < WAIT_TIMEOUT, "the missing topic is not reported");
-            checks.tick().await;
-        }
+        retry_async(WAIT_TIMEOUT, async || {
+            let is_reported = streams.retriable_error().is_some_and(is_waiting);
+            is_reported.then_some(()).ok_or("the missing topic is not reported")
+        })
+        .await;
 
         node.create("words", 1).await;
         let mut counts = Counts::new(node).await;

@@ -156,19 +156,17 @@ async fn copies_of_stores_can_be_read_and_followed() {
     second.start().expect("startup succeeds");
     second.wait_for(State::Running).await.expect("it is running");
     let stale = StoreQueryParameters::from_name("counts").enable_stale_stores();
-    let started_at = Instant::now();
-    loop {
+    retry_async(WAIT_TIMEOUT, async || {
         // Between them, an instance's active and standby tasks have all the rows.
         let store = second.get_store::<ReadOnlyKeyValueStore<String, i64>>(stale.clone());
         let rows = store.and_then(|store| store.all()).unwrap_or_default();
         // Listeners are called after the rows become readable.
         let reported = seen.copied.load(Ordering::Relaxed) + seen.restored.load(Ordering::Relaxed);
-        if rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5) && reported >= 20 {
-            break;
-        }
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{reported} records reported, rows: {rows:?}");
-        counts.read_more().await;
-    }
+        let has_rows = rows.len() == 4 && rows.iter().all(|(_, count)| *count == 5);
+        ensure!(has_rows && reported >= 20, "{reported} records reported, rows: {rows:?}");
+        Ok(())
+    })
+    .await;
 
     assert!(first.close(WAIT_TIMEOUT).await && second.close(WAIT_TIMEOUT).await);
 }

@@ -28,11 +28,7 @@ async fn offsets_of_tasks_that_stay_survive_a_rebalance() {
     counts.read_to(&[("0", 1), ("1", 1)]).await;
 
     let second = running(&node, &directories[1], &[RARE_COMMITS]).await;
-    let started_at = Instant::now();
-    while tasks(&first).len() != 2 || tasks(&second).len() != 2 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
-        counts.read_more().await;
-    }
+    await_tasks(&mut counts, [&first, &second], 2).await;
     assert!(first.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..2).await;
     node.write("lines", 1, 0..2).await;
@@ -71,11 +67,13 @@ async fn suppressed_results_come_after_a_restart() {
     let mut counts = Counts::new(&node).await;
     let streams = started(&topology, config.clone()).await;
     node.write("lines", 0, 0..5).await;
-    let started_at = Instant::now();
-    while committed(&node).await < 5 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+    retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
-    }
+        let offset = committed(&node).await;
+        ensure!(offset >= 5, "the committed offset is {offset}");
+        Ok(())
+    })
+    .await;
     assert!(streams.close(WAIT_TIMEOUT).await);
 
     let streams = started(&topology, config).await;
@@ -197,21 +195,16 @@ async fn global_stores_are_reset_when_their_topic_is_recreated() {
         }
     };
     let wait_for = async |streams: &KafkaStreams, key: &str| {
-        let started_at = Instant::now();
         for (topic, _) in TOPICS {
-            let keys = || -> Vec<String> {
+            retry_async(WAIT_TIMEOUT, async || {
                 let rows =
                     streams.store(topic).and_then(|store| store.all()).expect("the read succeeds");
-                rows.iter().filter_map(|(key, _)| key.get::<String>().cloned()).collect()
-            };
-            while keys() != [key] {
-                assert!(
-                    started_at.elapsed() < WAIT_TIMEOUT,
-                    "{topic}: {:?} instead of {key}",
-                    keys()
-                );
-                tokio::time::sleep(Duration::from_millis(5)).await;
-            }
+                let keys: Vec<String> =
+                    rows.iter().filter_map(|(key, _)| key.get::<String>().cloned()).collect();
+                ensure!(keys == [key], "{topic}: {keys:?} instead of {key}");
+                Ok(())
+            })
+            .await;
         }
     };
     write("a", 1).await;
@@ -293,17 +286,15 @@ async fn promoted_standbys_have_the_last_transaction_of_the_active_task() {
     let mut counts = Counts::new(&node).await;
     write(&node, ["a"]).await;
     counts.read_to(&[("a", 1)]).await;
-    let started_at = Instant::now();
     let key = Value::new("a".to_owned());
-    let active = loop {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+    let active = retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
         let found =
             first.query_metadata_for_key("counts", &key).await.expect("the server responds");
-        if let Some(found) = found.filter(|found| found.standby_hosts.len() == 1) {
-            break found.active_host.port;
-        }
-    };
+        let found = found.filter(|found| found.standby_hosts.len() == 1);
+        found.map(|found| found.active_host.port).ok_or("expected one standby host")
+    })
+    .await;
     let (active, standby) = if active == 1 { (first, second) } else { (second, first) };
     let owner = open_transaction(&node, 41).await;
     assert!(active.close(WAIT_TIMEOUT).await);
@@ -352,18 +343,16 @@ async fn promoted_standbys_keep_the_stream_time() {
     node.write("lines", 0, 49..50).await;
     counts.read_to(&[("49", 50_000)]).await;
     let task = TaskId::new(0, 0);
-    let started_at = Instant::now();
-    let active = loop {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+    let active = retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
         let threads = instances.iter().flat_map(KafkaStreams::metadata_for_local_threads);
-        if threads.flat_map(|thread| thread.standby_tasks).any(|standby| standby == task)
-            && let Some(active) =
-                instances.iter().position(|streams| tasks(streams).contains(&task))
-        {
-            break active;
+        if !threads.flat_map(|thread| thread.standby_tasks).any(|standby| standby == task) {
+            return Err("the task has no standby");
         }
-    };
+        let active = instances.iter().position(|streams| tasks(streams).contains(&task));
+        active.ok_or("the task is not active")
+    })
+    .await;
     let active = instances.remove(active);
     assert!(active.close(WAIT_TIMEOUT).await);
     node.write("lines", 0, 0..1).await;
@@ -398,27 +387,25 @@ async fn threads_that_miss_a_rebalance_count_exactly_once() {
     let slow = started(&topology, slow_config).await;
     // The words from these lines are in the thread's open transaction when it loses its tasks.
     write(&node, ["a"; 10]).await;
-    let started_at = Instant::now();
-    while lines.load(Ordering::Relaxed) < 10 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    retry_async(WAIT_TIMEOUT, async || {
+        ensure!(lines.load(Ordering::Relaxed) >= 10, "only {lines:?} lines were read");
+        Ok(())
+    })
+    .await;
     write(&node, ["slow"]).await;
 
     let config = config(&node, &directories[1], &[exactly_once]);
     let other = KafkaStreams::new(&word_count(&config), config).expect("the config is valid");
     other.start().expect("startup succeeds");
-    while tasks(&other).len() != 4 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", tasks(&other));
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    retry_async(WAIT_TIMEOUT, async || {
+        ensure!(tasks(&other).len() == 4, "the active tasks are {:?}", tasks(&other));
+        Ok(())
+    })
+    .await;
     may_continue.store(true, Ordering::Relaxed);
     let mut counts = Counts::new(&node).await;
     // The slow thread rejoins, and later hands over all of its tasks cleanly.
-    while tasks(&slow).len() != 2 || tasks(&other).len() != 2 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&slow), tasks(&other));
-        counts.read_more().await;
-    }
+    await_tasks(&mut counts, [&slow, &other], 2).await;
     assert!(slow.close(WAIT_TIMEOUT).await);
     write(&node, ["a"; 10]).await;
     counts.read_to(&[("a", 20), ("slow", 1)]).await;
@@ -501,25 +488,20 @@ async fn instances_work_on_while_the_group_waits_for_a_dead_one() {
     first.start().expect("startup succeeds");
     second.start().expect("startup succeeds");
     let mut counts = Counts::new(&node).await;
-    let started_at = Instant::now();
-    while tasks(&first).len() != 1 || tasks(&second).len() != 1 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?} {:?}", tasks(&first), tasks(&second));
-        counts.read_more().await;
-    }
+    await_tasks(&mut counts, [&first, &second], 1).await;
     // The instance closes without leaving the group.
     assert!(second.close_with(CloseOptions::timeout(WAIT_TIMEOUT).remain_in_group()).await);
     let third = KafkaStreams::new(&passthrough_topology(&configs[2]), configs[2].clone())
         .expect("the config is valid");
     third.start().expect("startup succeeds");
     let admin = node.admin();
-    loop {
+    retry_async(WAIT_TIMEOUT, async || {
         let (groups, _) =
             admin.list_groups(&Default::default()).await.expect("the server responds");
-        if groups.iter().any(|group| group.state == "PreparingRebalance") {
-            break;
-        }
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{groups:?}");
-    }
+        ensure!(groups.iter().any(|group| group.state == "PreparingRebalance"), "{groups:?}");
+        Ok(())
+    })
+    .await;
     // Each line needs a commit, and together the commits take longer than the transaction timeout.
     let partition = tasks(&first).first().expect("a task").partition;
     for line in 0..5 {

@@ -164,18 +164,16 @@ async fn offsets_are_committed_in_their_interval_and_when_the_instance_closes() 
     let settings = [("commit.interval.ms", "600000"), ("statestore.cache.max.bytes", "1000000")];
     let streams = running(&node, &state, &settings).await;
     write(&node, ["a a a"]).await;
-    let started_at = Instant::now();
     let store = streams.store("counts").expect("a store");
     let key = Value::new("a".to_owned());
     // The cache holds the counts back until the commit.
-    while store
-        .get(&key)
-        .expect("the read succeeds")
-        .is_none_or(|row| row.value.get() != Some(&3_i64))
-    {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
-        tokio::time::sleep(Duration::from_millis(5)).await;
-    }
+    retry_async(WAIT_TIMEOUT, async || {
+        let row = store.get(&key).expect("the read succeeds");
+        let count = row.and_then(|row| row.value.get::<i64>().copied());
+        ensure!(count == Some(3), "the count is {count:?}");
+        Ok(())
+    })
+    .await;
     let mut counts = Counts::new(&node).await;
     counts.read_more().await;
     assert!(counts.words.is_empty(), "{:?}", counts.words);
@@ -341,9 +339,10 @@ async fn dead_letters_of_the_last_records_are_written() {
     let long = "long".repeat(100);
     let longer = "long".repeat(2000);
     write(&node, [&long[..], &longer]).await;
+    // The instance must close right after the last record, and `retry_async` pauses for too long.
     let started_at = Instant::now();
     while read.load(Ordering::Relaxed) < 2 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+        assert!(started_at.elapsed() < WAIT_TIMEOUT, "only {read:?} lines were read");
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
     assert!(streams.close(WAIT_TIMEOUT).await);

@@ -39,12 +39,15 @@ async fn described(node: &Node) -> DescribedGroup {
 
 /// Reads counts until the instances are running with the given numbers of active tasks.
 async fn settle(counts: &mut Counts, expected: &[(&KafkaStreams, usize)]) {
-    let started_at = Instant::now();
-    let found = || expected.iter().map(|(streams, _)| (streams.state(), tasks(streams).len()));
-    while !found().eq(expected.iter().map(|(_, count)| (State::Running, *count))) {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{:?}", found().collect::<Vec<_>>());
+    retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
-    }
+        let found: Vec<_> =
+            expected.iter().map(|(streams, _)| (streams.state(), tasks(streams).len())).collect();
+        let settled: Vec<_> = expected.iter().map(|(_, count)| (State::Running, *count)).collect();
+        ensure!(found == settled, "expected {settled:?}, found {found:?}");
+        Ok(())
+    })
+    .await;
 }
 
 /// Starts an instance that is expected to fail, and returns its error.
@@ -105,42 +108,44 @@ async fn standbys_are_found_by_queries_and_take_over() {
     settle(&mut counts, &[(&first, 2), (&second, 2)]).await;
 
     let key = Value::new("a".to_owned());
-    let started_at = Instant::now();
     let rows = |streams: &KafkaStreams| {
         let stale = ottla_streams::StoreQueryParameters::from_name("counts").enable_stale_stores();
         let row = streams.store_with(stale).ok()?.get(&key).ok()??;
         row.value.get::<i64>().copied()
     };
-    loop {
+    retry_async(WAIT_TIMEOUT, async || {
+        counts.read_more().await;
         let found =
             second.query_metadata_for_key("counts", &key).await.expect("the server responds");
         let hosts = found.iter().flat_map(|one| one.standby_hosts.iter().chain([&one.active_host]));
         let ports: BTreeSet<i32> = hosts.map(|host| host.port).collect();
-        if ports == [1, 2].into() && [&first, &second].map(rows) == [Some(10); 2] {
-            break;
-        }
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "{found:?}");
-        counts.read_more().await;
-    }
+        ensure!(ports == BTreeSet::from([1, 2]), "expected both hosts: {found:?}");
+        let stored = [&first, &second].map(rows);
+        ensure!(stored == [Some(10); 2], "the stores have {stored:?}: {found:?}");
+        Ok(())
+    })
+    .await;
     // Task offsets reach the coordinator with a later heartbeat.
-    let members = loop {
-        let members = described(&node).await.members;
-        if members.iter().any(|member| !member.task_offsets.is_empty()) {
-            break members;
-        }
-        assert!(started_at.elapsed() < WAIT_TIMEOUT, "no task offsets were reported: {members:?}");
+    let members = retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
-    };
+        let members = described(&node).await.members;
+        let is_reported = members.iter().any(|member| !member.task_offsets.is_empty());
+        ensure!(is_reported, "no task offsets were reported: {members:?}");
+        Ok(members)
+    })
+    .await;
     assert!(members.iter().all(|member| member.client_tags.len() == 1), "{members:?}");
 
     assert!(first.close(WAIT_TIMEOUT).await);
     write(&node, ["a b c d e f"]).await;
     counts.read_to(&["a", "b", "c", "d", "e", "f"].map(|word| (word, 11))).await;
     assert_counted_once(&counts, 11);
-    while second.metadata_for_all_streams_clients().expect("the lookup succeeds").len() != 1 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
-        counts.read_more().await;
-    }
+    retry_async(WAIT_TIMEOUT, async || {
+        let clients = second.metadata_for_all_streams_clients().expect("the lookup succeeds").len();
+        ensure!(clients == 1, "the metadata lists {clients} instances");
+        Ok(())
+    })
+    .await;
     assert!(second.close(WAIT_TIMEOUT).await);
 }
 
@@ -167,11 +172,7 @@ async fn kills_of_instances_and_of_the_node_count_exactly_once() {
     let dynamic = spawn_instance(&config(&node, &two, &settings));
     let mut instance = spawn_instance(&static_config);
     count_half(&node, &mut counts, &mut total).await;
-    let started_at = Instant::now();
-    while described(&node).await.members.len() < 2 {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
-        counts.read_more().await;
-    }
+    await_members(&node, &mut counts, |count| count >= 2).await;
     count_half(&node, &mut counts, &mut total).await;
     node.stop();
     node.restart();
@@ -196,23 +197,22 @@ async fn instances_that_were_fenced_join_again() {
     write(&node, ["a"]).await;
     counts.read_to(&[("a", 1)]).await;
     signal(Signal::STOP);
-    await_no_members(&node, &mut counts).await;
+    await_members(&node, &mut counts, |count| count == 0).await;
     signal(Signal::CONT);
-    let started_at = Instant::now();
-    while described(&node).await.members.is_empty() {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
-        counts.read_more().await;
-    }
+    await_members(&node, &mut counts, |count| count > 0).await;
     write(&node, ["b"]).await;
     counts.read_until(|words| words.contains_key("b")).await;
 }
 
-async fn await_no_members(node: &Node, counts: &mut Counts) {
-    let started_at = Instant::now();
-    while !described(node).await.members.is_empty() {
-        assert!(started_at.elapsed() < WAIT_TIMEOUT);
+/// Reads counts until the group has the expected number of members.
+async fn await_members(node: &Node, counts: &mut Counts, is_expected: fn(usize) -> bool) {
+    retry_async(WAIT_TIMEOUT, async || {
         counts.read_more().await;
-    }
+        let members = described(node).await.members;
+        ensure!(is_expected(members.len()), "the members are {members:?}");
+        Ok(())
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -232,7 +232,7 @@ async fn threads_that_lose_their_tasks_join_again() {
     let slow = started(&topology, slow_config).await;
     let mut counts = Counts::new(&node).await;
     write(&node, ["a b"; 10]).await;
-    await_no_members(&node, &mut counts).await;
+    await_members(&node, &mut counts, |count| count == 0).await;
     let other = running(&node, &two, &[STREAMS, EXACTLY_ONCE]).await;
     counts.read_to(&[("a", 10), ("b", 10)]).await;
 

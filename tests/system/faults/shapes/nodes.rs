@@ -7,7 +7,7 @@ use std::os::unix::process::ExitStatusExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use ottla_wire::Uuid;
 use rustix::process::Signal;
@@ -16,13 +16,13 @@ use super::problem::{Attempt, Problem, always, eventually};
 use super::shape::Shape;
 use crate::harness::cluster::{Voters, format};
 use crate::harness::node::{Node, Setup};
-use crate::harness::wait::WAIT_TIMEOUT;
+use crate::harness::wait::{WAIT_TIMEOUT, within};
 
 const BROKER_BASE_PORT: u16 = 9100;
 const CONTROLLER_BASE_PORT: u16 = 9200;
 
-const MIN_BACKOFF: Duration = Duration::from_millis(10);
-const MAX_BACKOFF: Duration = Duration::from_millis(200);
+/// The pause after a failed attempt, which leaves CPU time for the nodes to recover.
+const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 pub struct Nodes {
     pub shape: Shape,
@@ -260,14 +260,13 @@ fn endpoint(host: Ipv4Addr, base_port: u16, id: i32) -> SocketAddrV4 {
     SocketAddrV4::new(host, base_port + id as u16)
 }
 
+/// Repeats an attempt while its problem is transient. Any other result ends the wait.
 fn retry<T>(timeout: Duration, mut attempt: impl FnMut() -> Attempt<T>) -> Attempt<T> {
-    let deadline = Instant::now() + timeout;
-    let mut backoff = MIN_BACKOFF;
-    loop {
-        match attempt() {
-            Err(Problem::Transient(_)) if Instant::now() < deadline => thread::sleep(backoff),
-            result => return result,
+    within(timeout, || match attempt() {
+        Err(problem @ Problem::Transient(_)) => {
+            thread::sleep(RETRY_INTERVAL);
+            Err(problem)
         }
-        backoff = MAX_BACKOFF.min(backoff * 3 / 2);
-    }
+        result => Ok(result),
+    })?
 }
