@@ -94,6 +94,7 @@ fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
     assert_eq!(marker(), None, "the marker is removed during startup");
     let started_at = Instant::now();
     node.stop();
+    // The node must not wait for a controller handover either, whose timeout is fixed at 10 s.
     assert!(started_at.elapsed() < Duration::from_secs(10), "it took {:?}", started_at.elapsed());
     assert_eq!(marker(), left);
 }

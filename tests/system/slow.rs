@@ -95,17 +95,16 @@ fn long_polls_do_not_keep_others_out_of_memory() {
     let mut client = Client::connect(node.address);
     client.create_topic("polled", 1, &[]);
     let mut polls: Vec<Client> = (0..40).map(|_| Client::connect(node.address)).collect();
+    // The polls outlast the client's read timeout, so a request that waits for them fails.
     for poll in &mut polls {
-        poll.send(&fetch_request("polled", 0, 60_000), 12).expect("the send succeeds");
+        poll.send(&fetch_request("polled", 0, 600_000), 12).expect("the send succeeds");
     }
-    let started_at = Instant::now();
     let value = vec![b'x'; 31_500];
     assert_eq!(client.produce("polled", &[&value]).expect("the server responds"), Ok(0));
     for poll in &mut polls {
         let response = poll.receive_frame().expect("the fetch returns");
         assert!(response.len() > 60);
     }
-    assert!(started_at.elapsed() < Duration::from_secs(30), "{:?}", started_at.elapsed());
     node.stop();
 }
 
