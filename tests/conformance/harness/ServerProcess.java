@@ -2,14 +2,16 @@ package ottla;
 
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.net.BindException;
+import java.net.DatagramSocket;
 import java.net.InetSocketAddress;
-import java.net.ServerSocket;
 import java.net.Socket;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.List;
+import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
 
 /**
@@ -18,6 +20,17 @@ import java.util.concurrent.TimeUnit;
  */
 public abstract class ServerProcess {
   private static final int TAIL_LINES = 30;
+
+  // Ports below the ephemeral range, which the kernel never assigns by itself. The blocks must
+  // match tests/harness/src/address.rs.
+  private static final int PORTS_START = 20_000;
+  private static final int PORTS_END = 29_984;
+  private static final int BLOCK_SIZE = 64;
+
+  /** Keeps the claims reachable, because the garbage collector closes an unreachable socket. */
+  private static final List<DatagramSocket> CLAIMS = new ArrayList<>();
+  private static int nextPort;
+  private static int blockEnd;
 
   public String classpath = System.getenv("OTTLA_KAFKA_CLASSPATH");
   public final Path folder;
@@ -133,12 +146,27 @@ public abstract class ServerProcess {
     return String.join("\n", lines.subList(Math.max(0, lines.size() - TAIL_LINES), lines.size()));
   }
 
-  /** Returns a port that is currently unused. */
-  protected static int freePort() {
-    try (ServerSocket socket = new ServerSocket(0)) {
-      return socket.getLocalPort();
-    } catch (IOException failure) {
-      throw new UncheckedIOException(failure);
+  /**
+   * Returns a free TCP port on 127.0.0.1 that no other test takes, even while its server is down.
+   * No port is returned twice.
+   */
+  protected static synchronized int freePort() {
+    while (true) {
+      if (nextPort == blockEnd) {
+        int start = claimBlock();
+        nextPort = start + 1;
+        blockEnd = start + BLOCK_SIZE - 1;
+      }
+      // The probe does not listen, so a child process that inherits it cannot block the port.
+      try (Socket probe = new Socket()) {
+        probe.setReuseAddress(true);
+        probe.bind(new InetSocketAddress("127.0.0.1", nextPort++));
+        return probe.getLocalPort();
+      } catch (BindException taken) {
+        // A program that does not claim its ports is using this port.
+      } catch (IOException failure) {
+        throw new UncheckedIOException(failure);
+      }
     }
   }
 
@@ -156,6 +184,24 @@ public abstract class ServerProcess {
         throw new IllegalStateException(interrupted);
       }
     }
+  }
+
+  /** Claims a block until the JVM exits by binding its first UDP port, and returns that port. */
+  private static int claimBlock() {
+    int count = (PORTS_END - PORTS_START) / BLOCK_SIZE;
+    int skipped = ThreadLocalRandom.current().nextInt(count);
+    for (int index = 0; index < count; index++) {
+      int start = PORTS_START + (skipped + index) % count * BLOCK_SIZE;
+      try {
+        CLAIMS.add(new DatagramSocket(new InetSocketAddress("127.0.0.1", start)));
+        return start;
+      } catch (BindException claimed) {
+        // The block already has an owner.
+      } catch (IOException failure) {
+        throw new UncheckedIOException(failure);
+      }
+    }
+    throw new IllegalStateException("all blocks of test ports are claimed");
   }
 
   private void launch(String name, List<String> command, String... options) {

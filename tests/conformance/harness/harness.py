@@ -7,13 +7,16 @@ standard library. `kubernetes/test_types.py` checks its types.
 import asyncio
 import json
 import os
+import random
 import select
 import socket
 import subprocess
 import tempfile
+import threading
 import time
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, contextmanager
+from itertools import islice
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -24,6 +27,9 @@ BINARY = os.environ.get("OTTLA_BINARY", str(Path(__file__).resolve().parents[3] 
 # The timeout for slow operations, such as a failover on a busy machine.
 TIMEOUT_SECONDS = 120
 STARTUP_SECONDS = 180
+# Ports below the ephemeral range, which the kernel never assigns by itself. The blocks must match tests/harness/src/address.rs.
+_PORT_BLOCK_SIZE = 64
+_PORT_BLOCK_STARTS = range(20_000, 29_984, _PORT_BLOCK_SIZE)
 
 
 def read_seed() -> int:
@@ -33,9 +39,40 @@ def read_seed() -> int:
     return seed
 
 
+def _claim_ports() -> Iterator[int]:
+    """Yields the ports of one block after another. A UDP socket on the first port of a block claims it until the process exits."""
+    for start in random.SystemRandom().sample(_PORT_BLOCK_STARTS, len(_PORT_BLOCK_STARTS)):
+        with socket.socket(type=socket.SOCK_DGRAM) as claim:
+            try:
+                claim.bind(("127.0.0.1", start))
+            except OSError:
+                continue
+            claim.detach()
+        yield from range(start + 1, start + _PORT_BLOCK_SIZE - 1)
+
+
+def _can_bind(port: int) -> bool:
+    # The probe does not listen, so a child process that inherits it cannot block the port.
+    with socket.socket() as probe:
+        probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            probe.bind(("127.0.0.1", port))
+        except OSError:
+            return False
+        return True
+
+
+_claimed_ports = _claim_ports()
+_claimed_ports_lock = threading.Lock()
+
+
 def free_ports(count: int) -> list[int]:
-    with ExitStack() as stack:
-        return [stack.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
+    """Returns free TCP ports on 127.0.0.1 that no other test takes, even while their server is down. No port is returned twice."""
+    with _claimed_ports_lock:
+        ports = list(islice(filter(_can_bind, _claimed_ports), count))
+    if len(ports) < count:
+        raise RuntimeError("all blocks of test ports are claimed")
+    return ports
 
 
 def accepts(port: int) -> bool:
