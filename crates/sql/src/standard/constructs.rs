@@ -1,7 +1,7 @@
 //! Decides whether a query that ksqlDB rejects is a standard query, or keeps ksqlDB's error.
 
 use super::expressions::integer;
-use super::plan::QueryMode;
+use super::plan::{Operation, Plan, QueryMode};
 use super::plan_query;
 use crate::catalog::Source;
 use crate::parser::syntax::{Comparison, Expr, JoinClause, JoinType, Query, SourceKind};
@@ -23,7 +23,7 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
         .inputs()
         .map(|input| planner.catalog.sources.get(&input.name).map(|source| &**source));
     let sources: Option<Vec<&Source>> = sources.collect();
-    let is_accepted = || plan_query(query, planner, mode).is_ok();
+    let is_accepted = || plan_query(query, planner, mode).is_ok_and(|plan| !repeats_key(&plan));
     let has_aggregate = calls(query, |name| planner.functions.is_aggregate(name));
     let is_join = !query.joins.is_empty();
     let is_grouped = query.group_by.is_some();
@@ -47,6 +47,16 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
     is_beyond_ksqldb
         || (is_join || has_standard_aggregate || has_position || is_grouped && !has_aggregate)
             && is_accepted()
+}
+
+/// Returns true if a persistent query selects a key column twice, which ksqlDB reports as a mistake.
+fn repeats_key(plan: &Plan) -> bool {
+    let Operation::Project(values) = &plan.result().operation else { return false };
+    let columns: Vec<_> =
+        values[..plan.selected].iter().map(|value| value.typed.as_column()).collect();
+    let mut key = plan.result().key.iter().flatten().filter_map(|index| *columns.get(*index)?);
+    plan.mode == QueryMode::Persistent
+        && key.any(|column| columns.iter().filter(|other| **other == Some(column)).count() > 1)
 }
 
 fn calls(query: &Query, is_match: impl Fn(&str) -> bool) -> bool {

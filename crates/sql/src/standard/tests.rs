@@ -274,6 +274,7 @@ fn only_standard_constructs_replace_ksqldbs_errors() {
          SELECT x, COUNT(*) FROM s GROUP BY 1 => true
          SELECT * FROM visits => true
          SELECT v FROM s => false
+         SELECT x, x y, COUNT(*) FROM s GROUP BY x => false
          SELECT COUNT(*) FROM s GROUP BY x => false
          SELECT v FROM a JOIN b ON a.id = b.id => false",
         |text| {
