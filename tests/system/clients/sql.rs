@@ -11,9 +11,10 @@ use crate::clients::node::{Node, ottla};
 use crate::harness::address::free_address;
 use crate::harness::child::ChildProcess;
 use crate::harness::wait::{WAIT_TIMEOUT, retry, until_true};
+use crate::manual::pages::{blocks, read, section};
 
-/// The page with the tutorial.
-const MANUAL: &str = include_str!("../../../docs/sql.md");
+/// The page with the ksqlDB tutorial.
+const MANUAL: &str = include_str!("../../../docs/sql-ksqldb.md");
 
 /// An `ottla sql-server` process connected to a node.
 pub struct Server {
@@ -105,6 +106,24 @@ async fn visit(node: &Node, system: &str, count: usize, timestamp: i64) {
         drop(producer.send(record).await.expect("the record is queued"));
     }
     producer.flush().await;
+}
+
+#[test]
+fn standard_examples_run_as_written() {
+    let node = Node::start_with(&[
+        "transaction.state.log.num.partitions=2",
+        "group.min.session.timeout.ms=100",
+    ]);
+    let state = TempDir::new().expect("temp dir is created");
+    let server = Server::start(&node, &state, &free_address().to_string());
+    let tutorial = blocks(section(&read("docs/sql.md"), "Tutorial"), "sql");
+    let statements: Vec<&str> = tutorial.trim_end().split_inclusive(';').collect();
+    let [setup @ .., pull, push] = &statements[..] else { panic!("too few statements") };
+    let output = server.run(&setup.concat());
+    assert!(output.contains("AT,2") && output.contains("CZ,1"), "{output}");
+    server.run_until(pull, |rows| rows.lines().any(|row| row == "2"));
+    server.run(push);
+    server.run(&blocks(&read("docs/sql-queries.md"), "sql"));
 }
 
 /// The Java client uses HTTP/2 with prior knowledge.
