@@ -27,6 +27,8 @@ pub const STATEMENTS_MAX: usize = 200;
 const BYTES_MAX: usize = 8 << 20;
 /// Timeout for a statement that completes on its own.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a pull query or a one-time query, which may scan whole topics.
+const SCAN_TIMEOUT: Duration = Duration::from_mins(10);
 
 /// The text around the object on each line of a query's result, which is a single array.
 const ARRAY_PUNCTUATION: [char; 6] = ['[', ']', ',', ' ', '\r', '\n'];
@@ -44,6 +46,7 @@ pub struct Options {
 struct Session<'a> {
     service: &'a Service,
     options: Options,
+    on_progress: &'a (dyn Fn(&str) + Sync),
     properties: Properties,
     variables: HashMap<String, String>,
     /// Sequence number of the last command. Later statements wait for that command, whichever
@@ -80,14 +83,18 @@ pub fn control_statement(keyword: &str, id: &str) -> String {
 }
 
 /// Runs statements until one fails. Returns the results so far and the error, if any.
+///
+/// `on_progress` receives the progress messages of a one-time query, and an empty message at its end.
 pub async fn run(
     service: &Service,
     text: &str,
     options: Options,
+    on_progress: &(dyn Fn(&str) + Sync),
 ) -> (Vec<StatementResult>, Option<ServiceError>) {
     let mut session = Session {
         service,
         options,
+        on_progress,
         properties: Properties::new(),
         variables: HashMap::new(),
         command: None,
@@ -133,14 +140,15 @@ impl Session<'_> {
             }
             // The server may support syntax that this parser does not, and it reports better
             // errors.
-            None if text.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("select")) => {
+            None if ottla_sql::parser::is_query(&text) => {
                 return self.select(&text, self.options.push_duration, outcome).await;
             }
             _ => return self.send(&text, outcome).await,
         };
         match statement {
             Statement::Select(query) => {
-                let time = if query.emit.is_some() { self.options.push_duration } else { TIMEOUT };
+                let time =
+                    if query.emit.is_some() { self.options.push_duration } else { SCAN_TIMEOUT };
                 return self.select(&text, time, outcome).await;
             }
             Statement::Set(key, value) => drop(self.properties.insert(key, value)),
@@ -197,7 +205,7 @@ impl Session<'_> {
         }
         let body = json!({ "ksql": text, "streamsProperties": properties, "sessionVariables": self.variables });
         // The default format of `/query-stream` omits deleted rows.
-        let response = self.service.open("/query?warnings=true", &body).await?;
+        let response = self.service.open("/query?warnings=true&progress=true", &body).await?;
         let mut lines = Lines::new(response, time);
         let mut table = Table::default();
         let mut failure = None;
@@ -214,8 +222,11 @@ impl Session<'_> {
                 failure = Some(self.rejection(cell(message)));
             } else if let Some(message) = member("warning", "message") {
                 warning = Some(cell(message));
+            } else if let Some(message) = member("progress", "message") {
+                (self.on_progress)(&cell(message));
             }
         }
+        (self.on_progress)("");
         outcome.notes.extend(warning);
         outcome.tables.push(table);
         failure.map_or(Ok(()), Err)
@@ -265,6 +276,7 @@ impl Session<'_> {
                 Line::Text(line) if matches!(line.trim(), "" | "]") => {}
                 // A message that ends the result is not a row beyond the limit.
                 Line::Text(line) if line.starts_with(r#"{"finalMessage""#) => {}
+                Line::Text(line) if line.starts_with(r#"{"progress""#) => return Ok(Some(line)),
                 Line::Text(_) if table.rows.len() == ROWS_MAX => break format!("{ROWS_MAX} rows"),
                 Line::Text(line) => return Ok(Some(line)),
                 Line::End => return Ok(None),

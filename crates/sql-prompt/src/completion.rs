@@ -6,7 +6,7 @@ use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper, Result};
 
-const KEYWORDS: [&str; 78] = [
+const KEYWORDS: [&str; 85] = [
     "ALL",
     "AND",
     "ARRAY",
@@ -28,6 +28,7 @@ const KEYWORDS: [&str; 78] = [
     "DEFINE",
     "DELETE",
     "DESCRIBE",
+    "DISTINCT",
     "DOUBLE",
     "DROP",
     "ELSE",
@@ -36,6 +37,7 @@ const KEYWORDS: [&str; 78] = [
     "EXISTS",
     "EXPLAIN",
     "EXTENDED",
+    "FILTER",
     "FINAL",
     "FROM",
     "FULL",
@@ -58,8 +60,11 @@ const KEYWORDS: [&str; 78] = [
     "MAP",
     "NOT",
     "NULL",
+    "OFFSET",
     "ON",
     "OR REPLACE",
+    "ORDER BY",
+    "OVER",
     "PARTITION BY",
     "PAUSE",
     "PRIMARY KEY",
@@ -67,6 +72,7 @@ const KEYWORDS: [&str; 78] = [
     "PROPERTIES",
     "QUERIES",
     "RESUME",
+    "ROW_NUMBER",
     "SELECT",
     "SESSION",
     "SHOW",
@@ -81,6 +87,7 @@ const KEYWORDS: [&str; 78] = [
     "TIMESTAMP",
     "TOPICS",
     "TUMBLING",
+    "UNION ALL",
     "VALUES",
     "WHERE",
     "WINDOW",

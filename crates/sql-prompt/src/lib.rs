@@ -15,6 +15,7 @@ mod client;
 mod completion;
 mod entities;
 mod output;
+mod progress;
 mod session;
 mod shell;
 mod table;

@@ -7,14 +7,15 @@ use std::time::Duration;
 use ottla_http_client::Method;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command, Request};
-use ottla_sql::parser::statement_ranges;
 use ottla_sql::parser::syntax::Statement;
+use ottla_sql::parser::{is_query, statement_ranges};
 use ottla_sql::types::column_names;
 
 use crate::arguments::Arguments;
 use crate::client::{RequestError, ResponseLines, Server, error_from_response, open, request_json};
 use crate::entities;
 use crate::output::{Format, RowPrinter, print};
+use crate::progress::ProgressLine;
 
 /// How long to wait for each of the initial rows that determine the column widths.
 const FIRST_ROWS_TIMEOUT: Duration = Duration::from_millis(150);
@@ -139,7 +140,7 @@ impl Session {
             Some(Command::Request(Request::Print(_), _)) => self.print_topic(statement).await,
             Some(Command::Request(..)) | None if !is_query(statement) => self.send(statement).await,
             Some(Command::Statement(parsed)) => match parsed.statement {
-                Statement::Select(_) => self.query(statement).await,
+                Statement::Select(query) => self.query(statement, query.emit.is_some()).await,
                 Statement::Set(key, value) => {
                     request_json(
                         &self.server,
@@ -166,7 +167,7 @@ impl Session {
                 }
                 _ => self.send(statement).await,
             },
-            _ => self.query(statement).await,
+            _ => self.query(statement, true).await,
         }
     }
 
@@ -198,8 +199,8 @@ impl Session {
     /// Starts a query and returns its streaming response.
     async fn open(&self, statement: &str) -> Result<ResponseLines, RequestError> {
         let body = self.body(statement);
-        let mut lines =
-            open(&self.server, Method::POST, "/query?warnings=true", Some(&body)).await?;
+        let path = format!("/query?warnings=true&progress={}", ProgressLine::is_available());
+        let mut lines = open(&self.server, Method::POST, &path, Some(&body)).await?;
         if lines.status < 300 {
             return Ok(lines);
         }
@@ -218,8 +219,8 @@ impl Session {
         Ok(())
     }
 
-    async fn query(&mut self, statement: &str) -> Result<(), RequestError> {
-        let outcome = self.print_rows(statement).await;
+    async fn query(&mut self, statement: &str, is_push: bool) -> Result<(), RequestError> {
+        let outcome = self.print_rows(statement, is_push).await;
         self.print_warning();
         outcome
     }
@@ -231,16 +232,20 @@ impl Session {
         }
     }
 
-    async fn print_rows(&mut self, statement: &str) -> Result<(), RequestError> {
+    async fn print_rows(&mut self, statement: &str, is_push: bool) -> Result<(), RequestError> {
         let mut lines = self.open(statement).await?;
         let mut printer: Option<RowPrinter> = None;
         let mut first: Option<Vec<Vec<Json>>> = Some(Vec::new());
+        let mut progress = ProgressLine::default();
         loop {
             let line = match &first {
+                // The header of a finite result waits for the rows that determine the column widths.
+                Some(rows) if rows.is_empty() && !is_push => lines.next().await?,
                 Some(rows) if printer.is_some() && rows.len() < FIRST_ROWS_MAX => {
                     match tokio::time::timeout(FIRST_ROWS_TIMEOUT, lines.next()).await {
                         Ok(line) => line?,
                         Err(_) => {
+                            progress.clear();
                             flush(&mut printer, &mut first);
                             continue;
                         }
@@ -259,6 +264,9 @@ impl Session {
                     "error: cannot decode the server's response: {line}"
                 )));
             };
+            if json.get("progress").or(json.get("warning")).is_none() {
+                progress.clear();
+            }
             if let Some(header) = json.get("header") {
                 let schema = header.get("schema").and_then(Json::as_str).unwrap_or_default();
                 printer = Some(RowPrinter::new(self.format, column_names(schema)));
@@ -272,6 +280,8 @@ impl Session {
                         }
                     }
                 }
+            } else if let Some(report) = json.get("progress") {
+                progress.show(report.get("message").and_then(Json::as_str).unwrap_or_default());
             } else if let Some(warning) = json.get("warning") {
                 self.warning = warning.get("message").and_then(Json::as_str).map(str::to_owned);
             } else if let Some(error) = json.get("errorMessage") {
@@ -301,10 +311,6 @@ fn script_file(statement: &str) -> Option<&str> {
         rest = Some(remainder.trim_start()).filter(|_| first.eq_ignore_ascii_case(word))?;
     }
     Some(rest.trim_end_matches(';').trim_end().trim_matches('\''))
-}
-
-fn is_query(statement: &str) -> bool {
-    statement.get(..6).is_some_and(|word| word.eq_ignore_ascii_case("select"))
 }
 
 /// Extracts the object from a result line. The result is an array with at most one object per line,

@@ -17,6 +17,7 @@ const HELP: &str = "Statements end with a semicolon and may span several lines. 
 
   SHOW STREAMS; SHOW TABLES; SHOW QUERIES; SHOW TOPICS; SHOW FUNCTIONS;
   DESCRIBE name;  PRINT topic FROM BEGINNING;  SELECT * FROM name EMIT CHANGES;
+  SELECT item, COUNT(*) FROM name GROUP BY item ORDER BY 2 DESC LIMIT 10;
 
   help                    shows this help
   output table|json|csv   sets the output format

@@ -7,6 +7,7 @@
 //   data-expands=URL   the button shows the element #expanded of that page under its row
 //   data-syntax=NAME   the text gets syntax colors; see syntax.js
 //   data-events=URL    server-sent events edit the page; see src/streams.rs
+//   data-progress=URL  while the field's form waits for its response, it shows this text and a Cancel button
 //   data-into=ID       the text of the chosen file goes into that field
 //   data-local-time    the field has a moment in UTC, which is shown and typed as local time
 //   data-key=K         the key K clicks the element; data-go=K: g and then K
@@ -14,6 +15,7 @@
 
 const ROWS_MAX = 1000;
 const RECONNECT_MS = 2000;
+const PROGRESS_MS = 500;
 
 // The only markup that is parsed is the server's own, which has escaped what users wrote.
 const policy = window.trustedTypes?.createPolicy("parts", { createHTML: (text) => text });
@@ -165,6 +167,36 @@ document.addEventListener("change", async ({ target }) => {
     showTimes(document);
   }
 });
+
+// Slow forms
+
+let progressBar;
+
+document.addEventListener("submit", async ({ target }) => {
+  const address = target.querySelector("[data-progress]")?.dataset.progress;
+  if (!address) return;
+  progressBar?.remove();
+  const status = Object.assign(document.createElement("span"), { role: "status", textContent: "Running" });
+  const cancel = Object.assign(document.createElement("button"), { type: "button", textContent: "Cancel" });
+  progressBar = Object.assign(document.createElement("div"), { className: "bar full" });
+  progressBar.append(cancel, status);
+  target.append(progressBar);
+  // Abandoning the request closes its connection, which stops the query.
+  cancel.onclick = () => {
+    window.stop();
+    cancel.remove();
+    status.textContent = "Canceled. Statements that were already sent remain in effect.";
+  };
+  while (cancel.isConnected) {
+    await new Promise((resolve) => setTimeout(resolve, PROGRESS_MS));
+    const response = await fetch(address).catch(() => null);
+    const isText = response?.headers.get("content-type")?.startsWith("text/plain");
+    const text = isText && (await response.text().catch(() => ""));
+    if (cancel.isConnected) status.textContent = text || "Running";
+  }
+});
+
+window.addEventListener("pagehide", () => progressBar?.remove());
 
 // Expanded rows
 

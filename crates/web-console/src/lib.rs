@@ -28,6 +28,7 @@ mod parts;
 mod provider;
 mod redrives;
 mod request_context;
+mod scripts;
 mod server;
 mod sessions;
 mod streams;

@@ -28,6 +28,7 @@ use crate::parts::address::UrlBuilder;
 use crate::parts::layout;
 use crate::redrives::Redrives;
 use crate::request_context::{PageRequest, RequestContext};
+use crate::scripts::RunningScripts;
 use crate::sessions::{self, RECHECK_INTERVAL, Session, Sessions, StartedLogins};
 use crate::streams::Owner;
 use crate::{ConsoleConfig, assets, audit, pages};
@@ -81,6 +82,7 @@ pub(crate) struct Console {
     pub(crate) streams_by_owner: Quota<Owner>,
     pub(crate) record_pages: Semaphore,
     pub(crate) redrives: Redrives,
+    pub(crate) scripts: RunningScripts,
     pub(crate) urls: UrlBuilder,
     origin_policy: OriginPolicy,
     /// The cookie name. It includes the port, because cookies are not isolated by port.
@@ -120,6 +122,7 @@ impl ConsoleServer {
             streams_by_owner: Quota::new(STREAMS_PER_OWNER_MAX),
             record_pages: Semaphore::new(RECORD_PAGES_MAX),
             redrives: Redrives::default(),
+            scripts: RunningScripts::default(),
             urls: UrlBuilder::new(prefix.unwrap_or_default()),
             origin_policy: OriginPolicy {
                 protocol: address.protocol(),

@@ -2,9 +2,11 @@
 
 mod backlogs;
 mod generated;
+mod one_time;
 mod output;
 mod pull;
 mod push;
 mod restarts;
 mod server;
 mod shared_topics;
+mod standard;

@@ -153,7 +153,7 @@ async fn partition_that_is_added_while_the_query_runs_is_read() {
 }
 
 #[tokio::test]
-async fn foreign_key_join_of_windowed_tables_is_rejected() {
+async fn foreign_key_join_of_windowed_tables_is_rejected_without_standard_sql() {
     let sql = SqlNode::start().await;
     for name in ["l", "r"] {
         let statement = format!(
@@ -162,7 +162,46 @@ async fn foreign_key_join_of_windowed_tables_is_rejected() {
         );
         sql.execute(&statement).await.expect("creation succeeds");
     }
-    let started = sql.select("SELECT * FROM l JOIN r ON l.f = r.k EMIT CHANGES;").await;
+    let query = "SELECT * FROM l JOIN r ON l.f = r.k EMIT CHANGES;";
+    let started = sql.select(&format!("SET 'ottla.sql.standard' = 'false'; {query}")).await;
     let error = started.map(drop).expect_err("should be rejected");
     assert!(error.contains("not supported on windowed tables"), "{error}");
+}
+
+#[tokio::test]
+async fn standard_query_sends_tombstones_and_ends_at_its_limit() {
+    let sql = SqlNode::start_with("").await;
+    create(&sql, "TABLE", "t", 2).await;
+    sql.produce(vec![record("t", 1, START_MS, "a", "5")]).await.expect("the write succeeds");
+    let query = "SELECT k, v FROM (SELECT * FROM t WHERE v > 0) EMIT CHANGES LIMIT 2;";
+    let mut result = sql.select(query).await.expect("startup succeeds");
+    let change = result.next().await.expect("the existing row is read").expect("a row");
+    assert_eq!(change.columns, [json!("a"), json!(5)]);
+    sql.produce(vec![record("t", 1, START_MS, "a", "0")]).await.expect("the write succeeds");
+    let change = result.next().await.expect("the update is read").expect("a row");
+    assert!(change.is_tombstone);
+    assert_eq!(change.columns, [json!("a"), json!(null)]);
+    assert!(result.next().await.expect("the query ends").is_none());
+}
+
+#[tokio::test]
+async fn standard_query_joins_new_records_of_all_partitions_with_the_whole_table() {
+    let sql = SqlNode::start_with("").await;
+    create(&sql, "TABLE", "t", 3).await;
+    create(&sql, "STREAM", "s", 1).await;
+    sql.produce(backlog("t", 3)).await.expect("the write succeeds");
+    sql.produce(backlog("s", 1)).await.expect("the write succeeds");
+    let query = "SELECT s.v, t.v FROM s JOIN t ON s.k = t.k AND s.v <= t.v EMIT CHANGES";
+    let earliest = format!("SET 'auto.offset.reset' = 'earliest'; {query} LIMIT {RECORDS};");
+    let rows = sql.rows(&earliest).await.expect("all matches");
+    assert!(rows.iter().all(|row| row[0] == row[1]));
+
+    let latest = format!("SET 'metadata.max.age.ms' = '100'; {query};");
+    let mut result = sql.select(&latest).await.expect("startup succeeds");
+    let addition = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
+    sql.admin.create_partitions(&[addition], false).await.expect("added");
+    let new = record("s", 1, START_MS + RECORDS * 1000, "k11", "-1");
+    sql.produce(vec![new]).await.expect("the write succeeds");
+    let change = result.next().await.expect("the record is read").expect("a row");
+    assert_eq!(change.columns, [json!(-1), json!(RECORDS - 1)]);
 }

@@ -15,7 +15,7 @@ use futures_util::stream::unfold;
 
 use super::respond;
 use crate::error::ApiError;
-use crate::select::output::{Encoder, ResponseFormat};
+use crate::select::output::{Encoder, Extras, ResponseFormat};
 use crate::select::{self, QueryOutput, QueryResult, ResultItem, RowStream};
 use crate::server::Server;
 use crate::statements::Session;
@@ -27,18 +27,17 @@ const BUFFER_TIMEOUT: Duration = Duration::from_millis(100);
 /// Interval between keep-alive messages while responding to a forwarded query.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Runs a request's query. With `sends_warnings`, the result also reports skipped records and
-/// failed expressions.
+/// Runs a request's query.
 pub(super) async fn run(
     server: &Arc<Server>,
     statement: &str,
     session: Session,
     format: ResponseFormat,
-    sends_warnings: bool,
+    extras: Extras,
 ) -> Result<Response, ApiError> {
     match select::run(server, statement, session).await? {
         QueryOutput::RowStream(result) => {
-            Ok(respond(200, format.content_type(), rows(format, result, sends_warnings).await))
+            Ok(respond(200, format.content_type(), rows(format, result, extras).await))
         }
         QueryOutput::Printed(printed) => {
             let lines = unfold(printed.lines, |mut lines| async move {
@@ -51,8 +50,8 @@ pub(super) async fn run(
 }
 
 /// Streams a result as its rows arrive. A short result from a table is sent at once.
-async fn rows(format: ResponseFormat, result: QueryResult, sends_warnings: bool) -> Body {
-    let (encoder, begin) = Encoder::begin(format, &result, sends_warnings);
+async fn rows(format: ResponseFormat, result: QueryResult, extras: Extras) -> Body {
+    let (encoder, begin) = Encoder::begin(format, &result, extras);
     let is_table = matches!(result.rows, RowStream::Table(_)) && format != ResponseFormat::Internal;
     let mut buffer = ResponseBuffer {
         encoder,
@@ -169,7 +168,7 @@ mod tests {
         };
         let columns = vec![Column::key("K", SqlType::String)];
         let result = QueryResult { id: "q".to_owned(), columns, rows: stream };
-        let body = rows(format, result, false).await.into_data_stream().skip(1);
+        let body = rows(format, result, Extras::default()).await.into_data_stream().skip(1);
         body.map(|piece| String::from_utf8_lossy(&piece.expect("a piece")).into()).collect().await
     }
 

@@ -15,6 +15,7 @@ use super::{
     App, cluster, inserts, json_response, media_types, queries, respond, status, websocket,
 };
 use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND};
+use crate::select::output::Extras;
 use crate::server::Server;
 use crate::statements::audit::Change;
 use crate::statements::{self, Session};
@@ -52,22 +53,22 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         (Method::POST, ["query"]) => {
             let server = app.server().await?;
             let format = media_types::for_query(request.headers())?;
-            let sends_warnings = wants_warnings(&request);
+            let extras = requested_extras(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "ksql")?;
             let session = Session::from_request(&body, "streamsProperties", &server.config)?
                 .with_credentials(&headers);
-            queries::run(server, statement, session, format, sends_warnings).await
+            queries::run(server, statement, session, format, extras).await
         }
         (Method::POST, ["query-stream"]) => {
             let server = app.server().await?;
             let format = media_types::for_query_stream(request.headers())?;
-            let sends_warnings = wants_warnings(&request);
+            let extras = requested_extras(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "sql")?;
             let session = Session::from_request(&body, "properties", &server.config)?
                 .with_credentials(&headers);
-            queries::run(server, statement, session, format, sends_warnings).await
+            queries::run(server, statement, session, format, extras).await
         }
         (Method::POST, ["inserts-stream"]) => inserts::run(app.server().await?, request).await,
         (Method::POST, ["close-query"]) => {
@@ -117,10 +118,11 @@ fn statement<'b>(body: &'b Json, member: &str) -> Result<&'b str, ApiError> {
     })
 }
 
-/// Returns true if the request has the parameter `warnings=true`.
-fn wants_warnings(request: &Request) -> bool {
+/// Reads the parameters `warnings=true` and `progress=true`.
+fn requested_extras(request: &Request) -> Extras {
     let parameters = parameters(request.uri().query().unwrap_or_default());
-    parameters.iter().any(|(name, value)| name == "warnings" && value == "true")
+    let is_set = |key: &str| parameters.iter().any(|(name, value)| name == key && value == "true");
+    Extras { warnings: is_set("warnings"), progress: is_set("progress") }
 }
 
 async fn run_statements(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {

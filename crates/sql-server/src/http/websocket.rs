@@ -157,7 +157,7 @@ fn messages(items: &[ResultItem]) -> (Vec<u8>, Option<Result<(), ApiError>>) {
             ResultItem::Deletion(row) => {
                 bytes.extend(frame(TEXT, deletion_object(columns(row)).to_string().as_bytes()));
             }
-            ResultItem::Warning(_) | ResultItem::KeyFound(_) => {}
+            ResultItem::Warning(_) | ResultItem::Progress(_) | ResultItem::KeyFound(_) => {}
             ResultItem::Final(_) => return (bytes, Some(Ok(()))),
             ResultItem::Error(error) => {
                 return (bytes, Some(Err(ApiError::new(BAD_REQUEST, error))));

@@ -7,6 +7,7 @@ mod print;
 mod pull;
 mod push;
 mod running;
+mod standard;
 mod table;
 mod warnings;
 
@@ -29,6 +30,7 @@ use crate::statements::Session;
 pub(crate) use print::PrintedTopic;
 use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
+use standard::ScanProgress;
 use warnings::Warning;
 
 /// Maximum number of rows queued for a client.
@@ -47,6 +49,8 @@ pub(crate) enum ResultItem {
     Deletion(Row),
     /// All of the query's problems so far. Supersedes earlier warnings.
     Warning(Warning),
+    /// How much of its input a one-time query has read.
+    Progress(ScanProgress),
     /// A pull query found rows for the key at this index. Sent only to other servers.
     KeyFound(usize),
     /// The query has ended for the given reason.
@@ -67,6 +71,8 @@ pub(crate) enum RowStream {
     Table(mpsc::Receiver<Vec<ResultItem>>),
     /// Rows from a running query, which stops when the receiver is dropped.
     Live(mpsc::Receiver<ResultItem>),
+    /// Like `Live`, for a query that produces its rows in groups.
+    LiveGroups(mpsc::Receiver<Vec<ResultItem>>),
 }
 
 impl RowStream {
@@ -74,7 +80,7 @@ impl RowStream {
     /// method is cancel safe.
     pub async fn next(&mut self) -> Option<Vec<ResultItem>> {
         match self {
-            Self::Table(items) => items.recv().await,
+            Self::Table(items) | Self::LiveGroups(items) => items.recv().await,
             Self::Live(items) => {
                 let mut next = Vec::new();
                 (items.recv_many(&mut next, QUEUE_CAPACITY).await > 0).then_some(next)
@@ -155,13 +161,19 @@ async fn select(
     text: &str,
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
-    let metastore = server.metastore();
-    let owned_session = session.clone();
-    let owned_query = query.clone();
-    if query.emit.is_none() && metastore.engine.reads_table(query) {
-        return pull::run(server, owned_query, text, owned_session).await;
+    // ksqlDB's paths come first, so that a key lookup is planned only once.
+    let started = if query.emit.is_none() && server.metastore().engine.reads_table(query) {
+        pull::run(server, query.clone(), text, session.clone()).await
+    } else {
+        push::run(server, query.clone(), text, session.clone()).await
+    };
+    match started {
+        // A forwarded pull query must return only the rows of its partitions.
+        Err(refusal) if refusal.code == BAD_REQUEST && session.partitions.is_none() => {
+            standard::run(server, query.clone(), text, session).await?.ok_or(refusal)
+        }
+        started => started,
     }
-    push::run(server, owned_query, text, owned_session).await
 }
 
 /// Returns the consumer settings of a persistent query with this configuration, without its group.

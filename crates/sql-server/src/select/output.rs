@@ -49,14 +49,22 @@ impl ResponseFormat {
     }
 }
 
+/// The optional items that a client has requested. ksqlDB's clients reject unknown items.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Extras {
+    /// Skipped records and failed expressions.
+    pub warnings: bool,
+    /// The progress of a one-time query.
+    pub progress: bool,
+}
+
 /// Encodes result items.
 pub(crate) struct Encoder {
     response_format: ResponseFormat,
     /// Whether each item is immediately followed by its separator, so that a line-based client need
     /// not wait for the next item.
     is_live: bool,
-    /// Whether the client requested warnings. ksqlDB's clients reject unknown items.
-    sends_warnings: bool,
+    extras: Extras,
     protobuf: Option<CodecRef>,
     has_ended: bool,
 }
@@ -66,11 +74,11 @@ impl Encoder {
     pub fn begin(
         response_format: ResponseFormat,
         result: &QueryResult,
-        sends_warnings: bool,
+        extras: Extras,
     ) -> (Self, String) {
-        let is_live = matches!(result.rows, RowStream::Live(_));
+        let is_live = matches!(result.rows, RowStream::Live(_) | RowStream::LiveGroups(_));
         let mut encoder =
-            Self { response_format, is_live, sends_warnings, protobuf: None, has_ended: false };
+            Self { response_format, is_live, extras, protobuf: None, has_ended: false };
         let id = text(&result.id);
         let head = match response_format {
             ResponseFormat::Objects => {
@@ -129,9 +137,10 @@ impl Encoder {
                     format!("{}\n", object([("keyFound", number(index))]))
                 }
                 // Only pull queries on tables are forwarded, and they return no deletions.
-                ResultItem::Deletion(_) | ResultItem::Final(_) | ResultItem::Error(_) => {
-                    String::new()
-                }
+                ResultItem::Deletion(_)
+                | ResultItem::Progress(_)
+                | ResultItem::Final(_)
+                | ResultItem::Error(_) => String::new(),
             };
         }
         let json = match (item, self.response_format) {
@@ -148,10 +157,19 @@ impl Encoder {
             (ResultItem::Final(message), ResponseFormat::Objects | ResponseFormat::Protobuf) => {
                 return self.encode_final(&object([("finalMessage", text(*message))]));
             }
-            (ResultItem::Warning(warning), _) if self.sends_warnings => {
+            (ResultItem::Warning(warning), _) if self.extras.warnings => {
                 object([("warning", warning.to_json())])
             }
-            (ResultItem::Final(_) | ResultItem::Warning(_) | ResultItem::KeyFound(_), _) => {
+            (ResultItem::Progress(progress), _) if self.extras.progress => {
+                object([("progress", progress.to_json())])
+            }
+            (
+                ResultItem::Final(_)
+                | ResultItem::Warning(_)
+                | ResultItem::Progress(_)
+                | ResultItem::KeyFound(_),
+                _,
+            ) => {
                 return String::new();
             }
             (ResultItem::Error(message), response_format) => {
@@ -223,9 +241,22 @@ mod tests {
     fn encode(response_format: ResponseFormat, rows: RowStream, items: &[ResultItem]) -> String {
         let columns = vec![Column::key("K", SqlType::String), Column::value("N", SqlType::Bigint)];
         let result = QueryResult { id: "q".to_owned(), columns, rows };
-        let (mut encoder, mut text) = Encoder::begin(response_format, &result, false);
+        let (mut encoder, mut text) = Encoder::begin(response_format, &result, Extras::default());
         items.iter().for_each(|item| text += &encoder.encode_item(item));
         text + encoder.end()
+    }
+
+    #[test]
+    fn progress_is_sent_only_on_request() {
+        let rows = RowStream::LiveGroups(tokio::sync::mpsc::channel(1).1);
+        let result = QueryResult { id: "q".to_owned(), columns: Vec::new(), rows };
+        let item = ResultItem::Progress(crate::select::ScanProgress { read: 1, total: 4 });
+        let encode = |progress| {
+            let extras = Extras { warnings: true, progress };
+            Encoder::begin(ResponseFormat::Lines, &result, extras).0.encode_item(&item)
+        };
+        assert_eq!(encode(false), "");
+        assert!(encode(true).starts_with(r#"{"progress":{"message":"Read 1 of 4 records (25%)""#));
     }
 
     #[test]

@@ -10,23 +10,22 @@ mod tasks;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use bytes::Bytes;
 use ottla_sql::engine::{ResultRow, RowReceiver};
 use ottla_sql::parser::syntax::Query;
-use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
+use ottla_sql::processing_errors::ErrorReporter;
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 use super::backlog::Backlog;
 use super::warnings::WarningCollector;
 use super::{
-    ClientQueryDescription, QUEUE_CAPACITY, QueryResult, Registration, ResultItem, RowStream,
-    push_queries_max,
+    ClientQueryDescription, POLL_TIMEOUT, QUEUE_CAPACITY, QueryResult, Registration, ResultItem,
+    RowStream, push_queries_max,
 };
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::server::Server;
 use crate::statements::Session;
-use inputs::Inputs;
+pub(super) use inputs::Inputs;
 use tasks::Tasks;
 
 /// Rows produced by the tasks but not yet sent.
@@ -74,7 +73,8 @@ pub(super) async fn run(
         topology: query.topology.describe().to_string(),
         ..ClientQueryDescription::new(id.clone(), statement)
     };
-    let inputs = Inputs::open(server, &query, is_bounded).await?;
+    let mut inputs = Inputs::open(server, &query.topics, &query.config, is_bounded).await?;
+    inputs.skips_nulls = query.is_scalable && query.has_key;
     let counts = inputs.partition_counts();
     let now = server.admin.cluster().now_ms();
     let tasks = run_blocking(move || {
@@ -99,7 +99,7 @@ pub(super) async fn run(
 }
 
 /// Runs a step that may block, for example on a request to the schema registry.
-async fn run_blocking<T: Send + 'static>(
+pub(super) async fn run_blocking<T: Send + 'static>(
     step: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, ApiError> {
     tokio::task::spawn_blocking(step)
@@ -162,17 +162,8 @@ impl PushExecution {
         self.inputs
             .update_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
-        let records = self.inputs.poll().await.map_err(|error| error.to_string())?;
-        for message in self.inputs.take_gaps() {
-            // The reporter adds the query ID. An empty value counts as an unreadable record.
-            let raw_value = Some(Bytes::new());
-            (self.reporter)(ProcessingError {
-                query: String::new(),
-                message,
-                location: None,
-                raw_value,
-            });
-        }
+        let records = self.inputs.poll(POLL_TIMEOUT).await.map_err(|error| error.to_string())?;
+        self.inputs.report_gaps(&self.reporter);
         self.backlog.add(&records);
         tokio::task::block_in_place(|| self.tasks.add_records(records))
             .map_err(|error| format!("{error:?}"))

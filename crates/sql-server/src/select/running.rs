@@ -1,5 +1,5 @@
-//! The queries that stream rows to this server's clients: push queries, pull queries on streams, and
-//! `PRINT`. All of them count toward `ksql.max.push.queries`.
+//! The queries that stream rows to this server's clients: push queries, pull queries on streams,
+//! one-time queries and `PRINT`. All of them count toward `ksql.max.push.queries`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,6 +23,7 @@ pub(crate) struct ClientQueryDescription {
     /// Streams and tables that the query reads.
     pub sources: Vec<String>,
     pub topology: String,
+    pub is_standard: bool,
 }
 
 impl ClientQueryDescription {

@@ -8,13 +8,14 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::Engine;
 use crate::catalog::Source;
+use crate::environment::ResetPolicies;
 use crate::error::{Error, Result, refuse};
 use crate::expression::is_enabled;
-use crate::limits::{ProducerLimits, QueryLimits};
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
-use crate::plan::{Planner, Relation, Step, TABLE_FIRST};
-use crate::processing_errors::{HANDLER, ReportingHandler};
-use crate::topology::{NodeNumbers, ResetPolicies, RowReceiver, TopologyBuilder};
+use crate::plan::{Relation, Step, TABLE_FIRST};
+use crate::processing_errors::{ErrorReporter, HANDLER, ReportingHandler};
+use crate::standard;
+use crate::topology::{NodeNumbers, RowReceiver, TopologyBuilder};
 use crate::types::Column;
 
 /// Suffix for pull query error messages.
@@ -56,31 +57,46 @@ impl Engine {
     pub fn client_query_id(&self, query: &Query, number: u64) -> String {
         let source = self.catalog.sources.get(&query.from.name);
         let resets = ResetPolicies::new(&self.settings).ok();
-        let prefix = match (source, resets) {
+        match (source, resets) {
             (Some(source), Some(resets)) if self.is_scalable(query, source, resets) => {
-                "SCALABLE_PUSH_QUERY"
+                self.id_with_prefix("SCALABLE_PUSH_QUERY", query, number)
             }
-            _ if query.emit.is_some() => "transient",
-            _ => "query",
-        };
+            _ => self.standard_query_id(query, number),
+        }
+    }
+
+    /// Returns the ID for a standard push query or a one-time query. `number` must be unique.
+    pub fn standard_query_id(&self, query: &Query, number: u64) -> String {
+        self.id_with_prefix(if query.emit.is_some() { "transient" } else { "query" }, query, number)
+    }
+
+    fn id_with_prefix(&self, prefix: &str, query: &Query, number: u64) -> String {
+        let sources = self.query_sources(query);
+        let topic = sources.first().map_or("", |source| &source.format.topic);
         // `TERMINATE` and `EXPLAIN` accept the ID without quotes.
-        let topic = source.map_or("", |source| &source.format.topic).replace(['.', '-'], "_");
-        format!("{prefix}_{topic}_{number}")
+        format!("{prefix}_{}_{number}", topic.replace(['.', '-'], "_"))
+    }
+
+    /// Returns ksqlDB's refusal of a push query or a pull query, if there is one.
+    pub(super) fn check_ksqldb_query(&self, query: &Query) -> Result<()> {
+        if query.emit.is_none() && self.reads_table(query) {
+            let discard: ErrorReporter = Arc::new(|_| {});
+            self.pull_query(query, &discard).map(drop)
+        } else {
+            self.client_query(query, Arc::new(|_| {})).map(drop)
+        }
     }
 
     /// Builds a push query or a pull query on a stream. The query reports processing errors without
     /// a query ID.
     pub fn client_query(&self, query: &Query, receiver: RowReceiver) -> Result<ClientQuery> {
+        check_ksqldb_syntax(query)?;
         let is_push = query.emit.is_some();
         if !is_push {
-            self.check_stream_pull(query)?;
+            self.check_pull_clauses(query)?;
+            self.check_stream_pull_enabled()?;
         }
-        let planner = Planner {
-            catalog: &self.catalog,
-            functions: &self.functions,
-            settings: &self.settings,
-        };
-        let planned = planner.plan_for_client(query)?;
+        let planned = self.planner().plan_for_client(query)?;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let mut config = self.client_config();
         let reporter = self.reporter.clone().unwrap_or_else(|| Arc::new(|_| {}));
@@ -89,7 +105,7 @@ impl Engine {
         let streams = StreamsBuilder::new(config.clone()).map_err(to_error)?;
         let mut builder = self.builder(&streams, "", self.query_sources(query))?;
         // The query does not write to a topic, so no topic limits apply.
-        builder.limits = None;
+        builder.environment.limits = None;
         builder.deliver(&planned, receiver).map_err(to_error)?;
         let topology = streams.build().map_err(to_error)?;
         let resets = ResetPolicies::new(&self.settings)?;
@@ -143,17 +159,14 @@ impl Engine {
 
     /// Rejects clauses that pull queries do not support.
     pub(super) fn check_pull_clauses(&self, query: &Query) -> Result<()> {
-        let clause = match query {
-            _ if !query.joins.is_empty() => "JOIN clauses.",
-            Query { window: Some(_), .. } => "WINDOW clauses.",
-            Query { group_by: Some(_), .. } => "GROUP BY clauses.",
-            Query { partition_by: Some(_), .. } => "PARTITION BY clauses.",
-            Query { having: Some(_), .. } => "HAVING clauses.",
-            Query { limit: Some(..0), .. } => "negative integers in the LIMIT clause.",
-            _ => "",
-        };
-        if !clause.is_empty() {
+        check_ksqldb_syntax(query)?;
+        if let Some(clause) = unsupported_pull_clause(query) {
             refuse!("Pull queries don't support {clause} {PULL_HINT}");
+        }
+        if matches!(query.limit, Some(..0)) {
+            refuse!(
+                "Pull queries don't support negative integers in the LIMIT clause. {PULL_HINT}"
+            );
         }
         if query.limit.is_some()
             && !is_enabled(&self.settings, "ksql.query.pull.limit.clause.enabled")
@@ -163,6 +176,28 @@ impl Engine {
                  ksql.query.pull.limit.clause.enabled=true. {PULL_HINT}"
             );
         }
+        self.check_pull_enabled()
+    }
+
+    /// Rejects a one-time query that the settings for pull queries forbid. Such a query scans all of
+    /// its sources, whatever its conditions are.
+    pub(super) fn check_scans_enabled(&self, query: &Query) -> Result<()> {
+        self.check_pull_enabled()?;
+        for source in self.query_sources(query) {
+            if source.kind == SourceKind::Stream {
+                self.check_stream_pull_enabled()?;
+            } else if !is_enabled(&self.settings, "ksql.query.pull.table.scan.enabled") {
+                refuse!(
+                    "Query requires table scan to be enabled, because it reads all of {}. Table \
+                     scans can be enabled by setting ksql.query.pull.table.scan.enabled=true",
+                    source.name
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn check_pull_enabled(&self) -> Result<()> {
         if !is_enabled(&self.settings, "ksql.pull.queries.enable") {
             refuse!(
                 "Pull queries are disabled. {PULL_HINT}\nPlease set ksql.pull.queries.enable=true to enable this feature."
@@ -171,8 +206,7 @@ impl Engine {
         Ok(())
     }
 
-    fn check_stream_pull(&self, query: &Query) -> Result<()> {
-        self.check_pull_clauses(query)?;
+    fn check_stream_pull_enabled(&self) -> Result<()> {
         if !is_enabled(&self.settings, "ksql.query.pull.stream.enabled") {
             refuse!(
                 "Pull queries on streams are disabled. To create a push query on the stream, add EMIT CHANGES to the end. \
@@ -200,30 +234,29 @@ impl Engine {
         id: &str,
         sources: Vec<Arc<Source>>,
     ) -> Result<TopologyBuilder<'b>> {
-        let throws = self.setting("ksql.timestamp.throw.on.invalid");
-        let reporter = self.reporter.clone();
-        let has_extractor = |(key, _): (&str, &str)| key == "default.timestamp.extractor";
-        let setting = |name: &str| {
-            self.application_settings()
-                .filter(|(key, _)| *key == name)
-                .last()
-                .map(|(_, value)| value)
-        };
-        let producer = ProducerLimits::new(setting, self.compressed_size);
         Ok(TopologyBuilder {
             streams,
             application_id: self.application_id(id),
-            schemas: self.schemas.clone(),
             sources,
-            fails_on_invalid_time: throws.is_some_and(|throws| throws.eq_ignore_ascii_case("true")),
-            zone: self.functions.zone.clone(),
-            resets: ResetPolicies::new(&self.settings)?,
-            checks_timestamps: reporter.is_some()
-                && !self.application_settings().any(has_extractor),
-            limits: self.limits.clone().map(|lookup| QueryLimits::new(lookup, producer)),
-            reporting: reporter.map(|own| (id.to_owned(), own)),
+            environment: self.environment(id)?,
             numbers: RefCell::new(NodeNumbers::new(self.node_numbers.clone())),
         })
+    }
+}
+
+fn check_ksqldb_syntax(query: &Query) -> Result<()> {
+    if query.has_standard_syntax() { Err(standard::syntax_refusal(query)) } else { Ok(()) }
+}
+
+/// Names the first clause that only push queries and one-time queries can have.
+pub(super) fn unsupported_pull_clause(query: &Query) -> Option<&'static str> {
+    match query {
+        _ if !query.joins.is_empty() => Some("JOIN clauses."),
+        Query { window: Some(_), .. } => Some("WINDOW clauses."),
+        Query { group_by: Some(_), .. } => Some("GROUP BY clauses."),
+        Query { partition_by: Some(_), .. } => Some("PARTITION BY clauses."),
+        Query { having: Some(_), .. } => Some("HAVING clauses."),
+        _ => None,
     }
 }
 

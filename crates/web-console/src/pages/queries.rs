@@ -20,6 +20,9 @@ use crate::request_context::{PageResult, RequestContext};
 const STATEMENT_CHARACTERS_MAX: usize = 200;
 
 pub(super) async fn show(context: &RequestContext) -> PageResult {
+    if let Some(form_id) = context.parameter(editor::PROGRESS) {
+        return Ok(editor::progress(context, form_id));
+    }
     let service = context.service(ServiceKind::Sql).await?;
     let catalog = sql::catalog(&service).await;
     match context.parameter("id") {

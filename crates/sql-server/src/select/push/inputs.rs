@@ -5,21 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
-use ottla_sql::engine::{ClientQuery, InputTopic};
+use ottla_sql::engine::InputTopic;
+use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
+use ottla_streams::StreamsConfig;
 use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
 use crate::error::{ApiError, BAD_REQUEST};
-use crate::select::{POLL_TIMEOUT, consumer_config, partitions_of};
+use crate::select::{consumer_config, partitions_of};
 use crate::server::Server;
 
 /// Default for `buffered.records.per.partition`.
 const BUFFERED_RECORDS: i64 = 1000;
 
 /// A consumer for all of a query's source partitions.
-pub(super) struct Inputs {
+pub(in crate::select) struct Inputs {
     consumer: Consumer,
     partitions: BTreeMap<TopicPartition, Input>,
     counts: PartitionCounts,
@@ -28,7 +31,7 @@ pub(super) struct Inputs {
     /// True while the priority tables are loading and all other partitions are paused.
     is_loading: bool,
     /// True to skip records without a key or a value.
-    skips_nulls: bool,
+    pub skips_nulls: bool,
     /// Number of unprocessed records at which a partition is paused.
     buffered_max: usize,
     /// How long a task waits for a partition that has no lag (`max.task.idle.ms`), or `None` to
@@ -49,18 +52,18 @@ impl Inputs {
     /// Positions a consumer at the first record that the query reads in each partition.
     pub async fn open(
         server: &Server,
-        query: &ClientQuery,
+        topics: &[InputTopic],
+        config: &StreamsConfig,
         is_bounded: bool,
     ) -> Result<Self, ApiError> {
-        let setting = |key| {
-            query.config.number(key).map_err(|error| ApiError::new(BAD_REQUEST, error.message()))
-        };
+        let setting =
+            |key| config.number(key).map_err(|error| ApiError::new(BAD_REQUEST, error.message()));
         let buffered_max = setting("buffered.records.per.partition")?.unwrap_or(BUFFERED_RECORDS);
         let idle_ms = u64::try_from(setting("max.task.idle.ms")?.unwrap_or(0)).ok();
-        let is_join = query.topics.len() > 1;
+        let is_join = topics.len() > 1;
         let consumer = Consumer::new(ConsumerConfig {
             offset_reset: OffsetReset::Earliest,
-            ..consumer_config(server, &query.config)?
+            ..consumer_config(server, config)?
         })?;
         let mut inputs = Self {
             consumer,
@@ -68,12 +71,12 @@ impl Inputs {
             counts: PartitionCounts::new(),
             is_bounded,
             is_loading: false,
-            skips_nulls: query.is_scalable && query.has_key,
+            skips_nulls: false,
             buffered_max: usize::try_from(buffered_max).unwrap_or(0).max(1),
             idle: idle_ms.map(|ms| Duration::from_millis(if is_join { ms } else { 0 })),
         };
         let mut starts = Vec::new();
-        for topic in &query.topics {
+        for topic in topics {
             starts.extend(inputs.add_topic(topic).await?);
         }
         inputs.assign().await?;
@@ -155,10 +158,7 @@ impl Inputs {
     ) -> Result<(), Error> {
         // The records from the previous poll have been processed, because no task was waiting on a
         // partition at the end of the backlog.
-        self.is_loading = self
-            .partitions
-            .values()
-            .any(|input| input.is_read_first && input.backlog_end.is_some());
+        self.is_loading = self.has_tables_to_load();
         let mut paused = Vec::new();
         let mut resumed = Vec::new();
         for (partition, input) in &mut self.partitions {
@@ -178,9 +178,23 @@ impl Inputs {
         self.consumer.resume(&resumed)
     }
 
-    /// Returns the next records, or none after a short wait.
-    pub async fn poll(&mut self) -> Result<Vec<ConsumerRecord>, Error> {
-        let mut records = self.consumer.poll(POLL_TIMEOUT).await?;
+    /// Pauses the topics that a standard query cannot process yet. Tables that are loading are never
+    /// paused, because the other topics wait for them.
+    pub fn pause_blocked(&mut self, is_blocked: impl Fn(&str) -> bool) -> Result<(), Error> {
+        let may_block = !self.has_tables_to_load();
+        let full = self.buffered_max;
+        self.update_buffered(
+            |partition| if may_block && is_blocked(&partition.topic) { full } else { 0 },
+        )
+    }
+
+    fn has_tables_to_load(&self) -> bool {
+        self.partitions.values().any(|input| input.is_read_first && input.backlog_end.is_some())
+    }
+
+    /// Returns the next records, or none after `timeout`.
+    pub async fn poll(&mut self, timeout: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        let mut records = self.consumer.poll(timeout).await?;
         records.retain(|record| {
             let Some(input) = self.partitions.get_mut(&record.topic_partition()) else {
                 return false;
@@ -200,9 +214,26 @@ impl Inputs {
         Ok(records)
     }
 
-    /// Describes the records and topics that were deleted unread since the last call.
-    pub fn take_gaps(&mut self) -> Vec<String> {
-        self.consumer.take_discontinuities().iter().map(ToString::to_string).collect()
+    /// Reports the records and topics that were deleted unread since the last call.
+    pub fn report_gaps(&mut self, reporter: &ErrorReporter) {
+        for gap in self.consumer.take_discontinuities() {
+            // The reporter adds the query ID. An empty value counts as an unreadable record.
+            reporter(ProcessingError {
+                query: String::new(),
+                message: gap.to_string(),
+                location: None,
+                raw_value: Some(Bytes::new()),
+            });
+        }
+    }
+
+    /// Returns the number of unread records in each partition for which it is known.
+    pub fn backlogs(&self) -> BTreeMap<TopicPartition, i64> {
+        let backlog = |(partition, input): (&TopicPartition, &Input)| {
+            let before_first_fetch = input.backlog_end.is_none().then_some(0);
+            Some((partition.clone(), self.consumer.lag(partition).or(before_first_fetch)?))
+        };
+        self.partitions.iter().filter_map(backlog).collect()
     }
 
     /// Partitions whose next record must be fetched before records from other partitions can be

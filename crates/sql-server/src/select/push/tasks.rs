@@ -20,7 +20,7 @@ use ottla_client::wire::murmur2::partition_for_key;
 use ottla_client::{ConsumerRecord, TopicPartition};
 use ottla_streams::task::{InputRecord, ProducerRecord, PunctuationType, Task, TaskId};
 use ottla_streams::topology::{PartitionCounts, SubtopologyTopics, TaskOptions, TaskPlan};
-use ottla_streams::{Error, ErrorKind, Result, StreamsConfig, Topology};
+use ottla_streams::{Error, ErrorKind, Result, StreamsConfig, Topology, to_input_record};
 
 use crate::config::EMIT_INTERVAL;
 
@@ -174,19 +174,7 @@ impl Tasks {
     pub fn add_records(&mut self, records: Vec<ConsumerRecord>) -> Result<()> {
         for record in records {
             let index = self.readers[&record.topic_partition()];
-            let headers = record
-                .headers
-                .into_iter()
-                .map(|header| (String::from_utf8_lossy(&header.key).into_owned(), header.value));
-            self.tasks[index].task.add_record(InputRecord {
-                topic: record.topic,
-                partition: record.partition,
-                offset: record.offset,
-                timestamp: record.timestamp,
-                key: record.key,
-                value: record.value,
-                headers: headers.collect(),
-            })?;
+            self.tasks[index].task.add_record(to_input_record(record))?;
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use axum::response::{IntoResponse as _, Response};
 use maud::{Markup, html};
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::services::Service;
@@ -14,9 +15,12 @@ use crate::error::PageError;
 use crate::parts::address::PageUrl;
 use crate::parts::table::table;
 use crate::request_context::RequestContext;
+use crate::sessions::random_id;
 
 pub(super) const RUN: &str = "run";
+pub(super) const PROGRESS: &str = "progress";
 const STATEMENT: &str = "statement";
+const FORM_ID: &str = "form-id";
 
 /// Push query time limits, in seconds. The first is the default.
 const PUSH_SECONDS: [u64; 3] = [5, 15, 60];
@@ -30,12 +34,20 @@ pub(super) fn with_statement(context: &RequestContext, statement: &str) -> PageU
 
 pub(super) fn form(context: &RequestContext) -> Markup {
     let times = PUSH_SECONDS.map(|seconds| (seconds.to_string(), format!("{seconds} s")));
+    let form_id = random_id();
+    let progress_url = context.urls().page(&["queries"]).with(PROGRESS, &form_id);
     context.form(&context.urls().page(&["queries"]), RUN, html! {
         (context.text_area("Statement", STATEMENT, "", 6))
         button.primary { "Run" }
         (context.select("SELECT reads from", "from", &[("oldest", "the oldest record"), ("newest", "now on")]))
         (context.select("Push queries end after", "seconds", &times))
+        input type="hidden" name=(FORM_ID) value=(form_id) data-progress=(progress_url);
     })
+}
+
+/// Responds with the progress of the statements that a form submitted, as plain text.
+pub(super) fn progress(context: &RequestContext, form_id: &str) -> Response {
+    context.console.scripts.progress(&context.request.browser_id, form_id).into_response()
 }
 
 /// Runs the submitted statements and renders their results, followed by the error if a statement
@@ -48,7 +60,9 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
         is_from_oldest: context.text("from") != "newest",
     };
     let text = context.text(STATEMENT).replace("\r\n", "\n");
-    let (outcomes, failure) = statements::run(service, &text, options).await;
+    let script = context.console.scripts.start(&context.request.browser_id, context.text(FORM_ID));
+    let on_progress = |message: &str| script.report(message);
+    let (outcomes, failure) = statements::run(service, &text, options, &on_progress).await;
     let failure = failure.map(PageError::from);
     if outcomes.is_empty() {
         return Err(failure.unwrap_or_else(|| {

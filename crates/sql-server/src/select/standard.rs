@@ -1,0 +1,260 @@
+//! Standard push queries and one-time queries.
+//!
+//! Like ksqlDB's push queries, they have no consumer group, topics or files. One input record can
+//! produce any number of rows, so the executor itself waits while the client's queue is full.
+
+mod scan;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_client::TopicPartition;
+use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
+use ottla_sql::parser::syntax::Query;
+use ottla_sql::processing_errors::ErrorReporter;
+use ottla_streams::task::InputRecord;
+use ottla_streams::{Error, ErrorKind, to_input_record};
+use tokio::runtime::Handle;
+use tokio::sync::{mpsc, watch};
+use tokio::time::Instant;
+
+use super::push::{Inputs, run_blocking};
+use super::warnings::WarningCollector;
+use super::{
+    ClientQueryDescription, QueryResult, Registration, ResultItem, RowStream, push_queries_max,
+};
+use crate::error::ApiError;
+use crate::server::Server;
+use crate::statements::Session;
+use scan::Scan;
+pub(crate) use scan::ScanProgress;
+
+/// Maximum number of row groups queued for a client.
+const QUEUE_CAPACITY: usize = 4;
+/// How long a push query waits for records before it advances time.
+const TICK_INTERVAL: Duration = Duration::from_millis(100);
+/// The time before a one-time query's first progress report, and between its reports.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
+
+/// A query's final message, or its error.
+type Outcome = Result<&'static str, String>;
+
+/// The connection between a running query and its client.
+#[derive(Clone)]
+struct Client {
+    items: mpsc::Sender<Vec<ResultItem>>,
+    /// Closes when the query is terminated or the server stops.
+    canceled: watch::Receiver<bool>,
+    warnings: WarningCollector,
+}
+
+enum Reader {
+    Push(Inputs),
+    OneTime(Scan),
+}
+
+/// Starts a query, or returns `None` if ksqlDB accepts the statement. The query's start offsets,
+/// and a one-time query's end offsets, are fixed when this returns.
+pub(super) async fn run(
+    server: &Arc<Server>,
+    query: Query,
+    statement: &str,
+    session: &Session,
+) -> Result<Option<QueryResult>, ApiError> {
+    let is_push = query.emit.is_some();
+    let mut engine = server.metastore().engine.clone();
+    session.apply_to(&mut engine);
+    let id = engine.standard_query_id(&query, server.next_query_number());
+    let warnings = WarningCollector::default();
+    let reporter = warnings.reporter(&id, engine.reporter.take());
+    engine.reporter = Some(Arc::clone(&reporter));
+    let sources = query.sources().map(str::to_owned).collect();
+    let plan = move || engine.standard_query(&query).map_err(|error| error.message);
+    let Some(mut query) = run_blocking(plan).await? else { return Ok(None) };
+    let reader = if is_push {
+        Reader::Push(Inputs::open(server, &query.topics, &query.config, false).await?)
+    } else {
+        Reader::OneTime(Scan::open(server, &query.topics, &query.config).await?)
+    };
+    let columns = query.columns.clone();
+    let description = ClientQueryDescription {
+        columns: columns.clone(),
+        sources,
+        topology: query.explanation.clone(),
+        is_standard: true,
+        ..ClientQueryDescription::new(id.clone(), statement)
+    };
+    let registration = server.client_queries.register(description, push_queries_max(server))?;
+    let (items, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let client = Client { items, canceled: registration.cancelled.clone(), warnings };
+    let watched = client.clone();
+    query.set_interrupt(Box::new(move || watched.is_canceled() || watched.items.is_closed()));
+    let execution = execute(Arc::clone(server), query, reader, reporter, client.clone());
+    tokio::spawn(async move {
+        // The query has its own task, so that a panic cannot look like the end of the result.
+        let outcome = tokio::spawn(execution).await;
+        let outcome = outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}")));
+        client.end(outcome, is_push, registration).await;
+    });
+    Ok(Some(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver) }))
+}
+
+async fn execute(
+    server: Arc<Server>,
+    query: StandardClientQuery,
+    reader: Reader,
+    reporter: ErrorReporter,
+    client: Client,
+) -> Outcome {
+    let read = async {
+        match reader {
+            Reader::Push(inputs) => push(&server, query, inputs, &reporter, &client).await,
+            Reader::OneTime(scan) => one_time(&server, query, scan, &client).await,
+        }
+    };
+    tokio::select! {
+        outcome = read => outcome,
+        reason = client.stopped() => Err(reason),
+    }
+}
+
+async fn push(
+    server: &Server,
+    mut query: StandardClientQuery,
+    mut inputs: Inputs,
+    reporter: &ErrorReporter,
+    client: &Client,
+) -> Outcome {
+    let set_partitions = |query: &mut StandardClientQuery, inputs: &Inputs| {
+        for (topic, count) in inputs.partition_counts() {
+            query.set_partitions(&topic, count);
+        }
+    };
+    set_partitions(&mut query, &inputs);
+    let mut has_more = false;
+    while !query.has_reached_limit() {
+        if inputs.read_added_partitions().await.map_err(|error| error.to_string())? {
+            set_partitions(&mut query, &inputs);
+        }
+        inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
+        let timeout = if has_more { Duration::ZERO } else { TICK_INTERVAL };
+        let records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
+        let records: Vec<_> = records.into_iter().map(to_input_record).collect();
+        inputs.report_gaps(reporter);
+        let backlogs = inputs.backlogs();
+        let backlog = |topic: &str, partition: i32| {
+            backlogs.get(&TopicPartition::new(topic, partition)).copied()
+        };
+        let now = server.admin.cluster().now_ms();
+        let step = |output: &mut RowOutput<'_>| {
+            for run in records.chunk_by(is_same_partition) {
+                query.process(run, backlog(&run[0].topic, run[0].partition), now, output)?;
+            }
+            query.tick(&backlog, now, output)
+        };
+        has_more = client.compute(step).await?;
+    }
+    Ok("Limit Reached")
+}
+
+async fn one_time(
+    server: &Server,
+    mut query: StandardClientQuery,
+    mut scan: Scan,
+    client: &Client,
+) -> Outcome {
+    for (topic, count) in scan.partition_counts() {
+        query.set_partitions(topic, count);
+    }
+    let mut reported_at = Instant::now();
+    while let Some(topic) = scan.next_topic()? {
+        while !query.has_reached_limit()
+            && let Some(records) = scan.poll().await?
+        {
+            let now = server.admin.cluster().now_ms();
+            let step = |output: &mut RowOutput<'_>| {
+                let mut runs = records.chunk_by(is_same_partition);
+                runs.try_for_each(|run| query.process(run, None, now, output))
+            };
+            client.compute(step).await?;
+            if reported_at.elapsed() >= PROGRESS_INTERVAL {
+                client.send(vec![ResultItem::Progress(scan.progress())]).await?;
+                reported_at = Instant::now();
+            }
+        }
+        if query.has_reached_limit() {
+            return Ok("Limit Reached");
+        }
+        client.compute(|output| query.end_topic(&topic, output)).await?;
+    }
+    drop(scan);
+    client.compute(|output| query.finish(output)).await?;
+    Ok("Query Completed")
+}
+
+fn is_same_partition(left: &InputRecord, right: &InputRecord) -> bool {
+    left.partition == right.partition
+        && (Arc::ptr_eq(&left.topic, &right.topic) || left.topic == right.topic)
+}
+
+impl Client {
+    /// Runs a step of the executor outside the runtime's workers, and sends its rows and warnings.
+    async fn compute<T>(
+        &self,
+        step: impl FnOnce(&mut RowOutput<'_>) -> ottla_streams::Result<T>,
+    ) -> Result<T, String> {
+        // Wait for a slow client here if possible, where waiting does not occupy a thread.
+        drop(self.items.reserve_many(QUEUE_CAPACITY - 1).await);
+        let mut output = |rows: Vec<ResultRow>| {
+            let sending = self.send(rows.into_iter().map(ResultItem::from).collect());
+            let sent = Handle::current().block_on(sending);
+            sent.map_err(|reason| Error::new(ErrorKind::Streams, reason))
+        };
+        let outcome = tokio::task::block_in_place(|| step(&mut output));
+        if let Some(warning) = self.warnings.take_update() {
+            self.send(vec![ResultItem::Warning(warning)]).await?;
+        }
+        tokio::task::yield_now().await;
+        outcome.map_err(|error| match std::error::Error::source(&error) {
+            Some(cause) => format!("{error}: {cause}"),
+            None => error.to_string(),
+        })
+    }
+
+    async fn send(&self, items: Vec<ResultItem>) -> Result<(), String> {
+        tokio::select! {
+            biased;
+            reason = self.stopped() => Err(reason),
+            sent = self.items.send(items) => sent.map_err(|error| error.to_string()),
+        }
+    }
+
+    fn is_canceled(&self) -> bool {
+        self.canceled.has_changed().unwrap_or(true)
+    }
+
+    /// Waits until the query must stop, and returns the reason.
+    async fn stopped(&self) -> String {
+        let mut canceled = self.canceled.clone();
+        tokio::select! {
+            _ = canceled.changed() => "the query was terminated".to_owned(),
+            () = self.items.closed() => "the client has disconnected".to_owned(),
+        }
+    }
+
+    async fn end(self, outcome: Outcome, is_push: bool, registration: Registration) {
+        let last = match outcome {
+            Ok(message) => ResultItem::Final(message),
+            Err(message) if !self.is_canceled() => ResultItem::Error(message),
+            Err(_) if is_push => ResultItem::Final("Query Terminated"),
+            // Some formats omit the final message, and a partial answer must not look complete.
+            Err(_) => ResultItem::Error(
+                "The query was terminated before its result was complete.".to_owned(),
+            ),
+        };
+        // A stalled client may never take the last item.
+        drop(registration);
+        // The client may have disconnected.
+        let _ = self.items.send(vec![last]).await;
+    }
+}

@@ -1,0 +1,225 @@
+//! Reads a one-time query's input: the committed records of each topic, from the beginning to the
+//! last stable offsets at the query's start.
+//!
+//! Topics are read one at a time, tables first and the largest stream last, so that a join need not
+//! store its largest input. A partition ends when the consumer's position reaches the end offset,
+//! because the last offsets may belong to transaction markers, or to aborted or compacted records.
+//! A scan fails if it cannot read all of its records.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+use std::time::Duration;
+
+use ottla_client::admin::IsolationLevel;
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{Consumer, ConsumerConfig, TopicPartition};
+use ottla_sql::engine::InputTopic;
+use ottla_sql::json::Json;
+use ottla_streams::task::InputRecord;
+use ottla_streams::{StreamsConfig, to_input_record};
+use tokio::time::Instant;
+
+use crate::error::{ApiError, BAD_REQUEST};
+use crate::json::{number, object, text};
+use crate::select::{consumer_config, partitions_of};
+use crate::server::Server;
+
+/// How long a poll or a fetch waits. All records already exist, so a longer wait would only delay
+/// the end of a topic.
+const WAIT: Duration = Duration::from_millis(10);
+const POLL_RECORDS: usize = 8192;
+/// Limits the fetched records per broker, which do not count toward the query's memory limit.
+const FETCH_BYTES_MAX: i32 = 16 << 20;
+/// How long a scan must be stalled before it checks whether its topic still exists.
+const DELETION_CHECK_DELAY: Duration = Duration::from_secs(1);
+
+/// How far a scan has progressed. It counts offsets, some of which may not hold a record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ScanProgress {
+    pub read: i64,
+    pub total: i64,
+}
+
+pub(super) struct Scan {
+    consumer: Consumer,
+    current: Topic,
+    remaining: VecDeque<Topic>,
+    total: i64,
+    /// The time spent polling since a position last advanced.
+    stalled_for: Duration,
+    /// `default.api.timeout.ms`.
+    stall_timeout: Duration,
+}
+
+#[derive(Default)]
+struct Topic {
+    name: String,
+    is_read_first: bool,
+    /// The offsets that are still to be read, indexed by partition.
+    unread: Vec<(TopicPartition, Range<i64>)>,
+}
+
+impl Scan {
+    /// Fixes the offsets that the scan reads.
+    pub async fn open(
+        server: &Server,
+        inputs: &[InputTopic],
+        config: &StreamsConfig,
+    ) -> Result<Self, ApiError> {
+        let config = consumer_config(server, config)?;
+        let stall_timeout = config.client.api_timeout;
+        let mut consumer = Consumer::new(ConsumerConfig {
+            isolation: IsolationLevel::ReadCommitted,
+            offset_reset: OffsetReset::Earliest,
+            poll_records_max: POLL_RECORDS,
+            fetch_wait_max: WAIT,
+            fetch_bytes_max: config.fetch_bytes_max.min(FETCH_BYTES_MAX),
+            ..config
+        })?;
+        let mut partitions = Vec::new();
+        for InputTopic { name, .. } in inputs {
+            let found = partitions_of(consumer.cluster(), name).await?;
+            if found.is_empty() {
+                return Err(ApiError::new(BAD_REQUEST, format!("Topic '{name}' does not exist.")));
+            }
+            partitions.extend(found);
+        }
+        let image = consumer.cluster().metadata();
+        let ends = BTreeMap::from_iter(consumer.end_offsets(&partitions).await?);
+        let starts = BTreeMap::from_iter(consumer.beginning_offsets(&partitions).await?);
+        consumer.assign(&partitions).await?;
+        for (partition, start) in &starts {
+            consumer.seek_in_topic(partition, image.topic_id(&partition.topic), *start)?;
+        }
+        consumer.pause(&partitions)?;
+        let topic = |input: &InputTopic| Topic {
+            name: input.name.clone(),
+            is_read_first: input.is_read_first,
+            unread: ends
+                .iter()
+                .filter(|(partition, _)| *partition.topic == input.name)
+                .map(|(partition, end)| (partition.clone(), starts[partition].min(*end)..*end))
+                .collect(),
+        };
+        let mut topics: Vec<_> = inputs.iter().map(topic).collect();
+        topics.sort_by_key(|topic| (!topic.is_read_first, topic.unread_count()));
+        Ok(Self {
+            consumer,
+            current: Topic::default(),
+            total: topics.iter().map(Topic::unread_count).sum(),
+            remaining: topics.into(),
+            stalled_for: Duration::ZERO,
+            stall_timeout,
+        })
+    }
+
+    /// Returns the partition count of each topic that has not been started.
+    pub fn partition_counts(&self) -> impl Iterator<Item = (&str, i32)> {
+        let count = |topic: &Topic| i32::try_from(topic.unread.len()).unwrap_or(i32::MAX);
+        self.remaining.iter().map(move |topic| (&topic.name[..], count(topic)))
+    }
+
+    /// Starts reading the next topic and returns its name, or `None` after the last topic.
+    pub fn next_topic(&mut self) -> Result<Option<String>, String> {
+        let Some(topic) = self.remaining.pop_front() else { return Ok(None) };
+        let partitions: Vec<_> = topic.unfinished().cloned().collect();
+        self.consumer.resume(&partitions).map_err(|error| error.to_string())?;
+        self.current = topic;
+        Ok(Some(self.current.name.clone()))
+    }
+
+    /// Returns the current topic's next records, which may be none, or `None` at its end.
+    pub async fn poll(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
+        let unread_before = self.current.unread_count();
+        if unread_before == 0 {
+            return Ok(None);
+        }
+        let started_at = Instant::now();
+        let fetched = self.fetch().await;
+        let records = fetched.map_err(|error| self.failure(error))?;
+        if let Some(gap) = self.consumer.take_discontinuities().first() {
+            return Err(format!("{gap}, so the result is incomplete. Run the query again."));
+        }
+        if self.current.unread_count() < unread_before {
+            self.stalled_for = Duration::ZERO;
+        } else {
+            self.stalled_for += started_at.elapsed();
+            self.check_stall()?;
+        }
+        Ok(Some(records))
+    }
+
+    pub fn progress(&self) -> ScanProgress {
+        let topics = self.remaining.iter().chain([&self.current]);
+        let unread: i64 = topics.map(Topic::unread_count).sum();
+        ScanProgress { read: self.total - unread, total: self.total }
+    }
+
+    async fn fetch(&mut self) -> Result<Vec<InputRecord>, ottla_client::Error> {
+        let records = self.consumer.poll(WAIT).await?;
+        let mut records: Vec<_> = records.into_iter().map(to_input_record).collect();
+        for (partition, unread) in &mut self.current.unread {
+            if unread.is_empty() {
+                continue;
+            }
+            let position = self.consumer.position(partition).await?;
+            if position < unread.start {
+                let partition = partition.clone();
+                return Err(ottla_client::Error::Truncated { partition, offset: unread.start });
+            }
+            if position > unread.end {
+                records.retain(|record| {
+                    record.partition != partition.partition || record.offset < unread.end
+                });
+            }
+            unread.start = position.min(unread.end);
+            if unread.is_empty() {
+                self.consumer.pause(std::slice::from_ref(partition))?;
+            }
+        }
+        Ok(records)
+    }
+
+    fn check_stall(&self) -> Result<(), String> {
+        if self.stalled_for >= DELETION_CHECK_DELAY
+            && self.consumer.cluster().metadata().topic(&self.current.name).is_none()
+        {
+            return Err(self.failure("the topic was deleted"));
+        }
+        match self.current.unfinished().next() {
+            Some(partition) if self.stalled_for >= self.stall_timeout => Err(self.failure(format!(
+                "partition {} returned no records for {} ms (default.api.timeout.ms). Check that \
+                 its leader is available.",
+                partition.partition,
+                self.stall_timeout.as_millis()
+            ))),
+            _ => Ok(()),
+        }
+    }
+
+    fn failure(&self, cause: impl std::fmt::Display) -> String {
+        format!("Cannot read topic '{}' to its end: {cause}", self.current.name)
+    }
+}
+
+impl Topic {
+    fn unread_count(&self) -> i64 {
+        self.unread.iter().map(|(_, unread)| unread.end - unread.start).sum()
+    }
+
+    fn unfinished(&self) -> impl Iterator<Item = &TopicPartition> {
+        self.unread.iter().filter(|(_, unread)| !unread.is_empty()).map(|(partition, _)| partition)
+    }
+}
+
+impl ScanProgress {
+    pub fn to_json(self) -> Json {
+        let Self { read, total } = self;
+        let percent = read.saturating_mul(100).checked_div(total).unwrap_or(100);
+        object([
+            ("message", text(format!("Read {read} of {total} records ({percent}%)"))),
+            ("recordsRead", number(read)),
+            ("recordsTotal", number(total)),
+        ])
+    }
+}

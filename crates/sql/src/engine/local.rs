@@ -1,0 +1,224 @@
+//! Standard push queries and one-time queries, which run in one process with their state in memory.
+//!
+//! The caller reads the topics and passes their records in. This module performs no I/O.
+
+use ottla_streams_core::StreamsConfig;
+use ottla_streams_core::task::InputRecord;
+
+use super::select::unsupported_pull_clause;
+use super::{Engine, InputTopic, ResultRow};
+use crate::batch::{Batch, ROWS_MAX};
+use crate::environment::ResetPolicies;
+use crate::error::{Error, Result, refuse};
+use crate::executor::collect::Collector;
+use crate::executor::{LocalQuery, PhysicalPlan};
+use crate::expression::is_enabled;
+use crate::parser::syntax::{Query, SourceKind};
+use crate::standard::{self, Plan, QueryMode};
+use crate::types::Column;
+
+type RunResult<T> = ottla_streams_core::Result<T>;
+
+/// Receives result rows in groups of bounded size. An error stops the query.
+pub type RowOutput<'a> = dyn FnMut(Vec<ResultRow>) -> RunResult<()> + 'a;
+
+/// A standard push query or a one-time query.
+///
+/// Call [`set_partitions`](Self::set_partitions) for each topic, and then pass the records to
+/// [`process`](Self::process). A push query also needs [`tick`](Self::tick). A one-time query needs
+/// [`end_topic`](Self::end_topic) after each topic, and [`finish`](Self::finish) after the last.
+pub struct StandardClientQuery {
+    /// Result columns.
+    pub columns: Vec<Column>,
+    /// Input topics, each listed once. Those that are read first precede the others.
+    pub topics: Vec<InputTopic>,
+    /// The settings for the consumer.
+    pub config: StreamsConfig,
+    /// The plan as `EXPLAIN` shows it.
+    pub explanation: String,
+    local: LocalQuery,
+    collector: Collector,
+}
+
+impl Engine {
+    /// Plans a `SELECT` statement that ksqlDB refuses. Returns `None` if ksqlDB accepts it, in which
+    /// case [`pull_query`](Self::pull_query) or [`client_query`](Self::client_query) answers it.
+    ///
+    /// The query reports processing errors without a query ID.
+    pub fn standard_query(&self, query: &Query) -> Result<Option<StandardClientQuery>> {
+        let Err(refusal) = self.check_ksqldb_query(query) else { return Ok(None) };
+        if !is_enabled(&self.settings, standard::ENABLED) {
+            return Err(refusal);
+        }
+        let planner = self.planner();
+        let plan = if query.emit.is_none() {
+            self.plan_one_time(query, refusal)?
+        } else if standard::uses_standard_construct(query, &planner, QueryMode::Push) {
+            standard::plan_query(query, &planner, QueryMode::Push)?
+        } else {
+            return Err(refusal);
+        };
+        let local = LocalQuery::new(&plan, &self.environment("")?, &self.settings)?;
+        let selected = &plan.result().columns[..plan.selected];
+        Ok(Some(StandardClientQuery {
+            columns: selected
+                .iter()
+                .map(|(name, kind)| Column::value(name, kind.clone()))
+                .collect(),
+            topics: self.input_topics(&plan)?,
+            config: self.client_config(),
+            explanation: PhysicalPlan::new(&plan, 1, &self.settings)?.to_string(),
+            collector: Collector::new(&plan, local.may_retract(), local.memory_limit()),
+            local,
+        }))
+    }
+
+    /// Plans a one-time query. If that fails, the error includes the pull query's `refusal` wherever
+    /// the user may have intended a pull query.
+    fn plan_one_time(&self, query: &Query, refusal: Error) -> Result<Plan> {
+        let planner = self.planner();
+        if !standard::uses_standard_construct(query, &planner, QueryMode::OneTime) {
+            return Err(refusal);
+        }
+        let is_ksqldb_syntax = !query.has_standard_syntax();
+        let clause = unsupported_pull_clause(query);
+        if let Err(error) = self.check_scans_enabled(query) {
+            if is_ksqldb_syntax && error != refusal {
+                refuse!("{refusal}\nIt cannot run as a one-time query either: {error}");
+            }
+            return Err(error);
+        }
+        standard::plan_query(query, &planner, QueryMode::OneTime).map_err(|error| match clause {
+            Some(clause) if is_ksqldb_syntax && self.reads_table(query) => Error::new(format!(
+                "{error}\nPull queries don't support {clause} The statement was therefore \
+                 treated as a one-time query."
+            )),
+            _ => error,
+        })
+    }
+
+    fn input_topics(&self, plan: &Plan) -> Result<Vec<InputTopic>> {
+        let resets = ResetPolicies::new(&self.settings)?;
+        let is_one_time = plan.mode == QueryMode::OneTime;
+        let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
+            && plan.sources().any(|source| source.kind == SourceKind::Stream);
+        let mut topics: Vec<InputTopic> = Vec::new();
+        for source in plan.sources() {
+            let topic = InputTopic {
+                name: source.format.topic.clone(),
+                is_from_beginning: is_one_time || resets.is_earliest(source.kind),
+                is_read_first: source.kind == SourceKind::Table
+                    && (is_one_time || has_newer_stream),
+            };
+            match topics.iter_mut().find(|known| known.name == topic.name) {
+                None => topics.push(topic),
+                Some(known) if known.is_from_beginning == topic.is_from_beginning => {
+                    known.is_read_first &= topic.is_read_first;
+                }
+                Some(_) => refuse!(
+                    "The query reads topic '{}' as a stream and as a table, which start at \
+                     different offsets by default. Set auto.offset.reset to earliest or latest.",
+                    topic.name
+                ),
+            }
+        }
+        topics.sort_by_key(|topic| !topic.is_read_first);
+        Ok(topics)
+    }
+}
+
+impl StandardClientQuery {
+    /// Sets a topic's partition count. A push query's count may increase later.
+    pub fn set_partitions(&mut self, topic: &str, count: i32) {
+        self.local.set_partitions(topic, count);
+    }
+
+    /// Makes the running call fail as soon as `is_interrupted` returns true.
+    pub fn set_interrupt(&mut self, is_interrupted: Box<dyn Fn() -> bool + Send>) {
+        self.local.set_interrupt(is_interrupted);
+    }
+
+    /// Returns true if a push query waits for its other topics, so that this topic should be paused.
+    pub fn is_blocked(&self, topic: &str) -> bool {
+        self.local.is_blocked(topic)
+    }
+
+    /// Returns true if the result is complete because of its `LIMIT`. Further input is ignored.
+    pub fn has_reached_limit(&self) -> bool {
+        self.collector.has_reached_limit()
+    }
+
+    /// Processes consecutive records of one partition. `backlog` is the number of records that follow
+    /// them in the partition, if it is known.
+    pub fn process(
+        &mut self,
+        records: &[InputRecord],
+        backlog: Option<i64>,
+        now: i64,
+        output: &mut RowOutput<'_>,
+    ) -> RunResult<()> {
+        let mut left = records.len();
+        for chunk in records.chunks(ROWS_MAX) {
+            left -= chunk.len();
+            let backlog = backlog.map(|backlog| backlog + left as i64);
+            self.step(output, |local, collect| local.process(chunk, backlog, now, collect))?;
+        }
+        Ok(())
+    }
+
+    /// Emits a push query's pending rows. Call it after every poll, and at least every 100 ms.
+    /// `backlog` returns the number of unread records in a partition. Returns true if there is more
+    /// work to do at once.
+    pub fn tick(
+        &mut self,
+        backlog: &dyn Fn(&str, i32) -> Option<i64>,
+        now: i64,
+        output: &mut RowOutput<'_>,
+    ) -> RunResult<bool> {
+        self.step(output, |local, collect| local.tick(backlog, now, collect))
+    }
+
+    /// Tells a one-time query that it has received all records of a topic.
+    pub fn end_topic(&mut self, topic: &str, output: &mut RowOutput<'_>) -> RunResult<()> {
+        self.step(output, |local, collect| local.end_topic(topic, collect))
+    }
+
+    /// Emits a one-time query's remaining rows.
+    pub fn finish(mut self, output: &mut RowOutput<'_>) -> RunResult<()> {
+        self.step(output, |local, collect| local.finish(collect))?;
+        // Free the operators' state before waiting for a slow client.
+        drop(self.local);
+        self.collector.finish(output)
+    }
+
+    /// Runs one call to the executor, and passes its batches through the collector.
+    fn step<T: Default>(
+        &mut self,
+        output: &mut RowOutput<'_>,
+        call: impl FnOnce(&mut LocalQuery, &mut dyn FnMut(Batch) -> RunResult<()>) -> RunResult<T>,
+    ) -> RunResult<T> {
+        if self.has_reached_limit() {
+            return Ok(T::default());
+        }
+        let state_bytes = self.local.memory_bytes();
+        let mut is_stopped = false;
+        let outcome = call(&mut self.local, &mut |batch| {
+            self.collector.add(&batch, output)?;
+            is_stopped = self.collector.has_reached_limit();
+            if is_stopped {
+                // Only an error stops a join that has many more rows to emit.
+                return Err(ottla_streams_core::Error::new(
+                    ottla_streams_core::ErrorKind::Streams,
+                    "the limit was reached",
+                ));
+            }
+            self.collector.check_memory(state_bytes)
+        });
+        if is_stopped {
+            return Ok(T::default());
+        }
+        let value = outcome?;
+        self.collector.check_memory(self.local.memory_bytes())?;
+        Ok(value)
+    }
+}
