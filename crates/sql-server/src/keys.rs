@@ -5,7 +5,7 @@ use std::time::Duration;
 use ottla_http_server::confluent::{NO_LIMITS, NO_NAMES, guard};
 use ottla_settings::Kind::{Boolean, Class, Double, Int, List, Long, Short, String as Text};
 use ottla_settings::{Key, Rule, Value};
-use ottla_sql::executor::{MEMORY_LIMIT, WATERMARK_IDLE};
+use ottla_sql::executor::{MEMORY_LIMIT, WATERMARK_DELAY, WATERMARK_IDLE};
 use ottla_sql::expression::Settings;
 use ottla_sql::formats::AVRO_LEGACY_BYTES;
 use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
@@ -229,6 +229,13 @@ pub static QUERY_KEYS: &[Key] = &[
         "Run queries that ksqlDB rejects as standard SQL. Existing queries are not affected.",
     )
     .or("true"),
+    Key::new(
+        WATERMARK_DELAY,
+        Long,
+        "How far a standard query's watermark stays behind the highest event time. A GRACE PERIOD replaces it.",
+    )
+    .or("1000")
+    .rule(Rule::AtLeast(0)),
     Key::new(
         WATERMARK_IDLE,
         Long,

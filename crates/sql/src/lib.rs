@@ -1,4 +1,4 @@
-//! Pure. Streaming SQL: compiles ksqlDB's language to Kafka Streams topologies.
+//! Pure. Streaming SQL: compiles standard SQL and ksqlDB's dialect to Kafka Streams topologies.
 //!
 //! # Layout
 //! - [`parser`]: parses text into statements
@@ -9,15 +9,22 @@
 //! - [`schemas`]: the engine's interface to the schema registry
 //! - [`stored`]: the row encoding for state stores, internal topics and requests between servers
 //! - [`catalog`]: streams, tables and custom types
-//! - [`plan`]: validated, typed query plans
-//! - `topology`: translates plans to Kafka Streams topologies
+//! - [`standard`]: plans standard queries
+//! - [`batch`]: weighted rows in typed columns, with their encodings and expression kernels
+//! - [`executor`]: runs standard plans a batch at a time, in Streams tasks or in memory
+//! - [`plan`]: plans the queries that ksqlDB accepts
+//! - `topology`: translates those plans to the operators of Kafka Streams
+//! - `environment`: the codecs, limits and error reporting that both kinds of query share
 //! - [`processing_errors`]: reporting the records that a query skips
 //! - [`limits`]: detecting records that a topic would reject
 //! - [`engine`]: executes statements
+pub mod batch;
 pub mod catalog;
 pub mod datum;
 pub mod engine;
+mod environment;
 pub mod error;
+pub mod executor;
 pub mod expression;
 pub mod formats;
 pub mod functions;
@@ -29,6 +36,7 @@ pub mod processing_errors;
 pub mod row;
 pub mod schemas;
 mod stack;
+pub mod standard;
 pub mod stored;
 mod time;
 mod topology;

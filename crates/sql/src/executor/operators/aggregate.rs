@@ -41,6 +41,9 @@ mod prefix {
     pub const SESSIONS: u8 = 5;
 }
 
+/// The input on which an aggregate without `GROUP BY` learns that its sources have had a record.
+const START_SIGNAL: usize = 1;
+
 /// An aggregation that is split around a shuffle.
 pub(crate) struct TwoPhase {
     /// The columns of the shuffled rows. The grouping columns come first.
@@ -105,7 +108,10 @@ impl GroupAggregate {
 }
 
 impl Operator for GroupAggregate {
-    fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+    fn process(&mut self, input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+        if input == START_SIGNAL {
+            return self.groups.ensure_global_result(context, batch.times[0]);
+        }
         // `SELECT DISTINCT` over a stream does not need to count duplicates.
         let skips_duplicates = self.layout.calls.is_empty() && !self.layout.has_retractions;
         let mut key = Vec::new();
@@ -133,10 +139,7 @@ impl Operator for GroupAggregate {
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
         let is_finished = self.layout.mode == QueryMode::OneTime && inputs[0].is_end();
         if is_finished && self.layout.is_global() {
-            let slot = self.groups.load(context, &[])?;
-            if !self.groups.has_result(slot) {
-                self.groups.mark_changed(slot);
-            }
+            self.groups.ensure_global_result(context, 0)?;
         }
         Ok(false)
     }

@@ -2,12 +2,14 @@
 //!
 //! A key's records can be in several source partitions, if partitions were added or if producers
 //! use different partitioners. Within a partition the later record wins. Offsets of different
-//! partitions cannot be compared, so between partitions the higher time wins.
+//! partitions cannot be compared, so between partitions the higher time wins. A deletion is
+//! remembered for a while, because an older row may still be in another partition's backlog.
 //!
 //! # Stored encoding
 //!
 //! The state key is 0 and the row's key. The value is the key's highest time and the row's source
-//! partition, as big-endian 8-byte integers, followed by the row. A deleted key has no state.
+//! partition, as big-endian 8-byte integers, followed by the row unless it is deleted. A sorted map
+//! under the prefix 1 lists the deletions by wall-clock time and key, each with that same value.
 
 use std::sync::Arc;
 
@@ -15,11 +17,15 @@ use bytes::BufMut;
 use ottla_streams_core::Result;
 
 use super::changes::Output;
-use crate::batch::Batch;
+use crate::batch::{Batch, ROWS_MAX};
 use crate::executor::entries::{Entries, overwrite, read_integers};
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
+use crate::executor::sorted_maps::SortedMaps;
 use crate::standard::plan::{Node, QueryMode};
+
+/// How long a continuous query remembers a deletion after it has read it.
+const DELETION_RETENTION_MS: i64 = 60 * 60 * 1000;
 
 /// Returns the operator for a table scan. The input's origins are the rows' source partitions.
 ///
@@ -33,6 +39,8 @@ pub(crate) fn latest(node: &Node, mode: QueryMode) -> OperatorFactory {
             key: key.clone(),
             emits_changes: mode != QueryMode::OneTime,
             rows: Entries::new(0),
+            deletions: SortedMaps::new(1),
+            new_deletions: Vec::new(),
             output: Output::new(&columns),
             has_deferred: false,
         })
@@ -43,8 +51,36 @@ struct Latest {
     key: Vec<usize>,
     emits_changes: bool,
     rows: Entries<Vec<u8>>,
+    deletions: SortedMaps,
+    /// The keys and values of the deletions since the operator last learned the time.
+    new_deletions: Vec<(Vec<u8>, Vec<u8>)>,
     output: Output,
     has_deferred: bool,
+}
+
+impl Latest {
+    /// Lists the new deletions, and forgets old ones. Returns true if more of them may be due.
+    fn expire_deletions(&mut self, now: i64, state: &mut dyn State) -> Result<bool> {
+        for (key, value) in std::mem::take(&mut self.new_deletions) {
+            let entry = [&now.max(0).to_be_bytes()[..], &key].concat();
+            self.deletions.put(state, &[], &entry, Some(&value))?;
+        }
+        for _ in 0..ROWS_MAX {
+            let Some((entry, value)) = self.deletions.first(state, &[], &[])? else {
+                return Ok(false);
+            };
+            let ([read_at], key) = read_integers(entry)?;
+            if now < read_at + DELETION_RETENTION_MS {
+                return Ok(false);
+            }
+            if self.rows.get(state, key)?[..] == *value {
+                overwrite(self.rows.change(state, key)?, &[]);
+            }
+            let entry = entry.to_vec();
+            self.deletions.put(state, &[], &entry, None)?;
+        }
+        Ok(true)
+    }
 }
 
 impl Operator for Latest {
@@ -64,21 +100,25 @@ impl Operator for Latest {
                 if partition != old_partition && time < old_time {
                     continue;
                 }
-                time = time.max(old_time);
-                if self.emits_changes {
-                    self.output.push(old_row, -1, time)?;
+                if !old_row.is_empty() {
+                    time = time.max(old_time);
+                    if self.emits_changes {
+                        self.output.push(old_row, -1, time)?;
+                    }
                 }
             }
 
             value.clear();
+            value.put_i64(time);
+            value.put_i64(partition);
             if batch.weights[row] > 0 {
-                value.put_i64(time);
-                value.put_i64(partition);
                 batch.write_row(row, &mut value);
                 if self.emits_changes {
                     self.output.rows.push_columns(&batch, row);
                     self.output.rows.end_row(1, time);
                 }
+            } else if self.emits_changes {
+                self.new_deletions.push((key.clone(), value.clone()));
             }
             overwrite(self.rows.change(context, &key)?, &value);
             // Both halves of an update stay in one batch, so that a join sees them together.
@@ -88,6 +128,9 @@ impl Operator for Latest {
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        if self.emits_changes {
+            return self.expire_deletions(inputs[0].known_at, context);
+        }
         if inputs.iter().all(|input| input.is_end()) {
             self.flush(context)?;
         }
@@ -104,22 +147,26 @@ impl Operator for Latest {
         }
         for stored in self.rows.drain() {
             let ([time, _], row) = read_integers(&stored)?;
-            self.output.push(row, 1, time)?;
-            self.output.emit_if_full(context)?;
+            if !row.is_empty() {
+                self.output.push(row, 1, time)?;
+                self.output.emit_if_full(context)?;
+            }
         }
         self.output.emit(context)
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.deletions.save(state)?;
         self.rows.save(state)
     }
 
     fn evict(&mut self) {
         self.rows.evict();
+        self.deletions.evict();
     }
 
     fn memory_bytes(&self) -> usize {
-        self.rows.memory_bytes()
+        self.rows.memory_bytes() + self.deletions.memory_bytes()
     }
 }
 
@@ -146,8 +193,11 @@ mod tests {
                 one_time.send(0, [record.clone()]);
                 continuous.send(0, [record]);
                 assert_eq!(continuous.result(Some(&[0])), &rows);
+                continuous.advance(&[Progress { known_at: 1, ..Progress::START }]);
                 continuous.interrupt(&rng);
             }
+            let known_at = 1 + DELETION_RETENTION_MS;
+            continuous.advance(&[Progress { known_at, ..Progress::START }]);
             assert_eq!(continuous.stored_entries(), rows.len());
             assert_eq!(one_time.output(), []);
             one_time.advance(&[Progress::END]);
@@ -174,5 +224,7 @@ mod tests {
         assert_eq!(send(0, NULL, 99), []);
         assert_eq!(send(0, 4, 101), [(vec![7, 2], -1, 101), (vec![7, 4], 1, 101)]);
         assert_eq!(send(0, NULL, 5), [(vec![7, 4], -1, 101)]);
+        assert_eq!(send(3, 5, 100), [], "an older row does not undo a deletion");
+        assert_eq!(send(3, 6, 102), [(vec![7, 6], 1, 102)]);
     }
 }

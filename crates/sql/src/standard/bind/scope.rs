@@ -25,6 +25,8 @@ pub(in crate::standard) struct Field {
     pub column: ColumnId,
     /// Whether `*` omits the column, as it does `ROWTIME`.
     pub is_hidden: bool,
+    /// Whether the name refers to another column unless it is qualified with the source.
+    pub is_shadowed: bool,
 }
 
 /// The names that a clause can use.
@@ -46,7 +48,9 @@ impl Scope<'_> {
         location: Location,
     ) -> Result<Option<&Field>> {
         let candidates = || {
-            self.fields.iter().filter(|field| source.is_none_or(|source| field.source == source))
+            self.fields
+                .iter()
+                .filter(|field| source.map_or(!field.is_shadowed, |source| field.source == source))
         };
         let mut found: Vec<_> = candidates().filter(|field| field.name == name).collect();
         if found.is_empty() {

@@ -154,13 +154,20 @@ impl Binder<'_> {
     fn add_bounds(&mut self, query: &Query, fields: &mut Vec<Field>) -> Vec<ColumnId> {
         let add = |name: &str| {
             let column = self.graph.add_column(name, SqlType::Bigint, Role::Plain);
-            fields.retain(|field| field.name != name);
-            fields.extend(query.inputs().map(|input| Field {
+            fields.retain(|field| field.name != name || field.source != query.from.alias);
+            // A joined windowed table keeps its own bounds under its alias.
+            let mut inputs: Vec<_> = query.inputs().collect();
+            for field in fields.iter_mut().filter(|field| field.name == name) {
+                field.is_shadowed = true;
+                inputs.retain(|input| input.alias != field.source);
+            }
+            fields.extend(inputs.into_iter().map(|input| Field {
                 source: input.alias.clone(),
                 name: name.to_owned(),
                 synonym: None,
                 column,
                 is_hidden: true,
+                is_shadowed: false,
             }));
             column
         };

@@ -11,6 +11,16 @@ use crate::executor::operators::aggregate::layout::CallInput;
 use crate::stored;
 
 impl Groups {
+    /// Makes an aggregate without `GROUP BY` emit its row, even if it has had no input.
+    pub fn ensure_global_result(&mut self, context: &mut dyn Context, time: i64) -> Result<()> {
+        let slot = self.load(context, &[])?;
+        if !self.has_result(slot) {
+            self.mark_changed(slot);
+            self.groups[slot].time = self.groups[slot].time.max(time);
+        }
+        Ok(())
+    }
+
     /// Must be called before a group changes, to remember the results that were emitted.
     pub fn mark_changed(&mut self, slot: usize) {
         let group = &mut self.groups[slot];

@@ -1,0 +1,237 @@
+//! Passes batches and progress through the operators of one stage.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_streams_core::Result;
+
+use super::operator::{Context, Operator, State};
+use super::physical::{Action, PhysicalPlan, Stage, StepId};
+use super::progress::{Frontier, Progress};
+use super::state::Namespace;
+use crate::batch::Batch;
+use crate::stack::ensure_stack;
+
+/// Provides a dataflow's state, and takes the rows that leave it.
+pub(super) trait Host {
+    fn state(&mut self) -> &mut dyn State;
+
+    /// Takes rows for a shuffle. Their source records existed at the wall-clock time `known_at`.
+    fn send(&mut self, shuffle: usize, batch: Batch, known_at: i64) -> Result<()>;
+
+    fn output(&mut self, batch: Batch) -> Result<()>;
+
+    fn report(&mut self, origin: Option<u32>, message: &str);
+
+    /// Called after each batch with its operator's memory. Fails if the query must stop.
+    fn check_limits(&self, _bytes: usize) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// The running operators of a stage. All lists are indexed by step.
+pub(super) struct Dataflow {
+    plan: Arc<PhysicalPlan>,
+    stage: Stage,
+    operators: Vec<Option<Box<dyn Operator>>>,
+    /// The progress of each step's output.
+    progress: Vec<Progress>,
+    frontiers: Vec<Frontier>,
+    /// The latest [`Progress::known_at`] of any input.
+    known_at: i64,
+}
+
+impl Dataflow {
+    pub fn new(plan: Arc<PhysicalPlan>, stage: Stage) -> Self {
+        let operators = plan.steps.iter().map(|step| match &step.action {
+            Action::Run(factory) if step.stage == stage => Some(factory()),
+            _ => None,
+        });
+        Self {
+            stage,
+            operators: operators.collect(),
+            progress: vec![Progress::START; plan.steps.len()],
+            frontiers: vec![Frontier::default(); plan.steps.len()],
+            known_at: i64::MIN,
+            plan,
+        }
+    }
+
+    /// Processes rows that enter the stage at `step`.
+    pub fn push(
+        &mut self,
+        step: StepId,
+        batch: Batch,
+        known_at: i64,
+        host: &mut dyn Host,
+    ) -> Result<()> {
+        self.known_at = self.known_at.max(known_at);
+        self.step(step, host).1.emit(batch)
+    }
+
+    /// Sets the progress of a step at which rows enter the stage.
+    pub fn set_progress(&mut self, step: StepId, progress: Progress) {
+        self.known_at = self.known_at.max(progress.known_at);
+        self.progress[step] = progress;
+    }
+
+    pub fn progress(&self, step: StepId) -> Progress {
+        Progress { known_at: self.known_at, ..self.progress[step] }
+    }
+
+    /// Returns true if a shuffle's rows that were known at this time would overtake their table.
+    pub fn must_wait(&self, shuffle: usize, known_at: i64) -> bool {
+        let table = self.plan.shuffles[shuffle].waits_for;
+        table.is_some_and(|table| self.progress[table].complete_at < known_at)
+    }
+
+    /// Passes progress on to the operators. Returns true if one of them has more to do.
+    pub fn advance(&mut self, host: &mut dyn Host) -> Result<bool> {
+        self.visit_steps(false, host)
+    }
+
+    /// Like [`advance`](Self::advance), but also emits all deferred rows.
+    pub fn flush(&mut self, host: &mut dyn Host) -> Result<bool> {
+        self.visit_steps(true, host)
+    }
+
+    /// Flushes the operators, and writes their changes to the state.
+    pub fn save(&mut self, host: &mut dyn Host) -> Result<()> {
+        self.flush(host)?;
+        for id in 0..self.operators.len() {
+            if let (Some(operator), mut context) = self.step(id, host) {
+                operator.save(&mut context)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Saves and empties the operators' caches.
+    pub fn evict(&mut self, host: &mut dyn Host) -> Result<()> {
+        self.save(host)?;
+        self.operators.iter_mut().flatten().for_each(|operator| operator.evict());
+        Ok(())
+    }
+
+    pub fn has_deferred(&self) -> bool {
+        self.operators.iter().flatten().any(|operator| operator.has_deferred())
+    }
+
+    pub fn memory_bytes(&self) -> usize {
+        self.operators.iter().flatten().map(|operator| operator.memory_bytes()).sum()
+    }
+
+    fn visit_steps(&mut self, flushes: bool, host: &mut dyn Host) -> Result<bool> {
+        let plan = Arc::clone(&self.plan);
+        let mut has_more = false;
+        let mut inputs = Vec::new();
+        for (id, step) in plan.steps.iter().enumerate() {
+            let is_entry = step.inputs.is_empty() || matches!(step.action, Action::Receive);
+            if step.stage != self.stage || is_entry || self.progress[id].is_end() {
+                continue;
+            }
+            inputs.clear();
+            inputs.extend(step.inputs.iter().map(|input| self.progress(*input)));
+            let is_end = inputs.iter().all(Progress::is_end);
+            if let (Some(operator), mut context) = self.step(id, host) {
+                let is_unfinished = operator.advance(&inputs, &mut context)?;
+                if flushes || is_end {
+                    operator.flush(&mut context)?;
+                }
+                has_more |= is_unfinished;
+                // Progress must not overtake the rows that it covers.
+                if is_unfinished || operator.has_deferred() {
+                    continue;
+                }
+                for input in &mut inputs {
+                    input.complete_at = input.complete_at.min(operator.complete_at());
+                }
+            }
+            if is_end {
+                self.operators[id] = None;
+            }
+            let followed = if step.follows_first_input { &inputs[..1] } else { &inputs[..] };
+            self.progress[id] = self.frontiers[id].combine(followed);
+        }
+        Ok(has_more)
+    }
+
+    fn step<'a>(
+        &'a mut self,
+        id: StepId,
+        host: &'a mut dyn Host,
+    ) -> (&'a mut Option<Box<dyn Operator>>, StepContext<'a>) {
+        let (own, later) = self.operators[id..].split_first_mut().expect("the step exists");
+        (own, StepContext { plan: &self.plan, id, later, known_at: self.known_at, host })
+    }
+}
+
+/// Connects a step with its readers and its state.
+struct StepContext<'a> {
+    plan: &'a PhysicalPlan,
+    id: StepId,
+    /// The operators of the steps after this one.
+    later: &'a mut [Option<Box<dyn Operator>>],
+    known_at: i64,
+    host: &'a mut dyn Host,
+}
+
+impl StepContext<'_> {
+    fn deliver(&mut self, reader: StepId, input: usize, batch: Batch) -> Result<()> {
+        let Self { plan, known_at, .. } = *self;
+        let (operator, later) =
+            self.later[reader - self.id - 1..].split_first_mut().expect("the reader exists");
+        let mut context = StepContext { plan, id: reader, later, known_at, host: self.host };
+        match &plan.steps[reader].action {
+            Action::Run(_) => {
+                let operator = operator.as_mut().expect("no rows follow the end of the input");
+                operator.process(input, batch, &mut context)?;
+                self.host.check_limits(operator.memory_bytes())
+            }
+            Action::Union => context.emit(batch),
+            Action::Send(shuffle) => self.host.send(*shuffle, batch, known_at),
+            Action::Output => self.host.output(batch),
+            Action::Scan(_) | Action::SingleRow | Action::Receive => {
+                unreachable!("rows enter the stage at this step")
+            }
+        }
+    }
+
+    fn namespace(&mut self) -> Namespace<'_> {
+        let state = self.plan.steps[self.id].state.as_ref().expect("the step is stateful");
+        Namespace::new(self.host.state(), state.namespace)
+    }
+}
+
+impl State for StepContext<'_> {
+    fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
+        self.namespace().get(key)
+    }
+
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        self.namespace().put(key, value)
+    }
+
+    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>> {
+        self.namespace().scan(prefix, from, limit)
+    }
+}
+
+impl Context for StepContext<'_> {
+    fn emit(&mut self, batch: Batch) -> Result<()> {
+        if batch.is_empty() {
+            return Ok(());
+        }
+        let readers = &self.plan.steps[self.id].readers;
+        for ((reader, input), batch) in
+            readers.iter().zip(std::iter::repeat_n(batch, readers.len()))
+        {
+            ensure_stack(|| self.deliver(*reader, *input, batch))?;
+        }
+        Ok(())
+    }
+
+    fn report(&mut self, origin: Option<u32>, message: &str) {
+        self.host.report(origin, message);
+    }
+}

@@ -1,0 +1,57 @@
+//! Runs the plans of standard queries, and of stateless ksqlDB statements, a batch at a time.
+//!
+//! A [`PhysicalPlan`] chooses the operators and the shuffles between them, and a dataflow passes
+//! batches through those operators. A persistent query hosts its dataflows in Kafka Streams tasks.
+//! A push or one-time query is a [`LocalQuery`], which has one dataflow with its state in memory.
+
+mod byte_map;
+pub(crate) mod collect;
+mod dataflow;
+mod distribution;
+mod entries;
+mod explain;
+mod local;
+mod lowering;
+mod operator;
+mod operators;
+mod page;
+mod physical;
+mod placement;
+mod progress;
+pub(crate) mod result;
+mod shuffle;
+mod sink;
+mod sorted_maps;
+mod source;
+mod stage;
+mod state;
+#[cfg(test)]
+mod testing;
+mod topic_input;
+mod topology;
+
+use std::str::FromStr;
+
+pub use distribution::ResultPartitioner;
+pub use local::LocalQuery;
+pub(crate) use lowering::LoweredQuery;
+pub(crate) use physical::PhysicalPlan;
+pub(crate) use topology::{ResultSink, ResultWriter};
+
+use crate::error::{Error, Result};
+use crate::expression::Settings;
+
+/// The setting for how far a partition's watermark stays behind its highest event time.
+pub const WATERMARK_DELAY: &str = "ottla.sql.watermark.delay.ms";
+/// The setting for how long a fully read partition must be silent before windows close without it.
+pub const WATERMARK_IDLE: &str = "ottla.sql.watermark.idle.ms";
+/// The setting that limits the memory of a one-time query or a standard push query.
+pub const MEMORY_LIMIT: &str = "ottla.sql.query.memory.max.bytes";
+
+/// Returns the value of a numeric setting, or `default` if it is not set.
+fn number_setting<T: FromStr>(settings: &Settings, name: &str, default: T) -> Result<T> {
+    let Some(text) = settings.get(name) else { return Ok(default) };
+    text.trim().parse().map_err(|_| {
+        Error::new(format!("Invalid value {text} for property {name}: expected a number"))
+    })
+}

@@ -1,0 +1,79 @@
+//! The interface between an operator and the dataflow that runs it.
+//!
+//! Operators exchange weighted rows: a positive weight adds copies of a row, and a negative weight
+//! retracts them. An operator retracts only rows that it has emitted, with exactly the same values.
+//! If its output has a key, it retracts a key's old row before it emits the new one.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_streams_core::Result;
+
+use super::progress::Progress;
+use crate::batch::Batch;
+
+/// Creates an operator for each task.
+pub(crate) type OperatorFactory = Arc<dyn Fn() -> Box<dyn Operator> + Send + Sync>;
+
+/// A step of a running query.
+pub(crate) trait Operator: Send {
+    /// Processes rows from the input with this index. The operator may defer its output until
+    /// [`flush`](Self::flush), to combine changes.
+    fn process(&mut self, input: usize, batch: Batch, context: &mut dyn Context) -> Result<()>;
+
+    /// Tells the operator how far each of its inputs has progressed. Returns true if the operator
+    /// stopped to bound its output, and must be called again.
+    fn advance(&mut self, _inputs: &[Progress], _context: &mut dyn Context) -> Result<bool> {
+        Ok(false)
+    }
+
+    /// Returns true if [`flush`](Self::flush) may emit rows.
+    fn has_deferred(&self) -> bool {
+        false
+    }
+
+    /// Returns the highest [`Progress::complete_at`] for the output of an operator that holds rows
+    /// back beyond a flush.
+    fn complete_at(&self) -> i64 {
+        i64::MAX
+    }
+
+    /// Emits the deferred rows. The cost must not depend on the size of the unchanged state.
+    fn flush(&mut self, _context: &mut dyn Context) -> Result<()> {
+        Ok(())
+    }
+
+    /// Writes the changed entries of the cache to the state. Called only directly after a flush.
+    fn save(&mut self, _state: &mut dyn State) -> Result<()> {
+        Ok(())
+    }
+
+    /// Empties the cache and frees its memory. Called only directly after a save.
+    fn evict(&mut self) {}
+
+    /// Returns the heap memory of the cache and the deferred rows, in constant time.
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+}
+
+/// An operator's durable entries, ordered by key. No other operator sees them.
+pub(crate) trait State {
+    fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>>;
+
+    /// Writes or deletes an entry. Each call adds a record to the changelog.
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()>;
+
+    /// Returns the first `limit` entries whose keys start with `prefix` and are at least `from`.
+    /// This is much slower than `get`, and also steps over recently deleted entries.
+    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>>;
+}
+
+/// What an operator can do besides accessing its state.
+pub(crate) trait Context: State {
+    /// Passes rows to the next operators, which process them before this returns.
+    fn emit(&mut self, batch: Batch) -> Result<()>;
+
+    /// Writes to the processing log. `origin` is the row's entry in [`Batch::origins`], if any.
+    fn report(&mut self, origin: Option<u32>, message: &str);
+}

@@ -1,0 +1,234 @@
+//! Joins a stream with a table as of each row's time.
+//!
+//! The stream's rows arrive only after the table's records that existed before them, so the table
+//! runs ahead. Each of its changes is kept as a version until the stream has caught up with it. The
+//! version then replaces the key's base row, which rows of any time see. As in Kafka Streams, a
+//! backlog is thus joined in time order, and a row that is produced late sees the current table.
+//!
+//! The state has three parts, by the first byte of the key:
+//! - 0: for each table key, a map from `i64::MAX - time`, or [`BASE`], to a row. A deletion is an
+//!   empty value, and a row is a byte 1 followed by its values.
+//! - 1: the versions in arrival order, as a map from their number to their time and table key.
+//! - 2: the last of those numbers.
+
+use std::sync::Arc;
+
+use ottla_streams_core::Result;
+
+use crate::batch::{Batch, BatchBuilder, ROWS_MAX, evaluate};
+use crate::executor::entries::malformed_state;
+use crate::executor::operator::{Context, Operator, OperatorFactory, State};
+use crate::executor::progress::Progress;
+use crate::executor::sorted_maps::SortedMaps;
+use crate::executor::state::Counter;
+use crate::parser::syntax::JoinType;
+use crate::plan::Columns;
+use crate::standard::plan::{Join, Node};
+
+const STREAM: usize = 0;
+const TABLE: usize = 1;
+/// The position of a key's base row, after all its versions.
+const BASE: [u8; 8] = [u8::MAX; 8];
+
+/// Without `keeps_history`, every row sees the latest table.
+pub(crate) fn lookup(join: &Join, output: &Node, keeps_history: bool) -> OperatorFactory {
+    let join = join.clone();
+    let columns = output.columns.clone();
+    Arc::new(move || {
+        Box::new(Lookup {
+            join: join.clone(),
+            columns: columns.clone(),
+            keeps_history,
+            versions: SortedMaps::new(0),
+            arrivals: SortedMaps::new(1),
+            last_number: Counter::new(&[2]),
+            merged_number: 0,
+            next_merge: None,
+        })
+    })
+}
+
+struct Lookup {
+    join: Join,
+    columns: Columns,
+    keeps_history: bool,
+    versions: SortedMaps,
+    arrivals: SortedMaps,
+    last_number: Counter,
+    /// The versions up to this number are known to have been merged into base rows.
+    merged_number: i64,
+    /// A version's number, and the wall-clock time as of which the stream must be complete before
+    /// the versions up to that number are merged.
+    next_merge: Option<(i64, i64)>,
+}
+
+/// Returns the position of a version. Later versions come first.
+fn position(time: i64) -> [u8; 8] {
+    (i64::MAX - time.max(0)).to_be_bytes()
+}
+
+impl Lookup {
+    fn update(&mut self, changes: &Batch, state: &mut dyn State) -> Result<()> {
+        let mut key = Vec::new();
+        let mut value = Vec::new();
+        for row in 0..changes.len() {
+            if changes.has_null(row, &self.join.right_keys) {
+                continue;
+            }
+            key.clear();
+            changes.write_key(row, &self.join.right_keys, &mut key);
+            value.clear();
+            if changes.weights[row] > 0 {
+                value.push(1);
+                changes.write_row(row, &mut value);
+            }
+            if self.keeps_history {
+                self.add_version(&key, changes.times[row], &value, state)?;
+            } else {
+                self.set_base(&key, &value, state)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn add_version(
+        &mut self,
+        key: &[u8],
+        time: i64,
+        value: &[u8],
+        state: &mut dyn State,
+    ) -> Result<()> {
+        let position = position(time);
+        // A key's last change is its newest version, even if it has an earlier time.
+        if let Some((newest, _)) = self.versions.range(state, key, &[], 1)?.first()
+            && newest[..] <= position[..]
+        {
+            return self.versions.put(state, key, newest, Some(value));
+        }
+        self.versions.put(state, key, &position, Some(value))?;
+        let number = self.last_number.increment(state)?;
+        self.arrivals.put(state, &[], &number.to_be_bytes(), Some(&[&position, key].concat()))
+    }
+
+    fn set_base(&mut self, key: &[u8], value: &[u8], state: &mut dyn State) -> Result<()> {
+        self.versions.put(state, key, &BASE, (!value.is_empty()).then_some(value))
+    }
+
+    /// Merges the oldest versions, up to `last`, into base rows. Returns true if some may remain.
+    fn merge_versions(&mut self, last: i64, state: &mut dyn State) -> Result<bool> {
+        let mut arrivals = self.arrivals.range(state, &[], &[], ROWS_MAX)?;
+        arrivals.retain(|(number, _)| number[..] <= last.to_be_bytes()[..]);
+        for (number, arrival) in &arrivals {
+            let (position, key) =
+                arrival.split_at_checked(BASE.len()).ok_or_else(malformed_state)?;
+            if let Some(value) = self.versions.get(state, key, position)? {
+                self.versions.put(state, key, position, None)?;
+                self.set_base(key, &value, state)?;
+            }
+            self.arrivals.put(state, &[], number, None)?;
+        }
+        Ok(arrivals.len() == ROWS_MAX)
+    }
+
+    fn probe(&mut self, stream: &Batch, context: &mut dyn Context) -> Result<()> {
+        let mut joined = BatchBuilder::new(&self.columns);
+        let mut matched = Vec::new();
+        let mut start = 0;
+        let mut key = Vec::new();
+        for row in 0..stream.len() {
+            key.clear();
+            stream.write_key(row, &self.join.left_keys, &mut key);
+            let found = self.versions.first(context, &key, &position(stream.times[row]))?;
+            if let Some(values) = found.and_then(|(_, value)| value.get(1..)) {
+                joined.push_columns(stream, row);
+                joined.push_encoded(values)?;
+                joined.end_row(stream.weights[row], stream.times[row]);
+                matched.push(row);
+            }
+            if joined.is_full() || row + 1 == stream.len() {
+                let output =
+                    self.complete(stream, start..row + 1, joined.finish(), &matched, context);
+                context.emit(output)?;
+                matched.clear();
+                start = row + 1;
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies the condition to the `joined` rows, which come from the stream's `matched` rows. In a
+    /// left join, also pads the other `rows`, in the stream's order.
+    fn complete(
+        &self,
+        stream: &Batch,
+        rows: std::ops::Range<usize>,
+        joined: Batch,
+        matched: &[usize],
+        context: &mut dyn Context,
+    ) -> Batch {
+        let mut passing: Vec<_> = (0..joined.len()).collect();
+        if let Some(condition) = &self.join.condition {
+            let holds =
+                evaluate(&condition.typed, &joined, &mut |_, error| context.report(None, error));
+            passing.retain(|index| holds.is_true(*index));
+        }
+        if passing.len() == rows.len() {
+            return joined;
+        }
+        if self.join.kind == JoinType::Inner {
+            return joined.take(&passing);
+        }
+        let mut passing = passing.into_iter().peekable();
+        let mut output = BatchBuilder::new(&self.columns);
+        for row in rows {
+            if let Some(index) = passing.next_if(|index| matched[*index] == row) {
+                output.push_columns(&joined, index);
+            } else {
+                output.push_columns(stream, row);
+                output.push_nulls(self.columns.len() - stream.columns.len());
+            }
+            output.end_row(stream.weights[row], stream.times[row]);
+        }
+        output.finish()
+    }
+}
+
+impl Operator for Lookup {
+    fn process(&mut self, input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+        if input == STREAM { self.probe(&batch, context) } else { self.update(&batch, context) }
+    }
+
+    fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        let last_number = self.last_number.get(context)?;
+        // After a restart, the age of the versions is unknown until all senders have reported.
+        if last_number == self.merged_number || inputs[TABLE].complete_at == i64::MIN {
+            return Ok(false);
+        }
+        let (number, known_at) =
+            *self.next_merge.get_or_insert((last_number, inputs[TABLE].known_at));
+        if inputs[STREAM].complete_at < known_at {
+            return Ok(false);
+        }
+        let has_more = self.merge_versions(number, context)?;
+        if !has_more {
+            self.merged_number = number;
+            self.next_merge = None;
+        }
+        Ok(has_more)
+    }
+
+    fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.versions.save(state)?;
+        self.arrivals.save(state)?;
+        self.last_number.save(state)
+    }
+
+    fn evict(&mut self) {
+        self.versions.evict();
+        self.arrivals.evict();
+    }
+
+    fn memory_bytes(&self) -> usize {
+        self.versions.memory_bytes() + self.arrivals.memory_bytes()
+    }
+}

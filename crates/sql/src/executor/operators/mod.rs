@@ -1,0 +1,14 @@
+//! The operators. None of them knows about partitions, topics or commits.
+
+pub(super) mod aggregate;
+mod changes;
+pub(super) mod join;
+pub(super) mod latest;
+pub(super) mod lookup;
+pub(super) mod rank;
+pub(super) mod stateless;
+#[cfg(test)]
+pub(super) mod table_testing;
+pub(super) mod time_order;
+pub(super) mod unique;
+pub(super) mod upserts;

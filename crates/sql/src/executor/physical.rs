@@ -1,0 +1,141 @@
+//! The physical plan: a query's operators, the stages that run them, and the shuffles in between.
+//!
+//! A persistent query has a stage for each source topic, with a task for each partition. These
+//! stages keep no state, so the sources can have any partition counts, and can gain partitions. All
+//! stateful operators share one more stage, whose number of tasks never changes. When two of them
+//! need different partitioning, that stage sends rows to itself.
+
+use super::distribution::ResultPartitioner;
+use super::operator::OperatorFactory;
+use super::placement::place;
+use crate::error::Result;
+use crate::expression::Settings;
+use crate::plan::Columns;
+use crate::standard::plan::{Plan, Scan};
+
+/// An index into [`PhysicalPlan::steps`].
+pub(super) type StepId = usize;
+
+/// A query that is ready to run.
+#[derive(Clone)]
+pub(crate) struct PhysicalPlan {
+    /// Inputs precede their readers. The last step is the output.
+    pub(super) steps: Vec<Step>,
+    pub(super) shuffles: Vec<Shuffle>,
+    /// The source topics.
+    pub(super) topics: Vec<String>,
+    /// The number of tasks in the main stage.
+    pub(super) partitions: i32,
+    /// The value of [`WATERMARK_IDLE`](super::WATERMARK_IDLE).
+    pub(super) idle_ms: i64,
+    /// The value of [`WATERMARK_DELAY`](super::WATERMARK_DELAY), unless a `GRACE PERIOD` replaces it.
+    pub(super) delay_ms: i64,
+    pub(super) result_partitioner: ResultPartitioner,
+}
+
+/// A group of steps that run in the same tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Stage {
+    /// The stateless steps that follow the topic with this index in [`PhysicalPlan::topics`].
+    Source(usize),
+    /// All other steps. A push or one-time query has only this stage.
+    Main,
+}
+
+#[derive(Clone)]
+pub(super) struct Step {
+    pub action: Action,
+    pub stage: Stage,
+    /// The input of a step that receives a shuffle is the step that sends it.
+    pub inputs: Vec<StepId>,
+    /// The steps that read this one, each with the index of that input.
+    pub readers: Vec<(StepId, usize)>,
+    pub columns: Columns,
+    pub description: String,
+    pub state: Option<StepState>,
+    /// Whether the step's operator, or any later one, depends on the progress of its inputs.
+    pub needs_progress: bool,
+    /// Whether only the first input causes output.
+    pub follows_first_input: bool,
+}
+
+#[derive(Clone)]
+pub(super) enum Action {
+    Scan(Scan),
+    SingleRow,
+    Run(OperatorFactory),
+    /// Passes on the rows of all inputs.
+    Union,
+    /// Writes to the shuffle with this index.
+    Send(usize),
+    Receive,
+    Output,
+}
+
+/// What an operator stores.
+#[derive(Clone)]
+pub(super) struct StepState {
+    /// The prefix of the operator's keys in the store. The stage itself uses zero.
+    pub namespace: u16,
+    pub description: String,
+}
+
+/// Moves rows to the tasks of the main stage.
+#[derive(Clone)]
+pub(super) struct Shuffle {
+    pub sender: StepId,
+    pub receiver: StepId,
+    /// The columns that choose the task. Without any choice, a sender always uses the same task.
+    pub key: Option<Vec<usize>>,
+    pub content: Content,
+    /// For the stream of a lookup join, the table that its rows must not overtake. Such a shuffle
+    /// has its own topic, in which the rows wait.
+    pub waits_for: Option<StepId>,
+}
+
+/// What the rows of a shuffle mean.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Content {
+    /// New rows of a stream.
+    Appends,
+    /// The records of a source table. Reading them again has no lasting effect.
+    Upserts,
+    /// Insertions and retractions, each of which must take effect exactly once.
+    Changes,
+}
+
+impl PhysicalPlan {
+    /// Plans a query. `partitions` is the number of stateful tasks for a persistent query.
+    pub fn new(plan: &Plan, partitions: i32, settings: &Settings) -> Result<Self> {
+        place(plan, partitions, settings)
+    }
+
+    /// Returns true if the query has state or internal topics.
+    pub fn is_stateful(&self) -> bool {
+        !self.shuffles.is_empty() || self.steps.iter().any(|step| step.state.is_some())
+    }
+
+    pub fn result_partitioner(&self) -> ResultPartitioner {
+        self.result_partitioner.clone()
+    }
+
+    /// Returns the steps that read a topic.
+    pub(super) fn scans<'a>(&'a self, topic: &'a str) -> impl Iterator<Item = (StepId, &'a Scan)> {
+        self.steps.iter().enumerate().filter_map(move |(id, step)| match &step.action {
+            Action::Scan(scan) if scan.source.format.topic == topic => Some((id, scan)),
+            _ => None,
+        })
+    }
+
+    /// Returns, for each step, whether it is one of `targets` or leads to one.
+    pub(super) fn leads_to(&self, targets: impl IntoIterator<Item = StepId>) -> Vec<bool> {
+        let mut leads = vec![false; self.steps.len()];
+        let mut pending: Vec<_> = targets.into_iter().collect();
+        while let Some(id) = pending.pop() {
+            if !std::mem::replace(&mut leads[id], true) {
+                pending.extend(&self.steps[id].inputs);
+            }
+        }
+        leads
+    }
+}

@@ -1,0 +1,467 @@
+//! Turns a logical plan into a physical one, with a shuffle wherever rows are in the wrong task.
+//!
+//! A stored query is planned again at every start, and finds its state and its shuffled rows by
+//! the numbers assigned here. A change to these decisions therefore needs a new plan version.
+
+use super::distribution::{ResultPartitioner, TrackedKey};
+use super::explain::{column_names, describe, describe_state};
+use super::operator::OperatorFactory;
+use super::operators::{
+    aggregate, join, latest, lookup, rank, stateless, time_order, unique, upserts,
+};
+use super::physical::{Action, Content, PhysicalPlan, Shuffle, Stage, Step, StepId, StepState};
+use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
+use crate::error::{Result, refuse};
+use crate::expression::Settings;
+use crate::parser::syntax::{JoinType, SourceKind};
+use crate::plan::{Columns, TABLE_FIRST};
+use crate::standard::plan::{
+    Aggregate, Join, Node, NodeId, Operation, Plan, QueryMode, Rank, Scalar, Scan,
+};
+
+const DEFAULT_DELAY_MS: i64 = 1000;
+const DEFAULT_IDLE_MS: i64 = 10_000;
+/// Keeps the numbers of shuffles and namespaces well within their two bytes.
+const NODES_MAX: usize = 10_000;
+
+/// Where a relation's rows are.
+#[derive(Clone)]
+struct Placed {
+    step: StepId,
+    content: Content,
+    /// The values whose hash chooses a row's task.
+    partitioning: TrackedKey,
+    /// A key that never has two rows, not even between a change and the next.
+    unique_key: TrackedKey,
+}
+
+struct Placement<'a> {
+    plan: &'a Plan,
+    physical: PhysicalPlan,
+    /// The result for each logical node so far.
+    placed: Vec<Placed>,
+    namespaces: u16,
+    /// Whether lookup joins read their tables as of each row's time.
+    keeps_history: bool,
+    /// Whether such a join depends on the operators that are being added.
+    is_time_ordered: bool,
+}
+
+pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result<PhysicalPlan> {
+    if plan.nodes.len() > NODES_MAX {
+        refuse!("The query has more than {NODES_MAX} steps. Split it into several statements.");
+    }
+    let partitions = if plan.mode == QueryMode::Persistent { partitions.max(1) } else { 1 };
+    let physical = PhysicalPlan {
+        steps: Vec::new(),
+        shuffles: Vec::new(),
+        topics: Vec::new(),
+        partitions,
+        idle_ms: number_setting(settings, WATERMARK_IDLE, DEFAULT_IDLE_MS)?,
+        delay_ms: match plan.window.and_then(|window| window.grace) {
+            Some(_) => 0,
+            None => number_setting(settings, WATERMARK_DELAY, DEFAULT_DELAY_MS)?,
+        },
+        result_partitioner: ResultPartitioner {
+            partitions,
+            positions: Vec::new(),
+            columns: Vec::new(),
+        },
+    };
+    let mut placement = Placement {
+        plan,
+        physical,
+        placed: Vec::new(),
+        namespaces: 0,
+        keeps_history: !settings.get(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true")),
+        is_time_ordered: false,
+    };
+    for (id, is_looked_up) in looked_up_nodes(plan).into_iter().enumerate() {
+        placement.is_time_ordered = is_looked_up && placement.keeps_history;
+        let placed = placement.node(id);
+        placement.placed.push(placed);
+    }
+    placement.is_time_ordered = false;
+    placement.output();
+
+    let mut physical = placement.physical;
+    let timed = (0..physical.steps.len()).filter(|id| physical.steps[*id].needs_progress);
+    let needs_progress = physical.leads_to(timed);
+    for (step, needs_progress) in physical.steps.iter_mut().zip(needs_progress) {
+        step.needs_progress = needs_progress;
+    }
+    Ok(physical)
+}
+
+/// Returns, for each node, whether it leads to the table of a lookup join.
+fn looked_up_nodes(plan: &Plan) -> Vec<bool> {
+    let mut is_looked_up = vec![false; plan.nodes.len()];
+    for (id, node) in plan.nodes.iter().enumerate().rev() {
+        for (index, input) in node.inputs.iter().enumerate() {
+            let is_table = index == 1 && matches!(node.operation, Operation::Lookup(_));
+            is_looked_up[*input] |= is_looked_up[id] || is_table;
+        }
+    }
+    is_looked_up
+}
+
+impl<'a> Placement<'a> {
+    fn node(&mut self, id: NodeId) -> Placed {
+        let node = &self.plan.nodes[id];
+        match &node.operation {
+            Operation::Scan(scan) => self.scan(node, scan),
+            Operation::SingleRow => self.add_node(node, Action::SingleRow, &[]),
+            Operation::Filter(condition) => {
+                let (_, input) = self.input(node, 0);
+                let action = Action::Run(stateless::filter(condition));
+                Placed { step: self.add_node(node, action, &[input.step]).step, ..input }
+            }
+            Operation::Project(expressions) => {
+                self.project(node, expressions, id + 1 == self.plan.nodes.len())
+            }
+            Operation::TableFunctions(calls) => {
+                let (_, input) = self.input(node, 0);
+                let action = Action::Run(stateless::table_functions(calls, &node.columns));
+                let placed = self.add_node(node, action, &[input.step]);
+                Placed { partitioning: input.partitioning, ..placed }
+            }
+            Operation::Union => self.union(node),
+            Operation::Aggregate(aggregate) => self.aggregate(node, aggregate),
+            Operation::Join(join) => self.join(node, join),
+            Operation::Lookup(join) => self.lookup(node, join),
+            Operation::Rank(rank) => self.rank(node, rank),
+        }
+    }
+
+    fn scan(&mut self, node: &Node, scan: &Scan) -> Placed {
+        let topics = &mut self.physical.topics;
+        let topic = &scan.source.format.topic;
+        let index = topics.iter().position(|known| known == topic).unwrap_or_else(|| {
+            topics.push(topic.clone());
+            topics.len() - 1
+        });
+        let records = self.add_node(node, Action::Scan(scan.clone()), &[]);
+        if self.plan.mode == QueryMode::Persistent {
+            self.physical.steps[records.step].stage = Stage::Source(index);
+        }
+        if scan.source.kind == SourceKind::Stream {
+            return records;
+        }
+        let key = node.key.as_ref().expect("a table's scan includes its key");
+        let records = self.group_by(Placed { content: Content::Upserts, ..records }, key);
+        let action = Action::Run(latest::latest(node, self.plan.mode));
+        let description = format!("Latest row by {}", column_names(&node.columns, key));
+        let step = self.add(action, &[records.step], &node.columns, description);
+        self.add_state(step, "one row per key");
+        let unique_key = TrackedKey::new(key.iter().copied());
+        Placed { step, content: Content::Changes, unique_key, ..records }
+    }
+
+    fn project(&mut self, node: &Node, expressions: &[Scalar], is_result: bool) -> Placed {
+        let (input_node, mut input) = self.input(node, 0);
+        // The last projection may call volatile functions, whose values cannot be retracted, so
+        // the rows are made unique before it.
+        if let Some(key) = self.result_key().filter(|_| is_result) {
+            let parts = key.iter().map(|column| &expressions[*column].typed);
+            let variable = parts.filter(|part| !part.used_columns.is_empty());
+            if let Some(key) = variable.map(|part| part.as_column()).collect::<Option<Vec<_>>>() {
+                input = self.unique_by(input_node, input, &key, Self::group_by);
+            }
+        }
+        Placed {
+            partitioning: input.partitioning.project(expressions),
+            unique_key: input.unique_key.project(expressions),
+            ..self.add_node(node, Action::Run(stateless::project(expressions)), &[input.step])
+        }
+    }
+
+    fn union(&mut self, node: &Node) -> Placed {
+        let inputs: Vec<_> = node.inputs.iter().map(|input| self.placed[*input].clone()).collect();
+        let is_one_stage = inputs.iter().all(|input| self.stage(input) == self.stage(&inputs[0]));
+        let mut steps = Vec::new();
+        for input in inputs {
+            let stays = is_one_stage || self.stage(&input) == Stage::Main;
+            steps.push(if stays { input.step } else { self.shuffle(&input, None, None).step });
+        }
+        self.add_node(node, Action::Union, &steps)
+    }
+
+    fn aggregate(&mut self, node: &Node, spec: &Aggregate) -> Placed {
+        let (input_node, mut input) = self.input(node, 0);
+        let is_shuffled = !self.is_placed(&input, input.partitioning.is_within(&spec.groups));
+        let can_combine = is_shuffled && input.content == Content::Appends && !self.is_time_ordered;
+        let phases = can_combine.then(|| aggregate::two_phase(spec, input_node, node)).flatten();
+        let (groups, operator) = match phases {
+            Some(phases) => {
+                let action = Action::Run(phases.partial);
+                let description = "Combine rows of the same group".to_owned();
+                input.step = self.add(action, &[input.step], &phases.columns, description);
+                input.partitioning = TrackedKey::unknown();
+                ((0..spec.groups.len()).collect(), phases.merge)
+            }
+            None => {
+                (spec.groups.clone(), aggregate::single(spec, input_node, node, self.plan.mode))
+            }
+        };
+        let input = self.group_by(input, &groups);
+        let mut inputs = vec![input.step];
+        if groups.is_empty() && spec.window.is_none() && self.plan.mode != QueryMode::OneTime {
+            inputs.push(self.first_records(input.step));
+        }
+        let placed = self.add_stateful(node, operator, &inputs);
+        self.physical.steps[placed.step].needs_progress |= spec.window.is_some();
+        let bounds = groups.len() + spec.calls.len()..node.columns.len();
+        let positions = input.partitioning.positions_in(&groups);
+        Placed {
+            partitioning: positions.map_or_else(TrackedKey::unknown, TrackedKey::new),
+            unique_key: TrackedKey::new((0..groups.len()).chain(bounds)),
+            ..placed
+        }
+    }
+
+    /// Returns a step that signals, in one task, that a source of `step` has had a record. An
+    /// aggregate without `GROUP BY` has a row from then on, even if no row passes its filters.
+    fn first_records(&mut self, step: StepId) -> StepId {
+        let mut signals = Vec::new();
+        for (id, is_upstream) in self.physical.leads_to([step]).into_iter().enumerate() {
+            if is_upstream && matches!(self.physical.steps[id].action, Action::Scan(_)) {
+                let action = Action::Run(stateless::first_row());
+                let description = "Signal the first record".to_owned();
+                let signal = Placed {
+                    step: self.add(action, &[id], &Columns::new(), description),
+                    content: Content::Appends,
+                    partitioning: TrackedKey::unknown(),
+                    unique_key: TrackedKey::unknown(),
+                };
+                signals.push(self.group_by(signal, &[]).step);
+            }
+        }
+        match signals[..] {
+            [only] => only,
+            _ => self.add(Action::Union, &signals, &Columns::new(), "Union".to_owned()),
+        }
+    }
+
+    fn join(&mut self, node: &Node, spec: &Join) -> Placed {
+        let (left_node, left) = self.input(node, 0);
+        let (right_node, right) = self.input(node, 1);
+        let left = self.partition_by(left, &spec.left_keys);
+        let right = self.partition_by(right, &spec.right_keys);
+        let operator = join::join(spec, left_node, right_node, node);
+        let placed = self.add_stateful(node, operator, &[left.step, right.step]);
+        Placed { partitioning: join_partitioning(spec, left_node), ..placed }
+    }
+
+    fn lookup(&mut self, node: &Node, spec: &Join) -> Placed {
+        let (stream_node, stream) = self.input(node, 0);
+        let (table_node, table) = self.input(node, 1);
+        self.is_time_ordered = self.keeps_history;
+        let table = self.unique_by(table_node, table, &spec.right_keys, Self::partition_by);
+        self.is_time_ordered = false;
+        let stream = self.shuffle(&stream, Some(&spec.left_keys), Some(table.step));
+        let operator = lookup::lookup(spec, node, self.keeps_history);
+        let placed = self.add_stateful(node, operator, &[stream.step, table.step]);
+        let step = &mut self.physical.steps[placed.step];
+        step.needs_progress = true;
+        step.follows_first_input = true;
+        Placed { partitioning: join_partitioning(spec, stream_node), ..placed }
+    }
+
+    fn rank(&mut self, node: &Node, spec: &Rank) -> Placed {
+        let (input_node, input) = self.input(node, 0);
+        let input = self.group_by(input, &spec.partition);
+        let placed = self.add_stateful(node, rank::rank(spec, input_node, node), &[input.step]);
+        let partition = spec.partition.iter().copied();
+        let unique_key = if spec.limit <= 1 {
+            TrackedKey::new(partition)
+        } else if spec.has_number {
+            TrackedKey::new(partition.chain([input_node.columns.len()]))
+        } else {
+            TrackedKey::unknown()
+        };
+        Placed { partitioning: input.partitioning, unique_key, ..placed }
+    }
+
+    fn output(&mut self) {
+        let node = self.plan.result();
+        let mut result = self.placed.pop().expect("a plan has at least one node");
+        if let Some(key) = self.result_key() {
+            result = self.unique_by(node, result, key, Self::group_by);
+            let action = Action::Run(upserts::upserts(node, key));
+            let description = format!("Upsert by {}", column_names(&node.columns, key));
+            result.step = self.add(action, &[result.step], &node.columns, description);
+            if self.physical.partitions > 1 {
+                let partitioner = &mut self.physical.result_partitioner;
+                partitioner.positions =
+                    result.partitioning.positions_in(key).expect("the rows are grouped by key");
+                let column = |position: &usize| node.columns[key[*position]].clone();
+                partitioner.columns = partitioner.positions.iter().map(column).collect();
+            }
+        }
+        let description = format!("Write the {}", node.kind.name());
+        self.add(Action::Output, &[result.step], &node.columns, description);
+    }
+
+    /// Returns the result's key if the result is written as upserts.
+    fn result_key(&self) -> Option<&'a [usize]> {
+        let result = self.plan.result();
+        let has_upserts = result.kind == SourceKind::Table && self.plan.mode != QueryMode::OneTime;
+        has_upserts.then(|| result.key.as_deref().expect("a continuous table has a key"))
+    }
+
+    /// Moves a table's rows with `distribute`, and ensures that each key's old row is retracted
+    /// before its new row is added. The two may have taken different paths.
+    fn unique_by(
+        &mut self,
+        node: &Node,
+        input: Placed,
+        key: &[usize],
+        distribute: fn(&mut Self, Placed, &[usize]) -> Placed,
+    ) -> Placed {
+        let is_unique = input.unique_key.is_within(key);
+        let mut placed = distribute(self, input, key);
+        if !is_unique {
+            let action = self.in_order(unique::unique(node, key), &[placed.step]);
+            let description = format!("Order changes by {}", column_names(&node.columns, key));
+            placed.step = self.add(action, &[placed.step], &node.columns, description);
+            self.add_state(placed.step, "one row per key");
+        }
+        Placed { unique_key: TrackedKey::new(key.iter().copied()), ..placed }
+    }
+
+    /// Ensures that rows that agree in `columns` are in the same task of the main stage.
+    fn group_by(&mut self, input: Placed, columns: &[usize]) -> Placed {
+        if self.is_placed(&input, input.partitioning.is_within(columns)) {
+            return input;
+        }
+        self.shuffle(&input, Some(columns), None)
+    }
+
+    /// Ensures that the hash of exactly these columns chooses each row's task.
+    fn partition_by(&mut self, input: Placed, columns: &[usize]) -> Placed {
+        if self.is_placed(&input, input.partitioning.equals(columns)) {
+            return input;
+        }
+        self.shuffle(&input, Some(columns), None)
+    }
+
+    fn is_placed(&self, input: &Placed, has_partitioning: bool) -> bool {
+        self.stage(input) == Stage::Main && (has_partitioning || self.physical.partitions == 1)
+    }
+
+    fn shuffle(
+        &mut self,
+        input: &Placed,
+        key: Option<&[usize]>,
+        waits_for: Option<StepId>,
+    ) -> Placed {
+        let number = self.physical.shuffles.len();
+        let columns = self.physical.steps[input.step].columns.clone();
+        let description = match key {
+            None => "Shuffle by source partition".to_owned(),
+            Some([]) => "Shuffle to one task".to_owned(),
+            Some(key) => format!("Shuffle by {}", column_names(&columns, key)),
+        };
+        let sender = self.add(Action::Send(number), &[input.step], &columns, description);
+        let receiver = self.add(Action::Receive, &[sender], &columns, "Receive".to_owned());
+        self.physical.steps[receiver].stage = Stage::Main;
+        let key = key.map(<[usize]>::to_vec);
+        let partitioning = key.clone().map_or_else(TrackedKey::unknown, TrackedKey::new);
+        let content = input.content;
+        self.physical.shuffles.push(Shuffle { sender, receiver, key, content, waits_for });
+        Placed { step: receiver, content, partitioning, unique_key: TrackedKey::unknown() }
+    }
+
+    fn add_stateful(
+        &mut self,
+        node: &Node,
+        operator: OperatorFactory,
+        inputs: &[StepId],
+    ) -> Placed {
+        let placed = self.add_node(node, self.in_order(operator, inputs), inputs);
+        let mut state = describe_state(self.plan, node).to_owned();
+        if self.is_time_ordered {
+            state.push_str("; input that waits to be sorted by time");
+        }
+        self.add_state(placed.step, &state);
+        placed
+    }
+
+    /// Makes an operator process its input in time order, if a lookup join needs its history.
+    fn in_order(&self, operator: OperatorFactory, inputs: &[StepId]) -> Action {
+        if !self.is_time_ordered {
+            return Action::Run(operator);
+        }
+        let columns = inputs.iter().map(|input| self.physical.steps[*input].columns.clone());
+        Action::Run(time_order::in_time_order(operator, columns.collect()))
+    }
+
+    fn add_state(&mut self, step: StepId, description: &str) {
+        let step = &mut self.physical.steps[step];
+        assert_eq!(step.stage, Stage::Main, "only the main stage has a store");
+        self.namespaces += 1;
+        let description = description.to_owned();
+        step.state = Some(StepState { namespace: self.namespaces, description });
+    }
+
+    fn add_node(&mut self, node: &Node, action: Action, inputs: &[StepId]) -> Placed {
+        Placed {
+            step: self.add(action, inputs, &node.columns, describe(self.plan, node)),
+            content: match node.kind {
+                SourceKind::Stream => Content::Appends,
+                SourceKind::Table => Content::Changes,
+            },
+            partitioning: TrackedKey::unknown(),
+            unique_key: TrackedKey::unknown(),
+        }
+    }
+
+    /// Adds a step to the stage of its inputs.
+    fn add(
+        &mut self,
+        action: Action,
+        inputs: &[StepId],
+        columns: &Columns,
+        description: String,
+    ) -> StepId {
+        let steps = &mut self.physical.steps;
+        let id = steps.len();
+        let stage = inputs.first().map_or(Stage::Main, |input| steps[*input].stage);
+        for (index, input) in inputs.iter().enumerate() {
+            assert_eq!(steps[*input].stage, stage, "a step's inputs are in one stage");
+            steps[*input].readers.push((id, index));
+        }
+        steps.push(Step {
+            action,
+            stage,
+            inputs: inputs.to_vec(),
+            readers: Vec::new(),
+            columns: columns.clone(),
+            description,
+            state: None,
+            needs_progress: false,
+            follows_first_input: false,
+        });
+        id
+    }
+
+    fn input(&self, node: &Node, index: usize) -> (&'a Node, Placed) {
+        let id = node.inputs[index];
+        (&self.plan.nodes[id], self.placed[id].clone())
+    }
+
+    fn stage(&self, placed: &Placed) -> Stage {
+        self.physical.steps[placed.step].stage
+    }
+}
+
+/// Returns the partitioning of a join's output. Columns that may be padded do not describe it.
+fn join_partitioning(join: &Join, left: &Node) -> TrackedKey {
+    let right_keys = join.right_keys.iter().map(|column| left.columns.len() + column);
+    match join.kind {
+        JoinType::Inner => TrackedKey::in_both(&join.left_keys, right_keys),
+        JoinType::Left => TrackedKey::new(join.left_keys.iter().copied()),
+        JoinType::Right => TrackedKey::new(right_keys),
+        JoinType::Full => TrackedKey::unknown(),
+    }
+}

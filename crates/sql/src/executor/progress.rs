@@ -1,0 +1,165 @@
+//! Tracks how much of its input has reached an operator, across partitions and shuffles.
+//!
+//! Event time alone cannot tell a silent partition from one whose task is slow or has crashed. So
+//! progress also has two wall-clock times: when the rows that were delivered are known to have
+//! existed, and up to when everything that existed has been delivered. An operator that must not
+//! overtake another input waits until that input is complete as of the time when its own rows were
+//! known. Senders repeat their progress, so receivers do not store it.
+
+/// How long a fetch may take to reveal a record that the broker already has.
+const FETCH_DELAY_MS: i64 = 50;
+
+/// How far an input has progressed. All times are in milliseconds since the Unix epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Progress {
+    /// The event time that all partitions have reached, apart from idle ones.
+    pub watermark: i64,
+    /// Whether all partitions are fully read and silent.
+    pub is_idle: bool,
+    /// Every source record that existed at this wall-clock time has been delivered.
+    pub complete_at: i64,
+    /// Every source record that has been delivered existed at this wall-clock time.
+    pub known_at: i64,
+}
+
+impl Progress {
+    /// The progress of an input about which nothing is known.
+    pub const START: Self =
+        Self { watermark: i64::MIN, is_idle: false, complete_at: i64::MIN, known_at: i64::MIN };
+    /// The progress of an input that will have no more rows.
+    pub const END: Self = Self { watermark: i64::MAX, complete_at: i64::MAX, ..Self::START };
+
+    pub fn is_end(&self) -> bool {
+        self.complete_at == i64::MAX
+    }
+}
+
+/// Combines the progress of several partitions, senders or inputs.
+#[derive(Clone, Debug)]
+pub(super) struct Frontier {
+    watermark: i64,
+    /// A watermark that would leave idle parts behind, and the wall-clock time as of which they
+    /// must confirm that they are still idle. After an outage, they may have a backlog instead.
+    unconfirmed: Option<(i64, i64)>,
+}
+
+impl Default for Frontier {
+    fn default() -> Self {
+        Self { watermark: i64::MIN, unconfirmed: None }
+    }
+}
+
+impl Frontier {
+    pub fn combine(&mut self, parts: &[Progress]) -> Progress {
+        let Some(first) = parts.first() else { return Progress::START };
+        let lowest = parts.iter().fold(*first, |all, part| Progress {
+            watermark: all.watermark.min(part.watermark),
+            is_idle: all.is_idle && part.is_idle,
+            complete_at: all.complete_at.min(part.complete_at),
+            known_at: all.known_at.max(part.known_at),
+        });
+        let highest = parts.iter().map(|part| part.watermark).fold(i64::MIN, i64::max);
+        let active = parts.iter().filter(|part| !part.is_idle);
+        let candidate = active.map(|part| part.watermark).fold(highest, i64::min);
+
+        self.watermark = self.watermark.max(lowest.watermark);
+        if let Some((watermark, known_at)) = self.unconfirmed
+            && parts.iter().all(|part| !part.is_idle || part.complete_at >= known_at)
+        {
+            self.watermark = self.watermark.max(watermark.min(candidate));
+            self.unconfirmed = None;
+        }
+        if candidate > self.watermark {
+            self.unconfirmed.get_or_insert((candidate, lowest.known_at));
+        }
+        Progress { watermark: self.watermark, ..lowest }
+    }
+}
+
+/// Derives the progress of a source partition from its records and its backlog.
+#[derive(Clone, Debug)]
+pub(super) struct PartitionClock {
+    pub progress: Progress,
+    /// The partition's end offset at `progress.known_at`.
+    known_end: Option<i64>,
+    /// A time as of which the partition is complete if it has no backlog a fetch later.
+    checked_at: Option<i64>,
+    silent_since: Option<i64>,
+}
+
+impl PartitionClock {
+    /// Creates a clock for a partition that has been read up to this event time.
+    pub fn new(time: i64) -> Self {
+        Self {
+            progress: Progress { watermark: time, ..Progress::START },
+            known_end: None,
+            checked_at: None,
+            silent_since: None,
+        }
+    }
+
+    /// Notes records up to `last_offset`, which `backlog` more records follow.
+    pub fn on_records(&mut self, times: &[i64], last_offset: i64, backlog: Option<i64>, now: i64) {
+        let progress = &mut self.progress;
+        progress.watermark = times.iter().copied().fold(progress.watermark, i64::max);
+        progress.is_idle = false;
+        self.silent_since = Some(now);
+        match self.known_end {
+            Some(end) if last_offset < end => return,
+            Some(_) => {
+                progress.complete_at = progress.complete_at.max(progress.known_at - FETCH_DELAY_MS);
+            }
+            None => {}
+        }
+        self.known_end = backlog.map(|backlog| last_offset + 1 + backlog);
+        progress.known_at = now;
+    }
+
+    /// Notes the current backlog. With `idle_ms` below zero, the partition never becomes idle.
+    pub fn on_tick(&mut self, backlog: Option<i64>, idle_ms: i64, now: i64) {
+        let checked_at = *self.checked_at.get_or_insert(now);
+        let silence_ms = now - *self.silent_since.get_or_insert(now);
+        let is_drained = backlog == Some(0);
+        self.progress.is_idle = is_drained && idle_ms >= 0 && silence_ms >= idle_ms;
+        if self.progress.known_at == i64::MIN {
+            // An earlier owner of the partition may have delivered records until now.
+            self.progress.known_at = now;
+        }
+        if is_drained && now - checked_at >= FETCH_DELAY_MS {
+            self.progress.complete_at = self.progress.complete_at.max(checked_at);
+            self.checked_at = Some(now);
+            self.known_end = None;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_idle_partition_is_left_behind_only_after_it_confirms_its_silence() {
+        let active = Progress { watermark: 900, is_idle: false, complete_at: 0, known_at: 70 };
+        let idle = Progress { watermark: 100, is_idle: true, complete_at: 60, known_at: 10 };
+        let mut frontier = Frontier::default();
+        assert_eq!(frontier.combine(&[active, idle]).watermark, 100);
+        assert_eq!(frontier.combine(&[active, idle]).watermark, 100);
+
+        let with_backlog = Progress { watermark: 200, is_idle: false, ..idle };
+        assert_eq!(frontier.clone().combine(&[active, with_backlog]).watermark, 200);
+        let confirmed = Progress { complete_at: 70, ..idle };
+        assert_eq!(frontier.combine(&[active, confirmed]).watermark, 900);
+        assert_eq!(frontier.combine(&[active, with_backlog]).watermark, 900);
+    }
+
+    #[test]
+    fn a_partition_that_is_never_drained_still_becomes_complete() {
+        let mut clock = PartitionClock::new(-1);
+        clock.on_records(&[5], 9, Some(20), 1000);
+        clock.on_records(&[3], 19, Some(30), 2000);
+        assert_eq!(clock.progress, Progress { watermark: 5, known_at: 1000, ..Progress::START });
+        clock.on_records(&[7], 30, Some(40), 3000);
+        assert_eq!(clock.progress.complete_at, 1000 - FETCH_DELAY_MS);
+        assert_eq!(clock.progress.known_at, 3000);
+    }
+}

@@ -1,0 +1,161 @@
+//! Feeds the rows and heartbeats of a repartition topic into a dataflow.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::{Error, ErrorKind, Result};
+
+use super::SEQUENCE_KEY;
+use super::message::{Body, Message, read_row};
+use crate::batch::BatchBuilder;
+use crate::executor::dataflow::{Dataflow, Host};
+use crate::executor::operator::State;
+use crate::executor::physical::{Content, PhysicalPlan};
+use crate::executor::progress::{Frontier, Progress};
+use crate::executor::state::Counter;
+
+pub(in crate::executor) struct Inbox {
+    plan: Arc<PhysicalPlan>,
+    /// Indexed by shuffle.
+    channels: Vec<Channel>,
+    /// The last sequence number of each sender.
+    sequences: BTreeMap<i32, Counter>,
+}
+
+/// The receiving end of a shuffle.
+struct Channel {
+    rows: BatchBuilder,
+    /// The sender of each row, if the rows are upserts.
+    origins: Vec<u32>,
+    known_at: i64,
+    /// The progress in each sender's last heartbeat.
+    progress: BTreeMap<i32, Progress>,
+    senders: i32,
+    frontier: Frontier,
+}
+
+/// What [`Inbox::receive`] has consumed.
+#[derive(Default)]
+pub(in crate::executor) struct Received {
+    pub records: usize,
+    pub has_rows: bool,
+    /// Whether a sender of these rows has more input waiting.
+    pub has_backlog: bool,
+}
+
+impl Inbox {
+    pub fn new(plan: Arc<PhysicalPlan>) -> Self {
+        let channels = plan.shuffles.iter().map(|shuffle| Channel {
+            rows: BatchBuilder::new(&plan.steps[shuffle.receiver].columns),
+            origins: Vec::new(),
+            known_at: i64::MIN,
+            progress: BTreeMap::new(),
+            senders: 1,
+            frontier: Frontier::default(),
+        });
+        Self { channels: channels.collect(), sequences: BTreeMap::new(), plan }
+    }
+
+    /// Processes records, up to the first one whose rows must wait for a table.
+    pub fn receive(
+        &mut self,
+        records: &[InputRecord],
+        dataflow: &mut Dataflow,
+        host: &mut dyn Host,
+    ) -> Result<Received> {
+        let mut received = Received::default();
+        let mut has_heartbeats = false;
+        for record in records {
+            let message = record.value.as_deref().and_then(Message::decode);
+            let Message { shuffle, sender, body } = message
+                .filter(|message| message.shuffle < self.channels.len())
+                .ok_or_else(|| malformed_record(record))?;
+            match body {
+                Body::Heartbeat { senders, progress } => {
+                    let channel = &mut self.channels[shuffle];
+                    channel.senders = senders;
+                    channel.progress.insert(sender, progress);
+                    has_heartbeats = true;
+                }
+                Body::Rows { known_at, .. } if dataflow.must_wait(shuffle, known_at) => break,
+                Body::Rows { sequence, .. } if !self.is_new(sender, sequence, host.state())? => {}
+                Body::Rows { known_at, has_backlog, mut rows, .. } => {
+                    received.has_rows = true;
+                    received.has_backlog |= has_backlog;
+                    let channel = &mut self.channels[shuffle];
+                    channel.known_at = channel.known_at.max(known_at);
+                    while !rows.is_empty() {
+                        let row = read_row(&mut rows).ok_or_else(|| malformed_record(record))?;
+                        channel.rows.push_encoded(row.values)?;
+                        channel.rows.end_row(row.weight, row.time);
+                    }
+                    if self.plan.shuffles[shuffle].content == Content::Upserts {
+                        channel.origins.resize(channel.rows.len(), sender.cast_unsigned());
+                    }
+                    if channel.rows.is_full() {
+                        self.push_rows(shuffle, dataflow, host)?;
+                    }
+                }
+            }
+            received.records += 1;
+        }
+        for shuffle in 0..self.channels.len() {
+            self.push_rows(shuffle, dataflow, host)?;
+        }
+        if has_heartbeats {
+            for (channel, shuffle) in self.channels.iter_mut().zip(&self.plan.shuffles) {
+                dataflow.set_progress(shuffle.receiver, channel.combined_progress());
+            }
+            dataflow.advance(host)?;
+        }
+        Ok(received)
+    }
+
+    pub fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.sequences.values_mut().try_for_each(|sequence| sequence.save(state))
+    }
+
+    /// Records a sequence number. Returns false if its message has been applied before.
+    fn is_new(&mut self, sender: i32, sequence: i64, state: &mut dyn State) -> Result<bool> {
+        if sequence == 0 {
+            return Ok(true);
+        }
+        let new_counter = || Counter::new(&[&SEQUENCE_KEY[..], &sender.to_be_bytes()].concat());
+        let last = self.sequences.entry(sender).or_insert_with(new_counter);
+        let is_new = sequence > last.get(state)?;
+        last.raise(state, sequence)?;
+        Ok(is_new)
+    }
+
+    fn push_rows(
+        &mut self,
+        shuffle: usize,
+        dataflow: &mut Dataflow,
+        host: &mut dyn Host,
+    ) -> Result<()> {
+        let channel = &mut self.channels[shuffle];
+        if channel.rows.is_empty() {
+            return Ok(());
+        }
+        let mut batch = channel.rows.finish();
+        batch.origins = std::mem::take(&mut channel.origins);
+        dataflow.push(self.plan.shuffles[shuffle].receiver, batch, channel.known_at, host)
+    }
+}
+
+impl Channel {
+    fn combined_progress(&mut self) -> Progress {
+        let parts = (0..self.senders).map(|sender| self.progress.get(&sender).copied());
+        match parts.collect::<Option<Vec<_>>>() {
+            Some(parts) => self.frontier.combine(&parts),
+            None => Progress::START,
+        }
+    }
+}
+
+fn malformed_record(record: &InputRecord) -> Error {
+    let InputRecord { topic, partition, offset, .. } = record;
+    let message = format!("the record at offset {offset} of {topic}-{partition} is malformed");
+    Error::new(ErrorKind::Serialization, message)
+}

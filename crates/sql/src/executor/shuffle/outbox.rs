@@ -1,0 +1,182 @@
+//! Packs a task's outgoing rows into records, and sends its heartbeats.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_streams_core::Result;
+use ottla_streams_core::task::batch::{BatchContext, OutputRecord};
+
+use super::SEQUENCE_KEY;
+use super::message::{Body, Message, write_row};
+use crate::batch::Batch;
+use crate::executor::dataflow::Dataflow;
+use crate::executor::distribution::partition_for;
+use crate::executor::physical::{Content, PhysicalPlan, Stage};
+use crate::executor::state::Counter;
+
+/// The size at which a record is complete.
+const RECORD_BYTES: usize = 128 * 1024;
+/// Every sender writes to every receiver, so the interval is a millisecond per pair of tasks,
+/// within these limits.
+const HEARTBEAT_INTERVAL_MIN_MS: i64 = 200;
+const HEARTBEAT_INTERVAL_MAX_MS: i64 = 5000;
+const SEQUENCES_PER_MS: i64 = 1 << 16;
+
+pub(in crate::executor) struct Outbox {
+    plan: Arc<PhysicalPlan>,
+    stage: Stage,
+    /// The stage's output for each shuffle that it sends.
+    outputs: BTreeMap<usize, usize>,
+    /// Encoded rows, by shuffle and then by receiver.
+    buffers: BTreeMap<usize, Vec<Vec<u8>>>,
+    known_at: i64,
+    sequence: Counter,
+    /// Whether changes are waiting for the commit, which a heartbeat must not overtake.
+    has_held_changes: bool,
+    last_heartbeat_at: Option<i64>,
+}
+
+impl Outbox {
+    pub fn new(plan: Arc<PhysicalPlan>, stage: Stage, outputs: BTreeMap<usize, usize>) -> Self {
+        Self {
+            plan,
+            stage,
+            outputs,
+            buffers: BTreeMap::new(),
+            known_at: i64::MIN,
+            sequence: Counter::new(&SEQUENCE_KEY),
+            has_held_changes: false,
+            last_heartbeat_at: None,
+        }
+    }
+
+    /// Buffers rows, and sends the records that become full.
+    pub fn add(
+        &mut self,
+        shuffle: usize,
+        batch: &Batch,
+        known_at: i64,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        self.known_at = known_at;
+        let partitions = self.plan.partitions;
+        let mut buffers = self.buffers.remove(&shuffle).unwrap_or_default();
+        buffers.resize(partitions as usize, Vec::new());
+        let mut key = Vec::new();
+        for row in 0..batch.len() {
+            let receiver = match &self.plan.shuffles[shuffle].key {
+                Some(columns) => {
+                    key.clear();
+                    batch.write_key(row, columns, &mut key);
+                    partition_for(&key, partitions)
+                }
+                None => context.partition() % partitions,
+            };
+            let buffer = &mut buffers[receiver as usize];
+            write_row(batch, row, buffer);
+            if buffer.len() >= RECORD_BYTES {
+                self.send_rows(shuffle, receiver, buffer, context)?;
+                buffer.clear();
+            }
+        }
+        self.buffers.insert(shuffle, buffers);
+        Ok(())
+    }
+
+    /// Sends all buffered rows.
+    pub fn drain(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        for (shuffle, buffers) in std::mem::take(&mut self.buffers) {
+            for (receiver, rows) in (0..).zip(buffers).filter(|(_, rows)| !rows.is_empty()) {
+                self.send_rows(shuffle, receiver, &rows, context)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Tells all receivers the dataflow's progress, if any needs it and a heartbeat is due.
+    pub fn send_heartbeats(
+        &mut self,
+        dataflow: &Dataflow,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        assert!(self.buffers.is_empty(), "progress must not overtake the rows that it covers");
+        let plan = &self.plan;
+        let is_needed =
+            |shuffle: &&usize| plan.steps[plan.shuffles[**shuffle].sender].needs_progress;
+        let mut shuffles = self.outputs.keys().filter(is_needed).peekable();
+        if shuffles.peek().is_none() {
+            return Ok(());
+        }
+        let senders = match self.stage {
+            Stage::Source(_) => context.partition_count(0)?,
+            Stage::Main => plan.partitions,
+        };
+        let pairs = i64::from(senders) * i64::from(plan.partitions);
+        let interval_ms = pairs.clamp(HEARTBEAT_INTERVAL_MIN_MS, HEARTBEAT_INTERVAL_MAX_MS);
+        let now = context.now();
+        if self.last_heartbeat_at.is_some_and(|last| (last..last + interval_ms).contains(&now)) {
+            return Ok(());
+        }
+        for shuffle in shuffles {
+            let progress = dataflow.progress(plan.shuffles[*shuffle].sender);
+            for receiver in 0..plan.partitions {
+                self.send(*shuffle, receiver, Body::Heartbeat { senders, progress }, context)?;
+            }
+        }
+        self.last_heartbeat_at = Some(now);
+        Ok(())
+    }
+
+    /// Completes the outbox's part of a commit.
+    pub fn commit(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        self.drain(context)?;
+        self.has_held_changes = false;
+        self.sequence.save(context)
+    }
+
+    fn send_rows(
+        &mut self,
+        shuffle: usize,
+        receiver: i32,
+        rows: &[u8],
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        let mut sequence = 0;
+        if self.plan.shuffles[shuffle].content == Content::Changes {
+            // With the clock as a floor, a task that has lost its state does not reuse numbers.
+            let floor = context.now() * SEQUENCES_PER_MS;
+            self.sequence.raise(context, floor)?;
+            sequence = self.sequence.increment(context)?;
+            self.has_held_changes = true;
+        }
+        let has_backlog = self.stage != Stage::Main && context.backlog(0) > Some(0);
+        let body = Body::Rows { sequence, known_at: self.known_at, has_backlog, rows };
+        self.send(shuffle, receiver, body, context)
+    }
+
+    fn send(
+        &self,
+        shuffle: usize,
+        receiver: i32,
+        body: Body<'_>,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        let record = OutputRecord {
+            partition: Some(receiver),
+            partition_by: None,
+            key: None,
+            value: Some(Message { shuffle, sender: context.partition(), body }.encode()),
+            timestamp: context.now(),
+            headers: Vec::new(),
+        };
+        let output = self.outputs[&shuffle];
+        let has_changes = self.plan.shuffles[shuffle].content == Content::Changes;
+        let is_sent = if has_changes && self.has_held_changes {
+            context.send_with_state(output, record)?
+        } else {
+            context.send(output, record, None)?
+        };
+        assert!(is_sent, "repartition topics have no gates");
+        Ok(())
+    }
+}

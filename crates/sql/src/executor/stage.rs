@@ -1,0 +1,201 @@
+//! Runs a stage of a persistent query in a Kafka Streams task, and decides when it flushes.
+
+use bytes::Bytes;
+use ottla_streams_core::Result;
+use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::{BatchContext, BatchProcessor};
+
+use super::dataflow::{Dataflow, Host};
+use super::operator::State;
+use super::shuffle::{Inbox, Outbox};
+use super::topic_input::{TopicInput, report_row};
+use super::topology::ResultWriter;
+use crate::batch::Batch;
+use crate::processing_errors::ErrorReporter;
+
+/// How long the input must be silent before a task commits early. A table's changes leave a task
+/// with its commit, so without this, each shuffle would delay them by a commit interval.
+const SILENCE_MS: i64 = 50;
+
+/// Where a stage's rows come from.
+pub(super) enum StageInput {
+    Topic(TopicInput),
+    Shuffles(Inbox),
+}
+
+/// Where a stage's rows go.
+pub(super) struct StageOutput {
+    pub outbox: Outbox,
+    /// The result's writer and the index of its output, if this stage produces the result.
+    pub result: Option<(Box<dyn ResultWriter>, usize)>,
+    pub reporting: Option<(String, ErrorReporter)>,
+    /// Whether any rows have left the dataflow since the last commit.
+    pub has_uncommitted: bool,
+}
+
+pub(super) struct StageProcessor {
+    input: StageInput,
+    dataflow: Dataflow,
+    output: StageOutput,
+    /// When to commit early, unless more rows arrive. `None` while the input has a backlog.
+    early_commit_at: Option<i64>,
+}
+
+impl StageProcessor {
+    pub fn new(input: StageInput, dataflow: Dataflow, output: StageOutput) -> Self {
+        Self { input, dataflow, output, early_commit_at: Some(i64::MIN) }
+    }
+
+    fn postpone_commit(&mut self, has_backlog: bool, now: i64) {
+        let is_possible = self.early_commit_at.is_some() && !has_backlog;
+        self.early_commit_at = is_possible.then_some(now + SILENCE_MS);
+    }
+
+    /// Empties the operators' caches if they are full, and sends the buffered rows.
+    fn end_turn(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        if self.dataflow.memory_bytes() > context.cache_bytes() {
+            self.dataflow.evict(&mut self.output.host(&[], context))?;
+        }
+        self.output.outbox.drain(context)
+    }
+
+    /// Returns true if a commit would let other tasks or the result's readers see rows sooner.
+    fn gains_from_commit(&self, context: &BatchContext<'_>) -> bool {
+        match self.input {
+            StageInput::Shuffles(_) => self.has_deferred(),
+            StageInput::Topic(_) => context.is_exactly_once() && self.has_deferred(),
+        }
+    }
+}
+
+impl BatchProcessor for StageProcessor {
+    fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        if let StageInput::Topic(topic) = &mut self.input {
+            topic.add_partition(context.partition(), context.partition_time(0));
+        }
+        Ok(())
+    }
+
+    fn process(
+        &mut self,
+        context: &mut BatchContext<'_>,
+        input: usize,
+        records: &[InputRecord],
+    ) -> Result<usize> {
+        let now = context.now();
+        let consumed = match &mut self.input {
+            StageInput::Topic(topic) => {
+                let backlog = context.backlog(input);
+                let mut host = self.output.host(records, context);
+                topic.read(records, backlog, now, &mut self.dataflow, &mut host)?;
+                context.set_partition_time(input, topic.time());
+                self.postpone_commit(false, now);
+                records.len()
+            }
+            StageInput::Shuffles(inbox) => {
+                let mut host = self.output.host(&[], context);
+                let received = inbox.receive(records, &mut self.dataflow, &mut host)?;
+                if received.has_rows {
+                    self.postpone_commit(received.has_backlog, now);
+                }
+                received.records
+            }
+        };
+        self.end_turn(context)?;
+        Ok(consumed)
+    }
+
+    fn tick(&mut self, context: &mut BatchContext<'_>) -> Result<bool> {
+        let now = context.now();
+        let mut is_drained = false;
+        if let StageInput::Topic(topic) = &mut self.input {
+            let backlog = context.backlog(0);
+            topic.tick(&|_| backlog, now, &mut self.dataflow);
+            is_drained = backlog == Some(0);
+        }
+        let mut host = self.output.host(&[], context);
+        let has_more = if is_drained {
+            self.dataflow.flush(&mut host)?
+        } else {
+            self.dataflow.advance(&mut host)?
+        };
+        self.end_turn(context)?;
+        self.output.outbox.send_heartbeats(&self.dataflow, context)?;
+        // Without a cache, the user expects changes not to be held back.
+        let is_due =
+            self.early_commit_at.is_some_and(|time| time <= now || context.cache_bytes() == 0);
+        if is_due && !has_more && self.gains_from_commit(context) {
+            context.request_commit();
+        }
+        Ok(has_more)
+    }
+
+    fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        self.dataflow.save(&mut self.output.host(&[], context))?;
+        self.output.outbox.commit(context)?;
+        if let StageInput::Shuffles(inbox) = &mut self.input {
+            inbox.save(context)?;
+        }
+        self.output.has_uncommitted = false;
+        self.early_commit_at = Some(context.now() + SILENCE_MS);
+        Ok(())
+    }
+
+    fn has_deferred(&self) -> bool {
+        let is_whole_query =
+            matches!(self.input, StageInput::Topic(_)) && self.output.result.is_some();
+        !is_whole_query && (self.output.has_uncommitted || self.dataflow.has_deferred())
+    }
+}
+
+impl StageOutput {
+    fn host<'a, 'c>(
+        &'a mut self,
+        records: &'a [InputRecord],
+        context: &'a mut BatchContext<'c>,
+    ) -> TaskHost<'a, 'c> {
+        TaskHost { output: self, records, context }
+    }
+}
+
+struct TaskHost<'a, 'c> {
+    output: &'a mut StageOutput,
+    /// The source records that are being processed.
+    records: &'a [InputRecord],
+    context: &'a mut BatchContext<'c>,
+}
+
+impl Host for TaskHost<'_, '_> {
+    fn state(&mut self) -> &mut dyn State {
+        self.context
+    }
+
+    fn send(&mut self, shuffle: usize, batch: Batch, known_at: i64) -> Result<()> {
+        self.output.has_uncommitted = true;
+        self.output.outbox.add(shuffle, &batch, known_at, self.context)
+    }
+
+    fn output(&mut self, batch: Batch) -> Result<()> {
+        self.output.has_uncommitted = true;
+        let (writer, output) = self.output.result.as_mut().expect("this stage has the result");
+        writer.write(&batch, self.records, *output, self.context)
+    }
+
+    fn report(&mut self, origin: Option<u32>, message: &str) {
+        report_row(self.output.reporting.as_ref(), self.records, origin, message);
+    }
+}
+
+impl State for BatchContext<'_> {
+    fn get(&mut self, key: &[u8]) -> Result<Option<Bytes>> {
+        BatchContext::get(self, key)
+    }
+
+    fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
+        BatchContext::put(self, key, value)
+    }
+
+    fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>> {
+        BatchContext::scan(self, prefix, from, limit)
+    }
+}

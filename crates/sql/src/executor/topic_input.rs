@@ -1,0 +1,129 @@
+//! Feeds the records and the progress of a source topic into a dataflow.
+
+use std::collections::BTreeMap;
+
+use ottla_streams_core::Result;
+use ottla_streams_core::task::InputRecord;
+
+use super::dataflow::{Dataflow, Host};
+use super::physical::{PhysicalPlan, StepId};
+use super::progress::{Frontier, PartitionClock, Progress};
+use super::source::SourceReader;
+use crate::environment::QueryEnvironment;
+use crate::parser::syntax::SourceKind;
+use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
+
+/// The scans of a topic, for the partitions that one dataflow reads.
+#[derive(Clone)]
+pub(super) struct TopicInput {
+    scans: Vec<ScanInput>,
+    idle_ms: i64,
+    delay_ms: i64,
+}
+
+#[derive(Clone)]
+struct ScanInput {
+    step: StepId,
+    kind: SourceKind,
+    reader: SourceReader,
+    clocks: BTreeMap<i32, PartitionClock>,
+    frontier: Frontier,
+}
+
+impl TopicInput {
+    pub fn new(plan: &PhysicalPlan, topic: &str, environment: &QueryEnvironment) -> Result<Self> {
+        let mut scans = Vec::new();
+        for (step, scan) in plan.scans(topic) {
+            scans.push(ScanInput {
+                step,
+                kind: scan.source.kind,
+                reader: SourceReader::new(scan, environment)?,
+                clocks: BTreeMap::new(),
+                frontier: Frontier::default(),
+            });
+        }
+        Ok(Self { scans, idle_ms: plan.idle_ms, delay_ms: plan.delay_ms })
+    }
+
+    /// Returns `Table` if any scan reads the topic as a table, which needs all its records.
+    pub fn kind(&self) -> SourceKind {
+        let has_table = self.scans.iter().any(|scan| scan.kind == SourceKind::Table);
+        if has_table { SourceKind::Table } else { SourceKind::Stream }
+    }
+
+    /// Adds a partition that has been read up to this event time, unless it is already known.
+    pub fn add_partition(&mut self, partition: i32, time: i64) {
+        for scan in &mut self.scans {
+            scan.clocks.entry(partition).or_insert_with(|| PartitionClock::new(time));
+        }
+    }
+
+    /// Returns the event time that all scans have reached in all partitions, or -1.
+    pub fn time(&self) -> i64 {
+        let clocks = self.scans.iter().flat_map(|scan| scan.clocks.values());
+        clocks.map(|clock| clock.progress.watermark).min().unwrap_or(-1)
+    }
+
+    /// Processes records of one partition, which `backlog` more records follow.
+    pub fn read(
+        &mut self,
+        records: &[InputRecord],
+        backlog: Option<i64>,
+        now: i64,
+        dataflow: &mut Dataflow,
+        host: &mut dyn Host,
+    ) -> Result<()> {
+        let Some(last) = records.last() else { return Ok(()) };
+        for scan in &mut self.scans {
+            let mut batch = scan.reader.read(records, now)?;
+            if scan.kind == SourceKind::Table {
+                // The next operator needs the partition to decide which row is the latest.
+                batch.origins = vec![last.partition.cast_unsigned(); batch.len()];
+            }
+            let clock =
+                scan.clocks.entry(last.partition).or_insert_with(|| PartitionClock::new(-1));
+            clock.on_records(&batch.times, last.offset, backlog, now);
+            dataflow.push(scan.step, batch, clock.progress.known_at, host)?;
+        }
+        Ok(())
+    }
+
+    /// Updates the dataflow's progress from the backlog of each partition.
+    pub fn tick(
+        &mut self,
+        backlog: &dyn Fn(i32) -> Option<i64>,
+        now: i64,
+        dataflow: &mut Dataflow,
+    ) {
+        for scan in &mut self.scans {
+            let mut parts = Vec::with_capacity(scan.clocks.len());
+            for (partition, clock) in &mut scan.clocks {
+                clock.on_tick(backlog(*partition), self.idle_ms, now);
+                let watermark = clock.progress.watermark.saturating_sub(self.delay_ms);
+                parts.push(Progress { watermark, ..clock.progress });
+            }
+            dataflow.set_progress(scan.step, scan.frontier.combine(&parts));
+        }
+    }
+}
+
+/// Writes an error to the processing log, with the location of the row's record if it is known.
+pub(super) fn report_row(
+    reporting: Option<&(String, ErrorReporter)>,
+    records: &[InputRecord],
+    origin: Option<u32>,
+    message: &str,
+) {
+    let Some((query, reporter)) = reporting else { return };
+    let record = origin.and_then(|origin| records.get(origin as usize));
+    reporter(ProcessingError {
+        query: query.clone(),
+        message: message.to_owned(),
+        location: record.map(|record| RecordLocation {
+            topic: None,
+            partition: record.partition,
+            offset: record.offset,
+        }),
+        raw_value: None,
+    });
+}

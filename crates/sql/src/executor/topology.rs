@@ -1,0 +1,128 @@
+//! Builds the Kafka Streams topology of a persistent query, with a subtopology for each stage.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use ottla_streams_core::store::StoreBuilder;
+use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::{BatchContext, BatchProcessor, BatchStage};
+use ottla_streams_core::{Result, Topology};
+
+use super::dataflow::Dataflow;
+use super::physical::{PhysicalPlan, Stage};
+use super::shuffle::{Inbox, Outbox};
+use super::stage::{StageInput, StageOutput, StageProcessor};
+use super::topic_input::TopicInput;
+use crate::batch::Batch;
+use crate::environment::QueryEnvironment;
+
+/// The store that all of a query's operators share.
+const STATE_STORE: &str = "State";
+
+/// Where a persistent query's result goes.
+pub(crate) struct ResultSink {
+    pub topic: String,
+    /// The store that pull queries read.
+    pub store: Option<StoreBuilder>,
+    /// Creates a writer for each task.
+    pub writer: Arc<dyn Fn() -> Box<dyn ResultWriter> + Send + Sync>,
+}
+
+/// Writes a query's result.
+pub(crate) trait ResultWriter: Send {
+    /// Writes a stream's rows, or a table's upserts (weight 1) and deletions (weight -1), to the
+    /// stage's output with this index. The batch's origins refer to `records`.
+    fn write(
+        &mut self,
+        batch: &Batch,
+        records: &[InputRecord],
+        output: usize,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()>;
+}
+
+impl PhysicalPlan {
+    pub fn topology(&self, environment: &QueryEnvironment, sink: ResultSink) -> Result<Topology> {
+        let plan = Arc::new(self.clone());
+        let mut topology = Topology::new();
+        let repartition_topics: BTreeSet<_> =
+            (0..self.shuffles.len()).map(|shuffle| self.repartition_topic(shuffle)).collect();
+        for topic in &repartition_topics {
+            topology.add_repartition_topic(topic, self.partitions);
+        }
+        for (index, topic) in self.topics.iter().enumerate() {
+            let input = TopicInput::new(self, topic, environment)?;
+            let reset = environment.resets.for_kind(input.kind());
+            let new_input = move || StageInput::Topic(input.clone());
+            let mut stage = batch_stage(&plan, Stage::Source(index), new_input, environment, &sink);
+            stage.inputs.push((topic.clone(), Some(reset)));
+            topology.add_batch_stage(stage)?;
+        }
+        if !repartition_topics.is_empty() {
+            let shared = Arc::clone(&plan);
+            let new_input = move || StageInput::Shuffles(Inbox::new(Arc::clone(&shared)));
+            let mut stage = batch_stage(&plan, Stage::Main, new_input, environment, &sink);
+            stage.inputs.extend(repartition_topics.into_iter().map(|topic| (topic, None)));
+            if self.steps.iter().any(|step| step.state.is_some()) {
+                stage.state = Some(STATE_STORE.to_owned());
+            }
+            stage.stores.extend(sink.store);
+            topology.add_batch_stage(stage)?;
+        }
+        Ok(topology)
+    }
+
+    fn repartition_topic(&self, shuffle: usize) -> String {
+        match self.shuffles[shuffle].waits_for {
+            Some(_) => format!("Lookup-{shuffle}-repartition"),
+            None => "Shuffle-repartition".to_owned(),
+        }
+    }
+}
+
+/// Returns a stage with its outputs and its processor, but without inputs and stores.
+fn batch_stage(
+    plan: &Arc<PhysicalPlan>,
+    stage: Stage,
+    new_input: impl Fn() -> StageInput + Send + Sync + 'static,
+    environment: &QueryEnvironment,
+    sink: &ResultSink,
+) -> BatchStage {
+    let mut outputs: Vec<String> = Vec::new();
+    let mut add_output = |topic: String| {
+        outputs.iter().position(|known| *known == topic).unwrap_or_else(|| {
+            outputs.push(topic);
+            outputs.len() - 1
+        })
+    };
+    let shuffle_outputs: BTreeMap<_, _> = (0..plan.shuffles.len())
+        .filter(|shuffle| plan.steps[plan.shuffles[*shuffle].sender].stage == stage)
+        .map(|shuffle| (shuffle, add_output(plan.repartition_topic(shuffle))))
+        .collect();
+    let has_result = plan.steps.last().is_some_and(|step| step.stage == stage);
+    let result_output = has_result.then(|| add_output(sink.topic.clone()));
+
+    let plan = Arc::clone(plan);
+    let new_writer = Arc::clone(&sink.writer);
+    let reporting = environment.reporting.clone();
+    let supplier = move || -> Box<dyn BatchProcessor> {
+        let output = StageOutput {
+            outbox: Outbox::new(Arc::clone(&plan), stage, shuffle_outputs.clone()),
+            result: result_output.map(|output| (new_writer(), output)),
+            reporting: reporting.clone(),
+            has_uncommitted: false,
+        };
+        Box::new(StageProcessor::new(new_input(), Dataflow::new(Arc::clone(&plan), stage), output))
+    };
+    BatchStage {
+        name: match stage {
+            Stage::Source(index) => format!("Read-{index}"),
+            Stage::Main => "Main".to_owned(),
+        },
+        inputs: Vec::new(),
+        outputs,
+        state: None,
+        stores: Vec::new(),
+        supplier: Arc::new(supplier),
+    }
+}
