@@ -1,11 +1,9 @@
 -- The last bid of each bidder in each auction.
 CREATE TABLE results AS
 SELECT auction AS auction_key, bidder AS bidder_key,
-  AS_VALUE(auction) AS auction, AS_VALUE(bidder) AS bidder,
-  LATEST_BY_OFFSET(price) AS price,
-  LATEST_BY_OFFSET(channel) AS channel,
-  LATEST_BY_OFFSET(url) AS url,
-  LATEST_BY_OFFSET(date_time) AS date_time,
-  LATEST_BY_OFFSET(extra) AS extra
-FROM bid
-GROUP BY auction, bidder;
+  AS_VALUE(auction) AS auction, AS_VALUE(bidder) AS bidder, price, channel, url, date_time, extra
+FROM (
+  SELECT *, ROW_NUMBER() OVER (PARTITION BY bidder, auction ORDER BY date_time DESC) AS rank_number
+  FROM bid
+)
+WHERE rank_number <= 1;

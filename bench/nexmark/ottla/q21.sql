@@ -2,12 +2,12 @@
 CREATE STREAM results AS
 SELECT auction, bidder, price, channel,
   CASE
-    WHEN LCASE(channel) = 'apple' THEN '0'
-    WHEN LCASE(channel) = 'google' THEN '1'
-    WHEN LCASE(channel) = 'facebook' THEN '2'
-    WHEN LCASE(channel) = 'baidu' THEN '3'
+    WHEN LOWER(channel) = 'apple' THEN '0'
+    WHEN LOWER(channel) = 'google' THEN '1'
+    WHEN LOWER(channel) = 'facebook' THEN '2'
+    WHEN LOWER(channel) = 'baidu' THEN '3'
     ELSE REGEXP_EXTRACT('(&|^)channel_id=([^&]*)', url, 2)
   END AS channel_id
 FROM bid
 WHERE REGEXP_EXTRACT('(&|^)channel_id=([^&]*)', url, 2) IS NOT NULL
-  OR LCASE(channel) IN ('apple', 'google', 'facebook', 'baidu');
+  OR LOWER(channel) IN ('apple', 'google', 'facebook', 'baidu');

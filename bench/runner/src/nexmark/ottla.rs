@@ -30,8 +30,8 @@ pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<C
 
     let broker_before = broker.node.cpu_seconds()?;
     let server = Process::spawn(&mut command, &directory, &address)?;
-    // The dialect has no subqueries, so each SELECT is a persistent query with its own group.
-    wait_until_drained(&server, broker, run, script.matches("SELECT").count())?;
+    let queries = script.split(";\n").filter(|statement| statement.contains("SELECT")).count();
+    wait_until_drained(&server, broker, run, queries)?;
     let cpu = CpuSeconds {
         engine: server.cpu_seconds()?,
         broker: broker.node.cpu_seconds()? - broker_before,
