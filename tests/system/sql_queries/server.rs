@@ -108,7 +108,11 @@ impl SqlNode {
 
     /// Starts a node with an extra line of SQL settings.
     pub async fn start_with(setting: &str) -> SqlNode {
-        let setup = Setup::new();
+        SqlNode::start_on(Setup::new(), setting).await
+    }
+
+    /// Like `start_with`, for a node that has further broker settings.
+    pub async fn start_on(setup: Setup, setting: &str) -> SqlNode {
         let host = *setup.address().ip();
         let file = setup.directory().join("sql.properties");
         let registry = SocketAddrV4::new(host, REGISTRY_PORT);
@@ -157,7 +161,13 @@ impl SqlNode {
         Err(format!("{path} answers {}: {}", head.status, read_to_end(response).await?))
     }
 
-    async fn request(&self, method: Method, port: u16, path: &str, body: &Value) -> Outcome<Value> {
+    pub async fn request(
+        &self,
+        method: Method,
+        port: u16,
+        path: &str,
+        body: &Value,
+    ) -> Outcome<Value> {
         let response = self.open(method, port, path, body).await?;
         serde_json::from_str(&read_to_end(response).await?).map_err(text)
     }
@@ -178,7 +188,12 @@ impl SqlNode {
 
     /// Starts a push or pull query. `SET` statements may precede it.
     pub async fn select(&self, query: &str) -> Outcome<ResultStream> {
-        let body = self.open(Method::POST, SQL_PORT, "/query", &json!({ "ksql": query })).await?;
+        self.select_at(SQL_PORT, &json!({ "ksql": query })).await
+    }
+
+    /// Sends a query request to the server on `port`.
+    pub async fn select_at(&self, port: u16, request: &Value) -> Outcome<ResultStream> {
+        let body = self.open(Method::POST, port, "/query", request).await?;
         Ok(ResultStream { body, buffer: Vec::new() })
     }
 

@@ -411,6 +411,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("test", &[]),
     ("sim-support", &["time", "clock", "state-machine"]),
+    ("sql-generator", &["sim-support"]),
     ("sim-disk", &["ids", "wire", "world", "log", "sim-support"]),
     (
         "sim-cluster",

@@ -59,7 +59,9 @@ impl File {
             ("crates", name) => Some(name.to_owned()),
             ("connectors", "builtin") => Some("connectors".to_owned()),
             ("connectors", name) => Some(format!("connectors-{name}")),
-            ("tests", name) if name.starts_with("sim-") => Some(name.to_owned()),
+            ("tests", name) if name.starts_with("sim-") || name == "sql-generator" => {
+                Some(name.to_owned())
+            }
             _ => None,
         }
     }

@@ -1,0 +1,108 @@
+//! Runs a case as a push query and as a one-time query.
+
+use std::collections::BTreeMap;
+
+use ottla_sim_support::SimRng;
+use ottla_sql::Engine;
+use ottla_sql::engine::{ResultRow, StandardClientQuery};
+use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql_generator::{Changes, compare_rows};
+
+use crate::deployment::{Deployment, Outcome, to_row};
+use crate::simulation::{QUIET_ROUNDS, ROUND_MS, START_MS, bursts};
+use crate::topics::{Partition, Topics};
+
+/// The next offset to read from each partition.
+type Positions = BTreeMap<Partition, usize>;
+
+pub fn check_one_time(deployment: &Deployment<'_>) -> Outcome<()> {
+    let case = deployment.case;
+    let rng = SimRng::new(case.seed);
+    let (mut query, mut positions) = start(deployment, &case.one_time_statement())?;
+    let mut topics = Topics::default();
+    deployment.input.iter().for_each(|message| topics.produce(message));
+    let mut rows = Vec::new();
+    let mut output = |results: Vec<ResultRow>| {
+        assert!(results.iter().all(|result| !result.is_tombstone), "only final rows are sent");
+        rows.extend(results.iter().map(|result| to_row(&result.columns)));
+        Ok(())
+    };
+    for topic in query.topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>() {
+        let mut unread: Vec<_> =
+            positions.iter_mut().filter(|((name, _), _)| **name == topic).collect();
+        while !unread.is_empty() {
+            let index = rng.below(unread.len() as u64) as usize;
+            let (partition, position) = &mut unread[index];
+            let (records, lag) = topics.fetch(partition, position, rng.pick(&[1, 5, usize::MAX]));
+            query.process(records, Some(lag), START_MS, &mut output)?;
+            if lag == 0 {
+                unread.swap_remove(index);
+            }
+        }
+        query.end_topic(&topic, &mut output)?;
+    }
+    query.finish(&mut output)?;
+    Ok(case.check_one_time(&rows)?)
+}
+
+pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
+    let case = deployment.case;
+    let rng = SimRng::new(case.seed);
+    let (mut query, mut positions) = start(deployment, &case.push_statement())?;
+    let mut changes = Changes::default();
+    let mut output = |results: Vec<ResultRow>| {
+        for result in results {
+            changes.apply(&case.query, to_row(&result.columns), result.is_tombstone);
+        }
+        Ok(())
+    };
+    let mut topics = Topics::default();
+    let mut now = START_MS;
+    let mut poll = |topics: &Topics, limits: &[usize]| {
+        now += ROUND_MS;
+        for (partition, position) in &mut positions {
+            if !query.is_blocked(&partition.0) {
+                let (records, lag) = topics.fetch(partition, position, rng.pick(limits));
+                query.process(records, Some(lag), now, &mut output)?;
+            }
+        }
+        let backlog = |topic: &str, index: i32| {
+            let partition = (topic.into(), index);
+            Some((topics.log(&partition).len() - positions[&partition]) as i64)
+        };
+        query.tick(&backlog, now, &mut output)
+    };
+    for burst in bursts(&rng, &deployment.input) {
+        burst.iter().for_each(|message| topics.produce(message));
+        poll(&topics, &[0, 1, 5, usize::MAX])?;
+    }
+    for _ in 0..QUIET_ROUNDS {
+        poll(&topics, &[usize::MAX])?;
+    }
+    Ok(compare_rows(&changes.rows(), &case.expected.continuous)?)
+}
+
+fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
+    let Deployment { case, engine, .. } = deployment;
+    let query = engine.standard_query(&parse_select(engine, text)?)?;
+    let mut query = query.ok_or("ksqlDB accepts the query")?;
+    let names: Vec<_> = query.columns.iter().map(|column| &column.name).collect();
+    if !case.query.columns.iter().map(|(name, _)| name).eq(names.iter().copied()) {
+        return Err(format!("the columns are {names:?}").into());
+    }
+    let mut positions = Positions::new();
+    for source in &case.query.sources {
+        query.set_partitions(&source.name, source.partitions);
+        for partition in 0..source.partitions {
+            positions.insert((source.name.as_str().into(), partition), 0);
+        }
+    }
+    Ok((query, positions))
+}
+
+pub fn parse_select(engine: &Engine, text: &str) -> Outcome<Query> {
+    match engine.parse(text)?.remove(0).statement {
+        Statement::Select(query) => Ok(*query),
+        _ => Err(format!("not a query: {text}").into()),
+    }
+}

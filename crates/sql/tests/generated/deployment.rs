@@ -1,0 +1,249 @@
+//! Executes a case's statements, serializes its input, and reads its result topic.
+//!
+//! The system tests also include this file.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use ottla_client::wire::murmur2::partition_for_key;
+use ottla_sql::catalog::Source;
+use ottla_sql::datum::Datum;
+use ottla_sql::engine::PersistentQuery;
+use ottla_sql::formats::FormatKind;
+use ottla_sql::formats::codec::{CodecRef, Layout, codec};
+use ottla_sql::functions::FunctionContext;
+use ottla_sql::schemas::MemorySchemas;
+use ottla_sql::types::{ColumnRole, SqlType};
+use ottla_sql::{Engine, StatementOutcome};
+use ottla_sql_generator::{Case, Kind, Row, Value, Window};
+
+pub type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guarantee {
+    ExactlyOnce,
+    AtLeastOnce,
+}
+
+/// A serialized record.
+#[derive(Clone)]
+pub struct Message {
+    pub topic: Arc<str>,
+    pub partition: i32,
+    pub timestamp: i64,
+    pub key: Option<Bytes>,
+    pub value: Option<Bytes>,
+}
+
+/// An engine that has a case's sources and its persistent query.
+pub struct Deployment<'c> {
+    pub case: &'c Case,
+    pub guarantee: Guarantee,
+    pub engine: Engine,
+    pub query: PersistentQuery,
+    pub input: Vec<Message>,
+}
+
+impl<'c> Deployment<'c> {
+    /// Fails if the query is refused, or does not have the predicted columns and key.
+    pub fn new(case: &'c Case, guarantee: Guarantee) -> Outcome<Self> {
+        let mut engine =
+            Engine::new(Arc::new(MemorySchemas::default()), FunctionContext::default());
+        let name = match guarantee {
+            Guarantee::ExactlyOnce => "exactly_once_v2",
+            Guarantee::AtLeastOnce => "at_least_once",
+        };
+        for (name, value) in case.settings.iter().chain(&[("processing.guarantee", name)]) {
+            engine.settings.insert((*name).to_owned(), (*value).to_owned());
+        }
+        for source in &case.query.sources {
+            engine.execute(&engine.parse(&source.create_statement())?[0])?;
+        }
+        let outcome = engine.execute(&engine.parse(&case.persistent_statement())?[0])?;
+        let StatementOutcome::Query(query) = outcome else { return Err("no query started".into()) };
+        engine.check_partitions(&query)?;
+        let input = serialize_input(&engine, case)?;
+        let deployment = Self { case, guarantee, engine, query: *query, input };
+        deployment.check_columns()?;
+        Ok(deployment)
+    }
+
+    pub fn explanation(&self) -> &str {
+        &self.engine.running[&self.query.id].explanation
+    }
+
+    pub fn sink(&self) -> &Source {
+        &self.engine.catalog.sources[&self.case.sink]
+    }
+
+    fn check_columns(&self) -> Outcome<()> {
+        let query = &self.case.query;
+        let mut key = Vec::new();
+        let mut values = Vec::new();
+        for (index, (name, kind)) in query.columns.iter().enumerate() {
+            let part = if query.key.contains(&index) { &mut key } else { &mut values };
+            part.push(format!("{name} {}", kind.name()));
+        }
+        if query.kind == Kind::Table && key.is_empty() {
+            key.push("ROWKEY INTEGER".to_owned());
+        }
+        for (role, expected) in [(ColumnRole::Key, key), (ColumnRole::Value, values)] {
+            let columns = self.sink().columns.iter().filter(|column| column.role == role);
+            let actual: Vec<_> =
+                columns.map(|column| format!("{} {}", column.name, column.kind)).collect();
+            if actual != expected {
+                return Err(format!("{role:?} columns are {actual:?}, not {expected:?}").into());
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the records of the result topic, and returns the rows that they amount to.
+    pub fn read_result(&self, messages: impl IntoIterator<Item = Message>) -> Outcome<Vec<Row>> {
+        let query = &self.case.query;
+        let sink = self.sink();
+        let key_part = Part::new(&self.engine, sink, &ColumnRole::Key)?;
+        let value_part = Part::new(&self.engine, sink, &ColumnRole::Value)?;
+        let mut stream = Vec::new();
+        let mut table = BTreeMap::new();
+        for message in messages {
+            let (key, bounds) = split_window(message.key.clone(), query.window);
+            let is_placed =
+                |key: &Bytes| partition_for_key(key, sink.partitions) == message.partition;
+            if !key.as_ref().is_none_or(is_placed) {
+                return Err(format!("key {key:?} is in partition {}", message.partition).into());
+            }
+            let Some(value) = message.value else {
+                if query.kind == Kind::Stream {
+                    return Err("a stream has a tombstone".into());
+                }
+                table.remove(&message.key);
+                continue;
+            };
+            if sink.format.value.kind == FormatKind::Json {
+                let text = String::from_utf8_lossy(&value);
+                if sink.key().any(|column| text.contains(&format!("\"{}\"", column.name))) {
+                    return Err(format!("the value {text} contains a key column").into());
+                }
+            }
+            let key = key_part.read(key.as_ref())?;
+            if query.key.is_empty() && key.iter().any(|value| *value != Value::from(0)) {
+                return Err(format!("ROWKEY is {key:?}").into());
+            }
+            let mut row = value_part.read(Some(&value))?;
+            for (index, value) in query.key.iter().zip(key) {
+                row.insert(*index, value);
+            }
+            if query.window.is_some() && !row[row.len() - 2..].starts_with(&bounds) {
+                return Err(format!("the key of {row:?} has the window {bounds:?}").into());
+            }
+            match query.kind {
+                Kind::Stream => stream.push(row),
+                Kind::Table => drop(table.insert(message.key, row)),
+            }
+        }
+        Ok(stream.into_iter().chain(table.into_values()).collect())
+    }
+}
+
+fn serialize_input(engine: &Engine, case: &Case) -> Outcome<Vec<Message>> {
+    let mut parts = Vec::new();
+    for source in &case.query.sources {
+        let part = |role| Part::new(engine, &engine.catalog.sources[&source.name], role);
+        parts.push((source, part(&ColumnRole::Key)?, part(&ColumnRole::Value)?));
+    }
+    let mut messages = Vec::new();
+    for record in &case.records {
+        let (source, key_part, value_part) = &parts[record.source];
+        let mut key = None;
+        if record.key.iter().any(|value| *value != Value::Null) {
+            let mut bytes = key_part.write(&record.key)?.to_vec();
+            if let Some((start, end)) = record.window {
+                if source.window == Some(Window::Session) {
+                    bytes.extend(end.to_be_bytes());
+                }
+                bytes.extend(start.to_be_bytes());
+            }
+            key = Some(Bytes::from(bytes));
+        }
+        let by_key = || key.as_ref().map(|key| partition_for_key(key, source.partitions));
+        messages.push(Message {
+            topic: source.name.as_str().into(),
+            partition: record.partition.or_else(by_key).expect("a record has a key or a partition"),
+            timestamp: record.timestamp,
+            key,
+            value: record.value.as_ref().map(|row| value_part.write(row)).transpose()?,
+        });
+    }
+    Ok(messages)
+}
+
+/// Returns a key without its window, and the window's start and, for a session, its end.
+fn split_window(key: Option<Bytes>, window: Option<Window>) -> (Option<Bytes>, Row) {
+    let Some(mut key) = key else { return (None, Row::new()) };
+    let count = window.map_or(0, |window| if window == Window::Session { 2 } else { 1 });
+    let suffix = key.split_off(key.len() - 8 * count);
+    let bounds = suffix.as_chunks().0.iter().rev().map(|bytes| i64::from_be_bytes(*bytes).into());
+    (Some(key), bounds.collect())
+}
+
+/// The key or the value of a source's records.
+struct Part {
+    columns: Vec<(String, SqlType)>,
+    /// `None` if there are no columns.
+    codec: Option<CodecRef>,
+}
+
+impl Part {
+    fn new(engine: &Engine, source: &Source, role: &ColumnRole) -> Outcome<Self> {
+        let topic = &source.format;
+        let (format, is_unwrapped, suffix) = match role {
+            ColumnRole::Key => (&topic.key, topic.is_key_unwrapped, "key"),
+            _ => (&topic.value, topic.is_value_unwrapped, "value"),
+        };
+        let columns = source.columns.iter().filter(|column| column.role == *role);
+        let columns: Vec<_> =
+            columns.map(|column| (column.name.clone(), column.kind.clone())).collect();
+        let subject = format!("{}-{suffix}", topic.topic);
+        let layout = Layout { columns: &columns, is_unwrapped, subject: &subject };
+        let codec = (!columns.is_empty()).then(|| codec(format, &layout, &engine.schemas));
+        Ok(Self { codec: codec.transpose()?, columns })
+    }
+
+    fn write(&self, row: &Row) -> Outcome<Bytes> {
+        let data = row.iter().zip(&self.columns).map(|(value, (_, kind))| to_datum(value, kind));
+        let codec = self.codec.as_ref().ok_or("there are no columns to write")?;
+        Ok(codec.write(&data.collect::<Outcome<Vec<_>>>()?)?)
+    }
+
+    fn read(&self, bytes: Option<&Bytes>) -> Outcome<Row> {
+        match (&self.codec, bytes) {
+            (Some(codec), Some(bytes)) => Ok(to_row(&codec.read(bytes)?)),
+            _ => Ok(vec![Value::Null; self.columns.len()]),
+        }
+    }
+}
+
+fn to_datum(value: &Value, kind: &SqlType) -> Outcome<Datum> {
+    let literal = value.to_string();
+    Ok(match (value, kind) {
+        (Value::Null, _) => Datum::Null,
+        (Value::Text(text), _) => Datum::string(text),
+        (_, SqlType::Boolean) => Datum::Boolean(literal == "1"),
+        (_, SqlType::Integer) => Datum::Integer(literal.parse()?),
+        (_, SqlType::Bigint) => Datum::Bigint(literal.parse()?),
+        (_, SqlType::Double) => Datum::Double(literal.parse()?),
+        _ => Datum::Decimal(Datum::Double(literal.parse()?).as_decimal().ok_or(literal)?),
+    })
+}
+
+pub fn to_row(data: &[Datum]) -> Row {
+    let value = |datum: &Datum| match datum {
+        Datum::Null => Value::Null,
+        Datum::String(text) => Value::Text(text.to_string()),
+        Datum::Boolean(value) => i64::from(*value).into(),
+        number => number.as_f64().expect("all other generated types are numeric").into(),
+    };
+    data.iter().map(value).collect()
+}

@@ -1,0 +1,70 @@
+//! Topics in memory.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_sim_support::SimRng;
+use ottla_streams_core::task::InputRecord;
+
+use crate::deployment::Message;
+
+pub type Partition = (Arc<str>, i32);
+
+/// The records that consumers can read.
+#[derive(Default)]
+pub struct Topics {
+    logs: BTreeMap<Partition, Vec<InputRecord>>,
+}
+
+impl Topics {
+    /// Appends a record and assigns its offset.
+    pub fn append(&mut self, record: InputRecord) {
+        let log = self.logs.entry((record.topic.clone(), record.partition)).or_default();
+        log.push(InputRecord { offset: log.len() as i64, ..record });
+    }
+
+    pub fn produce(&mut self, message: &Message) {
+        let Message { topic, partition, timestamp, key, value } = message.clone();
+        let headers = Vec::new();
+        self.append(InputRecord { topic, partition, offset: 0, timestamp, key, value, headers });
+    }
+
+    pub fn log(&self, partition: &Partition) -> &[InputRecord] {
+        self.logs.get(partition).map_or(&[], Vec::as_slice)
+    }
+
+    /// Returns up to `limit` records, advances `position`, and returns the remaining lag.
+    pub fn fetch(
+        &self,
+        partition: &Partition,
+        position: &mut usize,
+        limit: usize,
+    ) -> (&[InputRecord], i64) {
+        let unread = &self.log(partition)[*position..];
+        let (fetched, rest) = unread.split_at(limit.min(unread.len()));
+        *position += fetched.len();
+        (fetched, rest.len() as i64)
+    }
+
+    /// Returns a topic's records, partition by partition.
+    pub fn records(&self, topic: &str) -> impl Iterator<Item = Message> {
+        let logs = self.logs.iter().filter(move |((name, _), _)| **name == *topic);
+        logs.flat_map(|(_, log)| log).map(|record| {
+            let InputRecord { topic, partition, timestamp, key, value, .. } = record.clone();
+            Message { topic, partition, timestamp, key, value }
+        })
+    }
+
+    /// Returns a partition's records as if it were compacted up to a random offset.
+    pub fn compacted(&self, partition: &Partition, rng: &SimRng) -> Vec<&InputRecord> {
+        let log = self.log(partition);
+        let end = if rng.one_in(2) { log.len() } else { rng.below(log.len() as u64 + 1) as usize };
+        let latest: BTreeMap<_, _> =
+            log[..end].iter().map(|record| (&record.key, record)).collect();
+        let mut kept: Vec<_> =
+            latest.into_values().filter(|record| record.value.is_some()).collect();
+        kept.sort_by_key(|record| record.offset);
+        kept.extend(&log[end..]);
+        kept
+    }
+}

@@ -1,0 +1,212 @@
+//! Runs one task as a stream thread does, and crashes it.
+//!
+//! Under exactly-once, a task's output becomes visible together with its offsets. Under
+//! at-least-once, each partition can receive any prefix of the unacknowledged output at any time.
+//! A task that crashes loses its stores, and restores them from their changelogs.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use ottla_client::wire::murmur2::partition_for_key;
+use ottla_sim_support::SimRng;
+use ottla_streams_core::task::{InputRecord, ProducerRecord, PunctuationType, Task, TaskId};
+use ottla_streams_core::topology::{PartitionCounts, TaskOptions, TaskPartitions};
+use ottla_streams_core::{Result, StreamsConfig, Topology};
+
+use crate::deployment::Guarantee;
+use crate::topics::{Partition, Topics};
+
+/// The flush boundaries at which a task crashes.
+#[derive(Clone, Copy, Debug)]
+pub enum Crashes {
+    Never,
+    OneIn(u64),
+    /// Only the boundary with this index.
+    At(u64),
+}
+
+/// What all tasks share.
+pub struct Cluster {
+    pub rng: SimRng,
+    pub now: i64,
+    pub config: StreamsConfig,
+    pub guarantee: Guarantee,
+    pub topics: Topics,
+    pub partition_counts: Arc<PartitionCounts>,
+    /// `None` while the query settles, when boundaries are no longer counted.
+    pub crashes: Option<Crashes>,
+    /// The number of flush boundaries that tasks have reached.
+    pub boundaries: u64,
+    pub has_crashed: bool,
+}
+
+impl Cluster {
+    /// Returns true if the task crashes at the flush boundary that it has reached.
+    fn crashes_now(&mut self) -> bool {
+        let Some(schedule) = self.crashes else { return false };
+        let crashes = match schedule {
+            Crashes::Never => false,
+            Crashes::OneIn(count) => self.rng.one_in(count),
+            Crashes::At(boundary) => boundary == self.boundaries,
+        };
+        self.boundaries += 1;
+        self.has_crashed |= crashes;
+        crashes
+    }
+}
+
+/// How much of its available work a task does in one turn.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    Random,
+    Full,
+}
+
+pub struct Worker {
+    pub id: TaskId,
+    pub task: Task,
+    topology: Topology,
+    partitions: TaskPartitions,
+    /// The next offset to fetch.
+    positions: BTreeMap<Partition, usize>,
+    /// The committed offset and partition time.
+    committed: BTreeMap<Partition, (usize, i64)>,
+    unacknowledged: BTreeMap<Partition, Vec<InputRecord>>,
+}
+
+impl Worker {
+    pub fn new(
+        id: TaskId,
+        topology: Topology,
+        partitions: TaskPartitions,
+        cluster: &Cluster,
+    ) -> Result<Self> {
+        let mut task = new_task(id, &topology, cluster)?;
+        task.init()?;
+        Ok(Self {
+            id,
+            task,
+            topology,
+            partitions,
+            positions: BTreeMap::new(),
+            committed: BTreeMap::new(),
+            unacknowledged: BTreeMap::new(),
+        })
+    }
+
+    /// Fetches, processes, ticks, and perhaps commits.
+    pub fn turn(&mut self, cluster: &mut Cluster, pace: Pace) -> Result<()> {
+        let rng = &cluster.rng;
+        let limit = || match pace {
+            Pace::Random => rng.pick(&[0, 1, 3, 20, usize::MAX, usize::MAX]),
+            Pace::Full => usize::MAX,
+        };
+        self.task.set_time(cluster.now);
+        for partition in &self.partitions.sources {
+            let position = self.positions.entry(partition.clone()).or_default();
+            let (records, lag) = cluster.topics.fetch(partition, position, limit());
+            for record in records {
+                self.task.add_record(record.clone())?;
+            }
+            let is_known = pace == Pace::Full || !rng.one_in(8);
+            self.task.set_lag(&partition.0, is_known.then_some(lag));
+        }
+        for _ in 0..limit() {
+            if !self.task.process()? {
+                break;
+            }
+        }
+        self.task.punctuate(PunctuationType::WallClockTime)?;
+        if pace == Pace::Full || self.task.wants_commit() || rng.one_in(2) {
+            return self.commit(cluster);
+        }
+        let records = self.task.take_produced();
+        self.send(records, cluster);
+        if !self.unacknowledged.is_empty() && cluster.crashes_now() {
+            self.restart(cluster)?;
+        }
+        Ok(())
+    }
+
+    fn commit(&mut self, cluster: &mut Cluster) -> Result<()> {
+        let offsets = self.task.commit()?;
+        let mut has_output = !self.unacknowledged.is_empty();
+        let mut round = Some(self.task.take_produced());
+        while let Some(records) = round {
+            has_output |= !records.is_empty();
+            self.send(records, cluster);
+            if cluster.guarantee == Guarantee::AtLeastOnce {
+                if !self.unacknowledged.is_empty() && cluster.crashes_now() {
+                    return self.restart(cluster);
+                }
+                self.acknowledge(&mut cluster.topics, |count| count);
+            }
+            round = self.task.take_next_round();
+        }
+        if has_output && cluster.crashes_now() {
+            return self.restart(cluster);
+        }
+        self.acknowledge(&mut cluster.topics, |count| count);
+        for (partition, offset) in offsets {
+            let time = self.task.partition_time(&partition.0);
+            self.committed.insert(partition, (offset as usize, time));
+        }
+        if has_output && cluster.crashes_now() {
+            return self.restart(cluster);
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, records: Vec<ProducerRecord>, cluster: &mut Cluster) {
+        for record in records {
+            let count = cluster.partition_counts[&record.topic];
+            let hashed = record.partition_by.as_ref().or(record.key.as_ref());
+            let partition = record.partition.unwrap_or_else(|| match hashed {
+                Some(key) => partition_for_key(key, count),
+                None => cluster.rng.below(count as u64) as i32,
+            });
+            assert!(partition < count, "{record:?} goes to a topic with {count} partitions");
+            let ProducerRecord { topic, key, value, timestamp, headers, .. } = record;
+            let timestamp = timestamp.unwrap_or(cluster.now);
+            assert!(timestamp >= 0, "a producer rejects the timestamp {timestamp} for {topic}");
+            let queue = self.unacknowledged.entry((topic.clone(), partition)).or_default();
+            queue.push(InputRecord { topic, partition, offset: 0, timestamp, key, value, headers });
+        }
+        if cluster.guarantee == Guarantee::AtLeastOnce {
+            let prefix = |count| cluster.rng.below(count as u64 + 1) as usize;
+            self.acknowledge(&mut cluster.topics, prefix);
+        }
+    }
+
+    /// Writes the first `prefix(count)` of each partition's `count` unacknowledged records.
+    fn acknowledge(&mut self, topics: &mut Topics, prefix: impl Fn(usize) -> usize) {
+        self.unacknowledged.retain(|_, records| {
+            records.drain(..prefix(records.len())).for_each(|record| topics.append(record));
+            !records.is_empty()
+        });
+    }
+
+    fn restart(&mut self, cluster: &Cluster) -> Result<()> {
+        self.unacknowledged.clear();
+        self.positions.clear();
+        self.task = new_task(self.id, &self.topology, cluster)?;
+        for (store, changelog) in &self.partitions.changelogs {
+            for record in cluster.topics.compacted(changelog, &cluster.rng) {
+                self.task.restore(store, record)?;
+            }
+        }
+        for (partition, (offset, time)) in &self.committed {
+            self.positions.insert(partition.clone(), *offset);
+            self.task.set_partition_time(&partition.0, *time);
+        }
+        self.task.init()
+    }
+}
+
+fn new_task(id: TaskId, topology: &Topology, cluster: &Cluster) -> Result<Task> {
+    let options = TaskOptions { id, wall_clock: cluster.now, ..TaskOptions::default() };
+    let mut task = topology.task(&cluster.config, &options)?;
+    let counts = Arc::clone(&cluster.partition_counts);
+    task.count_partitions_by(Arc::new(move |topic| Ok(counts[topic])));
+    Ok(task)
+}

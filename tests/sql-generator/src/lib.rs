@@ -1,0 +1,24 @@
+//! Generates standard SQL queries with their input, and computes their results with SQLite.
+//!
+//! The grammar and the rules for a result's kind and key follow the SQL reference. This crate must
+//! not depend on the SQL engine, so that it cannot share the planner's mistakes.
+//!
+//! Every generated query is valid, is not valid in ksqlDB, and has exactly one correct result.
+
+mod case;
+mod compare;
+mod construct;
+mod dialect;
+mod expression;
+mod oracle;
+mod query;
+mod random;
+mod source;
+mod value;
+
+pub use case::{Case, Registry};
+pub use compare::{Changes, compare_rows};
+pub use oracle::Expected;
+pub use query::Query;
+pub use source::{Kind, Record, Source, Window};
+pub use value::{Row, Type, Value};

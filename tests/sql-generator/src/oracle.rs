@@ -1,0 +1,143 @@
+//! Computes a query's results with SQLite.
+//!
+//! Each source has two relations. `NAME_VERSIONS` holds every row with the first and last timestamp
+//! at which it was current, and the view `NAME` holds the rows that are current at `CLOCK.NOW`. A
+//! subquery that a stream is joined with also has a relation with its versions.
+
+use std::collections::BTreeMap;
+
+use rusqlite::Connection;
+use rusqlite::types::ValueRef;
+
+use crate::construct::Construct;
+use crate::dialect::{Dialect, list, render};
+use crate::query::Query;
+use crate::source::{Kind, Record, Source};
+use crate::value::{Row, Value};
+
+const FOREVER: i64 = i64::MAX;
+
+/// The correct results of a query.
+#[derive(Clone)]
+pub struct Expected {
+    /// The rows of a persistent or push query that has processed all its input.
+    pub continuous: Vec<Row>,
+    /// The rows of the one-time query.
+    pub one_time: Vec<Row>,
+}
+
+impl Expected {
+    /// Returns `None` if an aggregate without `GROUP BY` may never have had input. Unlike in
+    /// SQLite, it then has no row.
+    pub(crate) fn new(query: &Query, records: &[Record]) -> Option<Self> {
+        let database = Connection::open_in_memory().expect("SQLite opens a database in memory");
+        let execute = |statements: &str| database.execute_batch(statements).expect(statements);
+        execute("PRAGMA case_sensitive_like = ON");
+        execute(&format!("CREATE TABLE CLOCK AS SELECT {FOREVER} AS NOW"));
+        for (index, source) in query.sources.iter().enumerate() {
+            execute(&load(source, records.iter().filter(|record| record.source == index)));
+        }
+        for (name, template) in &query.looked_up {
+            let text = render(template, Dialect::Sqlite);
+            record_versions(&database, name, &text, &periods(query, records)).expect(&text);
+        }
+        let has_no_rows = |source: &Source| {
+            select(&database, &format!("SELECT 1 FROM {}_VERSIONS LIMIT 1", source.name), 0)
+                .is_empty()
+        };
+        if query.constructs.contains(&Construct::GlobalAggregate)
+            && query.sources.iter().any(has_no_rows)
+        {
+            return None;
+        }
+        let width = query.columns.len();
+        let mut continuous = select(&database, &query.template, width);
+        if let (Kind::Table, [key]) = (query.kind, &query.key[..]) {
+            continuous.retain(|row| row[*key] != Value::Null);
+        }
+        // In a one-time query, a stream is joined with a table's latest rows.
+        let sources = query.sources.iter().map(|source| &source.name);
+        for name in sources.chain(query.looked_up.iter().map(|(name, _)| name)) {
+            execute(&format!("UPDATE {name}_VERSIONS SET SINCE = IIF(UNTIL = {FOREVER}, 0, NULL)"));
+        }
+        let ordered = format!("SELECT * FROM ({}){}", query.template, query.order_by);
+        Some(Self { continuous, one_time: select(&database, &ordered, width) })
+    }
+}
+
+/// Returns the statements that create and fill a source's relations.
+fn load<'r>(source: &Source, records: impl DoubleEndedIterator<Item = &'r Record>) -> String {
+    let mut next_changes = BTreeMap::new();
+    let mut rows = Vec::new();
+    for Record { timestamp, key, window, value, .. } in records.rev() {
+        let mut until = FOREVER;
+        if source.kind == Kind::Table {
+            if key.contains(&Value::Null) {
+                continue;
+            }
+            until = next_changes.insert((key, window), timestamp).map_or(FOREVER, |next| next - 1);
+        }
+        let Some(value) = value else { continue };
+        let bounds = window.iter().flat_map(|(start, end)| [*start, *end]).map(Value::from);
+        let columns = key.iter().cloned().chain(bounds).chain(value.iter().cloned());
+        let literals = list(columns.map(|value| value.to_string()));
+        rows.push(format!("({literals}, {timestamp}, {timestamp}, {until})"));
+    }
+    let name = &source.name;
+    let columns = list(source.columns().into_iter().map(|(name, _)| name.to_owned()));
+    let mut statements = format!(
+        "CREATE TABLE {name}_VERSIONS ({columns}, ROWTIME, SINCE, UNTIL);
+         CREATE VIEW {name} AS SELECT * FROM {name}_VERSIONS
+           WHERE (SELECT NOW FROM CLOCK) BETWEEN SINCE AND UNTIL;"
+    );
+    if !rows.is_empty() {
+        statements += &format!("INSERT INTO {name}_VERSIONS VALUES {};", list(rows));
+    }
+    statements
+}
+
+/// Returns the first and last timestamp of each run of stream records, and then the end of time.
+fn periods(query: &Query, records: &[Record]) -> Vec<(i64, i64)> {
+    let runs = records.split(|record| query.sources[record.source].kind == Kind::Table);
+    let periods = runs.filter_map(|run| Some((run.first()?.timestamp, run.last()?.timestamp)));
+    periods.chain([(FOREVER, FOREVER)]).collect()
+}
+
+/// Stores a subquery's rows for each period, and leaves the clock at the last period.
+fn record_versions(
+    database: &Connection,
+    name: &str,
+    text: &str,
+    periods: &[(i64, i64)],
+) -> rusqlite::Result<()> {
+    database.execute_batch(&format!(
+        "CREATE TABLE {name}_VERSIONS AS SELECT *, 0 AS SINCE, 0 AS UNTIL FROM ({text}) LIMIT 0"
+    ))?;
+    let mut insert =
+        database.prepare(&format!("INSERT INTO {name}_VERSIONS SELECT *, ?, ? FROM ({text})"))?;
+    for (since, until) in periods {
+        database.execute("UPDATE CLOCK SET NOW = ?", [since])?;
+        insert.execute([since, until])?;
+    }
+    Ok(())
+}
+
+/// Returns the first `width` columns of a query's rows.
+fn select(database: &Connection, template: &str, width: usize) -> Vec<Row> {
+    let text = render(template, Dialect::Sqlite);
+    let mut statement = database.prepare(&text).expect(&text);
+    let rows = statement
+        .query_map((), |row| (0..width).map(|index| row.get_ref(index).map(value)).collect());
+    rows.and_then(Iterator::collect).expect(&text)
+}
+
+fn value(value: ValueRef<'_>) -> Value {
+    match value {
+        ValueRef::Null => Value::Null,
+        ValueRef::Integer(number) => number.into(),
+        ValueRef::Real(number) => number.into(),
+        ValueRef::Text(text) | ValueRef::Blob(text) => {
+            Value::Text(String::from_utf8_lossy(text).into_owned())
+        }
+    }
+}

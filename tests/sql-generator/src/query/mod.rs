@@ -1,0 +1,223 @@
+//! Generates a query, and predicts the kind, columns and key of its result.
+//!
+//! A function returns `None` if its random choices do not lead to a valid query. The caller then
+//! starts over with a new generator.
+//!
+//! The columns of every `SELECT` are named `C0`, `C1` and so on, so that names shadow each other.
+//! For SQLite, each `SELECT` has the additional last column `ROWTIME`, which is 0 in a table.
+
+mod aggregate;
+mod from;
+mod rank;
+mod select;
+
+use std::collections::BTreeSet;
+
+use ottla_sim_support::SimRng;
+
+use crate::case::Registry;
+use crate::construct::Construct;
+use crate::dialect::{clause, list};
+use crate::expression::Column;
+use crate::random::Choices;
+use crate::source::{Kind, Source, Window};
+use crate::value::{Row, Type};
+
+/// A query and the shape of its result.
+#[derive(Clone)]
+pub struct Query {
+    pub sources: Vec<Source>,
+    pub kind: Kind,
+    /// The selected columns. With a window, the last two are its bounds.
+    pub columns: Vec<(String, Type)>,
+    /// Ascending indexes of the key columns, without window bounds.
+    pub key: Vec<usize>,
+    pub window: Option<Window>,
+    pub(crate) template: String,
+    /// The `PARTITION BY` clause of a persistent query.
+    pub(crate) partition_by: String,
+    /// The `ORDER BY`, `LIMIT` and `OFFSET` clauses of a one-time query.
+    pub(crate) order_by: String,
+    /// The alias and the text of each subquery that a stream is joined with.
+    pub(crate) looked_up: Vec<(String, String)>,
+    /// If repeated stream rows cannot remove a key from this table, the columns that are counts.
+    pub(crate) counts: Option<Vec<usize>>,
+    pub(crate) constructs: BTreeSet<Construct>,
+}
+
+impl Query {
+    pub(crate) fn new(rng: &SimRng, prefix: &str, registry: Registry) -> Option<Self> {
+        let mut generator = Generator {
+            rng,
+            prefix,
+            registry,
+            allows_streams: !rng.one_in(4),
+            sources: Vec::new(),
+            named: Vec::new(),
+            name_count: 0,
+            looked_up: Vec::new(),
+            constructs: BTreeSet::new(),
+        };
+        let depth = rng.pick(&[0, 1, 1, 2, 2, 3]);
+        let mut window = None;
+        let mut select = match rng.below(8) {
+            0..3 if generator.allows_streams => generator.select(depth, Shape::Stream)?,
+            3 if generator.allows_streams => {
+                let kind = *window.insert(rng.pick(&[Window::Time, Window::Time, Window::Session]));
+                generator.windowed_aggregate(depth, kind)?
+            }
+            _ => generator.select(depth, Shape::KeyedTable)?,
+        };
+        if !generator.constructs.iter().any(|construct| construct.is_only_standard()) {
+            return None;
+        }
+        let partition_by = generator.partition_by(&mut select);
+        let order_by = generator.order_by(select.columns.len());
+        let mut key = select.key.clone().unwrap_or_default();
+        key.sort_unstable();
+        let is_count = |index: &usize| select.columns[*index].text.starts_with("COUNT(");
+        let counts = (0..select.columns.len()).filter(is_count).collect();
+        let columns = select.columns.iter().enumerate();
+        Some(Self {
+            kind: select.kind,
+            columns: columns.map(|(index, column)| (column_name(index), column.kind)).collect(),
+            key,
+            window,
+            template: with_clause(&generator.named) + &select.text,
+            partition_by,
+            order_by,
+            counts: select.keeps_keys.then_some(counts),
+            sources: generator.sources,
+            looked_up: generator.looked_up,
+            constructs: generator.constructs,
+        })
+    }
+
+    /// Returns the values that identify a table's row: the key and any window bounds.
+    pub fn identity(&self, row: &Row) -> Row {
+        let mut values: Row = self.key.iter().map(|index| row[*index].clone()).collect();
+        if self.window.is_some() {
+            values.extend_from_slice(&row[row.len() - 2..]);
+        }
+        values
+    }
+}
+
+/// What a relation must be.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Shape {
+    Stream,
+    KeyedTable,
+    /// A table that may lack a key, as the input of an aggregate, `DISTINCT` or `ROW_NUMBER`.
+    Table,
+}
+
+/// A query or the contents of a `FROM` clause.
+#[derive(Clone)]
+struct Relation {
+    text: String,
+    kind: Kind,
+    /// A query's selected expressions, or references to the columns of a `FROM` clause.
+    columns: Vec<Column>,
+    key: Option<Vec<usize>>,
+    /// In a `FROM` clause, the alias of the first input.
+    alias: String,
+    /// The source's index, if the relation is just a source.
+    source: Option<usize>,
+    estimated_rows: usize,
+    reads_streams: bool,
+    /// Whether this is a table from which further stream rows never remove a key.
+    keeps_keys: bool,
+}
+
+impl Relation {
+    fn has_shape(&self, shape: Shape) -> bool {
+        match shape {
+            Shape::Stream => self.kind == Kind::Stream,
+            Shape::KeyedTable => self.kind == Kind::Table && self.key.is_some(),
+            Shape::Table => self.kind == Kind::Table,
+        }
+    }
+}
+
+struct Generator<'a> {
+    rng: &'a SimRng,
+    /// The start of every source's name.
+    prefix: &'a str,
+    registry: Registry,
+    allows_streams: bool,
+    sources: Vec<Source>,
+    /// The `WITH` names that are in scope.
+    named: Vec<(String, Relation)>,
+    name_count: usize,
+    looked_up: Vec<(String, String)>,
+    constructs: BTreeSet<Construct>,
+}
+
+impl Generator<'_> {
+    fn uses(&mut self, construct: Construct) {
+        self.constructs.insert(construct);
+    }
+
+    /// Decides with probability `1 / count` to use a construct.
+    fn sometimes_uses(&mut self, count: u64, construct: Construct) -> bool {
+        let is_used = self.rng.one_in(count);
+        if is_used {
+            self.uses(construct);
+        }
+        is_used
+    }
+
+    fn new_name(&mut self, prefix: &str) -> String {
+        self.name_count += 1;
+        format!("{prefix}{}", self.name_count)
+    }
+
+    fn any_shape(&self) -> Shape {
+        if self.allows_streams && self.rng.one_in(2) { Shape::Stream } else { Shape::Table }
+    }
+
+    fn partition_by(&mut self, select: &mut Relation) -> String {
+        if select.kind == Kind::Table
+            || self.constructs.contains(&Construct::StreamUnion)
+            || !self.sometimes_uses(4, Construct::PartitionBy)
+        {
+            return String::new();
+        }
+        let key =
+            select.key.insert(self.rng.sample(0..select.columns.len(), 1 + self.rng.index(2)));
+        clause("PARTITION BY", key.iter().map(|index| select.columns[*index].text.clone()))
+    }
+
+    /// Orders by all columns, so that only equal rows tie.
+    fn order_by(&mut self, width: usize) -> String {
+        if !self.sometimes_uses(2, Construct::OrderBy) {
+            return String::new();
+        }
+        let items = self.rng.sample(0..width, width).into_iter().map(|index| {
+            let name =
+                if self.rng.one_in(2) { column_name(index) } else { (index + 1).to_string() };
+            name + self.rng.pick(&["", " ASC", " DESC"])
+        });
+        let mut text = clause("ORDER BY", items);
+        if self.sometimes_uses(2, Construct::Limit) {
+            text += &format!(" LIMIT {}", self.rng.below(12));
+            if self.sometimes_uses(2, Construct::Offset) {
+                text += &format!(" OFFSET {}", self.rng.below(4));
+            }
+        }
+        text
+    }
+}
+
+fn column_name(index: usize) -> String {
+    format!("C{index}")
+}
+
+fn with_clause(named: &[(String, Relation)]) -> String {
+    if named.is_empty() {
+        return String::new();
+    }
+    let definitions = named.iter().map(|(name, query)| format!("{name} AS ({})", query.text));
+    format!("WITH {} ", list(definitions))
+}

@@ -1,0 +1,78 @@
+//! Top-N queries with `ROW_NUMBER`.
+
+use super::select::into_query;
+use super::{Generator, Relation, Shape};
+use crate::construct::Construct;
+use crate::dialect::{clause, either};
+use crate::expression::{Column, Expressions};
+use crate::random::Choices;
+use crate::source::Kind;
+use crate::value::Type;
+
+impl Generator<'_> {
+    pub(super) fn rank(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
+        let input = self.joined_inputs(depth, self.any_shape())?;
+        let input = self.filter(input);
+        let mut input = self.choose_columns(input, Shape::KeyedTable);
+        let table_key = input.key.clone().filter(|_| input.kind == Kind::Table);
+        let width = input.columns.len();
+        let partition = self.rng.sample(0..width, self.rng.pick(&[0, 1, 1, 1, 2]));
+        let partition_by = clause(
+            "PARTITION BY",
+            partition.iter().map(|index| input.columns[*index].text.clone()),
+        );
+        let over = partition_by + &self.rank_order(&input, table_key.clone());
+        let number = format!("ROW_NUMBER() OVER ({})", over.trim_start());
+        input.columns.push(Column { text: number, kind: Type::Bigint, is_nullable: false });
+        input.kind = Kind::Table;
+
+        let mut ranked = self.parenthesized(into_query("SELECT", input));
+        let limit = self.rng.pick(&[1, 1, 1, 2, 2, 3, 5, 40]);
+        let number = &ranked.columns[width].text;
+        let mut terms = vec![match self.rng.below(4) {
+            0 | 1 if limit == 1 => format!("{number} = 1"),
+            2 => format!("{number} < {}", limit + 1),
+            _ => format!("{number} <= {limit}"),
+        }];
+        if self.rng.one_in(4) {
+            terms.push(Expressions::new(self.rng, &ranked.columns[..width]).condition());
+        }
+        ranked.text += &format!(" WHERE {}", self.rng.sample(terms, 2).join(" AND "));
+        ranked.key = if limit == 1 {
+            self.uses(Construct::TopOne);
+            Some(partition)
+        } else if table_key.is_some() && self.sometimes_uses(2, Construct::TopWithoutNumber) {
+            ranked.columns.pop();
+            table_key
+        } else {
+            self.uses(Construct::TopWithNumber);
+            Some([partition, vec![width]].concat())
+        };
+        Some(into_query("SELECT", self.choose_columns(ranked, shape)))
+    }
+
+    /// Returns an `ORDER BY` clause for which the first rows are well defined.
+    fn rank_order(&mut self, input: &Relation, table_key: Option<Vec<usize>>) -> String {
+        let width = input.columns.len();
+        let mut order = self.rng.sample(0..width, 1 + self.rng.index(2));
+        let mut tie_breaker = String::new();
+        // Ties go to the earlier row, which is only defined within one partition.
+        let is_sequence = input.kind == Kind::Stream
+            && input.source.is_some_and(|index| self.sources[index].partitions == 1);
+        if is_sequence && self.sometimes_uses(2, Construct::RankWithTies) {
+            tie_breaker = either("", &format!(", {}.ROWTIME", input.alias));
+        } else {
+            let mut identity = table_key.unwrap_or_else(|| (0..width).collect());
+            identity.retain(|index| !order.contains(index));
+            order.extend(identity);
+        }
+        let items = order.iter().map(|index| {
+            let Column { text, kind, .. } = &input.columns[*index];
+            // Keeping a stream's first row by time is a different construct.
+            let may_be_time = input.kind == Kind::Stream && *kind == Type::Bigint;
+            let is_descending = may_be_time && order.len() == 1 || self.rng.one_in(2);
+            format!("{text}{}", if is_descending { " DESC" } else { self.rng.pick(&["", " ASC"]) })
+        });
+        clause("ORDER BY", items) + &tie_breaker
+    }
+}

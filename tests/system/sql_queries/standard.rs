@@ -1,0 +1,118 @@
+//! Generated standard queries on SQL servers that are killed, compared with SQLite.
+//!
+//! The queries run in groups. Each group has a new node, one or two SQL servers with exactly-once
+//! processing, and one `SIGKILL` while its input is being produced. `OTTLA_TEST_ROUNDS=300` runs more
+//! queries, and `OTTLA_TEST_SEED` reruns a single query.
+
+#[expect(dead_code, reason = "only the simulated tasks use at-least-once processing")]
+#[path = "../../../crates/sql/tests/generated/deployment.rs"]
+mod deployment;
+mod results;
+mod servers;
+
+use std::ops::Range;
+
+use ottla_client::ProducerRecord;
+use ottla_sim_support::{SimRng, seeds};
+use ottla_sql_generator::{Case, Kind, Registry, Value};
+
+use deployment::{Deployment, Guarantee, Message, Outcome};
+use results::ResultTopic;
+use servers::Servers;
+
+const DEFAULT_SEEDS: u64 = 12;
+const GROUP_QUERIES: usize = 12;
+/// Every query's input is spread over this many steps.
+const STEPS: usize = 100;
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn generated_queries_equal_sqlite_after_a_kill() {
+    let cases: Vec<_> = seeds(DEFAULT_SEEDS).map(generate).collect();
+    for group in cases.chunks(GROUP_QUERIES) {
+        println!("running OTTLA_TEST_SEED={} OTTLA_TEST_ROUNDS={}", group[0].seed, group.len());
+        let deploy = |case| {
+            Deployment::new(case, Guarantee::ExactlyOnce)
+                .unwrap_or_else(|error| panic!("{case}error: {error}"))
+        };
+        run_group(&group.iter().map(deploy).collect::<Vec<_>>()).await;
+    }
+    println!("{} queries passed", cases.len());
+}
+
+fn generate(seed: u64) -> Case {
+    let mut case = Case::new(seed, Registry::Absent);
+    // A compacted topic rejects records without a key. They have no effect on a table.
+    case.records.retain(|record| {
+        case.query.sources[record.source].kind == Kind::Stream || !record.key.contains(&Value::Null)
+    });
+    case
+}
+
+async fn run_group(group: &[Deployment<'_>]) {
+    let rng = SimRng::new(group[0].case.seed);
+    let mut servers = Servers::start(rng.pick(&[1, 2, 2]), rng.pick(&[1, 2, 3])).await;
+    let mut query_ids = Vec::new();
+    for deployment in group {
+        query_ids.push(require(deployment, "CREATE", servers.create(deployment.case).await));
+    }
+    let backlog = STEPS / 3;
+    produce(&servers, group, 0..backlog).await;
+    for (deployment, id) in group.iter().zip(&query_ids) {
+        require(deployment, "startup", servers.wait_for_commit(id).await);
+    }
+    let kill = backlog + 1 + rng.below(STEPS as u64 / 2) as usize;
+    produce(&servers, group, backlog..kill).await;
+    servers.kill_and_restart(&rng);
+    produce(&servers, group, kill..STEPS).await;
+
+    let mut topics = Vec::new();
+    for deployment in group {
+        let mut topic = require(deployment, "topic", ResultTopic::open(&servers, deployment).await);
+        require(deployment, "topic", topic.check(deployment).await);
+        topics.push(topic);
+    }
+    for deployment in group {
+        let case = deployment.case;
+        require(deployment, "pull", results::check_pull(&servers, case).await);
+        require(deployment, "push", results::check_push(&servers, case).await);
+        require(deployment, "one-time", results::check_one_time(&servers, case).await);
+    }
+    // A duplicate could arrive after the result was first correct.
+    for (deployment, topic) in group.iter().zip(&mut topics) {
+        require(deployment, "final topic", topic.check(deployment).await);
+    }
+}
+
+/// Produces each query's records one by one, so that no record is visible before an earlier record
+/// of another partition.
+async fn produce(servers: &Servers, group: &[Deployment<'_>], steps: Range<usize>) {
+    for step in steps {
+        let mut inputs: Vec<_> = group
+            .iter()
+            .map(|Deployment { input, .. }| {
+                input[input.len() * step / STEPS..input.len() * (step + 1) / STEPS].iter()
+            })
+            .collect();
+        while inputs.iter().any(|input| input.len() > 0) {
+            let records = inputs.iter_mut().filter_map(Iterator::next).map(record).collect();
+            servers.node.produce(records).await.expect("the node accepts the input");
+        }
+    }
+}
+
+fn record(message: &Message) -> ProducerRecord {
+    ProducerRecord {
+        topic: message.topic.to_string(),
+        partition: Some(message.partition),
+        timestamp: Some(message.timestamp),
+        key: message.key.clone(),
+        value: message.value.clone(),
+        headers: Vec::new(),
+    }
+}
+
+fn require<T>(deployment: &Deployment<'_>, step: &str, outcome: Outcome<T>) -> T {
+    outcome.unwrap_or_else(|error| {
+        panic!("{}{}\nerror: {step}: {error}", deployment.case, deployment.explanation())
+    })
+}
