@@ -2,7 +2,8 @@
 //!
 //! Operators exchange weighted rows: a positive weight adds copies of a row, and a negative weight
 //! retracts them. An operator retracts only rows that it has emitted, with exactly the same values.
-//! If its output has a key, it retracts a key's old row before it emits the new one.
+//! If its output has a key, it retracts a key's old row before it emits the new one. A join is the
+//! exception, and relies on a later step to restore that order.
 
 use std::sync::Arc;
 
@@ -39,6 +40,7 @@ pub(crate) trait Operator: Send {
     }
 
     /// Emits the deferred rows. The cost must not depend on the size of the unchanged state.
+    /// An operator may leave rows for [`advance`](Self::advance), if it saves that remaining work.
     fn flush(&mut self, _context: &mut dyn Context) -> Result<()> {
         Ok(())
     }

@@ -247,7 +247,10 @@ impl<'a> Placement<'a> {
         let (right_node, right) = self.input(node, 1);
         let left = self.partition_by(left, &spec.left_keys);
         let right = self.partition_by(right, &spec.right_keys);
-        let operator = join::join(spec, left_node, right_node, node);
+        // In time order, all results for one time must be emitted before the next time starts.
+        let can_resume = self.plan.mode == QueryMode::Persistent && !self.is_time_ordered;
+        let budget = can_resume.then_some(join::BUDGET);
+        let operator = join::join(spec, left_node, right_node, node, budget);
         let placed = self.add_stateful(node, operator, &[left.step, right.step]);
         Placed { partitioning: join_partitioning(spec, left_node), ..placed }
     }

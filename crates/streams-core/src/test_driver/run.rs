@@ -68,7 +68,7 @@ impl DriverState {
                 self.task.commit()?;
             }
             self.capture()?;
-            if !self.process_buffered()? && !self.task.has_work() {
+            if !self.process_buffered()? && !self.task.has_work() && !self.task.has_deferred() {
                 break;
             }
         }

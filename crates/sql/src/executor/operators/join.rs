@@ -2,11 +2,14 @@
 //!
 //! Each side stores its rows by join key. The changes of a side are combined until the next flush,
 //! and are then joined with the stored rows of the other side. A row of an outer side also stores
-//! how many rows it matches, and has a NULL-padded result while that number is 0. All changes under
-//! one join key adjust that number at once, so an update produces no padded rows in between.
+//! how many rows it matches, and has a NULL-padded result while that number is 0. Insertions are
+//! joined before retractions, so an update produces no padded rows in between. The output is not in
+//! key order.
 //!
-//! The changes are joined in two passes: the first emits the retractions and the second emits the
-//! insertions. The output is therefore in key order even if a row moves to another join key.
+//! A task can commit, send output and evict caches only between calls, so a persistent query limits
+//! the work of each call. One side's combined changes form a *round*, which can stop and resume.
+//! Only one round runs at a time, so its candidates do not change. Later changes wait in the
+//! [`Backlog`], and are combined again when they leave it.
 //!
 //! A one-time query also joins a stream with a table here. The stream's rows wait until the table has
 //! ended, so that no result is retracted, and the table's times are ignored.
@@ -16,8 +19,9 @@
 //! The left rows are in [`SortedMaps`] with prefix 0, and the right rows with prefix 1. The group
 //! is the join key, and the key is the row. The value is the row's weight, its time, and the total
 //! weight of its matches (0 unless the side is outer), as big-endian 8-byte integers. A row with
-//! NULL in its join key is not stored.
+//! NULL in its join key is not stored. The [`backlog`] uses the prefixes 2 to 5.
 
+mod backlog;
 mod condition;
 mod probe;
 #[cfg(test)]
@@ -27,6 +31,7 @@ use std::sync::Arc;
 
 use ottla_streams_core::Result;
 
+use self::backlog::{Backlog, Round};
 use self::condition::Condition;
 use self::probe::Probe;
 use super::changes::{NetChanges, Output};
@@ -40,8 +45,25 @@ use crate::standard::plan::{Join, Node};
 const LEFT: usize = 0;
 const RIGHT: usize = 1;
 
+/// The budget for a join that can resume its work in [`Operator::advance`].
+pub(crate) const BUDGET: usize = 1 << 20;
+const COST_MIN: usize = 512;
+
+/// Returns the work for a row or a pair of this size. One budget thus limits both bytes and rows.
+fn cost(bytes: usize) -> usize {
+    bytes.max(COST_MIN)
+}
+
 /// Returns the operator for a join. The time of a result is the later time of its two rows.
-pub(crate) fn join(join: &Join, left: &Node, right: &Node, output: &Node) -> OperatorFactory {
+///
+/// `budget` limits the [`cost`] of a round's fan-out per call. Without it, a flush emits everything.
+pub(crate) fn join(
+    join: &Join,
+    left: &Node,
+    right: &Node,
+    output: &Node,
+    budget: Option<usize>,
+) -> OperatorFactory {
     let join = join.clone();
     let inputs = [left.clone(), right.clone()];
     let columns = output.columns.clone();
@@ -51,6 +73,8 @@ pub(crate) fn join(join: &Join, left: &Node, right: &Node, output: &Node) -> Ope
             condition: Condition::new(join.condition.as_ref(), inputs[LEFT].columns.len()),
             output: Output::new(&columns),
             is_stream_table: join.is_stream_table,
+            budget,
+            backlog: Backlog::default(),
         })
     })
 }
@@ -60,6 +84,8 @@ struct TableJoin {
     condition: Condition,
     output: Output,
     is_stream_table: bool,
+    budget: Option<usize>,
+    backlog: Backlog,
 }
 
 struct Side {
@@ -131,13 +157,17 @@ impl Operator for TableJoin {
             }
             side.pending.add(&bytes, group_len, batch.weights[row], batch.times[row]);
         }
-        if side.pending.is_full() { self.join_pending(input, context) } else { Ok(()) }
+        if side.pending.is_full() { self.work(&[input], context) } else { Ok(()) }
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        self.work(&[], context)?;
+        if self.budget.is_some() {
+            return Ok(self.backlog.has_work());
+        }
         for input in self.input_order() {
             if inputs[input].is_end() && !self.sides[input].has_ended && !self.is_waiting(input) {
-                self.join_pending(input, context)?;
+                self.work(&[input], context)?;
                 self.sides[input].has_ended = true;
                 self.sides[1 - input].rows.evict();
             }
@@ -146,14 +176,19 @@ impl Operator for TableJoin {
     }
 
     fn has_deferred(&self) -> bool {
-        self.sides.iter().any(|side| !side.pending.is_empty() && !self.is_waiting(side.input))
+        self.backlog.has_work()
+            || self
+                .sides
+                .iter()
+                .any(|side| !side.pending.is_empty() && !self.is_waiting(side.input))
     }
 
     fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
-        self.input_order().into_iter().try_for_each(|input| self.join_pending(input, context))
+        self.work(&[LEFT, RIGHT], context)
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.backlog.save(state)?;
         self.sides.iter_mut().try_for_each(|side| side.rows.save(state))
     }
 
@@ -180,14 +215,40 @@ impl TableJoin {
         self.is_stream_table && input == LEFT && !self.sides[RIGHT].has_ended
     }
 
-    fn join_pending(&mut self, input: usize, context: &mut dyn Context) -> Result<()> {
-        if self.is_waiting(input) {
-            return Ok(());
+    /// Resumes the current round, and then starts at most one round per input. The pending changes
+    /// of the `due` inputs either start a round or are queued.
+    fn work(&mut self, due: &[usize], context: &mut dyn Context) -> Result<()> {
+        self.backlog.load(context)?;
+        // The inputs take turns, so that a hot row cannot starve the other side.
+        let round = &self.backlog.round;
+        let order =
+            if round.is_finished() { self.input_order() } else { [1 - round.input, round.input] };
+        self.run_round(context)?;
+        for input in order {
+            let mut pending = (due.contains(&input) && !self.is_waiting(input))
+                .then(|| std::mem::take(&mut self.sides[input].pending));
+            if self.backlog.round.is_finished() {
+                if let Some(changes) =
+                    self.backlog.dequeue(context, input)?.or_else(|| pending.take())
+                {
+                    self.backlog.round = Round::new(input, &changes);
+                }
+                self.run_round(context)?;
+            }
+            if let Some(pending) = pending {
+                self.backlog.enqueue(context, input, &pending)?;
+            }
         }
+        Ok(())
+    }
+
+    fn run_round(&mut self, context: &mut dyn Context) -> Result<()> {
+        let Self { sides, condition, output, backlog: Backlog { round, .. }, .. } = self;
+        // The budget grows with the round, so that a round without fan-out takes a single call.
+        // The join then keeps up with its input, and a row changes its join key without a gap.
+        let budget = self.budget.map_or(usize::MAX, |budget| budget + 2 * round.cost());
         let [own, other] =
-            self.sides.get_disjoint_mut([input, 1 - input]).expect("a join has two inputs");
-        let pending = std::mem::take(&mut own.pending);
-        Probe { own, other, condition: &self.condition, output: &mut self.output, context }
-            .run(&pending)
+            sides.get_disjoint_mut([round.input, 1 - round.input]).expect("a join has two inputs");
+        Probe { own, other, condition, output, context, budget, spent: 0 }.run(round)
     }
 }

@@ -2,12 +2,13 @@
 
 use ottla_streams_core::Result;
 
+use super::backlog::{Position, Round, RoundChange};
 use super::condition::Condition;
-use super::{LEFT, NULL_GROUP, Side};
+use super::{LEFT, NULL_GROUP, Side, cost};
 use crate::datum::Row;
 use crate::executor::entries::read_integers;
 use crate::executor::operator::{Context, State};
-use crate::executor::operators::changes::{Change, NetChanges, Output, Pass};
+use crate::executor::operators::changes::{Change, Output};
 use crate::executor::sorted_maps::{Cursor, SortedMaps};
 
 pub(super) struct Probe<'a> {
@@ -17,6 +18,10 @@ pub(super) struct Probe<'a> {
     pub condition: &'a Condition,
     pub output: &'a mut Output,
     pub context: &'a mut dyn Context,
+    /// The [`cost`] after which the probe stops at the next candidate. At twice this cost, it also
+    /// stops within a candidate.
+    pub budget: usize,
+    pub spent: usize,
 }
 
 struct ChangedRow<'a> {
@@ -25,8 +30,8 @@ struct ChangedRow<'a> {
     values: Row,
     /// What was stored for the row before the change.
     stored: Stored,
-    /// The total weight of the matches found so far.
-    matches: i64,
+    /// The total weight of the matches found so far, if the side is outer.
+    matches: &'a mut i64,
 }
 
 /// The stored value of a row.
@@ -38,25 +43,33 @@ struct Stored {
 }
 
 impl Probe<'_> {
-    /// Emits the effect of the changes on the result, and stores them.
-    pub fn run(mut self, changes: &NetChanges) -> Result<()> {
-        let mut changes: Vec<_> = changes.iter().collect();
-        changes.sort_by_key(|change| change.group);
-        let mut rows = Vec::with_capacity(changes.len());
-        for change in changes {
-            rows.extend(self.prepare(change)?);
-        }
+    /// Continues a round until it is finished or the budget is spent.
+    pub fn run(mut self, round: &mut Round) -> Result<()> {
         let mut cursor = Cursor::default();
-        for pass in Pass::BOTH {
-            for rows in rows.chunk_by_mut(|a, b| a.change.group == b.change.group) {
-                self.join_group(pass, rows, &mut cursor)?;
+        while let Some(start) = round.last_group() {
+            if self.own.is_outer {
+                round.saved_len = round.saved_len.min(start);
             }
+            let mut rows = Vec::new();
+            for change in &mut round.changes[start..] {
+                rows.extend(self.prepare(change)?);
+            }
+            let from = std::mem::take(&mut round.position);
+            if let Some(position) = self.join_group(&mut rows, from, &mut cursor)? {
+                round.position = position;
+                return self.output.emit(self.context);
+            }
+            rows.iter().try_for_each(|row| self.finish_row(row))?;
+            round.changes.truncate(start);
         }
+        *round = Round::default();
         self.output.emit(self.context)
     }
 
-    /// Looks up a changed row. Returns `None` for the retraction of an absent row.
-    fn prepare<'c>(&mut self, mut change: Change<'c>) -> Result<Option<ChangedRow<'c>>> {
+    /// Looks up a changed row. Returns `None` if the change has no effect, as for the retraction
+    /// of an absent row. The result stays the same until the row's group is finished.
+    fn prepare<'c>(&mut self, change: &'c mut RoundChange) -> Result<Option<ChangedRow<'c>>> {
+        let (mut change, matches) = change.parts();
         let mut stored = Stored::default();
         if self.stores(change.group) {
             if let Some(value) = self.own.rows.value(self.context, change.group, change.row)? {
@@ -65,89 +78,100 @@ impl Probe<'_> {
             change.weight = change.weight.max(-stored.weight);
             change.time = change.time.max(stored.time);
         }
+        if change.weight == 0 {
+            return Ok(None);
+        }
         let values = self.condition.decode(self.own.input, change.row)?;
-        Ok((change.weight != 0).then_some(ChangedRow { change, values, stored, matches: 0 }))
+        Ok(Some(ChangedRow { change, values, stored, matches }))
     }
 
-    /// Runs a pass over the changes that have the same join key.
+    /// Joins the changes that have the same join key. Returns where to resume, if it stops early.
     fn join_group(
         &mut self,
-        pass: Pass,
         rows: &mut [ChangedRow<'_>],
+        mut from: Position,
         cursor: &mut Cursor,
-    ) -> Result<()> {
-        let group = rows[0].change.group;
-        let has_output =
-            self.other.is_outer || rows.iter().any(|row| pass.emits(row.change.weight));
-        if has_output && group != NULL_GROUP {
-            cursor.seek(&[]);
-            while let Some(page) = cursor.next_page(&mut self.other.rows, self.context, group)? {
-                for (candidate, value) in page.iter() {
-                    self.join_candidate(pass, rows, candidate, Stored::decode(value)?)?;
+    ) -> Result<Option<Position>> {
+        let group = rows.first().map(|row| row.change.group);
+        let Some(group) = group.filter(|group| *group != NULL_GROUP) else { return Ok(None) };
+        cursor.seek(&from.candidate);
+        while let Some(page) = cursor.next_page(&mut self.other.rows, self.context, group)? {
+            for (candidate, value) in page.iter() {
+                let mut row = std::mem::take(&mut from.row);
+                if self.spent < self.budget && row < rows.len() {
+                    row +=
+                        self.join_candidate(&mut rows[row..], candidate, Stored::decode(value)?)?;
+                }
+                if row < rows.len() {
+                    return Ok(Some(Position { candidate: candidate.to_vec(), row }));
                 }
             }
         }
-        for row in rows.iter().filter(|row| pass.emits(row.change.weight)) {
+        Ok(None)
+    }
+
+    /// Joins changes with one row of the other side. Returns how many the budget allowed.
+    fn join_candidate(
+        &mut self,
+        rows: &mut [ChangedRow<'_>],
+        candidate: &[u8],
+        stored: Stored,
+    ) -> Result<usize> {
+        let values = self.condition.decode(self.other.input, candidate)?;
+        let mut matches = stored.matches;
+        let mut latest_time = stored.time;
+        let mut joined = 0;
+        for row in rows.iter_mut() {
+            if self.spent / 2 >= self.budget {
+                break;
+            }
+            self.spent += cost(row.change.row.len() + candidate.len());
+            joined += 1;
+            if !self.is_match(row, &values) {
+                continue;
+            }
             let Change { weight, time, .. } = row.change;
-            if self.own.is_outer && row.matches == 0 {
-                self.emit(Some(row.change.row), None, weight, time)?;
+            matches = matches.saturating_add(weight).max(0);
+            latest_time = latest_time.max(time);
+            if self.own.is_outer {
+                *row.matches = row.matches.saturating_add(stored.weight);
             }
-            if self.stores(group) {
-                let matches = if self.own.is_outer { row.matches } else { 0 };
-                let stored =
-                    Stored { weight: row.stored.weight.saturating_add(weight), time, matches };
-                stored.write(&mut self.own.rows, self.context, group, row.change.row)?;
+            let weight = weight.saturating_mul(stored.weight);
+            self.emit(Some(row.change.row), Some(candidate), weight, time.max(stored.time))?;
+        }
+
+        if self.other.is_outer && matches != stored.matches {
+            if stored.matches == 0 {
+                self.emit(None, Some(candidate), -stored.weight, latest_time)?;
+            } else if matches == 0 {
+                self.emit(None, Some(candidate), stored.weight, latest_time)?;
             }
+            let group = rows[0].change.group;
+            let stored = Stored { matches, ..stored };
+            stored.write(&mut self.other.rows, self.context, group, candidate)?;
+        }
+        Ok(joined)
+    }
+
+    /// Stores a change that has been joined with all candidates, and pads it if none matched.
+    fn finish_row(&mut self, changed: &ChangedRow<'_>) -> Result<()> {
+        let Change { group, row, weight, time } = changed.change;
+        let matches = *changed.matches;
+        if self.own.is_outer && matches == 0 {
+            self.emit(Some(row), None, weight, time)?;
+        }
+        if self.stores(group) {
+            let weight = changed.stored.weight.saturating_add(weight);
+            Stored { weight, time, matches }.write(&mut self.own.rows, self.context, group, row)?;
         }
         Ok(())
     }
 
-    /// Joins the changes with one row of the other side.
-    fn join_candidate(
-        &mut self,
-        pass: Pass,
-        rows: &mut [ChangedRow<'_>],
-        candidate: &[u8],
-        stored: Stored,
-    ) -> Result<()> {
-        let values = self.condition.decode(self.other.input, candidate)?;
-        // The first pass needs the new number of matches only to retract a padded row.
-        let counts_matches = self.other.is_outer && (pass == Pass::Insert || stored.matches == 0);
-        let mut matches = stored.matches;
-        let mut latest_time = stored.time;
-        for row in rows.iter_mut() {
-            let Change { weight, time, .. } = row.change;
-            if !(pass.emits(weight) || counts_matches) || !self.is_match(pass, row, &values) {
-                continue;
-            }
-            matches = matches.saturating_add(weight);
-            latest_time = latest_time.max(time);
-            if pass.emits(weight) {
-                row.matches = row.matches.saturating_add(stored.weight);
-                let weight = weight.saturating_mul(stored.weight);
-                self.emit(Some(row.change.row), Some(candidate), weight, time.max(stored.time))?;
-            }
-        }
-
-        let matches = matches.max(0);
-        if !counts_matches || matches == stored.matches {
-            return Ok(());
-        }
-        if pass == Pass::Retract {
-            return self.emit(None, Some(candidate), -stored.weight, latest_time);
-        }
-        if matches == 0 {
-            self.emit(None, Some(candidate), stored.weight, latest_time)?;
-        }
-        let group = rows[0].change.group;
-        Stored { matches, ..stored }.write(&mut self.other.rows, self.context, group, candidate)
-    }
-
-    fn is_match(&mut self, pass: Pass, row: &ChangedRow<'_>, candidate: &Row) -> bool {
+    fn is_match(&mut self, row: &ChangedRow<'_>, candidate: &Row) -> bool {
         let pair = self.left_first(row.values.as_slice(), candidate);
         self.condition.holds(pair, |message| {
-            // A pair is evaluated several times, but its error is logged only when it is formed.
-            if pass == Pass::Insert && row.change.weight > 0 {
+            // A pair's error is not logged again when the pair is retracted.
+            if row.change.weight > 0 {
                 self.context.report(None, message);
             }
         })

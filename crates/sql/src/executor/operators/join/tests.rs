@@ -5,7 +5,7 @@ use ottla_sim_support::{SeedGuard, SimRng, seeds};
 use super::*;
 use crate::datum::Datum;
 use crate::executor::operators::table_testing::{
-    Change, Driver, Multiset, NULL, add, nullable, table, upsert,
+    Change, Driver, Multiset, NULL, add, nullable, table,
 };
 use crate::expression::{Compiler, Settings};
 use crate::functions::{FunctionContext, FunctionRegistry};
@@ -26,6 +26,10 @@ fn condition() -> Scalar {
 }
 
 fn driver(kind: JoinType, has_condition: bool) -> Driver {
+    Driver::new(factory(kind, has_condition, None))
+}
+
+fn factory(kind: JoinType, has_condition: bool, budget: Option<usize>) -> OperatorFactory {
     let plan = Join {
         kind,
         is_stream_table: false,
@@ -33,7 +37,7 @@ fn driver(kind: JoinType, has_condition: bool) -> Driver {
         right_keys: vec![1],
         condition: has_condition.then(condition),
     };
-    Driver::new(join(&plan, &table(3), &table(3), &table(6)))
+    join(&plan, &table(3), &table(3), &table(6), budget)
 }
 
 fn nested_loops(kind: JoinType, has_condition: bool, [lefts, rights]: &[Multiset; 2]) -> Multiset {
@@ -100,35 +104,117 @@ fn multisets_match_nested_loops_and_leave_no_state() {
     }
 }
 
+/// Flushes once and saves, which may leave work unfinished.
+fn commit(driver: &mut Driver) {
+    driver.operator.flush(&mut driver.context).unwrap();
+    driver.operator.save(&mut driver.context).unwrap();
+}
+
+fn drain(driver: &mut Driver) {
+    commit(driver);
+    driver.advance(&[Progress::START; 2]);
+    assert!(!driver.operator.has_deferred());
+}
+
 #[test]
-fn keyed_inputs_give_output_in_key_order() {
-    for seed in seeds(32) {
+fn interrupted_rounds_match_nested_loops_and_leave_no_state() {
+    for seed in seeds(64) {
         let _guard = SeedGuard(seed);
         let rng = SimRng::new(seed);
-        let (kind, input_joined_on_id, key) = rng.pick(&[
-            (JoinType::Inner, Some(RIGHT), &[0][..]),
-            (JoinType::Left, Some(RIGHT), &[0]),
-            (JoinType::Right, Some(LEFT), &[3]),
-            (JoinType::Full, None, &[0, 3]),
-        ]);
+        let kind = KINDS[seed as usize % 4];
         let has_condition = rng.one_in(2);
-        let mut driver = driver(kind, has_condition);
+        let ids = rng.pick(&[3, 100]);
+        let factory = factory(kind, has_condition, Some(rng.pick(&[0, 5 * COST_MIN])));
+        let mut driver = Driver::new(Arc::clone(&factory));
         let mut inputs = [Multiset::new(), Multiset::new()];
-        for time in 0..300 {
+        for step in 1..=300 {
             let input = rng.below(2) as usize;
-            let id = rng.between(0, 5);
-            let join_key = if input_joined_on_id == Some(input) { id } else { nullable(&rng, 4) };
-            let values = [join_key, nullable(&rng, 4)];
-            driver.send(
-                input,
-                upsert(&mut inputs[input], id, (!rng.one_in(4)).then_some(&values), time),
-            );
-            if rng.one_in(5) {
-                driver.interrupt(&rng);
-                assert_eq!(driver.result(Some(key)), &nested_loops(kind, has_condition, &inputs));
+            driver.send(input, [change_multiset(&rng, &mut inputs[input], ids)]);
+            if rng.one_in(3) {
+                commit(&mut driver);
+                match rng.below(3) {
+                    0 => driver.operator = factory(),
+                    1 => driver.operator.evict(),
+                    _ => {}
+                }
+            } else if rng.one_in(4) {
+                driver.operator.advance(&[Progress::START; 2], &mut driver.context).unwrap();
+            }
+            if step % 75 == 0 {
+                drain(&mut driver);
+                assert_eq!(driver.result(None), &nested_loops(kind, has_condition, &inputs));
             }
         }
+        for (input, rows) in inputs.into_iter().enumerate() {
+            driver.send(input, rows.into_iter().map(|(row, weight)| (row, -weight, 0)));
+        }
+        drain(&mut driver);
+        assert_eq!(driver.stored_entries(), 0);
+        assert!(driver.result(None).is_empty());
     }
+}
+
+#[test]
+fn fan_out_is_bounded_per_call_and_queued_updates_are_combined() {
+    let factory = factory(JoinType::Left, false, Some(15 * COST_MIN));
+    let mut driver = Driver::new(Arc::clone(&factory));
+    driver.send(RIGHT, [(vec![0, 7, 0], 1, 0)]);
+    driver.send(LEFT, (0..1000).map(|id| (vec![id, 7, 0], 1, 0)));
+    assert_eq!(driver.flush().output().len(), 1000);
+
+    let mut total = 0;
+    for call in 0..250 {
+        if call < 50 {
+            driver.send(RIGHT, [(vec![0, 7, call], -1, 0), (vec![0, 7, call + 1], 1, 0)]);
+        }
+        commit(&mut driver);
+        driver.operator = factory();
+        assert!(driver.operator.has_deferred());
+        let output = driver.output();
+        // A call can finish one round and start the next.
+        assert!(output.len() <= 40);
+        for update in output.chunks(2) {
+            assert_eq!((update[0].0[0], update[0].1, update[1].1), (update[1].0[0], 1, -1));
+        }
+        total += output.len();
+    }
+    assert_eq!(total, 2 * 2000);
+}
+
+#[test]
+fn queue_keeps_up_with_input_without_fan_out() {
+    let mut driver = Driver::new(factory(JoinType::Inner, false, Some(0)));
+    driver.send(LEFT, (0..6).map(|id| (vec![id, 7, 0], 1, 0)));
+    driver.flush().send(RIGHT, [(vec![0, 7, 0], 1, 0)]);
+    commit(&mut driver);
+    // Only the first set of changes arrives before the fan-out ends.
+    let set = 8192;
+    driver.send(LEFT, (0..4 * set).map(|id| (vec![id, 7, 1], 1, 0)));
+    assert_eq!(driver.output().len() as i64, 6 + 3 * set);
+    assert_eq!(driver.flush().output().len() as i64, set);
+}
+
+#[test]
+fn round_resumes_within_a_wide_candidate() {
+    let plan = Join {
+        kind: JoinType::Full,
+        left_keys: vec![0],
+        right_keys: vec![0],
+        condition: None,
+        is_stream_table: false,
+    };
+    let factory = join(&plan, &table(2), &table(1000), &table(1002), Some(0));
+    let mut driver = Driver::new(Arc::clone(&factory));
+    let wide = vec![i64::MAX; 1000];
+    driver.send(RIGHT, [(wide.clone(), 1, 0)]);
+    driver.flush().send(LEFT, (0..20).map(|id| (vec![i64::MAX, id], 1, 0)));
+    for call in 1..=20 {
+        commit(&mut driver);
+        driver.operator = factory();
+        assert!(driver.result(None).len() <= 6 * call);
+    }
+    let expected: Multiset = (0..20).map(|id| ([&[i64::MAX, id], &wide[..]].concat(), 1)).collect();
+    assert_eq!(driver.result(None), &expected);
 }
 
 #[test]
@@ -168,7 +254,7 @@ fn failed_condition_is_logged_once_and_results_have_the_later_time() {
     driver.send(RIGHT, [(vec![2, 7, 0], -1, 15), (vec![2, 7, 5], 1, 15)]);
     assert_eq!(
         driver.flush().output(),
-        [(padded.clone(), -1, 20), (vec![1, 7, 5, 2, 7, 5], 1, 20)]
+        [(vec![1, 7, 5, 2, 7, 5], 1, 20), (padded.clone(), -1, 20)]
     );
     // Retractions of absent rows and of absent copies are ignored.
     driver.send(RIGHT, [(vec![2, 7, 5], -3, 30), (vec![9, 7, 5], -1, 40)]);
@@ -186,7 +272,7 @@ fn equal_rows_of_a_stream_keep_their_own_times() {
         is_stream_table: false,
     };
     let stream = Node { kind: SourceKind::Stream, ..table(1) };
-    let mut driver = Driver::new(join(&plan, &stream, &stream, &table(2)));
+    let mut driver = Driver::new(join(&plan, &stream, &stream, &table(2), None));
     driver.send(LEFT, [(vec![7], 1, 10), (vec![7], 1, 20)]);
     driver.send(RIGHT, [(vec![7], 1, 15)]);
     assert_eq!(driver.flush().output(), [(vec![7, 7], 1, 15), (vec![7, 7], 1, 20)]);
@@ -203,7 +289,7 @@ fn hot_key_costs_only_its_matches() {
     for (id, weight) in [(1, 1), (9001, 1), (30_000, 1), (0, -1), (9000, -1)] {
         driver.send(LEFT, [(vec![id, 7, 0], weight, 0)]);
         let cost = driver.restart();
-        assert!(cost.gets + cost.puts + cost.scans <= 8 && cost.bytes < 8000, "{cost:?}");
+        assert!(cost.gets + cost.puts + cost.scans <= 9 && cost.bytes < 8000, "{cost:?}");
         assert_eq!(driver.output(), [(vec![id, 7, 0, 0, 7, 0], weight, 0)]);
     }
 
