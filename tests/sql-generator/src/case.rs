@@ -157,6 +157,9 @@ fn settings(rng: &SimRng, query: &Query) -> Vec<(&'static str, &'static str)> {
     if !rng.one_in(3) {
         settings.push(("cache.max.bytes.buffering", rng.pick(&["0", "2000"])));
     }
+    if rng.one_in(3) {
+        settings.push(("ottla.sql.watermark.delay.ms", "0"));
+    }
     // The next row of an idle partition can be late.
     if query.constructs.contains(&Construct::ZeroGracePeriod) || rng.one_in(3) {
         settings.push(("ottla.sql.watermark.idle.ms", "-1"));

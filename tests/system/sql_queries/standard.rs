@@ -21,9 +21,10 @@ use results::ResultTopic;
 use servers::Servers;
 
 const DEFAULT_SEEDS: u64 = 12;
-const GROUP_QUERIES: usize = 12;
-/// Every query's input is spread over this many steps.
-const STEPS: usize = 100;
+/// More queries at once would overload an unoptimized node on two cores.
+const GROUP_QUERIES: usize = 4;
+/// Up to this many of a query's records arrive while it runs. The others are its backlog.
+const STEPS: usize = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn generated_queries_equal_sqlite_after_a_kill() {
@@ -50,18 +51,22 @@ fn generate(seed: u64) -> Case {
 
 async fn run_group(group: &[Deployment<'_>]) {
     let rng = SimRng::new(group[0].case.seed);
-    let mut servers = Servers::start(rng.pick(&[1, 2, 2]), rng.pick(&[1, 2, 3])).await;
+    let mut servers = Servers::start(rng.pick(&[1, 2]), rng.pick(&[1, 2, 2])).await;
+    for deployment in group {
+        require(deployment, "sources", servers.create_sources(deployment.case).await);
+        let (backlog, _) = split_input(deployment);
+        let records = backlog.iter().map(record).collect();
+        servers.node.produce(records).await.expect("the node accepts the backlog");
+    }
     let mut query_ids = Vec::new();
     for deployment in group {
-        query_ids.push(require(deployment, "CREATE", servers.create(deployment.case).await));
+        query_ids.push(require(deployment, "CREATE", servers.start_query(deployment.case).await));
     }
-    let backlog = STEPS / 3;
-    produce(&servers, group, 0..backlog).await;
     for (deployment, id) in group.iter().zip(&query_ids) {
         require(deployment, "startup", servers.wait_for_commit(id).await);
     }
-    let kill = backlog + 1 + rng.below(STEPS as u64 / 2) as usize;
-    produce(&servers, group, backlog..kill).await;
+    let kill = 1 + rng.below(STEPS as u64) as usize;
+    produce(&servers, group, 0..kill).await;
     servers.kill_and_restart(&rng);
     produce(&servers, group, kill..STEPS).await;
 
@@ -87,17 +92,19 @@ async fn run_group(group: &[Deployment<'_>]) {
 /// of another partition.
 async fn produce(servers: &Servers, group: &[Deployment<'_>], steps: Range<usize>) {
     for step in steps {
-        let mut inputs: Vec<_> = group
-            .iter()
-            .map(|Deployment { input, .. }| {
-                input[input.len() * step / STEPS..input.len() * (step + 1) / STEPS].iter()
-            })
-            .collect();
-        while inputs.iter().any(|input| input.len() > 0) {
-            let records = inputs.iter_mut().filter_map(Iterator::next).map(record).collect();
-            servers.node.produce(records).await.expect("the node accepts the input");
-        }
+        let messages = group.iter().flat_map(|deployment| {
+            let (_, live) = split_input(deployment);
+            &live[live.len() * step / STEPS..live.len() * (step + 1) / STEPS]
+        });
+        let records = messages.map(record).collect();
+        servers.node.produce(records).await.expect("the node accepts the input");
     }
+}
+
+/// Returns the backlog and the remaining records.
+fn split_input<'d>(deployment: &'d Deployment<'_>) -> (&'d [Message], &'d [Message]) {
+    let count = deployment.input.len();
+    deployment.input.split_at(count - STEPS.min(count * 2 / 3))
 }
 
 fn record(message: &Message) -> ProducerRecord {

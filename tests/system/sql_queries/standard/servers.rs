@@ -33,6 +33,8 @@ impl Servers {
         let node = SqlNode::start_on(setup, "").await;
         let broker = node.node.address;
         let start = |number: u16| {
+            // On a busy machine, the default transaction timeout forces commits during rebalances.
+            // Those can be rejected, which starts further rebalances.
             let settings = format!(
                 "bootstrap.servers={broker}
                  ksql.service.id={SERVICE_ID}
@@ -42,6 +44,7 @@ impl Servers {
                  ksql.streams.state.dir=state
                  ksql.streams.processing.guarantee=exactly_once_v2
                  ksql.streams.num.stream.threads={threads}
+                 ksql.streams.producer.transaction.timeout.ms=60000
                  ksql.streams.consumer.heartbeat.interval.ms=500"
             );
             let address = format!("{}:{}", broker.ip(), SQL_PORT + number)
@@ -54,12 +57,17 @@ impl Servers {
         Self { processes: (1..=count).map(start).collect(), node }
     }
 
-    /// Creates a case's sources and its persistent query, and returns the query's ID.
-    pub async fn create(&self, case: &Case) -> Outcome<String> {
+    pub async fn create_sources(&self, case: &Case) -> Outcome<()> {
         let sources: String = case.query.sources.iter().map(Source::create_statement).collect();
-        let body = request(case, &(sources + &case.persistent_statement()));
+        self.node.request(Method::POST, self.port(case), "/ksql", &request(case, &sources)).await?;
+        Ok(())
+    }
+
+    /// Starts a case's persistent query, and returns its ID.
+    pub async fn start_query(&self, case: &Case) -> Outcome<String> {
+        let body = request(case, &case.persistent_statement());
         let responses = self.node.request(Method::POST, self.port(case), "/ksql", &body).await?;
-        let id = responses[case.query.sources.len()]["commandStatus"]["queryId"].as_str();
+        let id = responses[0]["commandStatus"]["queryId"].as_str();
         Ok(id.ok_or_else(|| format!("no query was started: {responses}"))?.to_owned())
     }
 
