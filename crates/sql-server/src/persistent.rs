@@ -34,6 +34,11 @@ const CLEANUP_ATTEMPTS: u32 = 20;
 /// Timeout for waits that a statement can do without: for a new query's start offsets, and for the
 /// gaps that other servers have found.
 const PROGRESS_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long a stream-table join must wait before the query reports it.
+const JOIN_WAIT_THRESHOLD: Duration = Duration::from_secs(10);
+const JOIN_WAIT_CAUSE: &str = "A stream-table join is waiting for the table's earlier records. The \
+    table may have a backlog, an open transaction or an unavailable partition, or another server \
+    may be down or have a different time.";
 /// Starts the part of an error that says how to repair a query or a Streams application.
 pub(crate) const REPAIR: &str = " To repair it, ";
 
@@ -236,7 +241,11 @@ impl QueryHandle {
         if *self.desired_state.borrow() != DesiredState::Pause && self.has_failed() {
             return self.errors.lock().front().map(|error| error.message.clone());
         }
-        let blocker = self.streams()?.retriable_error()?;
+        let streams = self.streams()?;
+        let Some(blocker) = streams.retriable_error() else {
+            let is_waiting = streams.batch_input_blocked_for()? >= JOIN_WAIT_THRESHOLD;
+            return (is_waiting && !self.is_paused()).then(|| JOIN_WAIT_CAUSE.to_owned());
+        };
         Some(
             causes(&blocker)
                 .into_iter()

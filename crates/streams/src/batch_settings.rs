@@ -22,6 +22,8 @@ const FETCH_BYTES: usize = 4 * MIB;
 const PRODUCER_BATCH_BYTES: usize = 64 * 1024;
 /// A resumed input is not fetched until the pending fetch for the other inputs returns.
 const FETCH_WAIT_MS: usize = 100;
+/// Windows and joins do not wait for a new source partition until the consumer knows of it.
+const METADATA_AGE_MS: usize = 5000;
 
 /// Adapts the settings to a topology's batch stages, if it has any. Explicit settings are kept,
 /// unless they would reject the largest record of an internal topic.
@@ -50,6 +52,9 @@ pub(crate) fn apply(topology: &Topology, config: &mut StreamsConfig) -> Result<(
     ];
     if has_state(topology) {
         defaults.push(("fetch.max.wait.ms", FETCH_WAIT_MS));
+        if config.get("metadata.max.age.ms").is_none() {
+            defaults.push(("consumer.metadata.max.age.ms", METADATA_AGE_MS));
+        }
     }
     for (key, value) in defaults {
         if config.get(key).is_none() {

@@ -276,6 +276,14 @@ impl KafkaStreams {
         live.filter_map(|thread| thread.lagging_since()).map(|since| since.elapsed()).max()
     }
 
+    /// Returns the longest time for which a batch stage has been leaving a record in its input.
+    #[doc(hidden)]
+    pub fn batch_input_blocked_for(&self) -> Option<Duration> {
+        let threads = self.application.threads.lock().clone();
+        let live = threads.iter().filter(|thread| thread.is_alive());
+        live.filter_map(|thread| *thread.blocked_since.lock()).map(|since| since.elapsed()).max()
+    }
+
     /// Returns the retriable error that is keeping the instance from running, such as an outage or
     /// a missing topic. Returns `None` unless the instance is rebalancing.
     pub fn retriable_error(&self) -> Option<Error> {

@@ -195,10 +195,11 @@ pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
     };
     let mut errors = running.errors();
     let needs_rebuild = running.needs_rebuild();
-    if needs_rebuild || running.partitioning.failed_topic().is_some() {
+    if let Some(message) = super::repair::cause(server, running)
+        && errors.first().is_none_or(|latest| latest.message != message)
+    {
         let time = (metastore.engine.function_context.now)();
-        let cause = super::repair::cause(server, running);
-        errors.splice(..0, cause.map(|message| QueryError { time, message, needs_rebuild }));
+        errors.insert(0, QueryError { time, message, needs_rebuild });
     }
     errors.extend(running.gaps());
     let errors = errors.iter().map(error).collect();

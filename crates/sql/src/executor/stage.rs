@@ -110,6 +110,7 @@ impl BatchProcessor for StageProcessor {
         let mut is_drained = false;
         if let StageInput::Topic(topic) = &mut self.input {
             let backlog = context.backlog(0);
+            topic.confirmed_at = context.complete_at(0);
             topic.tick(&|_| backlog, now, &mut self.dataflow);
             is_drained = backlog == Some(0);
         }
@@ -145,6 +146,10 @@ impl BatchProcessor for StageProcessor {
         let is_whole_query =
             matches!(self.input, StageInput::Topic(_)) && self.output.result.is_some();
         !is_whole_query && (self.output.has_uncommitted || self.dataflow.has_deferred())
+    }
+
+    fn needs_completeness(&self) -> bool {
+        matches!(self.input, StageInput::Topic(_)) && self.output.outbox.has_heartbeats()
     }
 }
 

@@ -19,6 +19,9 @@ pub(super) struct TopicInput {
     scans: Vec<ScanInput>,
     idle_ms: i64,
     delay_ms: i64,
+    /// The wall-clock time as of which the topic is confirmed to be fully read. Without a
+    /// confirmation, the backlog alone decides.
+    pub confirmed_at: Option<i64>,
 }
 
 #[derive(Clone)]
@@ -42,7 +45,7 @@ impl TopicInput {
                 frontier: Frontier::default(),
             });
         }
-        Ok(Self { scans, idle_ms: plan.idle_ms, delay_ms: plan.delay_ms })
+        Ok(Self { scans, idle_ms: plan.idle_ms, delay_ms: plan.delay_ms, confirmed_at: None })
     }
 
     /// Returns `Table` if any scan reads the topic as a table, which needs all its records.
@@ -100,7 +103,9 @@ impl TopicInput {
             for (partition, clock) in &mut scan.clocks {
                 clock.on_tick(backlog(*partition), self.idle_ms, now);
                 let watermark = clock.progress.watermark.saturating_sub(self.delay_ms);
-                parts.push(Progress { watermark, ..clock.progress });
+                let complete_at =
+                    clock.progress.complete_at.min(self.confirmed_at.unwrap_or(i64::MAX));
+                parts.push(Progress { watermark, complete_at, ..clock.progress });
             }
             dataflow.set_progress(scan.step, scan.frontier.combine(&parts));
         }

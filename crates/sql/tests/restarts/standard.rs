@@ -2,7 +2,7 @@
 
 use ottla_client::admin::NewPartitions;
 
-use super::topics::{wait_until, write};
+use super::topics::{create, delete, wait_until, write};
 use super::*;
 
 fn server<'c>(cluster: &'c Cluster, directory: &str, settings: &[(&str, &str)]) -> TestServer<'c> {
@@ -138,6 +138,76 @@ fn added_partitions_need_no_repair() {
     sql.start();
     wait_for_rows(&sql, "SELECT n FROM c WHERE x = 1;", "[6]");
     assert_eq!(sql.queries(), running(&["CTAS_C_1"]));
+    sql.stop();
+    cluster.stop();
+}
+
+const LOOKUP: &str = "
+    CREATE STREAM s (k INT KEY, v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);
+    CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON', PARTITIONS=2);
+    CREATE TABLE j AS SELECT COUNT(*) AS n, COUNT(t.v) AS matched FROM s LEFT JOIN t ON s.k = t.k;";
+
+#[test]
+fn joins_and_windows_wait_for_an_open_transaction() {
+    let cluster = Cluster::start();
+    let mut sql = server(&cluster, "open", &[]);
+    sql.run(LOOKUP);
+    sql.run(
+        "SET 'ottla.sql.watermark.idle.ms'='100';
+         CREATE STREAM e (k INT KEY, t BIGINT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON', TIMESTAMP='t');
+         CREATE TABLE w AS SELECT k, COUNT(*) AS n FROM e WINDOW TUMBLING (SIZE 1 SECOND) GROUP BY 1 EMIT FINAL;",
+    );
+    let record = |partition, time: i64| {
+        let value = format!(r#"{{"V":1,"T":{time}}}"#);
+        ProducerRecord::new("t", value).with_key(vec![0, 0, 0, 1]).with_partition(partition)
+    };
+    let transactional = cluster.runtime.block_on(async {
+        let mut config = ottla_client::ProducerConfig::new(&cluster.broker);
+        let plain = ottla_client::Producer::new(config.clone()).expect("valid");
+        config.transactional_id = Some("open".to_owned());
+        let transactional = ottla_client::Producer::new(config).expect("valid");
+        transactional.init_transactions().await.expect("initialized");
+        transactional.begin_transaction().expect("started");
+        for (producer, partition, time) in
+            [(&transactional, 0, 1), (&plain, 1, 2), (&plain, 1, 9000)]
+        {
+            producer.send(record(partition, time)).await.expect("accepted").await.expect("written");
+        }
+        transactional
+    });
+    write(&cluster, "s", 0, 1);
+    let is_waiting = |statement| sql.run(statement).to_string().contains("join is waiting");
+    wait_until(|| is_waiting("SHOW QUERIES;"), "the wait is not reported");
+    assert!(is_waiting("EXPLAIN CTAS_J_2;"));
+
+    cluster.runtime.block_on(transactional.commit_transaction()).expect("committed");
+    wait_for_rows(&sql, "SELECT n, matched FROM j;", "[1,1]");
+    wait_for_rows(&sql, "SELECT n FROM w;", "[2]");
+    assert!(!is_waiting("SHOW QUERIES;"));
+    sql.stop();
+    cluster.stop();
+}
+
+#[test]
+fn join_follows_the_partition_count_of_its_sources() {
+    const COUNTS: &str = "SELECT n, matched FROM j;";
+    let cluster = Cluster::start();
+    let mut sql = server(&cluster, "shrunk", &[]);
+    sql.run(LOOKUP);
+    write(&cluster, "s", 0, 1);
+    wait_for_rows(&sql, COUNTS, "[1,0]");
+
+    delete(&cluster, "t");
+    create(&cluster, NewTopic { name: "t".to_owned(), partitions: Some(1), ..NewTopic::default() });
+    write(&cluster, "t", 0, 1);
+    write(&cluster, "s", 0, 1);
+    wait_for_rows(&sql, COUNTS, "[2,1]");
+
+    let grown = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
+    let grown = cluster.runtime.block_on(cluster.admin.create_partitions(&[grown], false));
+    assert!(grown.expect("a response").iter().all(|(_, grown)| grown.is_ok()));
+    write(&cluster, "s", 1, 1);
+    wait_for_rows(&sql, COUNTS, "[3,2]");
     sql.stop();
     cluster.stop();
 }

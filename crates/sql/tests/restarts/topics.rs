@@ -9,14 +9,14 @@ use ottla_client::admin::{
 
 use super::*;
 
-fn create(cluster: &Cluster, topic: NewTopic) {
+pub(super) fn create(cluster: &Cluster, topic: NewTopic) {
     let created = cluster.runtime.block_on(async {
         cluster.admin.create_topics(&[topic], Default::default()).await.expect("a response")
     });
     assert!(created.iter().all(|(_, created)| created.is_ok()), "{created:?}");
 }
 
-fn delete(cluster: &Cluster, topic: &str) {
+pub(super) fn delete(cluster: &Cluster, topic: &str) {
     let topics = [TopicRef::Name(topic.to_owned())];
     let deleted =
         cluster.runtime.block_on(cluster.admin.delete_topics(&topics)).expect("a response");

@@ -178,7 +178,11 @@ impl Worker<'_> {
         let mut task = topology.task(&self.application.config, &options)?;
         let changelogs = self.changelogs(id);
         self.application.global.attach_to(&mut task);
-        task.count_partitions_by(self.application.partition_count());
+        task.count_partitions_by(if task.needs_completeness() {
+            self.input_partition_count()
+        } else {
+            self.application.partition_count()
+        });
         if self.application.settings.records_debug_metrics {
             let uncommitted = Instant::now();
             task.measure_by(Arc::new(move || uncommitted.elapsed()));

@@ -4,13 +4,15 @@
 //! memory, the thread sends the output and checks the commit threshold after every batch.
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
 use ottla_streams_core::Result;
-use ottla_streams_core::task::TaskId;
+use ottla_streams_core::task::{PartitionCount, TaskId};
 use tokio::time::Instant;
 
+use super::completeness::Completeness;
 use super::tasks::Turn;
 use super::worker::Worker;
 
@@ -26,12 +28,16 @@ pub(super) struct BatchScheduler {
     paused_at: HashMap<TopicPartition, Instant>,
     /// True while the tasks wait for a commit that a rebalance delays.
     pub awaits_commit: bool,
+    pub completeness: Completeness,
+    /// The first offset that each input has left in its buffer, and since when.
+    waiting: HashMap<(TopicPartition, i64), Instant>,
 }
 
 impl Worker<'_> {
     /// Gives each task a turn and sends the output to the producer.
     pub async fn process_batches(&mut self) -> Result<()> {
         self.set_batch_lags();
+        self.confirm_completeness();
         let running = self.shared.tasks.lock().running_ids();
         for id in running {
             for _ in 0..BATCHES_PER_TURN {
@@ -43,7 +49,31 @@ impl Worker<'_> {
                 }
             }
         }
+        self.track_blocked_inputs();
         Ok(())
+    }
+
+    fn track_blocked_inputs(&mut self) {
+        let earlier = std::mem::take(&mut self.batch.waiting);
+        let mut tasks = self.shared.tasks.lock();
+        for partition in self.consumer.assignment() {
+            if let Some(offset) = tasks.next_batch_offset(&partition) {
+                let record = (partition, offset);
+                let since = earlier.get(&record).copied().unwrap_or_else(Instant::now);
+                self.batch.waiting.insert(record, since);
+            }
+        }
+        *self.handle.blocked_since.lock() = self.batch.waiting.values().min().copied();
+    }
+
+    /// Returns a function that looks up an input's partition count without blocking. It uses the
+    /// consumer's metadata, because the number of tasks follows that metadata.
+    pub fn input_partition_count(&self) -> PartitionCount {
+        let cluster = self.consumer.cluster().clone();
+        Arc::new(move |topic| {
+            let count = cluster.metadata().topic(topic).map_or(0, |topic| topic.partitions.len());
+            Ok(i32::try_from(count).expect("partition numbers have 32 bits"))
+        })
     }
 
     /// Passes the consumer's lags to the tasks. The end offset of a paused partition is out of date

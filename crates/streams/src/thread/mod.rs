@@ -6,6 +6,7 @@
 mod assignment;
 mod backlog;
 mod batch;
+mod completeness;
 mod membership;
 mod offset_metadata;
 mod ordered;
@@ -52,6 +53,8 @@ pub(crate) struct ThreadHandle {
     joins: AtomicU8,
     /// When the thread started catching up. `None` if it is up to date.
     lagging_since: Mutex<Option<Instant>>,
+    /// The earliest time since which a batch stage has not consumed from a nonempty input.
+    pub blocked_since: Mutex<Option<Instant>>,
     is_stopping: AtomicBool,
     stop: Notify,
     has_exited: watch::Sender<bool>,
@@ -68,6 +71,7 @@ impl ThreadHandle {
             assignment: Mutex::default(),
             joins: AtomicU8::new(0),
             lagging_since: Mutex::default(),
+            blocked_since: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             stop: Notify::new(),
             has_exited: watch::Sender::new(false),

@@ -494,6 +494,19 @@ impl TaskManager {
         task.next_batch_offset(&partition.topic).filter(|_| task.has_batch_stages())
     }
 
+    /// Returns the partitions of the running tasks that need to know how complete their input is.
+    pub fn partitions_to_confirm(&mut self) -> BTreeSet<TopicPartition> {
+        let tasks = self.running().filter(|task| task.task.needs_completeness());
+        tasks.flat_map(|task| task.partitions.iter().cloned()).collect()
+    }
+
+    /// Tells a partition's task the wall-clock time as of which it has read all records.
+    pub fn set_complete_at(&mut self, partition: &TopicPartition, time: i64) {
+        if let Some(task) = self.owner_mut(partition) {
+            task.task.set_complete_at(&partition.topic, time);
+        }
+    }
+
     /// Returns the active and standby task IDs.
     pub fn by_role(&self) -> (BTreeSet<TaskId>, BTreeSet<TaskId>) {
         self.tasks.keys().partition(|id| self.tasks[id].role != TaskRole::Standby)

@@ -192,6 +192,8 @@ impl<'a> Worker<'a> {
     async fn join(&mut self) -> Result<()> {
         self.shared.tasks.lock().clear();
         self.backlog = Backlog::default();
+        self.batch = BatchScheduler::default();
+        *self.handle.blocked_since.lock() = None;
         self.clear_in_flight();
         self.is_assigned = false;
         self.waits_for_state = false;

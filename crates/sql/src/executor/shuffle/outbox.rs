@@ -93,6 +93,11 @@ impl Outbox {
         Ok(())
     }
 
+    /// Returns true if any receiver needs this stage's progress.
+    pub fn has_heartbeats(&self) -> bool {
+        self.heartbeat_shuffles().next().is_some()
+    }
+
     /// Tells all receivers the dataflow's progress, if any needs it and a heartbeat is due.
     pub fn send_heartbeats(
         &mut self,
@@ -101,10 +106,7 @@ impl Outbox {
     ) -> Result<()> {
         assert!(self.buffers.is_empty(), "progress must not overtake the rows that it covers");
         let plan = &self.plan;
-        let is_needed =
-            |shuffle: &&usize| plan.steps[plan.shuffles[**shuffle].sender].needs_progress;
-        let mut shuffles = self.outputs.keys().filter(is_needed).peekable();
-        if shuffles.peek().is_none() {
+        if !self.has_heartbeats() {
             return Ok(());
         }
         let senders = match self.stage {
@@ -117,7 +119,7 @@ impl Outbox {
         if self.last_heartbeat_at.is_some_and(|last| (last..last + interval_ms).contains(&now)) {
             return Ok(());
         }
-        for shuffle in shuffles {
+        for shuffle in self.heartbeat_shuffles() {
             let progress = dataflow.progress(plan.shuffles[*shuffle].sender);
             for receiver in 0..plan.partitions {
                 self.send(*shuffle, receiver, Body::Heartbeat { senders, progress }, context)?;
@@ -132,6 +134,11 @@ impl Outbox {
         self.drain(context)?;
         self.has_held_changes = false;
         self.sequence.save(context)
+    }
+
+    fn heartbeat_shuffles(&self) -> impl Iterator<Item = &usize> {
+        let shuffles = self.outputs.keys();
+        shuffles.filter(|id| self.plan.steps[self.plan.shuffles[**id].sender].needs_progress)
     }
 
     fn send_rows(

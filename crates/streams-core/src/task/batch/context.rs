@@ -95,6 +95,13 @@ impl BatchContext<'_> {
         Some(self.queues[queue].lag?.saturating_add_unsigned(buffered as u64))
     }
 
+    /// Returns a wall-clock time as of which all records of an input have been consumed, including
+    /// those of open transactions. Returns `None` if the runtime does not confirm this, as in a test
+    /// driver, whose [`backlog`](Self::backlog) is always current.
+    pub fn complete_at(&self, input: usize) -> Option<i64> {
+        self.queues[self.queue(input)?].input.complete_at
+    }
+
     /// Returns the time that was last set or committed for an input, or -1.
     pub fn partition_time(&self, input: usize) -> i64 {
         self.queue(input).map_or(-1, |queue| self.queues[queue].partition_time)

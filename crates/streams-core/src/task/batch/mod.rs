@@ -65,6 +65,11 @@ pub trait BatchProcessor: Send {
     /// Returns true if data has been processed since the last flush, so that its results may not
     /// have left the task. Heartbeats are not data.
     fn has_deferred(&self) -> bool;
+
+    /// Returns true if the processor uses [`BatchContext::complete_at`], which costs requests.
+    fn needs_completeness(&self) -> bool {
+        false
+    }
 }
 
 /// The definition of a batch stage.

@@ -39,6 +39,8 @@ pub(crate) struct InputState {
     flow: Flow,
     /// The number of leading records that have been copied out of their fetch buffers.
     copied: usize,
+    /// See [`BatchContext::complete_at`].
+    pub(super) complete_at: Option<i64>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -82,6 +84,18 @@ impl Task {
     /// Returns the offset of the first buffered record in an input of a batch stage.
     pub fn next_batch_offset(&self, topic: &str) -> Option<i64> {
         self.buffered(topic).next().map(|record| record.offset)
+    }
+
+    /// Returns true if a batch stage depends on [`set_complete_at`](Self::set_complete_at).
+    pub fn needs_completeness(&self) -> bool {
+        self.stages.iter().any(|stage| stage.processor.needs_completeness())
+    }
+
+    /// Sets the value of [`BatchContext::complete_at`] for an input.
+    pub fn set_complete_at(&mut self, topic: &str, time: i64) {
+        for queue in self.queues.iter_mut().filter(|queue| *queue.topic == *topic) {
+            queue.input.complete_at = Some(time);
+        }
     }
 
     /// Returns true if the task can make progress without new records.
