@@ -4,6 +4,8 @@
 mod batches;
 #[path = "queries/ksqldb.rs"]
 mod ksqldb;
+#[path = "queries/one_time.rs"]
+mod one_time;
 #[path = "queries/rejected.rs"]
 mod rejected;
 #[path = "queries/standard.rs"]

@@ -54,8 +54,7 @@ pub(super) fn write_key_value(value: ValueRef<'_>, kind: &SqlType, out: &mut Vec
 
 fn canonical(value: &Datum, kind: &SqlType) -> Datum {
     match (value, kind) {
-        (Datum::Double(number), _) if number.is_nan() => Datum::Double(CANONICAL_NAN),
-        (Datum::Double(number), _) if *number == 0.0 => Datum::Double(0.0),
+        (Datum::Double(number), _) => Datum::Double(canonical_double(*number)),
         (Datum::Decimal(number), SqlType::Decimal(_, scale)) => {
             let lowest = i32::try_from(*scale).unwrap_or(number.scale);
             let exact = (lowest..).find_map(|scale| number.with_exact_scale(scale));
@@ -74,6 +73,16 @@ fn canonical(value: &Datum, kind: &SqlType) -> Datum {
             Datum::Struct(fields.collect())
         }
         _ => value.clone(),
+    }
+}
+
+pub(super) fn canonical_double(number: f64) -> f64 {
+    if number.is_nan() {
+        CANONICAL_NAN
+    } else if number == 0.0 {
+        0.0
+    } else {
+        number
     }
 }
 

@@ -114,7 +114,12 @@ impl Batch {
     /// Appends bytes that sort as the row does. See [`write_sort_value`].
     pub fn write_sort_key(&self, row: usize, keys: &[SortKey], out: &mut Vec<u8>) {
         for key in keys {
-            sort_key::write(self.columns[key.column].value(row), key.is_descending, out);
+            let value = match self.columns[key.column].value(row) {
+                // Equal numbers must tie, so that the next key decides.
+                ValueRef::Double(number) => ValueRef::Double(encoding::canonical_double(number)),
+                value => value,
+            };
+            sort_key::write(value, key.is_descending, out);
         }
     }
 }

@@ -82,6 +82,10 @@ impl Engine {
         }
         let is_ksqldb_syntax = !query.has_standard_syntax();
         let clause = unsupported_pull_clause(query);
+        if is_ksqldb_syntax && clause.is_none() {
+            // A setting that forbids a pull query must not turn it into a full scan.
+            self.check_pull_clauses(query)?;
+        }
         if let Err(error) = self.check_scans_enabled(query) {
             if is_ksqldb_syntax && error != refusal {
                 refuse!("{refusal}\nIt cannot run as a one-time query either: {error}");

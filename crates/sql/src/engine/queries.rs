@@ -10,7 +10,7 @@ use super::dialect::DialectPlan;
 use super::explain::KSQLDB_HEADING;
 use super::planning::convert_to_sink_types;
 use super::properties::WithClause;
-use super::sink::{check_columns, fit_to_sink};
+use super::sink::{check_columns, explain_kind, fit_to_sink};
 use super::versions::is_stateless;
 use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome};
 use crate::catalog::Source;
@@ -271,7 +271,7 @@ impl Engine {
         };
         let plan_standard = || {
             let plan = self.plan_standard(query)?;
-            check_insertable(plan.result().kind)?;
+            check_insertable(plan.result().kind).map_err(|error| explain_kind(&plan, error))?;
             Ok((fit_to_sink(plan, query, &sink)?, Source::clone(&sink)))
         };
         let (plan, sink) = self.plan_in_dialect(&id, query, plan_ksqldb, plan_standard)?;

@@ -7,7 +7,7 @@ use super::{Engine, uppercase_name};
 use crate::catalog::{KeyWindow, Source, TopicFormat, WINDOW_COLUMNS};
 use crate::error::{Error, Result, refuse};
 use crate::expression::TypedExpr;
-use crate::formats::{Format, FormatKind, NULLABLE, support};
+use crate::formats::{Format, FormatKind, NULLABLE, SCHEMA_ID, support};
 use crate::functions::signature::widens;
 use crate::parser::syntax::{CreateAs, Query, SourceKind, WindowKind};
 use crate::plan::PlannedQuery;
@@ -64,7 +64,7 @@ impl Engine {
 
     /// Returns the sink of a standard query.
     pub(super) fn standard_sink(&self, create: &CreateAs, plan: &Plan, id: &str) -> Result<Source> {
-        check_kind(plan.result().kind, create.kind)?;
+        check_kind(plan.result().kind, create.kind).map_err(|error| explain_kind(plan, error))?;
         let Some(first) = plan.sources().next() else {
             refuse!("A persistent query must read a stream or a table.");
         };
@@ -83,7 +83,13 @@ impl Engine {
             WindowKind::Hopping(size, _) => KeyWindow::Hopping(size),
             WindowKind::Session(_) => KeyWindow::Session,
         });
-        let sink = self.sink(create, SinkDefaults { columns, key, value, window, first }, id)?;
+        let has_nulls = can_contain_null(&keys, create.kind);
+        let mut sink =
+            self.sink(create, SinkDefaults { columns, key, value, window, first }, id)?;
+        let key = &mut sink.format.key;
+        if has_nulls && writes_null_as_default(key) && key.property(SCHEMA_ID).is_none() {
+            key.properties.insert(NULLABLE.to_owned(), "OPTIONAL".to_owned());
+        }
         if !holds_values(&sink.format.value) {
             refuse!(
                 "All columns of the result are key columns, and the '{}' format cannot hold an empty value. \
@@ -147,6 +153,22 @@ fn check_kind(result: SourceKind, expected: SourceKind) -> Result<()> {
     )
 }
 
+/// Extends the error for a result of the wrong kind if the query keeps one row per partition of a
+/// stream, which is a stream in other systems.
+pub(super) fn explain_kind(plan: &Plan, error: Error) -> Error {
+    let deduplicates = |node: &Node| {
+        matches!(&node.operation, Operation::Rank(rank) if rank.limit == 1)
+            && plan.nodes[node.inputs[0]].kind == SourceKind::Stream
+    };
+    if plan.result().kind == SourceKind::Stream || !plan.nodes.iter().any(deduplicates) {
+        return error;
+    }
+    Error::new(format!(
+        "{error}\nDeduplication into a stream with ROW_NUMBER is not supported, because another \
+         row can replace the kept row."
+    ))
+}
+
 /// Returns a standard query's key columns, followed by its value columns. A selected window bound
 /// is a value column.
 fn result_columns(plan: &Plan) -> Vec<Column> {
@@ -162,18 +184,23 @@ fn result_columns(plan: &Plan) -> Vec<Column> {
     keys.chain(values.map(|index| column(index, ColumnRole::Value))).collect()
 }
 
-/// Returns true if a format can serialize the key. A table's key of several columns may contain
-/// NULL, which must stay distinct from zero and from the empty string.
+/// Returns true if a format can serialize the key.
 fn holds_key(format: &Format, key: &[&Column], kind: SourceKind) -> bool {
-    let loses_nulls = match format.kind {
-        FormatKind::Protobuf | FormatKind::ProtobufNosr => format.property(NULLABLE).is_none(),
-        FormatKind::Delimited => {
-            key.iter().any(|column| matches!(column.kind, SqlType::String | SqlType::Bytes))
-        }
-        _ => false,
-    };
-    let needs_nulls = kind == SourceKind::Table && key.len() > 1;
-    support::check(format, key, false).is_ok() && !(needs_nulls && loses_nulls)
+    let can_be_empty = |column: &&Column| matches!(column.kind, SqlType::String | SqlType::Bytes);
+    let loses_nulls = writes_null_as_default(format)
+        || format.kind == FormatKind::Delimited && key.iter().any(can_be_empty);
+    support::check(format, key, false).is_ok() && !(can_contain_null(key, kind) && loses_nulls)
+}
+
+/// Returns true for a table's key that can contain NULL, which must stay distinct from zero and
+/// from the empty string.
+fn can_contain_null(key: &[&Column], kind: SourceKind) -> bool {
+    kind == SourceKind::Table && (key.len() > 1 || key.iter().any(|column| column.kind.is_nested()))
+}
+
+fn writes_null_as_default(format: &Format) -> bool {
+    matches!(format.kind, FormatKind::Protobuf | FormatKind::ProtobufNosr)
+        && format.property(NULLABLE).is_none()
 }
 
 /// Matches a standard query's columns with those of an existing sink, by name, and widens their

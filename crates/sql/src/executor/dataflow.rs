@@ -234,4 +234,8 @@ impl Context for StepContext<'_> {
     fn report(&mut self, origin: Option<u32>, message: &str) {
         self.host.report(origin, message);
     }
+
+    fn check_limits(&self, bytes: usize) -> Result<()> {
+        self.host.check_limits(bytes)
+    }
 }

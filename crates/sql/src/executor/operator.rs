@@ -78,4 +78,10 @@ pub(crate) trait Context: State {
 
     /// Writes to the processing log. `origin` is the row's entry in [`Batch::origins`], if any.
     fn report(&mut self, origin: Option<u32>, message: &str);
+
+    /// Fails if the query was canceled, or if the operator may not use this much memory. This is
+    /// checked after every batch, so only an operator whose work per row is unbounded calls it.
+    fn check_limits(&self, _bytes: usize) -> Result<()> {
+        Ok(())
+    }
 }

@@ -30,7 +30,8 @@ const FREE_BYTES_MIN: usize = 1024;
 
 /// Converts rows to records. Rows that cannot be written are reported and skipped.
 ///
-/// A row with a negative weight is a tombstone, and no other row of a table has a null value.
+/// A row with a negative weight is a tombstone. So is a table's row whose only value column is a
+/// null that the format cannot write, because skipping it would leave the key's outdated row.
 #[derive(Clone)]
 pub(crate) struct SinkEncoder {
     is_table: bool,
@@ -172,7 +173,16 @@ impl SinkEncoder {
             }
         }
         let key = if has_key { Some(self.write_key(batch, row)?) } else { None };
-        let value = if has_value { Some(self.write_value(batch, row)?) } else { None };
+        let value = match has_value.then(|| self.write_value(batch, row)).transpose() {
+            Err(error)
+                if self.is_table
+                    && self.value.is_only_null(batch, row)
+                    && self.environment.skips_unwritable(&self.key.topic, &error, None) =>
+            {
+                None
+            }
+            value => value?,
+        };
         let partition_by =
             self.window.as_ref().and_then(|(serde, _)| serde.partition_bytes(key.as_ref()?));
         let headers = source.map_or_else(Vec::new, result_headers);

@@ -144,7 +144,9 @@ impl Parser<'_> {
             return Ok(None);
         }
         let offset = self.integer_literal()?;
-        self.eat_keyword("ROWS");
+        if !self.eat_keyword("ROWS") {
+            self.eat_keyword("ROW");
+        }
         Ok(Some(offset))
     }
 }

@@ -42,10 +42,17 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
         || query.sources().count() < sources.len()
         || is_table && has_general_table_join(query, &sources)
         || is_table && calls(query, |name| name == "MIN" || name == "MAX")
+        || mode == QueryMode::Persistent && has_standard_aggregate && !is_grouped
         || mode == QueryMode::Persistent && sources.iter().any(is_windowed_table);
     let has_position = query.group_by.iter().flatten().any(|group| integer(group).is_some());
+    // Only a standard query, such as `SELECT DISTINCT`, has a result without value columns.
+    let reads_only_keys = sources[0].query.is_some() && sources[0].value().next().is_none();
     is_beyond_ksqldb
-        || (is_join || has_standard_aggregate || has_position || is_grouped && !has_aggregate)
+        || (is_join
+            || reads_only_keys
+            || has_standard_aggregate
+            || has_position
+            || is_grouped && !has_aggregate)
             && is_accepted()
 }
 

@@ -10,7 +10,7 @@ use super::expressions::{columns_of, replace_columns, volatile_function};
 use super::plan::{Aggregate, QueryMode, Rank, Scalar};
 use super::{error_at, unsupported};
 use crate::catalog::Source;
-use crate::error::Result;
+use crate::error::{Result, refuse};
 use crate::functions::FunctionBody;
 use crate::parser::syntax::{Expr, JoinType, Location, SourceKind};
 use crate::plan::{Columns, Planner};
@@ -20,6 +20,12 @@ use crate::types::SqlType;
 const RELATIONS_MAX: usize = 500;
 /// Maximum number of columns in a query.
 const COLUMNS_MAX: usize = 20_000;
+/// Maximum number of types nested in an expression's type. Each subquery can double it.
+const TYPE_PARTS_MAX: usize = 10_000;
+/// Maximum nesting depth of an expression's type, which the stored encoding must be able to read.
+const TYPE_DEPTH_MAX: usize = 100;
+/// Maximum precision of a computed decimal. Each subquery can double it.
+const PRECISION_MAX: u32 = 10_000;
 
 /// An index into [`Graph::columns`].
 pub(super) type ColumnId = usize;
@@ -260,7 +266,15 @@ impl Graph<'_> {
     /// Checks an expression and returns its type, which is `None` for an untyped NULL.
     pub fn type_of(&self, expression: &Expr) -> Result<Option<SqlType>> {
         let layout: Vec<_> = columns_of([expression]).into_iter().collect();
-        Ok(self.compile(expression, &layout, &self.describe(&layout))?.typed.kind)
+        let kind = self.compile(expression, &layout, &self.describe(&layout))?.typed.kind;
+        if kind.as_ref().is_some_and(is_too_large) {
+            refuse!(
+                "The type of {} is too large. It may have {TYPE_PARTS_MAX} fields, {TYPE_DEPTH_MAX} \
+                 levels and a precision of {PRECISION_MAX}.",
+                self.text(expression)
+            );
+        }
+        Ok(kind)
     }
 
     /// Formats an expression for messages and `EXPLAIN`.
@@ -306,6 +320,24 @@ impl Graph<'_> {
         }
         Ok(())
     }
+}
+
+fn is_too_large(kind: &SqlType) -> bool {
+    let mut pending = vec![(kind, 0)];
+    for _ in 0..=TYPE_PARTS_MAX {
+        let Some((kind, depth)) = pending.pop() else { break };
+        match kind {
+            _ if depth > TYPE_DEPTH_MAX => return true,
+            SqlType::Decimal(precision, _) if *precision > PRECISION_MAX => return true,
+            SqlType::Array(element) => pending.push((element, depth + 1)),
+            SqlType::Map(key, value) => pending.extend([(&**key, depth + 1), (value, depth + 1)]),
+            SqlType::Struct(fields) => {
+                pending.extend(fields.iter().map(|(_, field)| (field, depth + 1)));
+            }
+            _ => {}
+        }
+    }
+    !pending.is_empty()
 }
 
 /// Returns the position of a column in a row.

@@ -110,7 +110,8 @@ fn a_null_that_the_format_cannot_hold_is_reported() {
     let statements = format!(
         "{INPUT}); CREATE TABLE t WITH (VALUE_FORMAT='KAFKA') AS SELECT MAX(n) AS m FROM input;"
     );
-    assert_eq!(pipe(&run(&mut engine, &statements).expect("a query"), &[keyless("{}")]), []);
+    let written = pipe(&run(&mut engine, &statements).expect("a query"), &[keyless("{}")]);
+    assert!(matches!(&written[..], [tombstone] if tombstone.value.is_none()), "{written:?}");
     assert!(reported.lock().expect("not poisoned")[0].contains("cannot serialize"));
 }
 

@@ -12,6 +12,12 @@ fn sink_has_its_key_in_select_order_and_formats_that_hold_it() {
         ("AVRO", PAIRS, PAIR_COLUMNS, ["AVRO", "AVRO"]),
         ("KAFKA", PAIRS, PAIR_COLUMNS, ["JSON", "KAFKA"]),
         ("PROTOBUF", PAIRS, PAIR_COLUMNS, ["JSON", "PROTOBUF"]),
+        (
+            "PROTOBUF",
+            "TABLE r AS SELECT DISTINCT STRUCT(v := v) AS n FROM s",
+            "`N` STRUCT<`V` INTEGER> KEY",
+            ["JSON", "PROTOBUF"],
+        ),
         ("DELIMITED", PAIRS, PAIR_COLUMNS, ["JSON", "DELIMITED"]),
         ("KAFKA", "TABLE r AS SELECT DISTINCT v FROM s", "`V` INTEGER KEY", ["KAFKA", "JSON"]),
         (
@@ -38,6 +44,12 @@ fn sink_has_its_key_in_select_order_and_formats_that_hold_it() {
 fn invalid_sinks_are_rejected() {
     for (statement, expected) in [
         ("CREATE STREAM r AS SELECT DISTINCT page FROM clicks;", "produces a TABLE"),
+        (
+            "CREATE STREAM r AS SELECT page FROM (SELECT page,
+                 ROW_NUMBER() OVER (PARTITION BY page ORDER BY ROWTIME) rn FROM clicks) WHERE rn = 1;",
+            "ROW_NUMBER is not supported",
+        ),
+        ("CREATE TABLE r AS SELECT COUNT(*) AS rowkey FROM clicks;", "Duplicate column name"),
         (
             "CREATE TABLE r WITH (VALUE_FORMAT='KAFKA') AS SELECT DISTINCT page FROM clicks;",
             "cannot hold an empty value",
@@ -93,6 +105,42 @@ fn result_with_only_key_columns_is_readable_in_every_format() {
                 output(&copy, written.iter().map(|record| ("R".to_owned(), record.clone())));
             assert_eq!(copied, [test_record(&("", b"a", r#"{"N":1}"#, 1)).1], "{format} {name}");
         }
+    }
+}
+
+#[test]
+fn result_with_only_key_columns_can_be_filtered() {
+    let statements = "CREATE TABLE r AS SELECT DISTINCT page FROM clicks;
+        CREATE TABLE f AS SELECT * FROM r WHERE page > 'a';";
+    assert_eq!(results(statements, &[("R", b"a", "{}", 1), ("R", b"b", "{}", 2)]), ["2 b {}"]);
+}
+
+#[test]
+fn protobuf_key_distinguishes_null_from_zero() {
+    for format in ["PROTOBUF", "PROTOBUF_NOSR"] {
+        let statement = format!(
+            "CREATE TABLE r WITH (KEY_FORMAT='{format}') AS SELECT DISTINCT page, user_id FROM clicks;"
+        );
+        let written = results(
+            &statement,
+            &[("clicks", b"a", "{}", 1), ("clicks", b"a", r#"{"user_id":0}"#, 1)],
+        );
+        assert_ne!(written[0], written[1], "{format}");
+    }
+}
+
+#[test]
+fn unwritable_null_deletes_the_outdated_row() {
+    for properties in ["VALUE_FORMAT='KAFKA'", "VALUE_FORMAT='AVRO', WRAP_SINGLE_VALUE=false"] {
+        let (mut engine, reported) = reporting_engine();
+        let statement =
+            format!("CREATE TABLE r WITH ({properties}) AS SELECT * FROM (SELECT * FROM users);");
+        let query = run(&mut engine, &statement).expect("a query");
+        let inputs =
+            [r#"{"name":"a"}"#, "{}"].map(|value| test_record(&("users", &[0; 4], value, 1)));
+        let written = output(&query, inputs);
+        assert!(matches!(written[..], [(_, Some(_), _), (_, None, _)]), "{written:?}");
+        assert_eq!(reported.lock().expect("not poisoned").len(), 1, "{properties}");
     }
 }
 

@@ -16,7 +16,7 @@ use crate::types::SqlType;
 impl Binder<'_> {
     /// Binds a source of a query at `level`.
     pub(super) fn source(&mut self, from: &FromSource, level: Level) -> Result<Selection> {
-        let Selection { relation, mut fields, .. } = match &from.body {
+        let Selection { relation, mut fields, order, .. } = match &from.body {
             FromBody::Absent if self.graph.is_continuous() => {
                 let hint = "Read a stream or table, or run the SELECT on its own without EMIT.";
                 return unsupported(
@@ -42,7 +42,7 @@ impl Binder<'_> {
         for field in &mut fields {
             field.source.clone_from(&from.alias);
         }
-        Ok(Selection::new(relation, fields))
+        Ok(Selection { order, ..Selection::new(relation, fields) })
     }
 
     fn scan(&mut self, from: &FromSource) -> Result<Selection> {
@@ -71,7 +71,7 @@ impl Binder<'_> {
     }
 
     fn reference(&mut self, named: Selection, location: Location) -> Result<Selection> {
-        let Selection { relation, mut fields, .. } = named;
+        let Selection { relation, mut fields, mut order, .. } = named;
         let mut renamed = BTreeMap::new();
         for &column in &self.graph.relations[relation].columns {
             renamed.insert(column, self.graph.columns.len());
@@ -80,10 +80,11 @@ impl Binder<'_> {
         for field in &mut fields {
             field.column = renamed[&field.column];
         }
-        Ok(Selection::new(
-            self.graph.add(Step::Reference(renamed), vec![relation], location)?,
-            fields,
-        ))
+        for key in &mut order {
+            key.column = renamed[&key.column];
+        }
+        let relation = self.graph.add(Step::Reference(renamed), vec![relation], location)?;
+        Ok(Selection { order, ..Selection::new(relation, fields) })
     }
 
     fn union(&mut self, queries: &[Query], level: Level, location: Location) -> Result<Selection> {

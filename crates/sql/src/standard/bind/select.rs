@@ -18,7 +18,8 @@ impl Binder<'_> {
     pub(super) fn select(&mut self, query: &Query, level: Level) -> Result<Selection> {
         self.check_clauses(query, level)?;
         let location = query.location;
-        let Selection { mut relation, mut fields, .. } = self.input(query, level)?;
+        let Selection { mut relation, mut fields, order: input_order, .. } =
+            self.input(query, level)?;
         let bounds =
             if query.window.is_some() { self.add_bounds(query, &mut fields) } else { Vec::new() };
         let scope = Scope { clause: "SELECT", fields: &fields, items: &[], location };
@@ -38,7 +39,8 @@ impl Binder<'_> {
             .iter()
             .chain(&having)
             .any(|output| output.any(&|part| matches!(part, Expr::Aggregate(_))));
-        if has_aggregate || query.group_by.is_some() {
+        let is_grouped = has_aggregate || query.group_by.is_some();
+        if is_grouped {
             relation = self.aggregate(
                 relation,
                 query,
@@ -68,8 +70,12 @@ impl Binder<'_> {
         if query.distinct {
             relation = self.distinct(relation, &columns, location)?;
         }
-        let order: Vec<_> =
-            order.into_iter().map(|key| SortKey { column: columns[key.column], ..key }).collect();
+        // As in SQLite and PostgreSQL, projections and filters keep a subquery's order.
+        let order = if order.is_empty() && !is_grouped && !query.distinct {
+            input_order
+        } else {
+            order.into_iter().map(|key| SortKey { column: columns[key.column], ..key }).collect()
+        };
         if level != Level::Outermost {
             relation = self.limit(relation, query, &order)?;
         }
@@ -314,7 +320,7 @@ impl Binder<'_> {
         self.graph.add(Step::TableFunctions(calls), vec![input], location)
     }
 
-    /// Applies a subquery's `LIMIT` and `OFFSET`. Without them, its order has no effect.
+    /// Applies a subquery's `LIMIT` and `OFFSET`.
     fn limit(&mut self, input: RelationId, query: &Query, order: &[SortKey]) -> Result<RelationId> {
         if query.limit.is_none() && query.offset.is_none() {
             return Ok(input);

@@ -155,6 +155,11 @@ impl WindowedAggregate {
                 let slot = self.open(context, grouping, window.start.to_be_bytes(), window)?;
                 self.groups.assign(batch, row, slot);
             }
+            // One row can belong to any number of hopping windows.
+            if self.groups.assigned() >= ROWS_MAX {
+                self.groups.accumulate(context, batch)?;
+                context.check_limits(self.memory_bytes())?;
+            }
         }
         Ok(is_on_time)
     }

@@ -1,0 +1,90 @@
+//! The row order and the limits of one-time queries.
+
+use ottla_sql::engine::{ResultRow, StandardClientQuery};
+use ottla_sql::parser::syntax::Statement;
+use ottla_streams_core::task::InputRecord;
+
+use super::*;
+
+fn start(engine: &Engine, select: &str) -> Result<StandardClientQuery, String> {
+    let parsed = engine.parse(select).expect(select).remove(0);
+    let Statement::Select(query) = parsed.statement else { panic!("not a SELECT: {select}") };
+    let query = engine.standard_query(&query).map_err(|error| error.message)?;
+    Ok(query.expect("a one-time query"))
+}
+
+/// Returns the first column of a query that has no sources.
+fn first_column(select: &str) -> Vec<i64> {
+    let mut numbers = Vec::new();
+    let mut collect = |rows: Vec<ResultRow>| {
+        numbers.extend(rows.iter().filter_map(|row| row.columns[0].as_i64()));
+        Ok(())
+    };
+    start(&engine(), select).expect(select).finish(&mut collect).expect(select);
+    numbers
+}
+
+#[test]
+fn projections_and_filters_keep_the_order_of_a_subquery() {
+    const SORTED: &str = "SELECT 1 n UNION ALL SELECT 3 UNION ALL SELECT 2 ORDER BY -n";
+    for (select, expected) in [
+        ("SELECT n * 10 FROM (SORTED) LIMIT 2;", &[30, 20][..]),
+        ("WITH s AS (SORTED) SELECT n FROM s WHERE n <> 2;", &[3, 1]),
+        ("SELECT SUM(n) FROM (SELECT n FROM (SORTED) LIMIT 2);", &[5]),
+        ("SELECT DISTINCT n / 9 FROM (SORTED);", &[0]),
+        ("SELECT n FROM (SORTED) ORDER BY n OFFSET 1 ROW;", &[2, 3]),
+    ] {
+        assert_eq!(first_column(&select.replace("SORTED", SORTED)), expected, "{select}");
+    }
+}
+
+#[test]
+fn sign_of_zero_and_nan_does_not_affect_the_order() {
+    let select = "WITH d AS (SELECT 1 n, 0e0 x UNION ALL SELECT 3, CAST('NaN' AS DOUBLE))
+        SELECT n, x FROM d UNION ALL SELECT n + 1, -x FROM d ORDER BY x, n;";
+    assert_eq!(first_column(select), [1, 2, 3, 4]);
+}
+
+#[test]
+fn pull_query_with_a_disabled_limit_clause_is_rejected() {
+    const SETTING: &str = "ksql.query.pull.limit.clause.enabled";
+    let mut engine = engine();
+    engine.settings.insert(SETTING.to_owned(), "false".to_owned());
+    for select in ["SELECT * FROM clicks LIMIT 1;", "SELECT * FROM users LIMIT 1;"] {
+        assert!(start(&engine, select).is_err_and(|error| error.contains(SETTING)), "{select}");
+    }
+    assert!(start(&engine, "SELECT * FROM clicks ORDER BY 1 LIMIT 1;").is_ok());
+}
+
+#[test]
+fn type_that_grows_with_each_subquery_is_rejected() {
+    for expression in ["x * x", "ARRAY[ARRAY[ARRAY[x]]]", "STRUCT(a := x, b := x)"] {
+        let levels: Vec<_> =
+            (0..40).map(|n| format!("q{} AS (SELECT {expression} x FROM q{n})", n + 1)).collect();
+        let select = format!("WITH q0 AS (SELECT 1.5 x), {} SELECT x FROM q40;", levels.join(", "));
+        let error = start(&engine(), &select).err().expect(expression);
+        assert!(error.contains("is too large"), "{error}");
+    }
+}
+
+#[test]
+fn memory_limit_applies_to_the_hopping_windows_of_one_row() {
+    const SETTING: &str = "ottla.sql.query.memory.max.bytes";
+    let mut engine = engine();
+    engine.settings.insert(SETTING.to_owned(), "1000000".to_owned());
+    let select =
+        "SELECT COUNT(*) FROM clicks WINDOW HOPPING (SIZE 1 DAY, ADVANCE BY 1 MILLISECOND);";
+    let mut query = start(&engine, select).expect(select);
+    query.set_partitions("clicks", 1);
+    let record = InputRecord {
+        topic: "clicks".into(),
+        partition: 0,
+        offset: 0,
+        timestamp: 100_000_000,
+        key: None,
+        value: Some(Bytes::from("{}")),
+        headers: Vec::new(),
+    };
+    let error = query.process(&[record], None, 0, &mut |_| Ok(())).unwrap_err();
+    assert!(error.message().contains(SETTING), "{error}");
+}
