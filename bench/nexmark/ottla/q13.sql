@@ -3,5 +3,5 @@ CREATE TABLE side_input (id BIGINT PRIMARY KEY, label STRING, date_time BIGINT)
 WITH (KAFKA_TOPIC='side_input', FORMAT='JSON', TIMESTAMP='date_time');
 
 CREATE STREAM results AS
-SELECT s.id, b.auction, b.bidder, b.price, b.date_time AS date_time, s.label
+SELECT b.auction, b.bidder, b.price, b.date_time AS date_time, s.label
 FROM bid b JOIN side_input s ON b.auction % 10000 = s.id;

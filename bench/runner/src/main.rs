@@ -60,9 +60,9 @@ struct Options {
     /// Run every workload, which takes more than two hours even with one pair
     #[arg(long, conflicts_with = "workloads")]
     all: bool,
-    /// Run only the cases whose name contains this text
+    /// Run only the cases whose name contains this text; can be repeated
     #[arg(long, value_name = "TEXT")]
-    case: Option<String>,
+    case: Vec<String>,
     /// Number of measurement pairs; a recorded headline case has at least three
     #[arg(long, default_value_t = 5)]
     pairs: usize,

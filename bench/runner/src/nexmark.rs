@@ -4,6 +4,7 @@
 mod broker;
 mod flink;
 mod generator;
+mod one_time;
 mod ottla;
 mod query;
 mod random;
@@ -33,6 +34,7 @@ struct CpuSeconds {
 pub fn queries(suite: &mut Suite) -> Result<()> {
     let events = if suite.is_smoke { SMOKE_EVENTS } else { EVENTS };
     let broker = Broker::start(&suite.tools)?;
+    one_time::compare(suite, &broker, events)?;
     broker.load(events)?;
     let mut flink = Flink::start(&suite.tools)?;
     for query in &QUERIES {

@@ -32,8 +32,8 @@ pub struct Suite {
     /// Only runs of the release build are recorded, because the tables describe that build.
     is_recorded: bool,
     pairs: usize,
-    /// Only cases whose name contains this string are measured.
-    case_filter: String,
+    /// If there are any, only cases whose name contains one of these strings are measured.
+    case_filters: Vec<String>,
     root: PathBuf,
     workload: Workload,
     results: Results,
@@ -47,7 +47,7 @@ impl Suite {
         let is_smoke = options.smoke;
         let root = root.to_owned();
         let pairs = if is_smoke { 1 } else { options.pairs };
-        let case_filter = options.case.clone().unwrap_or_default();
+        let case_filters = options.case.clone();
         let workload = Workload::S1;
         let is_recorded = !is_smoke && options.binary.is_none();
         Ok(Suite {
@@ -56,7 +56,7 @@ impl Suite {
             is_smoke,
             is_recorded,
             pairs,
-            case_filter,
+            case_filters,
             root,
             workload,
             results,
@@ -82,7 +82,7 @@ impl Suite {
 
     /// Returns whether `--case` selects this case.
     pub fn includes(&self, case: &str) -> bool {
-        case.contains(&self.case_filter)
+        self.case_filters.is_empty() || self.case_filters.iter().any(|text| case.contains(text))
     }
 
     /// Measures one case on both servers, in pairs: A B, B A, A B and so on.

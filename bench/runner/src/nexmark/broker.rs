@@ -8,10 +8,10 @@ use anyhow::{Context, Result, ensure};
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
-const SEED: u64 = 1;
+pub const SEED: u64 = 1;
 const PARTITIONS: &str = "4";
 /// Output records carry event times in the past, so retention must not delete them.
 const SETTINGS: &str = "\
@@ -135,12 +135,17 @@ impl Broker {
         Ok(())
     }
 
-    fn produce(&self, topic: Topic) -> Result<()> {
-        self.create_topic(topic.name())?;
-        let path = self.input_file(topic);
+    /// Creates a topic with a record for each line of a file. `options` are the console producer's.
+    pub fn produce_file(&self, topic: &str, path: &Path, options: &[&str]) -> Result<()> {
+        self.create_topic(topic)?;
         let mut command = self.tool("console-producer");
-        command.args(["--topic", topic.name(), "--reader-property", "parse.key=true"]);
-        output(command.stdin(File::open(&path)?))?;
+        output(command.args(["--topic", topic]).args(options).stdin(File::open(path)?))?;
+        Ok(())
+    }
+
+    fn produce(&self, topic: Topic) -> Result<()> {
+        let path = self.input_file(topic);
+        self.produce_file(topic.name(), &path, &["--reader-property", "parse.key=true"])?;
         if topic != Topic::SideInput {
             fs::remove_file(path)?;
         }

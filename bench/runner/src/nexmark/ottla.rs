@@ -19,17 +19,12 @@ const TIMEOUT: Duration = Duration::from_secs(1800);
 /// Returns the CPU time from the start of the process until all results are committed.
 pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<CpuSeconds> {
     let directory = tools.directory.join(&run.id);
-    let address = format!("127.0.0.1:{}", free_port());
     let script = query.script(Engine::Ottla)?.replace("$run", &run.id);
     fs::create_dir_all(&directory)?;
     fs::write(directory.join("queries.sql"), &script)?;
-    fs::write(directory.join("sql.properties"), settings(broker, run, &address, &directory))?;
-    let mut command = Command::new(&tools.binary);
-    command.args(["sql-server", "sql.properties", "--queries-file", "queries.sql"]);
-    command.current_dir(&directory);
 
     let broker_before = broker.node.cpu_seconds()?;
-    let server = Process::spawn(&mut command, &directory, &address)?;
+    let server = start(tools, broker, run, &["--queries-file", "queries.sql"])?;
     let queries = script.split(";\n").filter(|statement| statement.contains("SELECT")).count();
     wait_until_drained(&server, broker, run, queries)?;
     let cpu = CpuSeconds {
@@ -40,6 +35,17 @@ pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<C
     drop(server);
     fs::remove_dir_all(directory)?;
     Ok(cpu)
+}
+
+/// Starts a server in the run's directory.
+pub fn start(tools: &Tools, broker: &Broker, run: &Run, options: &[&str]) -> Result<Process> {
+    let directory = tools.directory.join(&run.id);
+    let address = format!("127.0.0.1:{}", free_port());
+    fs::create_dir_all(&directory)?;
+    fs::write(directory.join("sql.properties"), settings(broker, run, &address, &directory))?;
+    let mut command = Command::new(&tools.binary);
+    command.args(["sql-server", "sql.properties"]).args(options).current_dir(&directory);
+    Process::spawn(&mut command, &directory, &address)
 }
 
 fn settings(broker: &Broker, run: &Run, address: &str, directory: &Path) -> String {
@@ -64,6 +70,8 @@ fn settings(broker: &Broker, run: &Run, address: &str, directory: &Path) -> Stri
 ///
 /// A query commits its input only after its output is stored, so unfinished work always appears as
 /// lag in some group. The offsets are not read atomically, so two consecutive readings must agree.
+/// The repartition topics of a standard stream-table join always have new heartbeats, so for them,
+/// the readings agree once the output stops growing. Stopping too early would fail the comparison.
 fn wait_until_drained(server: &Process, broker: &Broker, run: &Run, queries: usize) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
     let mut previous = None;
@@ -76,7 +84,8 @@ fn wait_until_drained(server: &Process, broker: &Broker, run: &Run, queries: usi
         if groups.len() < queries {
             continue;
         }
-        let current = total_if_drained(broker, &groups)?;
+        let results = broker.record_count(&run.results_topic())?;
+        let current = total_if_drained(broker, &groups)?.map(|committed| (committed, results));
         if current.is_some() && current == previous {
             return Ok(());
         }
@@ -99,7 +108,11 @@ fn total_if_drained(broker: &Broker, groups: &[String]) -> Result<Option<u64>> {
 /// Returns the sum of a group's committed offsets, or `None` if it has lag or no partitions yet.
 fn committed_if_drained(group: &str, description: &str) -> Option<u64> {
     let mut total = None;
+    let has_heartbeats = description.contains("-Lookup-");
     for line in description.lines().filter(|line| line.starts_with(group)) {
+        if has_heartbeats && line.contains("-repartition") {
+            continue;
+        }
         let mut offsets = line.split_whitespace().skip(3);
         // The tool prints a dash if the partition has no committed offset.
         let committed: u64 = offsets.next()?.parse().unwrap_or(0);
@@ -124,6 +137,7 @@ mod tests {
         assert_eq!(committed("g bid 0 5 5 0\ng bid 1 1 2 1"), None);
         assert_eq!(committed("g bid 0 - 5 -"), None);
         assert_eq!(committed("g - - - - -"), None);
+        assert_eq!(committed("g bid 0 5 5 0\ng g-Lookup-1-repartition 0 3 4 1"), Some(5));
         assert_eq!(committed(""), None);
     }
 }

@@ -58,6 +58,7 @@ fn reference_name(row: &Row) -> &str {
         ("O1", _) => "local log",
         ("X1", _) => "Kafka Streams",
         ("X2", _) => "handwritten topology",
+        (_, "duckdb") => "DuckDB",
         (_, "flink") => "Flink",
         (_, "java") => "Java client",
         (_, "kafka") => "Kafka",
