@@ -1,8 +1,10 @@
 //! Derives a query's environment from the engine's settings.
 
+use ottla_streams_core::StreamsConfig;
+
 use super::Engine;
 use crate::environment::{DefaultTime, QueryEnvironment, ResetPolicies};
-use crate::error::Result;
+use crate::error::{Result, refuse};
 use crate::limits::{ProducerLimits, QueryLimits};
 
 impl Engine {
@@ -13,6 +15,24 @@ impl Engine {
             [".exception.handler", ".timestamp.extractor", ".wrapper.class"];
         self.application_settings()
             .any(|(key, _)| SUFFIXES.iter().any(|suffix| key.ends_with(suffix)))
+    }
+
+    /// Rejects the Kafka Streams settings that only work for queries that run a record at a time.
+    pub(super) fn check_standard_settings(&self) -> Result<()> {
+        const UNSUPPORTED: [&str; 5] = [
+            "default.production.exception.handler",
+            "errors.dead.letter.queue.topic.name",
+            "processing.exception.handler",
+            "processor.wrapper.class",
+            "production.exception.handler",
+        ];
+        match self.application_settings().find(|(key, _)| UNSUPPORTED.contains(key)) {
+            Some((key, _)) => refuse!(
+                "A standard query does not support the setting {key}. Remove the setting. The \
+                 query writes the records that it skips to the processing log."
+            ),
+            None => Ok(()),
+        }
     }
 
     /// Returns the environment for the query with this ID.
@@ -43,4 +63,13 @@ impl Engine {
             reporting: self.reporter.clone().map(|reporter| (id.to_owned(), reporter)),
         })
     }
+}
+
+/// Makes a standard query skip aborted records by default. Its own repartition topics have such
+/// records too if it has ever run under exactly-once.
+pub(super) fn read_committed(mut config: StreamsConfig) -> StreamsConfig {
+    if config.get("isolation.level").is_none() {
+        config.set("isolation.level", "read_committed");
+    }
+    config
 }

@@ -5,6 +5,7 @@
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
 
+use super::environment::read_committed;
 use super::select::unsupported_pull_clause;
 use super::{Engine, InputTopic, ResultRow};
 use crate::batch::{Batch, ROWS_MAX};
@@ -66,7 +67,7 @@ impl Engine {
                 .map(|(name, kind)| Column::value(name, kind.clone()))
                 .collect(),
             topics: self.input_topics(&plan)?,
-            config: self.client_config(),
+            config: read_committed(self.client_config()),
             explanation: PhysicalPlan::new(&plan, 1, &self.settings)?.to_string(),
             collector: Collector::new(&plan, local.may_retract(), local.memory_limit()),
             local,

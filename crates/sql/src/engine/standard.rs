@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use twox_hash::XxHash3_64;
 
+use super::environment::read_committed;
 use super::explain::STANDARD_HEADING;
 use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
@@ -42,6 +43,7 @@ impl Engine {
         query: &Query,
         plan: Plan,
     ) -> Result<StandardQuery> {
+        self.check_standard_settings()?;
         let replaced = self.running.get(id);
         let inherited =
             replaced.and_then(|replaced| replaced.standard.as_ref()).map(|layout| layout.tasks);
@@ -157,7 +159,7 @@ impl Engine {
     ) -> Result<PersistentQuery> {
         let StandardQuery { plan, physical, layout, application_id, definition } = prepared;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
-        let (_, mut config) = self.new_application(&id)?;
+        let mut config = read_committed(self.new_application(&id)?.1);
         config.set("application.id", &application_id[..]);
         let environment = self.environment(&id)?;
         let result = result_sink(&plan, sink, &environment).map_err(to_error)?;

@@ -52,6 +52,18 @@ fn only_statements_that_ksqldb_refuses_are_standard() {
 }
 
 #[test]
+fn standard_queries_read_committed_records_and_reject_record_handlers() {
+    let mut engine = sources();
+    let outcome = engine.execute(&parse(&engine, TOTAL));
+    let Ok(ottla_sql::StatementOutcome::Query(query)) = outcome else { panic!("no query") };
+    assert_eq!(query.config.get("isolation.level"), Some("read_committed"));
+
+    let setting = "errors.dead.letter.queue.topic.name";
+    engine.settings.insert(setting.to_owned(), "failed".to_owned());
+    assert!(try_plan(&mut engine, TOTAL).unwrap_err().contains(setting));
+}
+
+#[test]
 fn replay_does_not_decide_again() {
     for (before, after, tasks) in [(3, 1, Some(3)), (1, 3, None)] {
         let mut first = sources();
