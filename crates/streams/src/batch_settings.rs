@@ -10,15 +10,16 @@ use crate::state_dir::MemoryLimits;
 
 const MIB: usize = 1024 * 1024;
 /// Restored rows that a thread buffers before writing them to disk.
-pub(crate) const RESTORED_BYTES: usize = 8 * MIB;
+pub(crate) const RESTORED_BYTES: usize = 4 * MIB;
 /// Uncommitted changes and held records, in addition to a part of the cache size.
-const UNWRITTEN_BYTES: usize = 12 * MIB;
+const UNWRITTEN_BYTES: usize = 5 * MIB;
 /// The storage engine's block caches, in addition to a part of the cache size.
 const BLOCK_CACHE_BYTES: usize = 8 * MIB;
 const MEMTABLE_BYTES: usize = 8 * MIB;
 /// Smaller memtables or block caches would cost much more time than they save memory.
 const ENGINE_BYTES_MIN: usize = 256 * 1024;
-const FETCH_BYTES: usize = 4 * MIB;
+/// With decoded records and the allocator's free lists, fetching takes about six times this size.
+const FETCH_BYTES: usize = MIB;
 const PRODUCER_BATCH_BYTES: usize = 64 * 1024;
 /// A resumed input is not fetched until the pending fetch for the other inputs returns.
 const FETCH_WAIT_MS: usize = 100;
@@ -46,7 +47,7 @@ pub(crate) fn apply(topology: &Topology, config: &mut StreamsConfig) -> Result<(
     // A setting with a client prefix takes precedence over these.
     let mut defaults = vec![
         ("max.poll.records", RECORDS_MAX),
-        ("fetch.max.bytes", (FETCH_BYTES / threads).max(MIB)),
+        ("fetch.max.bytes", FETCH_BYTES),
         ("batch.size", PRODUCER_BATCH_BYTES),
         ("statestore.uncommitted.max.bytes", (UNWRITTEN_BYTES + cache_bytes / 8) / threads),
     ];

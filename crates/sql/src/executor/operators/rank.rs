@@ -19,6 +19,7 @@
 //! A retraction has only the row's values, and finds the position under prefix 2. Of several equal
 //! rows it removes the earliest. [`first`] has its own encoding for the first row of a stream.
 
+mod candidates;
 mod difference;
 mod first;
 #[cfg(test)]
@@ -30,6 +31,7 @@ use std::sync::Arc;
 use bytes::BufMut;
 use ottla_streams_core::Result;
 
+pub(crate) use self::candidates::candidates;
 use self::difference::Difference;
 use self::first::First;
 use self::top::{Counts, RankedRow, Top};

@@ -78,14 +78,15 @@ impl<'a> Scanner<'a> {
     #[inline]
     pub fn skip_name(&mut self, pattern: &NamePattern) -> bool {
         self.peek();
-        let (words, _) = self.text.as_bytes()[self.position..].as_chunks::<8>();
-        let mut pairs = words.iter().zip(&pattern.words);
-        let is_next = words.len() >= pattern.words.len()
-            && pairs.all(|(word, (expected, mask))| u64::from_le_bytes(*word) & mask == *expected);
-        if is_next {
-            self.position += pattern.length;
+        let mut rest = &self.text.as_bytes()[self.position..];
+        for (expected, mask) in &pattern.words {
+            match rest.split_first_chunk() {
+                Some((word, next)) if u64::from_le_bytes(*word) & mask == *expected => rest = next,
+                _ => return false,
+            }
         }
-        is_next
+        self.position += pattern.length;
+        true
     }
 
     /// Reads a member's name or value. Returns `None` for an array or object.
@@ -98,7 +99,7 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn string(&mut self) -> Option<Token<'a>> {
         let bytes = self.text.as_bytes();
         let start = self.position;
