@@ -102,7 +102,8 @@ impl Engine {
         })
     }
 
-    fn input_topics(&self, plan: &Plan) -> Result<Vec<InputTopic>> {
+    /// Lists a plan's topics. Fails if one would have to start at two different offsets.
+    pub(super) fn input_topics(&self, plan: &Plan) -> Result<Vec<InputTopic>> {
         let resets = ResetPolicies::new(&self.settings)?;
         let is_one_time = plan.mode == QueryMode::OneTime;
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)

@@ -44,6 +44,10 @@ impl Engine {
         plan: Plan,
     ) -> Result<StandardQuery> {
         self.check_standard_settings()?;
+        if !self.is_replaying {
+            self.input_topics(&plan)?;
+            standard::check_windows_per_row(query)?;
+        }
         let replaced = self.running.get(id);
         let inherited =
             replaced.and_then(|replaced| replaced.standard.as_ref()).map(|layout| layout.tasks);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use ottla_streams_core::Result;
+use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::operator::{Context, Operator, State};
 use super::physical::{Action, PhysicalPlan, Stage, StepId};
@@ -11,6 +11,9 @@ use super::progress::{Frontier, Progress};
 use super::state::Namespace;
 use crate::batch::Batch;
 use crate::stack::ensure_stack;
+
+/// Limits the rows that pass between steps, because each step can multiply the size of a value.
+const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// Provides a dataflow's state, and takes the rows that leave it.
 pub(super) trait Host {
@@ -197,6 +200,25 @@ impl StepContext<'_> {
         }
     }
 
+    /// Emits an oversized batch in halves, so that failure depends only on the size of a row.
+    fn emit_halves(&mut self, batch: Batch) -> Result<()> {
+        if batch.len() == 1 {
+            return Err(Error::new(
+                ErrorKind::Streams,
+                format!(
+                    "A row is larger than the limit of {} MiB. Check for expressions that repeatedly \
+                     enlarge a string or an array.",
+                    BATCH_BYTES_MAX >> 20
+                ),
+            ));
+        }
+        let rows: Vec<_> = (0..batch.len()).collect();
+        let (first, second) = rows.split_at(rows.len() / 2);
+        let halves = [batch.take(first), batch.take(second)];
+        drop(batch);
+        halves.into_iter().try_for_each(|half| self.emit(half))
+    }
+
     fn namespace(&mut self) -> Namespace<'_> {
         let state = self.plan.steps[self.id].state.as_ref().expect("the step is stateful");
         Namespace::new(self.host.state(), state.namespace)
@@ -221,6 +243,9 @@ impl Context for StepContext<'_> {
     fn emit(&mut self, batch: Batch) -> Result<()> {
         if batch.is_empty() {
             return Ok(());
+        }
+        if self.plan.limits_rows && batch.memory_bytes() > BATCH_BYTES_MAX {
+            return self.emit_halves(batch);
         }
         let readers = &self.plan.steps[self.id].readers;
         for ((reader, input), batch) in

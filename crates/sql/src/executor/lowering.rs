@@ -86,7 +86,10 @@ impl<'a> LoweredQuery<'a> {
         let encoder = SinkEncoder::new(self.sink, key, (0..values).collect(), environment)
             .map_err(to_error)?;
         let sink = stream_sink(self.sink, encoder.with_inherited_nulls(self.inherited_nulls));
-        PhysicalPlan::new(&self.plan, 1, settings)?.topology(environment, sink).map_err(to_error)
+        let physical = PhysicalPlan::new(&self.plan, 1, settings)?;
+        PhysicalPlan { limits_rows: false, ..physical }
+            .topology(environment, sink)
+            .map_err(to_error)
     }
 }
 

@@ -30,6 +30,8 @@ pub(crate) struct PhysicalPlan {
     pub(super) idle_ms: i64,
     /// The value of [`WATERMARK_DELAY`](super::WATERMARK_DELAY), unless a `GRACE PERIOD` replaces it.
     pub(super) delay_ms: i64,
+    /// Whether an oversized row fails the query. A ksqlDB statement has no such limit.
+    pub(super) limits_rows: bool,
     pub(super) result_partitioner: ResultPartitioner,
 }
 

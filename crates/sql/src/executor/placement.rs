@@ -62,6 +62,7 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
             Some(_) => 0,
             None => number_setting(settings, WATERMARK_DELAY, DEFAULT_DELAY_MS)?,
         },
+        limits_rows: true,
         result_partitioner: ResultPartitioner {
             partitions,
             positions: Vec::new(),
@@ -188,8 +189,7 @@ impl<'a> Placement<'a> {
 
     fn aggregate(&mut self, node: &Node, spec: &Aggregate) -> Placed {
         let (input_node, mut input) = self.input(node, 0);
-        let is_shuffled = !self.is_placed(&input, input.partitioning.is_within(&spec.groups));
-        let can_combine = is_shuffled && input.content == Content::Appends && !self.is_time_ordered;
+        let can_combine = self.can_combine(&input, &spec.groups);
         let phases = can_combine.then(|| aggregate::two_phase(spec, input_node, node)).flatten();
         let (groups, operator) = match phases {
             Some(phases) => {
@@ -271,7 +271,12 @@ impl<'a> Placement<'a> {
     }
 
     fn rank(&mut self, node: &Node, spec: &Rank) -> Placed {
-        let (input_node, input) = self.input(node, 0);
+        let (input_node, mut input) = self.input(node, 0);
+        if self.can_combine(&input, &spec.partition) {
+            let action = Action::Run(rank::candidates(spec));
+            let description = "Keep the top rows of each batch".to_owned();
+            input.step = self.add(action, &[input.step], &input_node.columns, description);
+        }
         let input = self.group_by(input, &spec.partition);
         let placed = self.add_stateful(node, rank::rank(spec, input_node, node), &[input.step]);
         let partition = spec.partition.iter().copied();
@@ -346,6 +351,12 @@ impl<'a> Placement<'a> {
             return input;
         }
         self.shuffle(&input, Some(columns), None)
+    }
+
+    /// Returns true if grouping needs a shuffle, before which a stream's rows may be combined.
+    fn can_combine(&self, input: &Placed, columns: &[usize]) -> bool {
+        let is_shuffled = !self.is_placed(input, input.partitioning.is_within(columns));
+        is_shuffled && input.content == Content::Appends && !self.is_time_ordered
     }
 
     fn is_placed(&self, input: &Placed, has_partitioning: bool) -> bool {

@@ -18,7 +18,14 @@ impl Parser<'_> {
             return Ok(Expr::Call(name, self.extract_arguments()?));
         }
         let is_distinct = self.eat_keyword("DISTINCT");
-        let arguments = self.arguments(&name)?;
+        // `ALL` can be a column's name, so it is a quantifier only if parsing fails right after it.
+        let after_all = self.is_keyword(0, "ALL").then_some(self.position + 1);
+        let arguments = self.arguments(&name).map_err(|error| {
+            if after_all != Some(self.position) {
+                return error;
+            }
+            self.unsupported(location, &format!("{name}(ALL ...)"), "Omit ALL.")
+        })?;
         let mut filter = None;
         if self.is_next(&["FILTER", "(", "WHERE"]) {
             self.position += 3;

@@ -4,6 +4,7 @@ use super::Parser;
 use super::syntax::{
     Emit, FromBody, FromSource, Location, NamedQuery, OrderItem, Query, SelectItem,
 };
+use super::unsupported::COLUMNS_HINT;
 use crate::error::Result;
 
 /// Maximum nesting depth of queries.
@@ -24,6 +25,10 @@ impl Parser<'_> {
         let emit = self.emit()?.or(query.emit.take());
         let mut offset = self.offset()?;
         let limit = if self.eat_keyword("LIMIT") { Some(self.limit()?) } else { None };
+        if limit.is_some() && self.is_symbol(0, ",") {
+            let hint = "Write LIMIT count OFFSET offset.";
+            return Err(self.unsupported(self.peek().location, "LIMIT offset, count", hint));
+        }
         if offset.is_none() {
             offset = self.offset()?;
         }
@@ -78,8 +83,7 @@ impl Parser<'_> {
         }
         let name = self.identifier()?;
         if self.is_symbol(0, "(") {
-            let hint = "Name the columns with AS in the SELECT list.";
-            return Err(self.unsupported(location, "A column list in WITH", hint));
+            return Err(self.unsupported(location, "A column list in WITH", COLUMNS_HINT));
         }
         self.expect_keyword("AS")?;
         Ok(NamedQuery { name, query: self.parenthesized_query()?, location })

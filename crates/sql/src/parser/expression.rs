@@ -79,6 +79,7 @@ impl Parser<'_> {
     /// Parses a predicate that starts with a keyword. The flag is false if there is no such
     /// predicate.
     fn word_predicate(&mut self, left: Expr) -> Result<(Expr, bool)> {
+        self.reject_truth_test()?;
         if self.eat_keyword("IS") {
             let is_negated = self.eat_keyword("NOT");
             if self.eat_keyword("NULL") {

@@ -115,6 +115,7 @@ impl Parser<'_> {
             name.clone()
         };
         self.reject_unsupported_clause()?;
+        self.reject_alias_columns()?;
         Ok(FromSource { name, alias, location, body })
     }
 

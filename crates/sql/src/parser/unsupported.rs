@@ -7,6 +7,7 @@ use super::{Parser, TokenKind};
 use crate::error::{Error, Result};
 
 pub(super) const JOIN_HINT: &str = "Write JOIN ... ON with at least one equality.";
+pub(super) const COLUMNS_HINT: &str = "Name the columns with AS in the SELECT list.";
 const SUBQUERY_HINT: &str = "Move the subquery to the FROM clause and join it.";
 const NULLS_HINT: &str = "NULL sorts lowest. To change that, first sort by 'x IS NULL'.";
 const RANK_HINT: &str = "Select ROW_NUMBER() in a subquery, and filter it in the outer WHERE.";
@@ -87,6 +88,31 @@ impl Parser<'_> {
         } else {
             Ok(())
         }
+    }
+
+    /// Rejects `IS [NOT] TRUE` and `IS [NOT] FALSE`.
+    pub(super) fn reject_truth_test(&self) -> Result<()> {
+        for value in ["TRUE", "FALSE"] {
+            if self.is_next(&["IS", value]) {
+                return self.reject(&format!("IS {value}"), &format!("Write x = {value}."));
+            }
+            if self.is_next(&["IS", "NOT", value]) {
+                let hint = format!("Write x IS DISTINCT FROM {value}.");
+                return self.reject(&format!("IS NOT {value}"), &hint);
+            }
+        }
+        Ok(())
+    }
+
+    /// Rejects column names after a source's alias.
+    pub(super) fn reject_alias_columns(&self) -> Result<()> {
+        if self.is_symbol(0, "(")
+            && self.is_identifier(1)
+            && (self.is_symbol(2, ",") || self.is_symbol(2, ")"))
+        {
+            return self.reject("A column list after an alias", COLUMNS_HINT);
+        }
+        Ok(())
     }
 
     /// Rejects a subquery, if one comes next in an expression.

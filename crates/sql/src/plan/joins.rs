@@ -235,7 +235,13 @@ impl Planner<'_> {
     ) -> Result<JoinCondition> {
         let on = names.qualify(&join.on, "JOIN ON")?;
         let Expr::Compare(Comparison::Equal, first, second) = &on else {
-            if matches!(on, Expr::And(..) | Expr::Or(..)) {
+            if matches!(on, Expr::Or(..)) {
+                refuse!(
+                    "Invalid join condition: OR between join conditions is not supported. Write one join for \
+                     each alternative. Got {on}."
+                );
+            }
+            if matches!(on, Expr::And(..)) {
                 refuse!(
                     "Invalid join condition: joins on multiple conditions are not yet supported. Got {on}."
                 );

@@ -29,11 +29,14 @@ pub use constructs::uses_standard_construct;
 pub use plan::*;
 
 use crate::error::{Error, Result};
-use crate::parser::syntax::{Location, Query};
+use crate::parser::syntax::{Location, Query, WindowKind};
 use crate::plan::Planner;
 
 /// The setting that enables standard SQL. It is `true` by default.
 pub const ENABLED: &str = "ottla.sql.standard";
+
+/// Limits the state that one row creates in a persistent query, which has no memory limit.
+const WINDOWS_PER_ROW_MAX: i64 = 10_000;
 
 /// Plans a query by the rules of standard SQL.
 pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Result<Plan> {
@@ -55,6 +58,17 @@ pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Resu
         limit: query.limit.map(count),
         window: query.window.filter(|_| mode != QueryMode::OneTime),
     })
+}
+
+/// Rejects a new persistent query that puts a row in too many windows.
+pub(crate) fn check_windows_per_row(query: &Query) -> Result<()> {
+    if let Some(WindowKind::Hopping(size, advance)) = query.window.map(|window| window.kind)
+        && size > advance.saturating_mul(WINDOWS_PER_ROW_MAX)
+    {
+        let construct = format!("HOPPING with more than {WINDOWS_PER_ROW_MAX} windows per row");
+        return unsupported(query.location, &construct, "Increase ADVANCE BY, or reduce SIZE.");
+    }
+    Ok(())
 }
 
 /// Returns the error for a query with standard syntax when [`ENABLED`] is `false`.

@@ -167,6 +167,11 @@ fn errors_name_the_construct_and_its_location() {
          SELECT x FROM s WHERE x > 1 EXCEPT SELECT 1 => 1:29: EXCEPT
          SELECT * FROM a CROSS JOIN b => 1:17: CROSS JOIN
          SELECT * FROM a t NATURAL JOIN b => 1:19: NATURAL JOIN
+         SELECT x > 1 IS TRUE FROM s => 1:14: IS TRUE
+         SELECT x > 1 IS NOT FALSE FROM s => 1:14: IS NOT FALSE
+         SELECT COUNT(all - 1), COUNT(ALL x) FROM s => 1:24: COUNT(ALL ...)
+         SELECT * FROM (SELECT x FROM s) t(y) => 1:34: A column list after an alias
+         SELECT x FROM s LIMIT 1, 2 => 1:24: LIMIT offset, count
          SELECT * FROM a, b => 1:16: A comma join
          SELECT * FROM a JOIN b USING (id) => 1:24: JOIN ... USING
          WITH RECURSIVE t AS (SELECT 1) SELECT 1 => 1:6: WITH RECURSIVE

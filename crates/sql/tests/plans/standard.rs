@@ -202,3 +202,30 @@ fn sources_at_any_depth_cannot_be_dropped() {
         assert!(try_plan(&mut engine, statement).expect_err(statement).contains("[R]"));
     }
 }
+
+#[test]
+fn topic_that_is_both_stream_and_table_needs_one_start_offset() {
+    let mut engine = sources();
+    plan(&mut engine, &["CREATE STREAM c (v INT) WITH (KAFKA_TOPIC='users', FORMAT='JSON');"]);
+    let join = "CREATE STREAM r AS SELECT t.v FROM (SELECT * FROM c) c JOIN t ON c.v = t.k;";
+    assert!(try_plan(&mut engine, join).unwrap_err().contains("as a stream and as a table"));
+    engine.settings.insert("auto.offset.reset".to_owned(), "earliest".to_owned());
+    try_plan(&mut engine, join).expect(join);
+}
+
+#[test]
+fn windows_per_row_are_limited() {
+    let hopping = |size: i64| {
+        let window = format!("WINDOW HOPPING (SIZE {size} SECONDS, ADVANCE BY 2 SECONDS)");
+        let select = format!("SELECT k, COUNT(DISTINCT v) AS n FROM s {window} GROUP BY k");
+        try_plan(&mut sources(), &format!("CREATE TABLE r AS {select};"))
+    };
+    hopping(20_000).expect("a query at the limit");
+    assert!(hopping(20_001).unwrap_err().contains("more than 10000 windows per row"));
+}
+
+#[test]
+fn join_on_alternatives_names_the_construct() {
+    let error = try_plan(&mut sources(), &KEY_JOIN.replace(';', " OR t.v = u.v;")).unwrap_err();
+    assert!(error.contains("OR between join conditions is not supported"), "{error}");
+}

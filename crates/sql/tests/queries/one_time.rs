@@ -88,3 +88,18 @@ fn memory_limit_applies_to_the_hopping_windows_of_one_row() {
     let error = query.process(&[record], None, 0, &mut |_| Ok(())).unwrap_err();
     assert!(error.message().contains(SETTING), "{error}");
 }
+
+#[test]
+fn size_limit_applies_to_each_row() {
+    let doubled = |value: &str, levels: usize| {
+        let outer = format!("(SELECT {value} AS x FROM ").repeat(levels);
+        let rows = "(SELECT EXPLODE(ARRAY['a', 'b', 'c']) AS x)";
+        format!("SELECT LEN(x) FROM {outer}{rows}{};", ")".repeat(levels))
+    };
+    assert_eq!(first_column(&doubled("x || x", 23)), [1 << 23; 3]);
+    for value in ["x || x", "x + x"] {
+        let query = start(&engine(), &doubled(value, 25)).expect(value);
+        let error = query.finish(&mut |_| Ok(())).expect_err(value);
+        assert!(error.message().contains("larger than the limit of 16 MiB"), "{error}");
+    }
+}

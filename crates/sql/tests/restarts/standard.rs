@@ -75,6 +75,29 @@ fn state_is_restored_and_deleted_with_its_query() {
 }
 
 #[test]
+fn a_deleted_repartition_topic_is_reported_as_a_gap() {
+    let cluster = Cluster::start();
+    let mut sql = server(&cluster, "first", &[]);
+    sql.run(
+        "CREATE STREAM s (k INT KEY, v INT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE TABLE c AS SELECT COUNT(*) AS n FROM s;
+         INSERT INTO s VALUES (1, 1);",
+    );
+    wait_for_rows(&sql, "SELECT n FROM c;", "[1]");
+    sql.stop();
+    delete(&cluster, "_confluent-ksql-standard_query_CTAS_C_1-Shuffle-repartition");
+    sql.start();
+    sql.run("INSERT INTO s VALUES (1, 1);");
+    wait_for_rows(&sql, "SELECT n FROM c;", "[2]");
+    wait_until(
+        || sql.run("EXPLAIN CTAS_C_1;").to_string().contains("repartition was deleted"),
+        "no gap is reported",
+    );
+    sql.stop();
+    cluster.stop();
+}
+
+#[test]
 fn every_server_finds_every_key_and_window() {
     let cluster = Cluster::start();
     let settings =

@@ -82,6 +82,13 @@ impl History {
         })
     }
 
+    /// Returns the start of a partition if the application has read an earlier topic of that name.
+    pub fn replaced(&self, partition: &TopicPartition, topic_id: Uuid) -> Option<Start> {
+        let commit = self.partitions.get(partition)?;
+        let are_known = commit.topic_id != Uuid::ZERO && topic_id != Uuid::ZERO;
+        (are_known && commit.topic_id != topic_id).then(|| Start::Replaced(commit.clone()))
+    }
+
     /// Restores the metadata of a task's offsets, which tools remove when they move them. If any
     /// offset has moved back, the task is meant to process old records, and its times start over.
     pub fn restore_metadata(&self, committed: &mut [TopicOffset]) {

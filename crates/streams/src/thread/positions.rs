@@ -80,7 +80,11 @@ impl Worker<'_> {
         let history = self.history().await?;
         let start = |partition: &TopicPartition| {
             let topic_id = image.topic(&partition.topic)?.topic_id;
-            Some((partition.clone(), (topic_id, history.start(partition, topic_id)?)))
+            // A batch stage never corrects the changes that were lost with a repartition topic.
+            let lost_changes =
+                || history.replaced(partition, topic_id).filter(|_| application.has_batch_stages());
+            let start = history.start(partition, topic_id).or_else(lost_changes)?;
+            Some((partition.clone(), (topic_id, start)))
         };
         Ok(partitions.into_iter().filter_map(start).collect())
     }

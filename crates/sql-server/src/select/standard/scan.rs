@@ -5,14 +5,16 @@
 //! store its largest input. A partition ends when the consumer's position reaches the end offset,
 //! because the last offsets may belong to transaction markers, or to aborted or compacted records.
 //! A scan fails if it cannot read all of its records.
+//!
+//! Compaction can remove a table's record in favor of one beyond the end offset. A table's partition
+//! that has offset gaps is therefore read on to its new last stable offset.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::ops::Range;
 use std::time::Duration;
 
 use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
-use ottla_client::{Consumer, ConsumerConfig, TopicPartition};
+use ottla_client::{Admin, Consumer, ConsumerConfig, TopicPartition};
 use ottla_sql::engine::InputTopic;
 use ottla_sql::json::Json;
 use ottla_streams::task::InputRecord;
@@ -21,6 +23,7 @@ use tokio::time::Instant;
 
 use crate::error::{ApiError, BAD_REQUEST};
 use crate::json::{number, object, text};
+use crate::limits::may_be_compacted;
 use crate::select::{consumer_config, partitions_of};
 use crate::server::Server;
 
@@ -32,6 +35,9 @@ const POLL_RECORDS: usize = 8192;
 const FETCH_BYTES_MAX: i32 = 16 << 20;
 /// How long a scan must be stalled before it checks whether its topic still exists.
 const DELETION_CHECK_DELAY: Duration = Duration::from_secs(1);
+/// How often a partition's end can move. Transaction markers also leave gaps, so the scan of a busy
+/// topic might otherwise never end.
+const EXTENSIONS_MAX: u32 = 4;
 
 /// How far a scan has progressed. It counts offsets, some of which may not hold a record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +48,7 @@ pub(crate) struct ScanProgress {
 
 pub(super) struct Scan {
     consumer: Consumer,
+    admin: Admin,
     current: Topic,
     remaining: VecDeque<Topic>,
     total: i64,
@@ -54,9 +61,22 @@ pub(super) struct Scan {
 #[derive(Default)]
 struct Topic {
     name: String,
-    is_read_first: bool,
+    /// Whether the query reads the topic only as a table.
+    is_table: bool,
+    /// Looked up when it is first needed.
+    may_be_compacted: Option<bool>,
     /// The offsets that are still to be read, indexed by partition.
-    unread: Vec<(TopicPartition, Range<i64>)>,
+    unread: Vec<(TopicPartition, Unread)>,
+}
+
+/// The remaining offsets of a partition.
+#[derive(Default)]
+struct Unread {
+    start: i64,
+    end: i64,
+    /// Whether an offset had no record since `end` was set.
+    has_gaps: bool,
+    extensions: u32,
 }
 
 impl Scan {
@@ -94,17 +114,19 @@ impl Scan {
         consumer.pause(&partitions)?;
         let topic = |input: &InputTopic| Topic {
             name: input.name.clone(),
-            is_read_first: input.is_read_first,
+            is_table: input.is_read_first,
+            may_be_compacted: None,
             unread: ends
                 .iter()
                 .filter(|(partition, _)| *partition.topic == input.name)
-                .map(|(partition, end)| (partition.clone(), starts[partition].min(*end)..*end))
+                .map(|(partition, end)| (partition.clone(), Unread::new(starts[partition], *end)))
                 .collect(),
         };
         let mut topics: Vec<_> = inputs.iter().map(topic).collect();
-        topics.sort_by_key(|topic| (!topic.is_read_first, topic.unread_count()));
+        topics.sort_by_key(|topic| (!topic.is_table, topic.unread_count()));
         Ok(Self {
             consumer,
+            admin: server.admin.clone(),
             current: Topic::default(),
             total: topics.iter().map(Topic::unread_count).sum(),
             remaining: topics.into(),
@@ -130,8 +152,8 @@ impl Scan {
 
     /// Returns the current topic's next records, which may be none, or `None` at its end.
     pub async fn poll(&mut self) -> Result<Option<Vec<InputRecord>>, String> {
-        let unread_before = self.current.unread_count();
-        if unread_before == 0 {
+        let read_before = self.progress().read;
+        if self.current.unread_count() == 0 {
             return Ok(None);
         }
         let started_at = Instant::now();
@@ -140,7 +162,7 @@ impl Scan {
         if let Some(gap) = self.consumer.take_discontinuities().first() {
             return Err(format!("{gap}, so the result is incomplete. Run the query again."));
         }
-        if self.current.unread_count() < unread_before {
+        if self.progress().read > read_before {
             self.stalled_for = Duration::ZERO;
         } else {
             self.stalled_for += started_at.elapsed();
@@ -167,12 +189,34 @@ impl Scan {
                 let partition = partition.clone();
                 return Err(ottla_client::Error::Truncated { partition, offset: unread.start });
             }
+            let own = records.iter().filter(|record| record.partition == partition.partition);
+            let offsets: Vec<_> = if self.current.is_table && position > unread.start {
+                own.map(|record| record.offset).collect()
+            } else {
+                Vec::new()
+            };
+            unread.advance(position, &offsets);
+            while self.current.is_table && unread.needs_extension() {
+                let ends = self.consumer.end_offsets(std::slice::from_ref(partition)).await?;
+                let Some((_, end)) = ends.into_iter().find(|(_, end)| *end > unread.end) else {
+                    break;
+                };
+                if self.current.may_be_compacted.is_none() {
+                    self.current.may_be_compacted =
+                        Some(may_be_compacted(&self.admin, &self.current.name).await);
+                }
+                if self.current.may_be_compacted == Some(false) {
+                    break;
+                }
+                self.total += end - unread.end;
+                unread.extend_to(end);
+                unread.advance(position, &offsets);
+            }
             if position > unread.end {
                 records.retain(|record| {
                     record.partition != partition.partition || record.offset < unread.end
                 });
             }
-            unread.start = position.min(unread.end);
             if unread.is_empty() {
                 self.consumer.pause(std::slice::from_ref(partition))?;
             }
@@ -212,6 +256,34 @@ impl Topic {
     }
 }
 
+impl Unread {
+    fn new(start: i64, end: i64) -> Self {
+        Self { start: start.min(end), end, ..Self::default() }
+    }
+
+    fn is_empty(&self) -> bool {
+        self.start == self.end
+    }
+
+    /// Moves to the consumer's position, given the offsets of the records that it returned.
+    fn advance(&mut self, position: i64, offsets: &[i64]) {
+        let passed = self.start..position.min(self.end);
+        self.start = passed.end;
+        self.has_gaps |=
+            !offsets.iter().copied().filter(|offset| passed.contains(offset)).eq(passed.clone());
+    }
+
+    fn needs_extension(&self) -> bool {
+        self.is_empty() && self.has_gaps && self.extensions < EXTENSIONS_MAX
+    }
+
+    fn extend_to(&mut self, end: i64) {
+        self.end = end;
+        self.has_gaps = false;
+        self.extensions += 1;
+    }
+}
+
 impl ScanProgress {
     pub fn to_json(self) -> Json {
         let Self { read, total } = self;
@@ -221,5 +293,32 @@ impl ScanProgress {
             ("recordsRead", number(read)),
             ("recordsTotal", number(total)),
         ])
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partition_is_extended_until_a_range_has_no_gaps() {
+        let mut unread = Unread::new(0, 3);
+        unread.advance(2, &[1]);
+        assert!(!unread.needs_extension());
+        unread.advance(7, &[2, 3, 4, 6]);
+        assert!(unread.needs_extension());
+        unread.extend_to(5);
+        unread.advance(7, &[2, 3, 4, 6]);
+        assert!(unread.is_empty() && !unread.needs_extension());
+    }
+
+    #[test]
+    fn extensions_are_bounded() {
+        let mut unread = Unread::new(0, 1);
+        for round in 0..=EXTENSIONS_MAX {
+            unread.advance(unread.end, &[]);
+            assert_eq!(unread.needs_extension(), round < EXTENSIONS_MAX);
+            unread.extend_to(unread.end + 1);
+        }
     }
 }

@@ -3,6 +3,7 @@
 //! A key's old row and its new row can come from different tasks, so the new row can arrive before
 //! the old row's retraction. This operator keeps every row that has not been retracted, and shows
 //! only the one that arrived last. Once all changes have arrived, a key has at most one row left.
+//! The exception is the all-NULL key of a full join, which can have a row from each side.
 //!
 //! # Stored encoding
 //!
@@ -19,6 +20,10 @@ use crate::executor::entries::{Entries, read_integers};
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::page::Page;
 use crate::standard::plan::Node;
+
+const NULL_KEY_COLLISION: &str = "Several rows have a key that is entirely NULL, and the table \
+    holds only the latest. If they come from both sides of a FULL JOIN, replace the NULL keys of \
+    its inputs with COALESCE.";
 
 /// Returns an operator whose output has at most one row per key at all times.
 pub(crate) fn unique(node: &Node, key: &[usize]) -> OperatorFactory {
@@ -39,6 +44,7 @@ impl Operator for Unique {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
         let mut key = Vec::new();
         let mut values = Vec::new();
+        let mut has_collision = false;
         for row in 0..batch.len() {
             key.clear();
             batch.write_key(row, &self.key, &mut key);
@@ -51,7 +57,15 @@ impl Operator for Unique {
             } else {
                 retract(rows, &values, weight, batch.times[row], &mut self.output)?;
             }
+            if !self.key.is_empty()
+                && self.key.iter().all(|column| batch.columns[*column].is_null(row))
+            {
+                has_collision = has_several(rows)?;
+            }
             self.output.emit_if_full(context)?;
+        }
+        if has_collision {
+            context.report(None, NULL_KEY_COLLISION);
         }
         self.output.emit(context)
     }
@@ -67,6 +81,14 @@ impl Operator for Unique {
     fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes()
     }
+}
+
+/// Returns true if a key has different rows, or several copies of one row.
+fn has_several(rows: &Page) -> Result<bool> {
+    let mut rows = rows.iter();
+    let Some((_, stored)) = rows.next() else { return Ok(false) };
+    let ([weight], _) = read_integers(stored)?;
+    Ok(weight > 1 || rows.next().is_some())
 }
 
 fn insert(rows: &mut Page, row: &[u8], weight: i64, time: i64, output: &mut Output) -> Result<()> {
@@ -111,7 +133,18 @@ mod tests {
     use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
     use super::*;
-    use crate::executor::operators::table_testing::{Driver, Multiset, table, upsert};
+    use crate::executor::operators::table_testing::{Driver, Multiset, NULL, table, upsert};
+
+    #[test]
+    fn only_collisions_of_the_null_key_are_logged() {
+        for (key, second, reports) in [(NULL, 2, 1), (NULL, 1, 1), (7, 2, 0)] {
+            let mut driver = Driver::new(unique(&table(3), &[0, 1]));
+            let change = |value, weight| (vec![NULL, key, value], weight, 0);
+            driver.send(0, [change(0, 1), change(1, 1), change(0, -1)]);
+            driver.send(0, [change(second, 1)]);
+            assert_eq!(driver.context.inner.reports.len(), reports);
+        }
+    }
 
     #[test]
     fn interleaved_senders_converge_in_key_order() {
