@@ -1,4 +1,4 @@
-//! What a query needs to convert records to rows and back: codecs, timestamps, the limits of its
+//! A query's means to convert records to rows and back: codecs, timestamps, the limits of its
 //! topics and the processing log. Record-at-a-time topologies and the batch executor share it.
 
 mod codecs;

@@ -58,13 +58,13 @@ fn result_type(expression: &TypedExpr) -> &SqlType {
 }
 
 /// The values of a subexpression for a list of rows, by position in that list.
-struct Operand {
+struct Evaluated {
     vector: Arc<Vector>,
     /// Whether the vector has one value, which applies to all rows.
     is_constant: bool,
 }
 
-impl Operand {
+impl Evaluated {
     fn constant(value: &Datum, kind: &SqlType) -> Self {
         let mut vector = Vector::new(kind);
         vector.push(value.clone());
@@ -85,7 +85,7 @@ impl Operand {
     }
 }
 
-impl From<Vector> for Operand {
+impl From<Vector> for Evaluated {
     fn from(vector: Vector) -> Self {
         Self { vector: Arc::new(vector), is_constant: false }
     }
@@ -101,15 +101,15 @@ struct Evaluator<'a> {
 
 impl Evaluator<'_> {
     /// Evaluates an expression for some rows, which are in ascending order.
-    fn evaluate(&mut self, expression: &TypedExpr, rows: &[usize]) -> Operand {
+    fn evaluate(&mut self, expression: &TypedExpr, rows: &[usize]) -> Evaluated {
         let kind = result_type(expression);
         let vector = match &*expression.form {
             Form::Column(column) if rows.len() == self.batch.len() => {
                 let vector = Arc::clone(&self.batch.columns[*column]);
-                return Operand { vector, is_constant: false };
+                return Evaluated { vector, is_constant: false };
             }
             Form::Column(column) => self.batch.columns[*column].take(rows),
-            Form::Literal(value) => return Operand::constant(value, kind),
+            Form::Literal(value) => return Evaluated::constant(value, kind),
             Form::Arithmetic(operator, left, right) => {
                 self.arithmetic(*operator, left, right, kind, rows)
             }
@@ -237,7 +237,7 @@ impl Evaluator<'_> {
         otherwise: &TypedExpr,
         kind: &SqlType,
         rows: &[usize],
-    ) -> Operand {
+    ) -> Evaluated {
         let mut undecided: Vec<_> = (0..rows.len()).collect();
         let mut choices = vec![branches.len(); rows.len()];
         let mut results = Vec::new();
@@ -263,12 +263,12 @@ impl Evaluator<'_> {
         merged.into()
     }
 
-    fn cast(&mut self, inner: &TypedExpr, kind: &SqlType, rows: &[usize]) -> Operand {
+    fn cast(&mut self, inner: &TypedExpr, kind: &SqlType, rows: &[usize]) -> Evaluated {
         let inner = self.evaluate(inner, rows);
         if inner.is_constant
             && let Ok(value) = convert(&inner.get(0), kind)
         {
-            return Operand::constant(&value, kind);
+            return Evaluated::constant(&value, kind);
         }
         let mut result = Vector::with_capacity(kind, rows.len());
         for (position, row) in rows.iter().enumerate() {

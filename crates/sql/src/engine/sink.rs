@@ -14,7 +14,7 @@ use crate::plan::PlannedQuery;
 use crate::standard::{Node, Operation, Plan, Scalar};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
-/// What a sink gets from its query. The `WITH` clause can override the formats and the topic's size.
+/// A sink's defaults from its query. The `WITH` clause can override the formats and the topic's size.
 struct SinkDefaults<'a> {
     columns: Vec<Column>,
     key: Format,

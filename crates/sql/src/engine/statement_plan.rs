@@ -76,7 +76,7 @@ pub struct QueryPlan {
     pub standard: Option<StandardLayout>,
 }
 
-/// What a standard query's state and internal topics depend on.
+/// The layout of a standard query's state and internal topics.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StandardLayout {
     /// Number of stateful tasks: the sources' highest partition count when the query was created.

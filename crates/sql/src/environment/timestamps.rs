@@ -15,7 +15,7 @@ use crate::time::{self, Pattern};
 /// A timestamp in milliseconds since the Unix epoch, or the reason why a row has none.
 type Extracted = std::result::Result<i64, String>;
 
-/// What `default.timestamp.extractor` selects for sources without a timestamp column.
+/// The time that `default.timestamp.extractor` selects for sources without a timestamp column.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DefaultTime {
     /// The record's timestamp. A record is reported if its timestamp is missing or too far ahead.

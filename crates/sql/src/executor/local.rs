@@ -39,7 +39,7 @@ pub struct LocalQuery {
     may_retract: bool,
 }
 
-/// What stands in for a task's store and repartition topics.
+/// The substitute for a task's store and repartition topics.
 struct Storage {
     state: MemoryState,
     /// For each shuffle, the rows of a stream that wait for a table.

@@ -71,7 +71,7 @@ pub(crate) trait State {
     fn scan(&mut self, prefix: &[u8], from: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>>;
 }
 
-/// What an operator can do besides accessing its state.
+/// An operator's access to its state, its readers and the processing log.
 pub(crate) trait Context: State {
     /// Passes rows to the next operators, which process them before this returns.
     fn emit(&mut self, batch: Batch) -> Result<()>;

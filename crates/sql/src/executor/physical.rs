@@ -74,7 +74,7 @@ pub(super) enum Action {
     Output,
 }
 
-/// What an operator stores.
+/// An operator's part of the store.
 #[derive(Clone)]
 pub(super) struct StepState {
     /// The prefix of the operator's keys in the store. The stage itself uses zero.
@@ -95,7 +95,7 @@ pub(super) struct Shuffle {
     pub waits_for: Option<StepId>,
 }
 
-/// What the rows of a shuffle mean.
+/// The meaning of a shuffle's rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content {
     /// New rows of a stream.

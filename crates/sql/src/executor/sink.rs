@@ -54,7 +54,7 @@ pub(crate) enum InheritedNulls {
     KeyAndValue,
 }
 
-/// What a row's value is if its only value column is null.
+/// A row's value if its only value column is null.
 #[derive(Clone, Copy)]
 enum OnlyNull {
     /// Whatever the codec writes. The `KAFKA` format fails.

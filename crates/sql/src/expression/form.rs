@@ -9,7 +9,7 @@ use crate::types::SqlType;
 /// A call with up to this many arguments needs no allocation.
 const INLINE_ARGUMENTS_MAX: usize = 3;
 
-/// What an expression computes for the rows in which no operation fails.
+/// An expression's operation, for the rows in which no operation fails.
 ///
 /// Forms are never deeply nested, because an expression that grows the stack is [`Form::Other`].
 pub(crate) enum Form {

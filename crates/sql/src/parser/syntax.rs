@@ -358,7 +358,7 @@ pub struct FromSource {
     pub body: FromBody,
 }
 
-/// What a [`FromSource`] reads.
+/// The relation that a [`FromSource`] reads.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum FromBody {
     /// The query has no `FROM` clause.

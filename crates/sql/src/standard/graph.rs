@@ -50,7 +50,7 @@ pub(super) struct Column {
     pub role: Role,
 }
 
-/// What the planner knows about a column's values.
+/// The planner's knowledge of a column's values.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Plain,

@@ -15,7 +15,7 @@ use crate::types::SqlType;
 /// Maximum number of alternative keys of a join, which combines those of its inputs.
 const ALTERNATIVES_MAX: usize = 16;
 
-/// What identifies the rows of a relation.
+/// The values that identify the rows of a relation.
 #[derive(Clone, Default)]
 pub(super) struct Keys {
     /// The possible keys in order of preference. Only a top-N introduces a second one, which

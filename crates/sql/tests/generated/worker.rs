@@ -25,7 +25,7 @@ pub enum Crashes {
     At(u64),
 }
 
-/// What all tasks share.
+/// The state that all tasks share.
 pub struct Cluster {
     pub rng: SimRng,
     pub now: i64,

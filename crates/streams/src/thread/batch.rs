@@ -21,7 +21,7 @@ const BATCHES_PER_TURN: usize = 5;
 /// Maximum time between the ticks of a stage that has deferred results.
 pub(super) const DEFERRED_TICK_INTERVAL: Duration = Duration::from_millis(25);
 
-/// What a thread with batch stages remembers between turns.
+/// The state that a thread with batch stages keeps between turns.
 #[derive(Default)]
 pub(super) struct BatchScheduler {
     /// When each recently paused partition was last seen paused.

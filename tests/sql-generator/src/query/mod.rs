@@ -103,7 +103,7 @@ impl Query {
     }
 }
 
-/// What a relation must be.
+/// The required kind of a relation.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Shape {
     Stream,

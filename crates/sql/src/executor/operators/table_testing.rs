@@ -106,17 +106,19 @@ impl Driver {
 
     pub fn send(&mut self, input: usize, changes: impl IntoIterator<Item = Change>) {
         for changes in Vec::from_iter(changes).chunks(ROWS_MAX) {
-            self.operator.process(input, batch(changes), &mut self.context).unwrap();
+            self.operator
+                .process(input, batch(changes), &mut self.context)
+                .expect("the operator succeeds");
         }
     }
 
     pub fn advance(&mut self, inputs: &[Progress]) {
-        while self.operator.advance(inputs, &mut self.context).unwrap() {}
+        while self.operator.advance(inputs, &mut self.context).expect("the operator succeeds") {}
     }
 
     pub fn flush(&mut self) -> &mut Self {
         if self.operator.has_deferred() {
-            self.operator.flush(&mut self.context).unwrap();
+            self.operator.flush(&mut self.context).expect("the operator succeeds");
         }
         assert!(!self.operator.has_deferred());
         self
@@ -124,7 +126,7 @@ impl Driver {
 
     pub fn save(&mut self) -> &mut Self {
         self.flush();
-        self.operator.save(&mut self.context).unwrap();
+        self.operator.save(&mut self.context).expect("the operator succeeds");
         self
     }
 

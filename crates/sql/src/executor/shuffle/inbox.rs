@@ -35,7 +35,7 @@ struct Channel {
     frontier: Frontier,
 }
 
-/// What [`Inbox::receive`] has consumed.
+/// The records that [`Inbox::receive`] has consumed.
 #[derive(Default)]
 pub(in crate::executor) struct Received {
     pub records: usize,

@@ -21,7 +21,7 @@ pub(super) struct ExactSum {
     overflow: Option<Box<Overflow>>,
 }
 
-/// What does not fit into the mantissa. Values of similar magnitudes never need it.
+/// The part that does not fit into the mantissa. Values of similar magnitudes never need it.
 #[derive(Default)]
 struct Overflow {
     /// The numbers of positive infinities, negative infinities and NaNs.

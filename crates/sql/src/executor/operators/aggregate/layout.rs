@@ -51,7 +51,7 @@ pub(super) enum Function {
     Other,
 }
 
-/// What a call's accumulator receives.
+/// The input of a call's accumulator.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum CallInput {
     Rows,

@@ -28,7 +28,7 @@ struct ChangedRow<'a> {
     change: Change<'a>,
     /// The values that the condition reads.
     values: Row,
-    /// What was stored for the row before the change.
+    /// The row's stored value before the change.
     stored: Stored,
     /// The total weight of the matches found so far, if the side is outer.
     matches: &'a mut i64,
