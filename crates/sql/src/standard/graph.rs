@@ -114,6 +114,8 @@ pub(super) struct JoinStep {
     pub equalities: Vec<Equality>,
     /// The other terms of the `ON` clause.
     pub conditions: Vec<Expr>,
+    /// The columns that the inputs select, on which the key of a top-N depends.
+    pub selected: Vec<ColumnId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

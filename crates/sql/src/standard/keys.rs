@@ -176,13 +176,17 @@ fn join_keys(
         equalities().map(|equality| equated_column(graph, equality.right)).collect();
     let reads_stream =
         relation.inputs.iter().any(|id| graph.relations[*id].kind == SourceKind::Stream);
+    let equates_key = |keys: &Keys, columns: &[ColumnId]| {
+        let key = keys.preferred(graph, &join.selected);
+        key.is_some_and(|key| key.iter().all(|column| keys.position(*column, columns).is_some()))
+    };
     let alternatives = match join.kind {
         _ if join.is_lookup => vec![equalities().map(|equality| equality.left.column).collect()],
         _ if reads_stream => Vec::new(),
-        JoinType::Inner | JoinType::Left if right.positions(&right_columns).is_some() => {
+        JoinType::Inner | JoinType::Left if equates_key(right, &right_columns) => {
             left.alternatives.clone()
         }
-        JoinType::Inner | JoinType::Right if left.positions(&left_columns).is_some() => {
+        JoinType::Inner | JoinType::Right if equates_key(left, &left_columns) => {
             right.alternatives.clone()
         }
         _ => {
@@ -241,5 +245,5 @@ fn lookup_by_key(
     let others =
         join.equalities.iter().filter(|other| !other.is_constant && !equalities.contains(other));
     let conditions = others.map(condition).chain(join.conditions.iter().cloned()).collect();
-    Ok(JoinStep { equalities, conditions, ..*join })
+    Ok(JoinStep { equalities, conditions, selected: join.selected.clone(), ..*join })
 }

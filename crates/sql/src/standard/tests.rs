@@ -123,6 +123,8 @@ fn top_n_key_depends_on_the_limit_and_the_selection() {
         "RANKED SELECT * FROM r WHERE rn < 2 => table ID X* V RN
          RANKED SELECT * FROM r WHERE v > 0 AND 3 >= rn => table ID X* V RN*
          RANKED SELECT id, x FROM r WHERE rn <= 3 => table ID* X
+         RANKED SELECT b.id, t.x, rn FROM b LEFT JOIN (SELECT * FROM r WHERE rn < 3) t ON b.x = t.id => table B_ID* T_X* RN*
+         RANKED SELECT b.id, t.id FROM b LEFT JOIN (SELECT id FROM r WHERE rn < 3) t ON b.x = t.id => table B_ID* T_ID
          RANKED SELECT s.x, id FROM s LEFT JOIN r ON s.x = r.x AND rn = 1 => stream S_X* ID
          RANKED SELECT r.id, t.v FROM r JOIN r t ON r.x = t.x WHERE r.rn < 4 AND t.rn = 1 => table R_ID* T_V
          SELECT * FROM (SELECT x % 2 m, ROW_NUMBER() OVER (PARTITION BY x % 2 ORDER BY v) n FROM s) WHERE n = 1 => table M* N

@@ -53,6 +53,7 @@ impl Binder<'_> {
             is_stream_table,
             equalities: Vec::new(),
             conditions: Vec::new(),
+            selected: fields.iter().map(|field| field.column).collect(),
         };
         let mut computed = [Computed::new(), Computed::new()];
         for term in conjuncts(on).into_iter().chain(time_bound) {
