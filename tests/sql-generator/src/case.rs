@@ -45,7 +45,7 @@ impl Case {
             let Some(query) = Query::new(&rng, &prefix, registry) else { continue };
             let records = records(&rng, &query);
             let Some(expected) = Expected::new(&query, &records) else { continue };
-            if expected.continuous.is_empty() && !rng.one_in(4) {
+            if expected.continuous.is_empty() && !rng.one_in(8) {
                 continue;
             }
             let sink = format!("{prefix}_RESULT");
