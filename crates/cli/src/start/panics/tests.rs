@@ -118,7 +118,9 @@ fn panic_ends_the_process(thread: &str) {
     let log = node.child.output();
     assert_eq!(status.code(), Some(EXIT_STATUS), "{log}");
     assert!(log.contains(&format!("thread '{thread}' panicked at")), "{log}");
-    assert!(log.contains("FaultyClock::check"), "no backtrace in {log}");
+    // The spelling of a method's frame depends on the compiler's symbol mangling scheme.
+    let frames = ["FaultyClock::check", "FaultyClock>::check"];
+    assert!(frames.iter().any(|frame| log.contains(frame)), "no backtrace in {log}");
     let data = node.directory.path().join("data");
     assert!(data.join("meta.properties").exists());
     assert!(!data.join(".kafka_cleanshutdown").exists());
