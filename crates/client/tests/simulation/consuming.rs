@@ -17,6 +17,7 @@ use tokio::time::{Instant, timeout};
 use crate::cluster::{
     DataLoss, FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time,
 };
+use crate::deliveries::Deliveries;
 use crate::network::connect;
 use crate::partition::Partition;
 
@@ -109,9 +110,10 @@ async fn simulate(rng: SimRng) -> Vec<String> {
         })
     };
     let end = Instant::now() + scenario.duration;
+    let deliveries = Arc::default();
     let mut members = JoinSet::new();
     for number in 0..scenario.members {
-        let member = MemberRun::new(&simulated, &scenario, &rng, number, end);
+        let member = MemberRun::new(&simulated, &deliveries, &scenario, &rng, number, end);
         members.spawn(member.run());
     }
     tokio::time::sleep_until(end).await;
@@ -133,11 +135,8 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     }
     let mut state = simulated.state.lock();
     violations.append(&mut state.violations);
-    for (index, one) in state.partitions.iter().enumerate() {
-        if one.is_unread() {
-            violations.push(format!("{index}: read up to {} of {}", one.read, one.next_offset()));
-        }
-    }
+    let checked = deliveries.check(&state.partitions, |_| false);
+    violations.extend(checked.err().map(|violation| violation.to_string()));
     violations
 }
 
@@ -181,6 +180,7 @@ impl RebalanceListener for OwnershipListener {
 
 struct MemberRun {
     simulated: Arc<SimulatedCluster>,
+    deliveries: Arc<Deliveries>,
     scenario: ConsumerScenario,
     rng: SimRng,
     number: usize,
@@ -191,6 +191,7 @@ struct MemberRun {
 impl MemberRun {
     fn new(
         simulated: &Arc<SimulatedCluster>,
+        deliveries: &Arc<Deliveries>,
         scenario: &ConsumerScenario,
         rng: &SimRng,
         number: usize,
@@ -198,9 +199,10 @@ impl MemberRun {
     ) -> MemberRun {
         let owned = Arc::default();
         let simulated = Arc::clone(simulated);
+        let deliveries = Arc::clone(deliveries);
         let scenario = scenario.clone();
         let rng = rng.clone();
-        MemberRun { simulated, scenario, rng, number, end, owned }
+        MemberRun { simulated, deliveries, scenario, rng, number, end, owned }
     }
 
     async fn start(&self) -> Consumer {
@@ -292,6 +294,7 @@ impl MemberRun {
         self.owned.lock().next.insert(one.partition, Some(to));
     }
 
+    /// Checks that the records are from partitions that the member may read, and records them.
     fn check(&self, consumer: &Consumer, records: &[ConsumerRecord]) {
         let paused = consumer.paused();
         let mut owned = self.owned.lock();
@@ -300,26 +303,19 @@ impl MemberRun {
             let index = record.partition;
             let offset = record.offset;
             let partition = &mut state.partitions[index as usize];
-            let violation = match owned.next.get(&index) {
-                None => Some("which is not owned".to_owned()),
-                _ if paused.iter().any(|one| one.partition == index) => {
-                    Some("which is paused".to_owned())
-                }
-                Some(Some(next)) if offset < *next => Some(format!("after {next}")),
-                Some(Some(next)) if offset > *next && *next >= partition.log_start => {
-                    Some(format!("before {next}"))
-                }
-                // The first record after an assignment must not skip past what the group has read.
-                Some(None) if offset > partition.read.max(partition.log_start) => {
-                    Some(format!("first after the assignment, read up to {}", partition.read))
-                }
-                Some(_) => None,
-            };
-            if let Some(violation) = violation {
-                let violation = format!("member {}: {index}-{offset} {violation}", self.number);
-                owned.violations.push(violation);
+            let next = owned.next.insert(index, Some(offset + 1));
+            let member = self.number;
+            if next.is_none() {
+                owned.violations.push(format!("member {member}: {index}-{offset} is not owned"));
             }
-            owned.next.insert(index, Some(offset + 1));
+            if paused.iter().any(|one| one.partition == index) {
+                owned.violations.push(format!("member {member}: {index}-{offset} is paused"));
+            }
+            // After an assignment, a member may start anywhere within what the group has read.
+            let next = next.flatten().unwrap_or(offset.min(partition.read));
+            // A member may skip only the records that retention has deleted by now.
+            let position = next.max(offset.min(partition.log_start));
+            self.deliveries.add(record, Some(position));
             if offset <= partition.read.max(partition.log_start) {
                 partition.read = partition.read.max(offset + 1);
             }

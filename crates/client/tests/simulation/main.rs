@@ -12,6 +12,7 @@
 //! - `partition`: a log that checks sequence numbers as Kafka does
 //! - `producing`, `consuming`: producer and consumer workloads and their checks
 //! - `share_group`, `sharing`: handlers for share consumer requests; the workload and its checks
+//! - `deliveries`: passes the records that consumers received to the history checker
 //! - `transaction`, `transacting`: the transaction coordinator; the workload and its checks
 //! - `membership`, `custom_assignor`: custom group protocols; custom assignors
 //! - `record_stream`: the consumer's `recv` method and record stream
@@ -29,6 +30,7 @@ mod connectivity;
 mod consuming;
 mod coordinator;
 mod custom_assignor;
+mod deliveries;
 mod fetch;
 mod group;
 mod hung_broker;

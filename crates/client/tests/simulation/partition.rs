@@ -65,11 +65,12 @@ impl AppendedBatch {
 }
 
 impl Partition {
-    /// Appends records from another producer.
+    /// Appends records from another producer. The value of each record is its offset.
     pub fn append_records(&mut self, count: usize) {
         let mut builder = BatchBuilder::new(BatchOptions::default());
-        for _ in 0..count.max(1) {
-            builder.append(1, None, Some(b"v"), &[]).expect("within the size limit");
+        for offset in (self.next_offset()..).take(count.max(1)) {
+            let value = offset.to_string();
+            builder.append(1, None, Some(value.as_bytes()), &[]).expect("within the size limit");
         }
         let bytes = builder.build().expect("within the size limit");
         let _ = self.append(&BatchView::first(&bytes).expect("a batch"));

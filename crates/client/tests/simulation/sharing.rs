@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout, timeout_at};
 use crate::cluster::{
     DataLoss, FaultRates, SimRng, SimulatedCluster, TOPIC, advance_time, in_virtual_time,
 };
+use crate::deliveries::Deliveries;
 use crate::network::connect;
 use crate::share_group::{ACCEPT, GAP, PartitionOffset, REJECT, RELEASE, RENEW, is_control};
 
@@ -25,6 +26,7 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_mins(2);
 struct Worker {
     simulated: Arc<SimulatedCluster>,
     config: ShareConsumerConfig,
+    deliveries: Arc<Deliveries>,
     /// Every acknowledgement that the application has made.
     decided: Arc<Mutex<HashSet<(PartitionOffset, i8)>>>,
     faults_end: Instant,
@@ -41,12 +43,15 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     let partitions = rng.between(1, 4) as usize;
     let simulated = Arc::new(SimulatedCluster::new(rng.clone(), nodes, partitions, faults));
     let faults_end = Instant::now() + rng.millis(1000, 6000);
+    let deliveries = Arc::default();
     let decided = Arc::default();
     let mut workers = JoinSet::new();
     for _ in 0..rng.between(1, 3) {
         let simulated = Arc::clone(&simulated);
+        let deliveries = Arc::clone(&deliveries);
         let decided = Arc::clone(&decided);
-        workers.spawn(Worker { simulated, config: config(&rng), decided, faults_end }.run());
+        let config = config(&rng);
+        workers.spawn(Worker { simulated, config, deliveries, decided, faults_end }.run());
     }
     let fill = async {
         loop {
@@ -61,6 +66,9 @@ async fn simulate(rng: SimRng) -> Vec<String> {
     let mut state = simulated.state.lock();
     let mut violations = std::mem::take(&mut state.violations);
     violations.extend(stopped.err().map(|_| "a member does not stop".to_owned()));
+    let checked = deliveries.check(&state.partitions, is_control);
+    violations.extend(checked.err().map(|violation| violation.to_string()));
+    // The history checker does not know about acknowledgement types.
     for (index, partition) in (0..).zip(&state.partitions) {
         for batch in &partition.log {
             for position in (batch.base_offset..batch.end()).map(|offset| (index, offset)) {
@@ -122,6 +130,9 @@ impl Worker {
                 continue;
             };
             let records = records?;
+            for record in &records {
+                self.deliveries.add(record, None);
+            }
             let is_limited = self.config.acquire_mode == AcquireMode::RecordLimit;
             if is_limited && records.len() > self.config.poll_records_max {
                 self.report_violation(format!("a poll has returned {} records", records.len()));
