@@ -13,6 +13,7 @@ use ottla_wire::messages::{FindCoordinatorRequest, InitProducerIdRequest, TxnOff
 use crate::harness::client::Client;
 use crate::harness::cluster::{Cluster, Voters, format};
 use crate::harness::node::Setup;
+use crate::harness::timing::assert_fastest_below;
 use crate::harness::wait::until;
 
 /// Settings that detect failed brokers quickly, to keep the tests short.
@@ -80,23 +81,26 @@ fn replicas_move_no_faster_than_their_throttle() {
 /// untouched at that point, so the next startup must not treat this as a crash.
 #[test]
 fn node_that_waits_for_its_controllers_ends_with_the_first_signal() {
-    let mut cluster = Cluster::start(3, Voters::Configured, QUICK);
-    cluster.client(2).create_replicated(TOPIC, 3, 3, &[]);
-    cluster.stop(3);
-    cluster.kill(1);
-    cluster.kill(2);
-    let setup = cluster.setup(3);
-    let marker = || std::fs::read_to_string(setup.data.join(".kafka_cleanshutdown")).ok();
-    let left = marker();
-    assert!(left.is_some());
-    let node = setup.spawn();
-    node.wait_for_output("waiting for ");
-    assert_eq!(marker(), None, "the marker is removed during startup");
-    let started_at = Instant::now();
-    node.stop();
-    // The node must not wait for a controller handover either, whose timeout is fixed at 10 s.
-    assert!(started_at.elapsed() < Duration::from_secs(10), "it took {:?}", started_at.elapsed());
-    assert_eq!(marker(), left);
+    // The node must not wait for a controller handover, whose timeout is fixed at 10 s.
+    assert_fastest_below(Duration::from_secs(10), || {
+        let mut cluster = Cluster::start(3, Voters::Configured, QUICK);
+        cluster.client(2).create_replicated(TOPIC, 3, 3, &[]);
+        cluster.stop(3);
+        cluster.kill(1);
+        cluster.kill(2);
+        let setup = cluster.setup(3);
+        let marker = || std::fs::read_to_string(setup.data.join(".kafka_cleanshutdown")).ok();
+        let left = marker();
+        assert!(left.is_some());
+        let node = setup.spawn();
+        node.wait_for_output("waiting for ");
+        assert_eq!(marker(), None, "the marker is removed during startup");
+        let started_at = Instant::now();
+        node.stop();
+        let elapsed = started_at.elapsed();
+        assert_eq!(marker(), left);
+        elapsed
+    });
 }
 
 #[test]

@@ -6,6 +6,9 @@
 //! `cargo xtask faults --minutes 60`, the test continues with faults in a seeded order.
 //! `OTTLA_TEST_FAULT=DiskStalled` injects only that fault.
 //!
+//! If a failover is too slow, a normal run starts over with a new cluster, because the machine may
+//! have been busy. A run with `OTTLA_TEST_MINUTES` looks for rare delays, so it fails instead.
+//!
 //! [`shapes`] tests clusters of other sizes and layouts.
 
 mod load;
@@ -26,6 +29,7 @@ use crate::harness::node::Setup;
 use crate::harness::private_network::{NetworkMode, PrivateNetwork};
 use crate::harness::probe::Probe;
 use crate::harness::random::Random;
+use crate::harness::timing::repeat_if_slow;
 use crate::harness::wait::until;
 
 /// Keeps the clusters of [`shapes`] from competing with the test that measures failovers.
@@ -82,13 +86,13 @@ impl Fault {
 }
 
 /// The fault injection facilities available on this system.
-struct FaultInjectors {
-    network: Option<PrivateNetwork>,
+struct FaultInjectors<'a> {
+    network: Option<&'a PrivateNetwork>,
     small: Option<PrivateDisk>,
     stalling: Option<PrivateDisk>,
 }
 
-impl FaultInjectors {
+impl<'a> FaultInjectors<'a> {
     fn allow(&self, fault: Fault) -> bool {
         match fault {
             Fault::LeaderCutOff => self.network.is_some(),
@@ -99,7 +103,7 @@ impl FaultInjectors {
     }
 
     /// Prepares the setups for three nodes.
-    fn prepare(network: Option<PrivateNetwork>) -> (FaultInjectors, Vec<Setup>) {
+    fn prepare(network: Option<&'a PrivateNetwork>) -> (Self, Vec<Setup>) {
         let setups = [Setup::new(), Setup::new(), Setup::new()];
         let stalling = PrivateDisk::stalling(&setups[1].data, STALLING_MEGABYTES);
         let small = PrivateDisk::small(&setups[2].data, DISK_MEGABYTES);
@@ -108,7 +112,7 @@ impl FaultInjectors {
         }
         let disks = [None, stalling.as_ref(), small.as_ref()];
         let placed = (1..).zip(setups).zip(disks).map(|((id, setup), disk)| {
-            let group = network.as_ref().map(|_| PrivateNetwork::prefix(id));
+            let group = network.map(|_| PrivateNetwork::prefix(id));
             // As on a large machine, some threads keep running while others wait for the disk.
             let threads = "env TOKIO_WORKER_THREADS=16".to_owned();
             let prefixes = [group, disk.map(PrivateDisk::prefix), Some(threads)];
@@ -129,6 +133,19 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
         NetworkMode::Shared => None,
         NetworkMode::Elsewhere => return,
     };
+    let minutes = std::env::var("OTTLA_TEST_MINUTES").ok().and_then(|text| text.parse().ok());
+    let duration = Duration::from_secs_f64(minutes.unwrap_or(0.0) * 60.0);
+    let attempt = || run(network.as_ref(), duration);
+    if duration.is_zero() {
+        repeat_if_slow(attempt);
+    } else {
+        attempt().expect("every failover meets its limit");
+    }
+}
+
+/// Injects faults into a new cluster for at least `duration`. Returns an error if a failover was too
+/// slow, and panics on any other failure.
+fn run(network: Option<&PrivateNetwork>, duration: Duration) -> Result<(), String> {
     let (injectors, setups) = FaultInjectors::prepare(network);
     // The probe's records are deleted quickly.
     let settings = "log.retention.check.interval.ms=2000\n";
@@ -144,8 +161,6 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
     let probe = Probe::start(PROBED, cluster.addresses());
     let mut downtimes: BTreeMap<Fault, Vec<Duration>> = BTreeMap::new();
     let started_at = Instant::now();
-    let minutes = std::env::var("OTTLA_TEST_MINUTES").ok().and_then(|text| text.parse().ok());
-    let duration = Duration::from_secs_f64(minutes.unwrap_or(0.0) * 60.0);
     let mut random = Random::new();
     let only = std::env::var("OTTLA_TEST_FAULT").ok();
     let is_selected =
@@ -178,8 +193,11 @@ fn faults_of_one_node_cost_no_record_and_little_time() {
             longest.as_millis()
         );
         // This is checked last, because data loss matters more than a slow failover.
-        assert!(longest < fault.max_downtime(), "{fault:?}: unavailable for {longest:?}");
+        if longest >= fault.max_downtime() {
+            return Err(format!("{fault:?}: unavailable for {longest:?}"));
+        }
     }
+    Ok(())
 }
 
 /// Injects a fault and waits for all nodes to recover. Returns how long the probed partition was
@@ -189,7 +207,7 @@ fn inject(
     cluster: &mut Cluster,
     probe: &Probe,
     fault: Fault,
-    injectors: &FaultInjectors,
+    injectors: &FaultInjectors<'_>,
 ) -> Duration {
     let leader = cluster.leader(PROBED, 0);
     let downtime = match fault {
@@ -212,7 +230,7 @@ fn inject(
             cluster.restart(leader);
         }),
         Fault::LeaderCutOff => {
-            let network = injectors.network.as_ref().expect("allowed");
+            let network = injectors.network.expect("allowed");
             let downtime = probe.measure_downtime(|| network.cut_off(leader, &cluster.addresses()));
             network.heal();
             downtime

@@ -10,6 +10,7 @@ pub mod probe;
 pub mod records;
 pub mod separate_roles;
 pub mod suspended_thread;
+pub mod timing;
 pub mod tools;
 
 pub use harness::{
