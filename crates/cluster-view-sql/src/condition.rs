@@ -4,7 +4,7 @@
 //! each combination of types that occurs. A comparison that cannot be evaluated for a record is
 //! false, and the first such error is kept for the user.
 
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -120,8 +120,13 @@ impl Condition {
         let note = |text: &str| {
             problem.get_or_init(|| text.to_owned());
         };
-        let scope =
-            Scope { row: row[..].into(), variables: &[], locator: None, on_error: Some(&note) };
+        let scope = Scope {
+            row: row[..].into(),
+            variables: &[],
+            locator: None,
+            held_bytes: &Cell::new(0),
+            on_error: Some(&note),
+        };
         let matches = matches!((compiled.eval)(scope), Ok(Datum::Boolean(true)));
         if self.error.is_none() && types.iter().all(Option::is_some) {
             self.error = problem.into_inner();

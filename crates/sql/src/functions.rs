@@ -9,6 +9,7 @@ mod descriptions;
 mod distinct;
 mod documents;
 pub(crate) mod extract;
+pub(crate) mod growth;
 mod masks;
 mod moments;
 mod numbers;

@@ -1,11 +1,12 @@
 //! One-time queries: which records they read, how they end, and when they are refused.
 
-use ottla_client::admin::{GroupsFilter, TopicRef};
-use ottla_client::{Producer, ProducerConfig, TopicPartition};
+use ottla_client::admin::{CreateTopicsOptions, GroupsFilter, NewTopic, TopicRef};
+use ottla_client::{Producer, TopicPartition};
 use serde_json::{Value, json};
 
-use super::push::{RECORDS, backlog, create};
+use super::push::{RECORDS, backlog, create, transactional_producer};
 use super::server::{Outcome, ResultStream, START_MS, SqlNode, record, until};
+use crate::harness::node::Setup;
 
 /// Starts a node with a backlog in the stream `s`, whose last partition is empty.
 async fn start() -> SqlNode {
@@ -85,12 +86,7 @@ async fn answers_have_only_final_rows_and_leave_nothing_behind() {
 async fn aborted_and_open_transactions_are_not_read() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;
-    let producer = Producer::new(ProducerConfig {
-        transactional_id: Some("writer".to_owned()),
-        ..ProducerConfig::new(&sql.node.address.to_string())
-    })
-    .expect("the config is valid");
-    producer.init_transactions().await.expect("a producer ID");
+    let producer = transactional_producer(&sql).await;
     let begin_with = async |value: &'static str| {
         producer.begin_transaction().expect("no transaction is open");
         let delivery = producer.send(record("s", 0, START_MS, "k", value)).await;
@@ -180,4 +176,92 @@ async fn refusals_name_their_cause() {
     let sql = SqlNode::start_with("ksql.pull.queries.enable=false").await;
     let error = sql.rows("SELECT 1;").await.expect_err("pull queries are disabled");
     assert!(error.contains("ksql.pull.queries.enable"), "{error}");
+}
+
+/// Reads a compacted topic as a stream and as a table, and returns the value of its key `moving`.
+///
+/// The topic is written in rounds. A round's first record stalls the query with more rows than the
+/// socket buffers hold, and its last record, which updates `moving`, is too far away to be prefetched.
+/// The next round is written during that stall. It is then compacted, unless it is a transaction.
+async fn read_moving_row(rounds: i64, is_transactional: bool) -> Outcome<Option<i64>> {
+    let sql = SqlNode::start_on(Setup::new().set("log.cleaner.backoff.ms", 50), "").await;
+    let segment_ms = if is_transactional { "86400000" } else { "1" };
+    let configs = [
+        ("cleanup.policy", "compact"),
+        ("min.cleanable.dirty.ratio", "0"),
+        ("segment.ms", segment_ms),
+    ];
+    let topic = NewTopic {
+        name: "t".to_owned(),
+        partitions: Some(1),
+        configs: configs.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
+        ..NewTopic::default()
+    };
+    sql.admin
+        .create_topics(&[topic], CreateTopicsOptions::default())
+        .await
+        .expect("creation succeeds");
+    create(&sql, "TABLE", "t", 1).await;
+    sql.execute("CREATE STREAM s (v BIGINT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='DELIMITED');")
+        .await?;
+    let producer = if is_transactional { Some(transactional_producer(&sql).await) } else { None };
+    write_round(&sql, producer.as_ref(), 1).await;
+    let wide = "x".repeat(4000);
+    let query = format!(
+        "SELECT v, '{wide}', EXPLODE(GENERATE_SERIES(1, {RECORDS})) FROM s WHERE v < 0
+         UNION ALL SELECT v, k, 0 FROM t WHERE k = 'moving';"
+    );
+    let mut result = sql.select(&query).await?;
+    let mut round = 1;
+    let mut moving = None;
+    while let Some(row) = result.next().await? {
+        if row.columns[1] == "moving" {
+            moving = row.columns[0].as_i64();
+        } else if row.columns[0] == -round && round < rounds {
+            round += 1;
+            write_round(&sql, producer.as_ref(), round).await;
+        }
+    }
+    Ok(moving)
+}
+
+async fn write_round(sql: &SqlNode, transactional: Option<&Producer>, round: i64) {
+    let time = START_MS + round * 1000;
+    let mut records = vec![record("t", 0, time, format!("stall {round}"), format!("-{round}"))];
+    records.extend((0..100).map(|n| record("t", 0, time, format!("{round} {n:40000}"), "0")));
+    records.push(record("t", 0, time, "moving", round.to_string()));
+    if let Some(producer) = transactional {
+        producer.begin_transaction().expect("no transaction is open");
+        for record in records {
+            drop(producer.send(record).await.expect("the record is queued"));
+        }
+        producer.commit_transaction().await.expect("the commit succeeds");
+    } else {
+        sql.produce(records).await.expect("the write succeeds");
+        // A later timestamp closes the segment.
+        let roll = record("t", 0, time + 500, format!("roll {round}"), "0");
+        sql.produce(vec![roll]).await.expect("the write succeeds");
+    }
+    let oldest = if transactional.is_some() { 1 } else { round };
+    let is_ready = || async {
+        let versions = answer(sql, "SELECT MIN(v), MAX(v) FROM s WHERE v > 0;").await;
+        Ok((versions == json!([[oldest, round]])).then_some(()))
+    };
+    until("the round is committed or compacted", is_ready).await.expect("the round is complete");
+}
+
+#[tokio::test]
+async fn row_is_found_after_compaction_removes_its_unread_record() {
+    assert_eq!(read_moving_row(3, false).await, Ok(Some(3)));
+}
+
+#[tokio::test]
+async fn query_fails_if_compaction_overtakes_it_every_time() {
+    let error = read_moving_row(6, false).await.expect_err("the row is missing");
+    assert!(error.contains("compaction keeps removing records"), "{error}");
+}
+
+#[tokio::test]
+async fn transaction_markers_of_a_busy_table_do_not_count_as_compaction() {
+    assert_eq!(read_moving_row(6, true).await, Ok(Some(2)));
 }

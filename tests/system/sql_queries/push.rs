@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::ProducerRecord;
 use ottla_client::admin::NewPartitions;
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use serde_json::json;
 
 use super::server::{START_MS, SqlNode, record};
@@ -26,6 +26,16 @@ pub fn backlog(topic: &str, partitions: i32) -> Vec<ProducerRecord> {
         record(topic, key % partitions, START_MS + n * 1000, format!("k{key}"), n.to_string())
     };
     (0..RECORDS).map(numbered).collect()
+}
+
+pub async fn transactional_producer(sql: &SqlNode) -> Producer {
+    let producer = Producer::new(ProducerConfig {
+        transactional_id: Some("writer".to_owned()),
+        ..ProducerConfig::new(&sql.node.address.to_string())
+    })
+    .expect("the config is valid");
+    producer.init_transactions().await.expect("a producer ID");
+    producer
 }
 
 /// Joins two backlogs in which each record has exactly one match.
@@ -204,4 +214,30 @@ async fn standard_query_joins_new_records_of_all_partitions_with_the_whole_table
     sql.produce(vec![new]).await.expect("the write succeeds");
     let change = result.next().await.expect("the record is read").expect("a row");
     assert_eq!(change.columns, [json!(-1), json!(RECORDS - 1)]);
+}
+
+#[tokio::test]
+async fn window_of_a_standard_query_waits_for_an_open_transaction() {
+    let sql = SqlNode::start().await;
+    for name in ["s", "control"] {
+        create(&sql, "STREAM", name, 2).await;
+        let records = [0, 600_000].map(|delay| record(name, 0, START_MS + delay, "k", "1"));
+        sql.produce(records.into()).await.expect("the write succeeds");
+    }
+    let producer = transactional_producer(&sql).await;
+    producer.begin_transaction().expect("no transaction is open");
+    let delivery = producer.send(record("s", 1, START_MS, "k", "10")).await;
+    delivery.expect("the record is queued").await.expect("the write succeeds");
+    let query = |name: &str, idle_ms: i64| {
+        format!(
+            "SET 'ottla.sql.watermark.idle.ms' = '{idle_ms}'; SELECT SUM(v) FROM (SELECT * FROM {name})
+             WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k EMIT FINAL LIMIT 1;"
+        )
+    };
+    let mut result = sql.select(&query("s", 0)).await.expect("startup succeeds");
+    // Without a transaction, even a later query with a longer idle time closes its window.
+    assert_eq!(sql.rows(&query("control", 1000)).await, Ok(vec![vec![json!(1)]]));
+    producer.commit_transaction().await.expect("the commit succeeds");
+    let row = result.next().await.expect("the query runs").expect("a row");
+    assert_eq!(row.columns, [json!(11)]);
 }

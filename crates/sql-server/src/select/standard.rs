@@ -3,6 +3,8 @@
 //! Like ksqlDB's push queries, they have no consumer group, topics or files. One input record can
 //! produce any number of rows, so the executor itself waits while the client's queue is full.
 
+mod compaction;
+mod high_watermarks;
 mod scan;
 
 use std::sync::Arc;
@@ -26,6 +28,7 @@ use super::{
 use crate::error::ApiError;
 use crate::server::Server;
 use crate::statements::Session;
+use high_watermarks::HighWatermarks;
 use scan::Scan;
 pub(crate) use scan::ScanProgress;
 
@@ -125,27 +128,27 @@ async fn push(
     reporter: &ErrorReporter,
     client: &Client,
 ) -> Outcome {
-    let set_partitions = |query: &mut StandardClientQuery, inputs: &Inputs| {
-        for (topic, count) in inputs.partition_counts() {
-            query.set_partitions(&topic, count);
-        }
-    };
-    set_partitions(&mut query, &inputs);
+    let mut high_watermarks = HighWatermarks::default();
+    set_partitions(&mut query, &inputs, &mut high_watermarks);
     let mut has_more = false;
     while !query.has_reached_limit() {
         if inputs.read_added_partitions().await.map_err(|error| error.to_string())? {
-            set_partitions(&mut query, &inputs);
+            set_partitions(&mut query, &inputs, &mut high_watermarks);
         }
         inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
         let timeout = if has_more { Duration::ZERO } else { TICK_INTERVAL };
         let records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
         let records: Vec<_> = records.into_iter().map(to_input_record).collect();
         inputs.report_gaps(reporter);
-        let backlogs = inputs.backlogs();
+        let now = server.admin.cluster().now_ms();
+        high_watermarks.refresh(&server.admin, now);
+        for (topic, time_ms) in high_watermarks.times() {
+            query.set_confirmed_at(topic, time_ms);
+        }
+        let backlogs = inputs.backlogs(|partition| high_watermarks.get(partition));
         let backlog = |topic: &str, partition: i32| {
             backlogs.get(&TopicPartition::new(topic, partition)).copied()
         };
-        let now = server.admin.cluster().now_ms();
         let step = |output: &mut RowOutput<'_>| {
             for run in records.chunk_by(is_same_partition) {
                 query.process(run, backlog(&run[0].topic, run[0].partition), now, output)?;
@@ -155,6 +158,19 @@ async fn push(
         has_more = client.compute(step).await?;
     }
     Ok("Limit Reached")
+}
+
+fn set_partitions(
+    query: &mut StandardClientQuery,
+    inputs: &Inputs,
+    high_watermarks: &mut HighWatermarks,
+) {
+    for (topic, count) in inputs.partition_counts() {
+        query.set_partitions(&topic, count);
+        if query.needs_completeness(&topic) {
+            high_watermarks.watch(&topic, count);
+        }
+    }
 }
 
 async fn one_time(

@@ -2,6 +2,8 @@
 //!
 //! An expression's closure defines its meaning. This module never decides what an error leads to: it
 //! marks each row in which any operation fails, and then runs the whole closure for those rows.
+//! Once the intermediate values of a batch are too large, all rows are left to the closure. Whether a
+//! row exceeds the memory limit therefore never depends on the other rows of its batch.
 
 use std::cell::{Cell, RefCell};
 use std::cmp::Ordering;
@@ -10,46 +12,66 @@ use std::sync::Arc;
 use super::{Batch, IntegerKind, ValueRef, Vector, gather, kernels};
 use crate::datum::{Datum, Row};
 use crate::expression::cast::convert;
+use crate::expression::memory::{MemoryLimit, heap_bytes};
 use crate::expression::operators::{calculate, satisfies};
 use crate::expression::{Call, Form, Scope, TypedExpr};
 use crate::functions::CallResult;
 use crate::parser::syntax::{Arithmetic, Comparison};
 use crate::types::SqlType;
 
+/// Limits the intermediate values of a batch.
+const HELD_BYTES_MAX: usize = MemoryLimit::STANDARD.0 / 2;
+
 /// Returns an expression's value for each row. Errors go to `on_error` with the row's index, and a
-/// row for which the whole expression fails is null.
+/// row for which the whole expression fails is null. Returns `None` if the values are too large to be
+/// computed together, which is never the case for a single row.
 pub fn evaluate(
     expression: &TypedExpr,
     batch: &Batch,
     on_error: &mut dyn FnMut(usize, &str),
-) -> Arc<Vector> {
+) -> Option<Arc<Vector>> {
     match *expression.form {
-        Form::Column(column) => return Arc::clone(&batch.columns[column]),
+        Form::Column(column) => return Some(Arc::clone(&batch.columns[column])),
         Form::Literal(Datum::Null) => {
             let mut nulls = Vector::new(result_type(expression));
             nulls.resize(batch.len());
-            return Arc::new(nulls);
+            return Some(Arc::new(nulls));
         }
         _ => {}
     }
     let scratch = vec![Datum::Null; batch.columns.len()];
-    let mut evaluator = Evaluator { batch, has_failed: vec![false; batch.len()], scratch };
+    let mut evaluator = Evaluator {
+        batch,
+        has_failed: vec![false; batch.len()],
+        scratch,
+        held_bytes: Cell::new(0),
+    };
     let rows: Vec<_> = (0..batch.len()).collect();
     let values = evaluator.evaluate(expression, &rows);
+    if evaluator.is_full() {
+        evaluator.has_failed.fill(true);
+    }
     if !values.is_constant && !evaluator.has_failed.contains(&true) {
-        return values.vector;
+        return Some(values.vector);
     }
     let on_error = RefCell::new(on_error);
     let mut result = Vector::with_capacity(result_type(expression), batch.len());
+    let mut computed_bytes = 0;
     for row in rows {
+        if result.memory_bytes().max(computed_bytes) > HELD_BYTES_MAX {
+            return None;
+        }
         if evaluator.has_failed[row] {
             let report = |message: &str| on_error.borrow_mut()(row, message);
-            result.push(evaluator.run_closure(expression, row, &report));
+            evaluator.held_bytes.set(0);
+            let value = evaluator.run_closure(expression, row, &report);
+            computed_bytes = heap_bytes(&value).saturating_add(computed_bytes);
+            result.push(value);
         } else {
             result.push_value(values.value(row));
         }
     }
-    Arc::new(result)
+    Some(Arc::new(result))
 }
 
 /// Returns the type of an expression's vector. Any type can hold an untyped null.
@@ -97,12 +119,17 @@ struct Evaluator<'a> {
     has_failed: Vec<bool>,
     /// The row that closures read.
     scratch: Row,
+    /// The size of the values computed so far, which is at least what any row's closure would hold.
+    held_bytes: Cell<usize>,
 }
 
 impl Evaluator<'_> {
     /// Evaluates an expression for some rows, which are in ascending order.
     fn evaluate(&mut self, expression: &TypedExpr, rows: &[usize]) -> Evaluated {
         let kind = result_type(expression);
+        if self.is_full() {
+            return Evaluated::constant(&Datum::Null, kind);
+        }
         let vector = match &*expression.form {
             Form::Column(column) if rows.len() == self.batch.len() => {
                 let vector = Arc::clone(&self.batch.columns[*column]);
@@ -149,7 +176,7 @@ impl Evaluator<'_> {
                 Some(value) => result.push_value(value),
                 None => {
                     let value =
-                        calculate(operator, &left.get(position), &right.get(position), kind);
+                        || calculate(operator, &left.get(position), &right.get(position), kind);
                     result.push(self.check(*row, value));
                 }
             }
@@ -257,7 +284,11 @@ impl Evaluator<'_> {
         let mut next_positions = vec![0; results.len()];
         let mut merged = Vector::with_capacity(kind, rows.len());
         for branch in choices {
-            merged.push_value(results[branch].value(next_positions[branch]));
+            let value = results[branch].value(next_positions[branch]);
+            if let ValueRef::String(text) = value {
+                self.hold(text.len());
+            }
+            merged.push_value(if self.is_full() { ValueRef::Null } else { value });
             next_positions[branch] += 1;
         }
         merged.into()
@@ -268,11 +299,12 @@ impl Evaluator<'_> {
         if inner.is_constant
             && let Ok(value) = convert(&inner.get(0), kind)
         {
+            self.hold(heap_bytes(&value));
             return Evaluated::constant(&value, kind);
         }
         let mut result = Vector::with_capacity(kind, rows.len());
         for (position, row) in rows.iter().enumerate() {
-            result.push(self.check(*row, convert(&inner.get(position), kind)));
+            result.push(self.check(*row, || convert(&inner.get(position), kind)));
         }
         result.into()
     }
@@ -288,7 +320,11 @@ impl Evaluator<'_> {
                     *argument = operand.get(position);
                 }
             }
-            result.push(if self.has_failed[*row] { Datum::Null } else { call.apply(&arguments) });
+            result.push(if self.has_failed[*row] {
+                Datum::Null
+            } else {
+                self.check(*row, || call.apply(&arguments))
+            });
         }
         result
     }
@@ -296,8 +332,14 @@ impl Evaluator<'_> {
     fn row_by_row(&mut self, expression: &TypedExpr, rows: &[usize]) -> Vector {
         let mut result = Vector::with_capacity(result_type(expression), rows.len());
         for row in rows {
+            if self.is_full() {
+                result.resize(rows.len());
+                break;
+            }
             let has_failed = Cell::new(false);
-            result.push(self.run_closure(expression, *row, &|_| has_failed.set(true)));
+            let value = self.run_closure(expression, *row, &|_| has_failed.set(true));
+            self.hold(heap_bytes(&value));
+            result.push(value);
             self.has_failed[*row] |= has_failed.get();
         }
         result
@@ -308,14 +350,33 @@ impl Evaluator<'_> {
             self.scratch[*column] = self.batch.columns[*column].get(row);
         }
         let row = self.scratch[..].into();
-        let scope = Scope { row, variables: &[], locator: None, on_error: Some(report) };
+        let scope = Scope {
+            row,
+            variables: &[],
+            locator: None,
+            on_error: Some(report),
+            held_bytes: &self.held_bytes,
+        };
         (expression.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default()
     }
 
-    /// Marks the row if an operation failed.
-    fn check(&mut self, row: usize, result: CallResult) -> Datum {
+    /// Runs an operation if there is room for its result, and marks the row if it fails.
+    fn check(&mut self, row: usize, operation: impl FnOnce() -> CallResult) -> Datum {
+        if self.is_full() {
+            return Datum::Null;
+        }
+        let result = operation().inspect(|value| self.hold(heap_bytes(value)));
         self.has_failed[row] |= result.is_err();
         result.unwrap_or_default()
+    }
+
+    fn hold(&self, bytes: usize) {
+        self.held_bytes.set(self.held_bytes.get().saturating_add(bytes));
+    }
+
+    /// Returns true if the intermediate values are too large. All values are then meaningless.
+    fn is_full(&self) -> bool {
+        self.held_bytes.get() > HELD_BYTES_MAX
     }
 }
 

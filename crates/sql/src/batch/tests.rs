@@ -1,6 +1,6 @@
 //! Compares batches with rows: the encodings with `Datum`, and the kernels with the closures.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use ottla_java::decimal::Decimal;
 use ottla_sim_support::{SeedGuard, SimRng, seeds};
@@ -142,7 +142,8 @@ fn kernels_give_the_values_and_errors_of_the_closures() {
             let mut errors = vec![Vec::new(); rows.len()];
             let vector = evaluate(&typed, &to_batch(&columns, &rows), &mut |row, message| {
                 errors[row].push(message.to_owned());
-            });
+            })
+            .expect("small values");
             assert_eq!(vector.len(), rows.len(), "{text}");
             for (index, row) in rows.iter().enumerate() {
                 let reported = RefCell::new(Vec::new());
@@ -152,6 +153,7 @@ fn kernels_give_the_values_and_errors_of_the_closures() {
                     variables: &[],
                     locator: None,
                     on_error: Some(&report),
+                    held_bytes: &Cell::new(0),
                 };
                 let expected =
                     (typed.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default();

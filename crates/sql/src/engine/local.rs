@@ -113,6 +113,7 @@ impl Engine {
             let topic = InputTopic {
                 name: source.format.topic.clone(),
                 is_from_beginning: is_one_time || resets.is_earliest(source.kind),
+                is_table: source.kind == SourceKind::Table,
                 is_read_first: source.kind == SourceKind::Table
                     && (is_one_time || has_newer_stream),
             };
@@ -120,6 +121,7 @@ impl Engine {
                 None => topics.push(topic),
                 Some(known) if known.is_from_beginning == topic.is_from_beginning => {
                     known.is_read_first &= topic.is_read_first;
+                    known.is_table |= topic.is_table;
                 }
                 Some(_) => refuse!(
                     "The query reads topic '{}' as a stream and as a table, which start at \
@@ -147,6 +149,16 @@ impl StandardClientQuery {
     /// Returns true if a push query waits for its other topics, so that this topic should be paused.
     pub fn is_blocked(&self, topic: &str) -> bool {
         self.local.is_blocked(topic)
+    }
+
+    /// Returns true if a push query's windows or joins wait until this topic is fully read.
+    pub fn needs_completeness(&self, topic: &str) -> bool {
+        self.local.needs_completeness(topic)
+    }
+
+    /// Sets the wall-clock time up to which a topic's backlogs are known to include every record.
+    pub fn set_confirmed_at(&mut self, topic: &str, time_ms: i64) {
+        self.local.set_confirmed_at(topic, time_ms);
     }
 
     /// Returns true if the result is complete because of its `LIMIT`. Further input is ignored.

@@ -31,6 +31,8 @@ pub struct InputTopic {
     pub is_from_beginning: bool,
     /// True for a table whose existing records are read before any records from the other topics.
     pub is_read_first: bool,
+    /// Whether the query reads the topic as a table. It may also read the topic as a stream.
+    pub is_table: bool,
 }
 
 /// A query that returns its rows to a client.
@@ -119,6 +121,7 @@ impl Engine {
         let topics = sources.iter().map(|source| InputTopic {
             name: source.format.topic.clone(),
             is_from_beginning: !is_push || resets.is_earliest(source.kind),
+            is_table: source.kind == SourceKind::Table,
             is_read_first: source.kind == SourceKind::Table && has_newer_stream
                 || reads_tables_first && is_repartitioned_for_lookups(&planned.rows, source),
         });

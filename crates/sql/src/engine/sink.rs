@@ -76,7 +76,9 @@ impl Engine {
             if fits { format.clone() } else { FormatKind::Json.into() }
         };
         let inherited = &first.format;
-        let key = or_json(&inherited.key, holds_key(&inherited.key, &keys, create.kind));
+        let loses_empty = inherited.key.kind == FormatKind::Delimited && key_can_be_empty(plan);
+        let key =
+            or_json(&inherited.key, holds_key(&inherited.key, &keys, create.kind) && !loses_empty);
         let value = or_json(&inherited.value, holds_values(&inherited.value));
         let window = plan.window.map(|window| match window.kind {
             WindowKind::Tumbling(size) => KeyWindow::Tumbling(size),
@@ -86,9 +88,13 @@ impl Engine {
         let has_nulls = can_contain_null(&keys, create.kind);
         let mut sink =
             self.sink(create, SinkDefaults { columns, key, value, window, first }, id)?;
-        let key = &mut sink.format.key;
-        if has_nulls && writes_null_as_default(key) && key.property(SCHEMA_ID).is_none() {
-            key.properties.insert(NULLABLE.to_owned(), "OPTIONAL".to_owned());
+        if has_nulls {
+            default_to_optional(&mut sink.format.key);
+        }
+        // A replacement must not change how the existing records are read.
+        let replaced = self.catalog.sources.get(&create.name);
+        if !replaced.is_some_and(|replaced| writes_null_as_default(&replaced.format.value)) {
+            default_to_optional(&mut sink.format.value);
         }
         if !holds_values(&sink.format.value) {
             refuse!(
@@ -192,10 +198,53 @@ fn holds_key(format: &Format, key: &[&Column], kind: SourceKind) -> bool {
     support::check(format, key, false).is_ok() && !(can_contain_null(key, kind) && loses_nulls)
 }
 
+/// Returns true if a key column can be an empty string, which `DELIMITED` reads as NULL. For the same
+/// reason, a column that comes unchanged from that format is never empty.
+fn key_can_be_empty(plan: &Plan) -> bool {
+    let mut nodes: Vec<Vec<bool>> = Vec::new();
+    for node in &plan.nodes {
+        let inputs = || node.inputs.iter().map(|input| &nodes[*input]);
+        let input_column = |index: usize| inputs().flatten().nth(index).copied();
+        let inherited = |index: usize| match &node.operation {
+            Operation::Scan(scan) => {
+                let source = &scan.source;
+                let (name, _) = source.row_columns().into_iter().nth(scan.columns[index])?;
+                let format = match source.columns.iter().find(|column| column.name == name)?.role {
+                    ColumnRole::Key => &source.format.key,
+                    ColumnRole::Value => &source.format.value,
+                    ColumnRole::Header(_) => return None,
+                };
+                Some(format.kind != FormatKind::Delimited)
+            }
+            Operation::Project(scalars) => input_column(scalars[index].typed.as_column()?),
+            Operation::Aggregate(aggregate) => input_column(*aggregate.groups.get(index)?),
+            Operation::Union => Some(inputs().any(|input| input[index])),
+            Operation::SingleRow
+            | Operation::Filter(_)
+            | Operation::TableFunctions(_)
+            | Operation::Join(_)
+            | Operation::Lookup(_)
+            | Operation::Rank(_) => input_column(index),
+        };
+        let can_be_empty = node.columns.iter().enumerate().map(|(index, (_, kind))| {
+            matches!(kind, SqlType::String | SqlType::Bytes) && inherited(index).unwrap_or(true)
+        });
+        nodes.push(can_be_empty.collect());
+    }
+    plan.result().key.iter().flatten().any(|index| nodes[nodes.len() - 1][*index])
+}
+
 /// Returns true for a table's key that can contain NULL, which must stay distinct from zero and
 /// from the empty string.
 fn can_contain_null(key: &[&Column], kind: SourceKind) -> bool {
     kind == SourceKind::Table && (key.len() > 1 || key.iter().any(|column| column.kind.is_nested()))
+}
+
+/// Makes a generated Protobuf schema keep NULL, unless it already has a representation for it.
+fn default_to_optional(format: &mut Format) {
+    if writes_null_as_default(format) && format.property(SCHEMA_ID).is_none() {
+        format.properties.insert(NULLABLE.to_owned(), "OPTIONAL".to_owned());
+    }
 }
 
 fn writes_null_as_default(format: &Format) -> bool {

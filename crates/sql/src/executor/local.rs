@@ -114,6 +114,18 @@ impl LocalQuery {
             && !self.awaited_topics.contains(topic)
     }
 
+    /// Returns true if an operator waits until this topic is fully read.
+    pub fn needs_completeness(&self, topic: &str) -> bool {
+        self.plan.scans(topic).any(|(step, _)| self.plan.steps[step].needs_progress)
+    }
+
+    /// Sets the wall-clock time up to which a topic's backlogs are known to include every record.
+    pub fn set_confirmed_at(&mut self, topic: &str, time_ms: i64) {
+        if let Some(input) = self.inputs.get_mut(topic) {
+            input.confirmed_at = Some(time_ms);
+        }
+    }
+
     /// Processes records of one partition, which `backlog` more records follow.
     pub fn process(
         &mut self,

@@ -18,6 +18,7 @@ mod page;
 mod physical;
 mod placement;
 mod progress;
+mod read_back;
 pub(crate) mod result;
 mod shuffle;
 mod sink;

@@ -44,7 +44,8 @@ pub(crate) fn result_sink(
     let full_key = result.key.clone().unwrap_or_default();
     let (key, bounds) = full_key.split_at(sink.key().count());
     let values: Vec<_> = (0..plan.selected).filter(|index| !key.contains(index)).collect();
-    let encoder = SinkEncoder::new(sink, full_key.clone(), values.clone(), environment)?;
+    let encoder =
+        SinkEncoder::new(sink, full_key.clone(), values.clone(), environment)?.with_read_back(sink);
     let topic = sink.format.topic.clone();
     if sink.kind == SourceKind::Stream {
         return Ok(stream_sink(sink, encoder));

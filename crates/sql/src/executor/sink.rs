@@ -12,6 +12,7 @@ use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{Window, WindowedKey};
 use ottla_streams_core::{Error, ErrorKind, Result};
 
+use super::read_back::checked;
 use super::source::{locate, metadata};
 use crate::batch::Batch;
 use crate::catalog::Source;
@@ -22,6 +23,7 @@ use crate::formats::FormatKind;
 use crate::formats::codec::CodecRef;
 use crate::parser::syntax::SourceKind;
 use crate::row::RowValue;
+use crate::types::ColumnRole;
 
 /// The size of the allocations that consecutive keys or values share.
 const BUFFER_BYTES: usize = 32 * 1024;
@@ -112,6 +114,17 @@ impl SinkEncoder {
             other => other,
         };
         Self { inherited_nulls, only_null, ..self }
+    }
+
+    /// Reports the values that the sink's formats read back differently, as standard queries do.
+    pub fn with_read_back(mut self, sink: &Source) -> Self {
+        self.key.codec = checked(self.key.codec, sink, &ColumnRole::Key, &self.environment);
+        self.value.codec = checked(self.value.codec, sink, &ColumnRole::Value, &self.environment);
+        if let Some((serde, _)) = &mut self.window {
+            *serde =
+                windowed(CodecSerde::for_keys(Arc::clone(&self.key.codec)), sink.format.window);
+        }
+        self
     }
 
     /// Calls `emit` with each row's index and record. `records` holds the rows' origins, if any.

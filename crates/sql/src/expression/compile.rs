@@ -8,6 +8,7 @@ use super::operators::{arithmetic, cast_to, compare, evaluate_comparison};
 use super::{Call, Compiler, Form, Scope, TypedExpr, cast, is_enabled};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
+use crate::functions::growth::growth;
 use crate::functions::{CallResult, HIGHER_ORDER_FUNCTIONS, split_part};
 use crate::parser::syntax::{Comparison, Expr};
 use crate::time;
@@ -84,7 +85,7 @@ impl Compiler<'_> {
             Expr::Field(inner, name) => self.field(inner, name),
             Expr::Subscript(inner, index) => self.subscript(inner, index),
             Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
-                self.higher_order(name, arguments)
+                Ok(self.memory_limit.apply_to(self.higher_order(name, arguments)?))
             }
             Expr::Call(name, arguments) => self.call(name, arguments),
             Expr::Aggregate(_) | Expr::Over(_) | Expr::Resolved(_) => {
@@ -96,7 +97,7 @@ impl Compiler<'_> {
             Expr::Arithmetic(operator, left, right) => {
                 let left = self.compile_expression(left)?;
                 let right = self.compile_expression(right)?;
-                arithmetic(expression, *operator, left, right)
+                Ok(self.memory_limit.apply_to(arithmetic(expression, *operator, left, right)?))
             }
             Expr::Compare(operator, left, right) => self.comparison(*operator, left, right),
             Expr::Between(value, low, high) => {
@@ -179,7 +180,7 @@ impl Compiler<'_> {
                 {
                     refuse!("Cast of {from} to {kind} is not supported");
                 }
-                Ok(null_on_error(cast_to(inner, kind.clone())))
+                Ok(null_on_error(self.memory_limit.apply_to(cast_to(inner, kind.clone()))))
             }
             Expr::Array(items) => self.array(items),
             Expr::Map(entries) => self.map(entries),
@@ -250,7 +251,9 @@ impl Compiler<'_> {
             let body = Arc::new(move |arguments: &[Datum]| {
                 Ok(split_part(arguments, position as usize - 1))
             });
-            return Ok(Call { body, ..split.clone() }.into_expression(Some(SqlType::String)));
+            return Ok(
+                Call { body, growth: None, ..split.clone() }.into_expression(Some(SqlType::String))
+            );
         }
         match &typed.kind {
             Some(SqlType::Array(element)) => {
@@ -327,7 +330,13 @@ impl Compiler<'_> {
                 _ => argument,
             })
             .collect();
-        let call = Call { arguments, is_strict: function.is_strict, body: function.body };
+        let call = Call {
+            arguments,
+            is_strict: function.is_strict,
+            body: function.body,
+            growth: growth(name),
+            memory_limit: self.memory_limit,
+        };
         Ok(call.into_expression(function.result))
     }
 
@@ -414,10 +423,10 @@ impl Compiler<'_> {
 
     pub(super) fn build_array(&self, kind: SqlType, items: Vec<TypedExpr>) -> TypedExpr {
         let items: Vec<_> = items.into_iter().map(|item| self.element(item)).collect();
-        TypedExpr::new(kind, move |scope| {
+        self.memory_limit.apply_to(TypedExpr::new(kind, move |scope| {
             let values = items.iter().map(|item| (item.eval)(scope));
             Ok(Datum::Array(values.collect::<std::result::Result<Arc<[Datum]>, _>>()?))
-        })
+        }))
     }
 
     fn map(&mut self, entries: &[(Expr, Expr)]) -> Result<TypedExpr> {
@@ -449,13 +458,13 @@ impl Compiler<'_> {
             .into_iter()
             .map(|(key, value)| (self.element(key), self.element(value)))
             .collect();
-        TypedExpr::new(kind, move |scope: Scope<'_>| {
+        self.memory_limit.apply_to(TypedExpr::new(kind, move |scope: Scope<'_>| {
             let mut values = Vec::with_capacity(entries.len());
             for (key, value) in &entries {
                 values.push(((key.eval)(scope)?, (value.eval)(scope)?));
             }
             Ok(Datum::map(values))
-        })
+        }))
     }
 
     fn structure(&mut self, fields: &[(String, Expr)]) -> Result<TypedExpr> {
@@ -484,11 +493,11 @@ impl Compiler<'_> {
     ) -> TypedExpr {
         let fields: Vec<(Arc<str>, TypedExpr)> =
             fields.into_iter().map(|(name, value)| (name.into(), self.element(value))).collect();
-        TypedExpr::new(kind, move |scope| {
+        self.memory_limit.apply_to(TypedExpr::new(kind, move |scope| {
             let values =
                 fields.iter().map(|(name, value)| Ok((name.clone(), (value.eval)(scope)?)));
             Ok(Datum::Struct(values.collect::<std::result::Result<Arc<[_]>, String>>()?))
-        })
+        }))
     }
 }
 

@@ -1,7 +1,9 @@
 //! The structure of a compiled expression, which lets a batch evaluate it one operation at a time.
 
+use super::memory::MemoryLimit;
 use super::{Scope, TypedExpr};
 use crate::datum::Datum;
+use crate::functions::growth::Growth;
 use crate::functions::{CallResult, FunctionBody};
 use crate::parser::syntax::{Arithmetic, Comparison};
 use crate::types::SqlType;
@@ -42,19 +44,23 @@ pub(crate) struct Call {
     /// Whether the result is null if any argument is null.
     pub is_strict: bool,
     pub body: FunctionBody,
+    pub growth: Option<Growth>,
+    pub memory_limit: MemoryLimit,
 }
 
 impl Call {
     /// Returns an expression that makes the call.
     pub(super) fn into_expression(self, kind: Option<SqlType>) -> TypedExpr {
-        TypedExpr::with_form(kind, Form::Call(self.clone()), move |scope| self.evaluate(scope))
+        let limit = self.memory_limit;
+        let form = Form::Call(self.clone());
+        limit.apply_to(TypedExpr::with_form(kind, form, move |scope| self.evaluate(scope)))
     }
 
     /// Evaluates the arguments for a row and calls the function.
     fn evaluate(&self, scope: Scope<'_>) -> CallResult {
         match &self.arguments[..] {
             [argument] => {
-                argument.with_value(scope, |value| self.apply(std::slice::from_ref(value)))
+                argument.with_value(scope, |value| self.apply(std::slice::from_ref(value)))?
             }
             arguments if arguments.len() <= INLINE_ARGUMENTS_MAX => {
                 let mut values = [const { Datum::Null }; INLINE_ARGUMENTS_MAX];
@@ -64,13 +70,17 @@ impl Call {
         }
     }
 
-    /// Calls the function. A failed call is null, and the enclosing expression continues.
+    /// Calls the function. A failed call is null, and the enclosing expression continues. Only
+    /// a call that would exceed the memory limit is an error.
     #[inline]
-    pub fn apply(&self, values: &[Datum]) -> Datum {
+    pub fn apply(&self, values: &[Datum]) -> CallResult {
         if self.is_strict && values.iter().any(Datum::is_null) {
-            return Datum::Null;
+            return Ok(Datum::Null);
         }
-        (self.body)(values).unwrap_or_default()
+        if let Some(growth) = self.growth {
+            self.memory_limit.add(0, growth(values))?;
+        }
+        Ok((self.body)(values).unwrap_or_default())
     }
 
     fn evaluate_with(&self, scope: Scope<'_>, values: &mut [Datum]) -> CallResult {
@@ -80,6 +90,6 @@ impl Call {
                 return Ok(Datum::Null);
             }
         }
-        Ok(self.apply(values))
+        self.apply(values)
     }
 }

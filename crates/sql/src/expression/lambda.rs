@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::memory::MemoryLimit;
 use super::{Compiler, Eval, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
@@ -10,11 +11,23 @@ use crate::functions::collections::in_hash_order;
 use crate::parser::syntax::Expr;
 use crate::types::SqlType;
 
-/// Evaluates a lambda with the given arguments.
+/// Evaluates a lambda with the given arguments. Its result does not count toward the memory limit.
 fn apply(body: &Eval, scope: Scope<'_>, arguments: &[&Datum]) -> CallResult {
     let variables: Vec<_> =
         scope.variables.iter().chain(arguments.iter().copied()).cloned().collect();
-    body(Scope { variables: &variables, ..scope })
+    body(Scope { variables: &variables, held_bytes: &scope.held_bytes.clone(), ..scope })
+}
+
+/// Evaluates a lambda whose result stays in use.
+fn apply_and_hold(
+    body: &Eval,
+    scope: Scope<'_>,
+    arguments: &[&Datum],
+    limit: MemoryLimit,
+) -> CallResult {
+    let value = apply(body, scope, arguments)?;
+    limit.hold(scope, &value)?;
+    Ok(value)
 }
 
 impl Compiler<'_> {
@@ -63,25 +76,25 @@ impl Compiler<'_> {
             }
             ("TRANSFORM", Some(SqlType::Array(element)), [_, mapper]) => {
                 let mapper = self.lambda(&function, mapper, &[Some((**element).clone())])?;
-                Ok(transform_array(collection, mapper))
+                Ok(transform_array(collection, mapper, self.memory_limit))
             }
             ("TRANSFORM", Some(SqlType::Map(key, value)), [_, new_key, new_value]) => {
                 let kinds = [Some((**key).clone()), Some((**value).clone())];
                 let new_key = self.lambda(&function, new_key, &kinds)?;
                 let new_value = self.lambda(&function, new_value, &kinds)?;
-                Ok(transform_map(collection, new_key, new_value))
+                Ok(transform_map(collection, new_key, new_value, self.memory_limit))
             }
             ("REDUCE", Some(SqlType::Array(element)), [_, start, step]) => {
                 let start = self.compile_expression(start)?;
                 let step =
                     self.lambda(&function, step, &[start.kind.clone(), Some((**element).clone())])?;
-                Ok(reduce(collection, start, step))
+                Ok(reduce(collection, start, step, self.memory_limit))
             }
             ("REDUCE", Some(SqlType::Map(key, value)), [_, start, step]) => {
                 let start = self.compile_expression(start)?;
                 let kinds = [start.kind.clone(), Some((**key).clone()), Some((**value).clone())];
                 let step = self.lambda(&function, step, &kinds)?;
-                Ok(reduce(collection, start, step))
+                Ok(reduce(collection, start, step, self.memory_limit))
             }
             (_, kind, _) => {
                 let kind = kind.as_ref().map_or_else(|| "null".to_owned(), SqlType::to_string);
@@ -120,16 +133,22 @@ fn filter_map(collection: TypedExpr, condition: TypedExpr) -> TypedExpr {
     })
 }
 
-fn transform_array(collection: TypedExpr, mapper: TypedExpr) -> TypedExpr {
+fn transform_array(collection: TypedExpr, mapper: TypedExpr, limit: MemoryLimit) -> TypedExpr {
     let kind = mapper.kind.clone().map(SqlType::array);
     TypedExpr::new(kind, move |scope| {
         let Datum::Array(elements) = (collection.eval)(scope)? else { return Ok(Datum::Null) };
-        let mapped = elements.iter().map(|element| apply(&mapper.eval, scope, &[element]));
+        let mapped =
+            elements.iter().map(|element| apply_and_hold(&mapper.eval, scope, &[element], limit));
         Ok(Datum::Array(mapped.collect::<std::result::Result<Arc<[Datum]>, _>>()?))
     })
 }
 
-fn transform_map(collection: TypedExpr, new_key: TypedExpr, new_value: TypedExpr) -> TypedExpr {
+fn transform_map(
+    collection: TypedExpr,
+    new_key: TypedExpr,
+    new_value: TypedExpr,
+    limit: MemoryLimit,
+) -> TypedExpr {
     let kind = new_key
         .kind
         .clone()
@@ -139,8 +158,8 @@ fn transform_map(collection: TypedExpr, new_key: TypedExpr, new_value: TypedExpr
         let Datum::Map(entries) = (collection.eval)(scope)? else { return Ok(Datum::Null) };
         let mut mapped = Vec::new();
         for (key, value) in entries.iter() {
-            let new = apply(&new_key.eval, scope, &[key, value])?;
-            mapped.push((new, apply(&new_value.eval, scope, &[key, value])?));
+            let new = apply_and_hold(&new_key.eval, scope, &[key, value], limit)?;
+            mapped.push((new, apply_and_hold(&new_value.eval, scope, &[key, value], limit)?));
         }
         let mapped = Datum::map(mapped);
         if matches!(&mapped, Datum::Map(distinct) if distinct.len() < entries.len()) {
@@ -150,22 +169,32 @@ fn transform_map(collection: TypedExpr, new_key: TypedExpr, new_value: TypedExpr
     })
 }
 
-fn reduce(collection: TypedExpr, start: TypedExpr, step: TypedExpr) -> TypedExpr {
+fn reduce(
+    collection: TypedExpr,
+    start: TypedExpr,
+    step: TypedExpr,
+    limit: MemoryLimit,
+) -> TypedExpr {
     let kind = start.kind.clone();
     TypedExpr::new(kind, move |scope| {
         let mut state = (start.eval)(scope)?;
         if state.is_null() {
             return Ok(state);
         }
+        let next = |arguments: &[&Datum]| {
+            let scope = Scope { held_bytes: &scope.held_bytes.clone(), ..scope };
+            limit.hold(scope, arguments[0])?;
+            apply(&step.eval, scope, arguments)
+        };
         match (collection.eval)(scope)? {
             Datum::Array(elements) => {
                 for element in elements.iter() {
-                    state = apply(&step.eval, scope, &[&state, element])?;
+                    state = next(&[&state, element])?;
                 }
             }
             Datum::Map(entries) => {
                 for (key, value) in in_hash_order(&entries) {
-                    state = apply(&step.eval, scope, &[&state, key, value])?;
+                    state = next(&[&state, key, value])?;
                 }
             }
             _ => {}

@@ -7,8 +7,10 @@ mod form;
 mod insert_values;
 mod lambda;
 mod like;
+pub(crate) mod memory;
 pub(crate) mod operators;
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -22,6 +24,7 @@ use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
 pub(crate) use form::{Call, Form};
+use memory::MemoryLimit;
 
 /// An optional callback that locates the source record of a row.
 pub type RecordLocator<'a> = Option<&'a dyn Fn() -> Option<RecordLocation>>;
@@ -38,6 +41,8 @@ pub struct Scope<'a> {
     pub locator: RecordLocator<'a>,
     /// Callback for a subexpression that failed and evaluated to null.
     pub on_error: Option<&'a dyn Fn(&str)>,
+    /// The size of the computed values that may still be in use. It starts at 0.
+    pub held_bytes: &'a Cell<usize>,
 }
 
 /// An expression as a function of a row.
@@ -141,7 +146,13 @@ impl TypedExpr {
 
     /// Evaluates the expression for a row that may be split across two slices.
     pub(crate) fn evaluate_in(&self, row: RowRef<'_>, locator: RecordLocator<'_>) -> CallResult {
-        (self.eval)(Scope { row, variables: &[], locator, on_error: None })
+        (self.eval)(Scope {
+            row,
+            variables: &[],
+            locator,
+            on_error: None,
+            held_bytes: &Cell::new(0),
+        })
     }
 }
 
@@ -161,6 +172,7 @@ pub struct Compiler<'c> {
     pub functions: &'c FunctionRegistry,
     /// Session settings.
     pub settings: &'c Settings,
+    pub(crate) memory_limit: MemoryLimit,
     /// Variables of the enclosing lambdas.
     variables: Vec<(String, Option<SqlType>)>,
     /// Nesting depth of the current expression.
@@ -180,6 +192,7 @@ impl<'c> Compiler<'c> {
             columns,
             functions,
             settings,
+            memory_limit: MemoryLimit::KSQLDB,
             variables: Vec::new(),
             depth: 0,
             used_columns: BTreeSet::new(),

@@ -11,6 +11,8 @@ use super::plan::{Aggregate, QueryMode, Rank, Scalar};
 use super::{error_at, unsupported};
 use crate::catalog::Source;
 use crate::error::{Result, refuse};
+use crate::expression::Compiler;
+use crate::expression::memory::MemoryLimit;
 use crate::functions::FunctionBody;
 use crate::parser::syntax::{Expr, JoinType, Location, SourceKind};
 use crate::plan::{Columns, Planner};
@@ -262,7 +264,9 @@ impl Graph<'_> {
     ) -> Result<Scalar> {
         let named =
             replace_columns(expression, |id| Expr::column(&columns[index_of(layout, id)].0));
-        Ok(Scalar { typed: self.planner.compile(columns, &named)?, text: self.text(expression) })
+        let mut compiler = Compiler::new(columns, self.planner.functions, self.planner.settings);
+        compiler.memory_limit = MemoryLimit::STANDARD;
+        Ok(Scalar { typed: compiler.compile(&named)?, text: self.text(expression) })
     }
 
     /// Checks an expression and returns its type, which is `None` for an untyped NULL.

@@ -103,3 +103,65 @@ fn size_limit_applies_to_each_row() {
         assert!(error.message().contains("larger than the limit of 16 MiB"), "{error}");
     }
 }
+
+/// An expression for a string of 1 MiB.
+const LARGE: &str = "REPLACE(LPAD('', 1024, 'x'), 'x', LPAD('', 1024, 'x'))";
+
+#[test]
+fn expression_that_exceeds_the_memory_limit_is_null_and_reported() {
+    for expression in [
+        "LPAD('', 100000000, 'x')",
+        "REPLACE(LARGE, 'x', LARGE)",
+        "REGEXP_REPLACE(LPAD('', 10000, 'x'), 'x', LARGE)",
+        "ARRAY_JOIN(GENERATE_SERIES(1, 10000), LARGE)",
+        "GENERATE_SERIES(1, 9000000)",
+        "SPLIT(LARGE + LARGE, '')",
+        "TRANSFORM(GENERATE_SERIES(1, 10000), n => LARGE)",
+        "REDUCE(GENERATE_SERIES(1, 40), 'x', (s, n) => s + s)",
+        "REDUCE(GENERATE_SERIES(1, 40), ARRAY[LARGE], (s, n) => ARRAY_CONCAT(s, s))",
+        "REDUCE(GENERATE_SERIES(1, 100000), ARRAY[1], (s, n) => ARRAY[s])",
+        &format!("ELT(1{})", ", LARGE".repeat(70)),
+    ] {
+        let (engine, reported) = reporting_engine();
+        let select = format!("SELECT {};", expression.replace("LARGE", LARGE));
+        let mut is_null = false;
+        let mut collect = |rows: Vec<ResultRow>| {
+            is_null = rows[0].columns[0].is_null();
+            Ok(())
+        };
+        start(&engine, &select).expect(expression).finish(&mut collect).expect(expression);
+        let reported = reported.lock().expect("not poisoned");
+        assert!(is_null && reported.len() == 1, "{expression}: {reported:?}");
+        assert!(reported[0].contains("limit of 64 MiB"), "{expression}: {reported:?}");
+    }
+}
+
+#[test]
+fn values_of_other_rows_and_earlier_lambda_calls_do_not_count_toward_the_memory_limit() {
+    for select in [
+        "SELECT SUM(LEN(LARGE)) FROM (SELECT EXPLODE(GENERATE_SERIES(1, 70)) n);",
+        "SELECT LEN(MAX(LARGE)) * COUNT(*) FROM (SELECT EXPLODE(GENERATE_SERIES(1, 70)) n);",
+        "SELECT REDUCE(GENERATE_SERIES(1, 70), 0, (s, n) => s + LEN(LARGE));",
+    ] {
+        assert_eq!(first_column(&select.replace("LARGE", LARGE)), [70 << 20], "{select}");
+    }
+}
+
+#[test]
+fn ksqldb_query_can_exceed_the_memory_limit_of_standard_expressions() {
+    let create = "CREATE STREAM r AS SELECT page, ARRAY_LENGTH(GENERATE_SERIES(1, 2000000)) AS n FROM clicks;";
+    assert_eq!(results(create, &[("clicks", b"a", "{}", 1)]), [r#"1 a {"N":2000000}"#]);
+}
+
+#[test]
+fn memory_limit_applies_to_the_columns_and_table_functions_of_one_row() {
+    const SETTING: &str = "ottla.sql.query.memory.max.bytes";
+    let mut engine = engine();
+    engine.settings.insert(SETTING.to_owned(), "1000000".to_owned());
+    let columns: Vec<_> = (0..40).map(|n| format!("{LARGE} + '{n}'")).collect();
+    for items in [&columns.join(", ")[..], "CUBE_EXPLODE(GENERATE_SERIES(1, 16))"] {
+        let query = start(&engine, &format!("SELECT {items};")).expect(items);
+        let error = query.finish(&mut |_| Ok(())).expect_err(items);
+        assert!(error.message().contains(SETTING), "{error}");
+    }
+}

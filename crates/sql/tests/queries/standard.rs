@@ -19,6 +19,18 @@ fn sink_has_its_key_in_select_order_and_formats_that_hold_it() {
             ["JSON", "PROTOBUF"],
         ),
         ("DELIMITED", PAIRS, PAIR_COLUMNS, ["JSON", "DELIMITED"]),
+        (
+            "DELIMITED",
+            "TABLE r AS SELECT DISTINCT k FROM s",
+            "`K` STRING KEY",
+            ["DELIMITED", "JSON"],
+        ),
+        (
+            "DELIMITED",
+            "TABLE r AS SELECT DISTINCT TRIM(k) AS k FROM s",
+            "`K` STRING KEY",
+            ["JSON", "JSON"],
+        ),
         ("KAFKA", "TABLE r AS SELECT DISTINCT v FROM s", "`V` INTEGER KEY", ["KAFKA", "JSON"]),
         (
             "JSON",
@@ -127,6 +139,59 @@ fn protobuf_key_distinguishes_null_from_zero() {
         );
         assert_ne!(written[0], written[1], "{format}");
     }
+}
+
+#[test]
+fn value_is_read_back_unchanged_or_reported() {
+    const STANDARD: &str = "(SELECT * FROM clicks)";
+    for (format, value, from, expected, reports) in [
+        ("PROTOBUF", "user_id", STANDARD, "null", 0),
+        ("PROTOBUF_NOSR", "user_id", STANDARD, "null", 0),
+        ("PROTOBUF", "user_id", "clicks", "0", 0),
+        ("PROTOBUF", "visit->tags", STANDARD, "[]", 1),
+        ("PROTOBUF", "ARRAY[user_id]", STANDARD, "[0]", 1),
+        ("AVRO", "STRUCT(a := user_id, b := 1.5)", STANDARD, r#"{"A":null,"B":1.5}"#, 0),
+        ("DELIMITED", "''", STANDARD, "null", 1),
+        ("DELIMITED", "''", "clicks", "null", 0),
+    ] {
+        let (mut engine, reported) = reporting_engine();
+        let create = format!(
+            "CREATE STREAM r WITH (VALUE_FORMAT='{format}') AS SELECT page, {value} AS v FROM {from};"
+        );
+        let query = run(&mut engine, &create).expect("a query");
+        let written = output(&query, [test_record(&("clicks", b"a", "{}", 1))]);
+        let copy = "CREATE STREAM c WITH (VALUE_FORMAT='JSON') AS SELECT * FROM r;";
+        let copy = run(&mut engine, copy).expect("a query");
+        let copied = output(&copy, [("R".to_owned(), written[0].clone())]);
+        assert_eq!(copied[0].1, Some(format!(r#"{{"V":{expected}}}"#).into()), "{create}");
+        assert_eq!(reported.lock().expect("not poisoned").len(), reports, "{create}");
+    }
+}
+
+#[test]
+fn existing_protobuf_sink_keeps_its_representation_and_reports_nulls() {
+    const CREATE: &str = "CREATE OR REPLACE STREAM r WITH (VALUE_FORMAT='PROTOBUF_NOSR') AS";
+    for start in [CREATE, "INSERT INTO r"] {
+        let (mut engine, reported) = reporting_engine();
+        let select = "SELECT page, user_id FROM";
+        let statements =
+            format!("{CREATE} {select} clicks; {start} {select} (SELECT * FROM clicks);");
+        let query = run(&mut engine, &statements).expect("a query");
+        assert_eq!(output(&query, [test_record(&("clicks", b"a", "{}", 1))]).len(), 1);
+        let reported = reported.lock().expect("not poisoned");
+        assert!(matches!(&reported[..], [only] if only.contains("`USER_ID` of R")), "{reported:?}");
+    }
+}
+
+#[test]
+fn empty_delimited_key_neither_overwrites_nor_deletes_the_null_group() {
+    let (mut engine, reported) = reporting_engine();
+    let create = "CREATE TABLE r WITH (KEY_FORMAT='DELIMITED') AS SELECT DISTINCT id * 0 AS n, name FROM users;";
+    let query = run(&mut engine, create).expect("a query");
+    let inputs = [(0, "{}"), (1, r#"{"name":""}"#), (1, "")]
+        .map(|(id, value)| test_record(&("users", &[id; 4], value, 1)));
+    assert_eq!(output(&query, inputs), [test_record(&("", b"0,", "{}", 1)).1]);
+    assert!(reported.lock().expect("not poisoned")[0].contains("an empty value as NULL"));
 }
 
 #[test]

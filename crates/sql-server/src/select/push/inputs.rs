@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt as _;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
 use ottla_sql::engine::InputTopic;
@@ -228,10 +229,19 @@ impl Inputs {
     }
 
     /// Returns the number of unread records in each partition for which it is known.
-    pub fn backlogs(&self) -> BTreeMap<TopicPartition, i64> {
+    /// Given its high watermark, that includes the records that an open transaction hides.
+    pub fn backlogs(
+        &mut self,
+        high_watermark: impl Fn(&TopicPartition) -> Option<i64>,
+    ) -> BTreeMap<TopicPartition, i64> {
         let backlog = |(partition, input): (&TopicPartition, &Input)| {
             let before_first_fetch = input.backlog_end.is_none().then_some(0);
-            Some((partition.clone(), self.consumer.lag(partition).or(before_first_fetch)?))
+            let mut backlog = self.consumer.lag(partition).or(before_first_fetch)?;
+            if let Some(end) = high_watermark(partition) {
+                let position = self.consumer.position(partition).now_or_never()?.ok()?;
+                backlog = backlog.max(end - position);
+            }
+            Some((partition.clone(), backlog))
         };
         self.partitions.iter().filter_map(backlog).collect()
     }

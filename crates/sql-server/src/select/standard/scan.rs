@@ -7,7 +7,10 @@
 //! A scan fails if it cannot read all of its records.
 //!
 //! Compaction can remove a table's record in favor of one beyond the end offset. A table's partition
-//! that has offset gaps is therefore read on to its new last stable offset.
+//! that has offset gaps is therefore read on to its new last stable offset, which follows every
+//! such record. If compaction has removed nothing from that extension, the table is complete as of
+//! the new end. Otherwise, the scan extends the partition again, and eventually fails. A stream over
+//! the same topic gets the same records, so that both describe the same point in time.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -21,6 +24,7 @@ use ottla_streams::task::InputRecord;
 use ottla_streams::{StreamsConfig, to_input_record};
 use tokio::time::Instant;
 
+use super::compaction::is_intact;
 use crate::error::{ApiError, BAD_REQUEST};
 use crate::json::{number, object, text};
 use crate::limits::may_be_compacted;
@@ -35,8 +39,7 @@ const POLL_RECORDS: usize = 8192;
 const FETCH_BYTES_MAX: i32 = 16 << 20;
 /// How long a scan must be stalled before it checks whether its topic still exists.
 const DELETION_CHECK_DELAY: Duration = Duration::from_secs(1);
-/// How often a partition's end can move. Transaction markers also leave gaps, so the scan of a busy
-/// topic might otherwise never end.
+/// How often a partition's end can move before the scan fails.
 const EXTENSIONS_MAX: u32 = 4;
 
 /// How far a scan has progressed. It counts offsets, some of which may not hold a record.
@@ -61,8 +64,9 @@ pub(super) struct Scan {
 #[derive(Default)]
 struct Topic {
     name: String,
-    /// Whether the query reads the topic only as a table.
+    /// Whether the query reads the topic as a table.
     is_table: bool,
+    is_read_first: bool,
     /// Looked up when it is first needed.
     may_be_compacted: Option<bool>,
     /// The offsets that are still to be read, indexed by partition.
@@ -77,6 +81,8 @@ struct Unread {
     /// Whether an offset had no record since `end` was set.
     has_gaps: bool,
     extensions: u32,
+    /// The end before the last extension.
+    previous_end: Option<i64>,
 }
 
 impl Scan {
@@ -114,7 +120,8 @@ impl Scan {
         consumer.pause(&partitions)?;
         let topic = |input: &InputTopic| Topic {
             name: input.name.clone(),
-            is_table: input.is_read_first,
+            is_table: input.is_table,
+            is_read_first: input.is_read_first,
             may_be_compacted: None,
             unread: ends
                 .iter()
@@ -123,7 +130,7 @@ impl Scan {
                 .collect(),
         };
         let mut topics: Vec<_> = inputs.iter().map(topic).collect();
-        topics.sort_by_key(|topic| (!topic.is_table, topic.unread_count()));
+        topics.sort_by_key(|topic| (!topic.is_read_first, topic.unread_count()));
         Ok(Self {
             consumer,
             admin: server.admin.clone(),
@@ -161,6 +168,13 @@ impl Scan {
         let records = fetched.map_err(|error| self.failure(error))?;
         if let Some(gap) = self.consumer.take_discontinuities().first() {
             return Err(format!("{gap}, so the result is incomplete. Run the query again."));
+        }
+        if self.current.unread.iter().any(|(_, unread)| unread.extensions > EXTENSIONS_MAX) {
+            return Err(self.failure(
+                "compaction keeps removing records before the query reads them, so rows could be \
+                 missing. Run the query again, or set the topic's min.compaction.lag.ms above the \
+                 query's duration.",
+            ));
         }
         if self.progress().read > read_before {
             self.stalled_for = Duration::ZERO;
@@ -206,6 +220,11 @@ impl Scan {
                         Some(may_be_compacted(&self.admin, &self.current.name).await);
                 }
                 if self.current.may_be_compacted == Some(false) {
+                    break;
+                }
+                if let Some(start) = unread.previous_end
+                    && is_intact(self.consumer.cluster(), partition, start..unread.end).await?
+                {
                     break;
                 }
                 self.total += end - unread.end;
@@ -274,10 +293,11 @@ impl Unread {
     }
 
     fn needs_extension(&self) -> bool {
-        self.is_empty() && self.has_gaps && self.extensions < EXTENSIONS_MAX
+        self.is_empty() && self.has_gaps
     }
 
     fn extend_to(&mut self, end: i64) {
+        self.previous_end = Some(self.end);
         self.end = end;
         self.has_gaps = false;
         self.extensions += 1;
@@ -310,15 +330,5 @@ mod tests {
         unread.extend_to(5);
         unread.advance(7, &[2, 3, 4, 6]);
         assert!(unread.is_empty() && !unread.needs_extension());
-    }
-
-    #[test]
-    fn extensions_are_bounded() {
-        let mut unread = Unread::new(0, 1);
-        for round in 0..=EXTENSIONS_MAX {
-            unread.advance(unread.end, &[]);
-            assert_eq!(unread.needs_extension(), round < EXTENSIONS_MAX);
-            unread.extend_to(unread.end + 1);
-        }
     }
 }

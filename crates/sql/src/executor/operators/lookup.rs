@@ -168,9 +168,14 @@ impl Lookup {
     ) -> Batch {
         let mut passing: Vec<_> = (0..joined.len()).collect();
         if let Some(condition) = &self.join.condition {
-            let holds =
-                evaluate(&condition.typed, &joined, &mut |_, error| context.report(None, error));
-            passing.retain(|index| holds.is_true(*index));
+            let mut test = |rows: &Batch| {
+                evaluate(&condition.typed, rows, &mut |_, error| context.report(None, error))
+            };
+            let all = test(&joined);
+            passing.retain(|index| match &all {
+                Some(holds) => holds.is_true(*index),
+                None => test(&joined.take(&[*index])).is_some_and(|holds| holds.is_true(0)),
+            });
         }
         if passing.len() == rows.len() {
             return joined;

@@ -3,14 +3,18 @@
 use std::mem;
 use std::sync::Arc;
 
-use ottla_streams_core::Result;
+use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::batch::{Batch, BatchBuilder, ValueRef, Vector, evaluate};
 use crate::datum::Row;
 use crate::executor::operator::{Context, Operator, OperatorFactory};
 use crate::expression::TypedExpr;
+use crate::expression::memory::{MemoryLimit, heap_bytes};
 use crate::plan::{Columns, TableFunctionCall};
 use crate::standard::plan::Scalar;
+
+/// A batch is split if its computed columns exceed this size.
+const COMPUTED_BYTES_MAX: usize = 32 << 20;
 
 /// Keeps the rows for which a condition is true.
 pub(crate) fn filter(condition: &Scalar) -> OperatorFactory {
@@ -61,8 +65,10 @@ struct Filter {
 
 impl Operator for Filter {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
-        let passes = evaluate_and_report(&self.condition, &batch, context);
-        let rows: Vec<_> = (0..batch.len()).filter(|row| passes.is_true(*row)).collect();
+        let Some(passes) = evaluate_all([&self.condition], &batch, context)? else {
+            return process_halves(self, &batch, context);
+        };
+        let rows: Vec<_> = (0..batch.len()).filter(|row| passes[0].is_true(*row)).collect();
         match rows.len() {
             0 => Ok(()),
             count if count == batch.len() => context.emit(batch),
@@ -83,7 +89,10 @@ impl Operator for Project {
         mut batch: Batch,
         context: &mut dyn Context,
     ) -> Result<()> {
-        batch.columns = evaluate_all(&self.expressions, &batch, context);
+        let Some(columns) = evaluate_all(&self.expressions, &batch, context)? else {
+            return process_halves(self, &batch, context);
+        };
+        batch.columns = columns;
         context.emit(batch)
     }
 }
@@ -96,15 +105,25 @@ struct TableFunctions {
 
 impl Operator for TableFunctions {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
-        let arguments: Vec<_> =
-            self.calls.iter().map(|call| evaluate_all(&call.arguments, &batch, context)).collect();
+        let arguments = self.calls.iter().flat_map(|call| &call.arguments);
+        let Some(arguments) = evaluate_all(arguments, &batch, context)? else {
+            return process_halves(self, &batch, context);
+        };
         let mut builder = BatchBuilder::new(&self.output);
         let mut origins = Vec::new();
         for row in 0..batch.len() {
-            let apply = |(call, arguments): (&TableFunctionCall, &Vec<Arc<Vector>>)| {
-                call.apply(&arguments.iter().map(|argument| argument.get(row)).collect::<Row>())
-            };
-            let results: Vec<_> = self.calls.iter().zip(&arguments).map(apply).collect();
+            let mut arguments = arguments.iter().map(|argument| argument.get(row));
+            let mut results = Vec::with_capacity(self.calls.len());
+            let mut bytes = 0;
+            for call in &self.calls {
+                let values =
+                    call.apply(&arguments.by_ref().take(call.arguments.len()).collect::<Row>());
+                bytes += values.iter().map(heap_bytes).sum::<usize>();
+                if bytes > COMPUTED_BYTES_MAX {
+                    context.check_limits(bytes)?;
+                }
+                results.push(values);
+            }
             for number in 0..results.iter().map(|values| values.len()).max().unwrap_or(0) {
                 builder.push_columns(&batch, row);
                 for values in &results {
@@ -125,23 +144,64 @@ impl Operator for TableFunctions {
     }
 }
 
-fn evaluate_all(
-    expressions: &[TypedExpr],
+/// Computes a column for each expression, and reports their errors. Returns `None`, without
+/// reporting anything, if the batch must be split to bound its memory.
+fn evaluate_all<'e>(
+    expressions: impl IntoIterator<Item = &'e TypedExpr>,
     batch: &Batch,
     context: &mut dyn Context,
-) -> Vec<Arc<Vector>> {
-    expressions.iter().map(|expression| evaluate_and_report(expression, batch, context)).collect()
+) -> Result<Option<Vec<Arc<Vector>>>> {
+    let mut columns = Vec::new();
+    let mut errors = Vec::new();
+    let mut bytes = 0;
+    for expression in expressions {
+        let mut on_error = |row: usize, message: &str| {
+            // A retracted row's error was reported when the row was added.
+            if batch.weights[row] <= 0 {
+                return;
+            }
+            if batch.len() == 1 {
+                context.report(batch.origin(row), message);
+            } else if bytes <= COMPUTED_BYTES_MAX {
+                bytes += message.len();
+                errors.push((batch.origin(row), message.to_owned()));
+            }
+        };
+        let Some(column) = evaluate(expression, batch, &mut on_error) else { return Ok(None) };
+        if expression.as_column().is_none() {
+            bytes += column_bytes(&column);
+        }
+        if bytes > COMPUTED_BYTES_MAX {
+            if batch.len() > 1 {
+                return Ok(None);
+            }
+            context.check_limits(bytes)?;
+            MemoryLimit::KSQLDB
+                .add(0, bytes)
+                .map_err(|error| Error::new(ErrorKind::Streams, error))?;
+        }
+        columns.push(column);
+    }
+    for (origin, message) in errors {
+        context.report(origin, &message);
+    }
+    Ok(Some(columns))
 }
 
-fn evaluate_and_report(
-    expression: &TypedExpr,
+fn column_bytes(column: &Vector) -> usize {
+    if column.kind().is_nested() {
+        (0..column.len()).map(|row| heap_bytes(&column.get(row))).sum()
+    } else {
+        column.memory_bytes()
+    }
+}
+
+fn process_halves(
+    operator: &mut dyn Operator,
     batch: &Batch,
     context: &mut dyn Context,
-) -> Arc<Vector> {
-    evaluate(expression, batch, &mut |row, message| {
-        // A retracted row's error was reported when the row was added.
-        if batch.weights[row] > 0 {
-            context.report(batch.origin(row), message);
-        }
-    })
+) -> Result<()> {
+    let rows: Vec<_> = (0..batch.len()).collect();
+    rows.chunks(rows.len().div_ceil(2))
+        .try_for_each(|half| operator.process(0, batch.take(half), context))
 }

@@ -2,7 +2,7 @@
 //!
 //! Each row is decoded once for all its candidates, and a pair that fails is never copied.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 
 use ottla_streams_core::Result;
 
@@ -46,7 +46,13 @@ impl Condition {
         let report = RefCell::new(report);
         let on_error = |message: &str| report.borrow_mut()(message);
         let row = RowRef::joined(left, self.left_width, right);
-        let scope = Scope { row, variables: &[], locator: None, on_error: Some(&on_error) };
+        let scope = Scope {
+            row,
+            variables: &[],
+            locator: None,
+            on_error: Some(&on_error),
+            held_bytes: &Cell::new(0),
+        };
         let result = (expression.eval)(scope).inspect_err(|message| on_error(message));
         matches!(result, Ok(Datum::Boolean(true)))
     }

@@ -1,0 +1,62 @@
+//! Checks whether compaction has removed records from a range of offsets.
+//!
+//! To a consumer, transaction markers and aborted records look like removed records. Their batches
+//! are still in the log, however, so the batch headers show the difference.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_client::wire::messages::FetchRequest;
+use ottla_client::wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_client::wire::records::BatchViews;
+use ottla_client::{Cluster, Error, Target, TopicPartition};
+
+const FETCH_BYTES: i32 = 1 << 20;
+/// Gives a partition that returned no batches time to recover before the caller checks again.
+const BACKOFF: Duration = Duration::from_millis(250);
+
+/// Returns true if the partition's leader proves that it still has every offset in the range.
+pub(super) async fn is_intact(
+    cluster: &Cluster,
+    partition: &TopicPartition,
+    offsets: Range<i64>,
+) -> Result<bool, Error> {
+    let mut next = offsets.start;
+    while next < offsets.end {
+        let from = next;
+        let batches = fetch(cluster, partition, from).await?;
+        for batch in BatchViews::new(&batches).map_while(Result::ok) {
+            let header = batch.header();
+            if header.base_offset > next || header.count <= header.last_offset_delta {
+                return Ok(next >= offsets.end);
+            }
+            next = next.max(header.next_offset());
+        }
+        if next == from {
+            tokio::time::sleep(BACKOFF).await;
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+async fn fetch(cluster: &Cluster, partition: &TopicPartition, offset: i64) -> Result<Bytes, Error> {
+    let topic = FetchTopic {
+        topic: partition.topic.to_string(),
+        partitions: vec![FetchPartition {
+            partition: partition.partition,
+            fetch_offset: offset,
+            partition_max_bytes: FETCH_BYTES,
+            ..FetchPartition::default()
+        }],
+        ..FetchTopic::default()
+    };
+    let request =
+        FetchRequest { max_bytes: FETCH_BYTES, topics: vec![topic], ..FetchRequest::default() };
+    let leader = Target::Leader(partition.clone());
+    // Later versions identify topics by ID.
+    let (response, _) = cluster.send_versioned(&leader, 4..=12, |_| request.clone()).await?;
+    let data = response.responses.into_iter().flat_map(|topic| topic.partitions).next();
+    Ok(data.and_then(|data| data.records?.bytes().cloned()).unwrap_or_default())
+}
