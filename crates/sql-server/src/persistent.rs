@@ -25,6 +25,8 @@ pub(crate) use partitioning::PartitioningCheck;
 const ERRORS_MAX: usize = 10;
 /// Timeout for a query to commit and shut down.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(30);
+/// Timeout for a query to shut down without committing.
+const ABORT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum restart delay while the cluster or the schema registry is unavailable.
 const OUTAGE_BACKOFF_MAX: Duration = Duration::from_secs(5);
 /// Number of attempts to delete a terminated query's group. Members on other servers may still be
@@ -373,7 +375,10 @@ impl QueryHandle {
             }
         }
         if !streams.close(CLOSE_TIMEOUT).await {
-            tracing::warn!(query = %self.query.id, "query is slow to stop");
+            tracing::warn!(query = %self.query.id, "query did not stop in time; abandoning its last commit");
+            if !streams.abort(ABORT_TIMEOUT).await {
+                tracing::warn!(query = %self.query.id, "query is slow to stop");
+            }
         }
         Ok(())
     }

@@ -17,6 +17,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::{OnceCell, watch};
 
+use crate::abort::AbortSignal;
 use crate::batch_settings;
 use crate::errors::{client_error, record_error, streams_error};
 use crate::global::{self, GlobalStores};
@@ -51,6 +52,7 @@ pub(crate) struct Application {
     pub admin: Admin,
     pub global: GlobalStores,
     pub runtime: Handle,
+    pub abort: AbortSignal,
     pub threads: Mutex<Vec<Arc<ThreadHandle>>>,
     pub listener: Mutex<Option<StateListener>>,
     pub uncaught_handler: Mutex<Option<UncaughtHandler>>,
@@ -120,6 +122,7 @@ impl Application {
             client_id,
             admin: Admin::new(cluster),
             runtime,
+            abort: AbortSignal::default(),
             threads: Mutex::default(),
             listener: Mutex::default(),
             uncaught_handler: Mutex::default(),
@@ -211,17 +214,19 @@ impl Application {
     pub fn partition_count(&self) -> PartitionCount {
         let cluster = self.admin.cluster().clone();
         let runtime = self.runtime.clone();
+        let abort = self.abort.clone();
         let known: Mutex<HashMap<String, (i32, Instant)>> = Mutex::default();
         Arc::new(move |topic| {
             let found = known.lock().get(topic).copied();
             if let Some((count, _)) = found.filter(|(_, found)| found.elapsed() < METADATA_AGE) {
                 return Ok(count);
             }
+            let lookup = abort.guard(async { Ok(cluster.metadata_of(&[topic]).await) });
             let fetched = std::thread::scope(|scope| {
-                let fetch = scope.spawn(|| runtime.block_on(cluster.metadata_of(&[topic])));
+                let fetch = scope.spawn(|| runtime.block_on(lookup));
                 fetch.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
             });
-            let image = fetched.map_err(|error| {
+            let image = fetched?.map_err(|error| {
                 record_error(
                     format!("Could not get partition information for topic {topic}."),
                     &error,

@@ -23,7 +23,7 @@ const FETCH_BYTES: usize = MIB;
 const PRODUCER_BATCH_BYTES: usize = 64 * 1024;
 /// A resumed input is not fetched until the pending fetch for the other inputs returns.
 const FETCH_WAIT_MS: usize = 100;
-/// Windows and joins do not wait for a new source partition until the consumer knows of it.
+/// Windows and joins wait for a new source partition, which the group leader has to notice first.
 const METADATA_AGE_MS: usize = 5000;
 
 /// Adapts the settings to a topology's batch stages, if it has any. Explicit settings are kept,

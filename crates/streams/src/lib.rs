@@ -41,6 +41,7 @@
 
 #![warn(missing_docs)]
 
+mod abort;
 mod application;
 mod batch_settings;
 mod errors;

@@ -136,6 +136,18 @@ impl KafkaStreams {
         self.close(options.timeout).await
     }
 
+    /// Stops all threads without waiting for the cluster. As after a crash, processing later resumes
+    /// from the last commit. Returns false if a thread is still busy after `timeout`.
+    ///
+    /// Call this if [`close`](Self::close) has timed out. A thread that is still waiting when the
+    /// tokio runtime shuts down panics.
+    pub async fn abort(&self, timeout: Duration) -> bool {
+        // The state changes first, because threads only exit without an error during a shutdown.
+        self.close(Duration::ZERO).await;
+        self.application.abort.raise();
+        self.close(timeout).await
+    }
+
     /// Pauses processing until [`resume`](Self::resume), without leaving the group. Stores are
     /// still restored and can be queried.
     pub fn pause(&self) {

@@ -128,3 +128,23 @@ fn the_statements_in_the_error_repair_a_query_whose_source_has_grown() {
     deployment.run(&repair);
     deployment.wait_for_counts(2);
 }
+
+#[test]
+fn server_stops_cleanly_while_its_broker_is_down() {
+    let mut deployment = Deployment::start();
+    // The shutdown has an open transaction to commit.
+    deployment.run(&format!(
+        "SET 'commit.interval.ms'='600000';
+         SET 'ksql.streams.producer.transaction.timeout.ms'='600000';
+         {SOURCE} {COUNTS}"
+    ));
+    deployment.insert();
+    deployment.wait_for_counts(1);
+    deployment.insert();
+    deployment.wait_for_counts(2);
+    deployment.node.kill();
+    deployment.sql.process.stop();
+    let output = deployment.sql.process.output();
+    assert!(!output.contains("panicked"), "{output}");
+    assert!(output.contains("to NOT_RUNNING"), "{output}");
+}

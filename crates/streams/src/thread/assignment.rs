@@ -34,6 +34,15 @@ impl Worker<'_> {
         let ReceivedAssignment { partitions, info } = self.handle.assignment();
         self.check_assignment_error(info.error_code).await?;
         self.next_rebalance_ms = info.next_rebalance_ms;
+        // Creating tasks can outlast the transaction timeout. It opens stores, and waits for the
+        // transactions of other members.
+        if self.shared.output.lock().await.has_open_transaction() {
+            if self.consumer.is_rebalancing() {
+                // A commit would race with the next generation, which brings its own assignment.
+                return Ok(());
+            }
+            self.commit().await?;
+        }
         let active = info.tasks(&partitions)?;
         let standby = info.standby_tasks;
         let present = {

@@ -1,7 +1,8 @@
 //! The turn of a thread whose topology has batch stages.
 //!
 //! A batch can produce much more output and state than a turn of an ordinary task. To bound its
-//! memory, the thread sends the output and checks the commit threshold after every batch.
+//! memory and the duration of its transactions, the thread sends the output and checks whether to
+//! commit after every batch.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -41,7 +42,7 @@ impl Worker<'_> {
         let running = self.shared.tasks.lock().running_ids();
         for id in running {
             for _ in 0..BATCHES_PER_TURN {
-                if !self.make_room().await? {
+                if !self.commit_if_urgent().await? {
                     return Ok(());
                 }
                 if !self.step(id).await? {
@@ -93,12 +94,15 @@ impl Worker<'_> {
         });
     }
 
-    /// Commits if the unwritten changes exceed their limit. Returns false if that is not possible.
-    async fn make_room(&mut self) -> Result<bool> {
+    /// Commits if the unwritten changes exceed their limit, or if the transaction could time out.
+    /// Returns false if the changes still exceed their limit.
+    async fn commit_if_urgent(&mut self) -> Result<bool> {
         let limit = self.application.settings.unwritten_bytes;
         let is_full = self.shared.tasks.lock().unwritten_bytes() > limit;
-        self.batch.awaits_commit = is_full && !self.must_commit();
-        if is_full && !self.batch.awaits_commit {
+        let must_commit = self.must_commit() && (is_full || self.is_transaction_old());
+        self.batch.awaits_commit = is_full && !must_commit;
+        if must_commit {
+            self.advance_idle_partitions().await?;
             self.commit().await?;
         }
         Ok(!self.batch.awaits_commit)

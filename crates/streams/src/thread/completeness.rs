@@ -5,17 +5,22 @@
 //! `read_committed`, it also excludes everything after the start of an open transaction. The thread
 //! therefore lists the high watermarks in the background. Once a task has reached such an offset,
 //! it has read every record that existed when the request started.
+//!
+//! Such a record could also be in a new partition. Each request therefore refreshes the consumer's
+//! metadata, so that the partition count that a stage sees is at least as recent as the confirmation.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures_util::FutureExt as _;
+use futures_util::{FutureExt as _, TryFutureExt as _};
 use ottla_client::TopicPartition;
 use ottla_client::admin::OffsetSpec;
+use ottla_client::cluster::Topics;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::worker::Worker;
+use crate::errors::client_error;
 use crate::topics;
 
 /// Minimum time between the starts of two requests.
@@ -76,9 +81,16 @@ impl Worker<'_> {
         }
         completeness.requested_at = Some(Instant::now());
         let admin = self.application.admin.clone();
+        let cluster = self.consumer.cluster().clone();
         let queries: Vec<_> = partitions.into_iter().map(|key| (key, OffsetSpec::Latest)).collect();
         let request = async move {
-            let offsets = topics::offsets(&admin, &queries).await.unwrap_or_else(|error| {
+            let mut names: Vec<&str> = queries.iter().map(|(key, _)| &*key.topic).collect();
+            names.dedup();
+            let refresh = cluster.refresh(Topics::Named { names: &names, create: false });
+            let refresh = refresh.map_err(|error| client_error(&error));
+            let found = tokio::try_join!(topics::offsets(&admin, &queries), refresh);
+            let offsets = found.map(|(offsets, _)| offsets);
+            let offsets = offsets.unwrap_or_else(|error| {
                 tracing::debug!(%error, "cannot list the end offsets of source topics, will retry");
                 Vec::new()
             });

@@ -1,42 +1,167 @@
-//! Confirms that a thread still belongs to its group before it writes a round of an atomic commit.
+//! Confirms that a thread still belongs to its group while it writes the rounds of an atomic commit.
 //!
-//! Without transactions, nothing stops a thread that was paused for longer than its session from
-//! overwriting the state of its tasks' new owner. The coordinator rejects the offset commits of such
-//! a thread, so a recent successful commit shows that the session is unlikely to have expired.
+//! Without transactions, the brokers accept the writes of a thread that was frozen for longer than
+//! its session, and those writes would overwrite the state of its tasks' new owner. The thread
+//! therefore treats its session as a lease. It passes records to the producer only within a third of
+//! the session timeout after a confirmation, and the producer discards them after the other two
+//! thirds. This cannot stop a request that the producer has already passed to its connection.
 
 use std::time::Duration;
 
-use ottla_client::{Consumer, ErrorCode};
+use ottla_client::wire::Message as _;
+use ottla_client::wire::messages::HeartbeatRequest;
+use ottla_client::{ApiError, Cluster, Consumer, ErrorCode, GroupMetadata, ProducerConfig, Target};
 use ottla_streams_core::Result;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
+use super::ThreadHandle;
 use crate::errors::client_error;
 
-/// Half of the shortest session timeout that brokers allow by default.
+/// How long a confirmation is reused. A member can also be removed before its session expires.
 const CONFIRMATION_AGE_MAX: Duration = Duration::from_secs(3);
 
-pub(super) struct Membership<'a> {
-    pub consumer: &'a mut Consumer,
-    /// When the last offset commit that succeeded was started.
-    pub confirmed_at: &'a mut Instant,
+pub(super) struct Membership {
+    /// Not the consumer's cluster, whose connection to the coordinator is blocked during a join.
+    cluster: Cluster,
+    lease: Duration,
+    has_streams_group: bool,
+    /// When the last confirmation that succeeded was started.
+    confirmed_at: Mutex<Option<Instant>>,
 }
 
-impl Membership<'_> {
-    /// Commits the already committed offsets again, unless a commit has succeeded recently. Fails
-    /// if the thread has been removed from the group. Cannot check anything during a rebalance.
-    pub async fn confirm(&mut self) -> Result<()> {
-        if self.confirmed_at.elapsed() < CONFIRMATION_AGE_MAX || self.consumer.is_rebalancing() {
-            return Ok(());
+impl Membership {
+    pub fn new(cluster: Cluster, session_timeout: Duration, has_streams_group: bool) -> Self {
+        let lease = lease(session_timeout);
+        Self { cluster, lease, has_streams_group, confirmed_at: Mutex::default() }
+    }
+
+    /// Returns the time until which records may be passed to the producer. Fails if the thread has
+    /// been removed from the group. `consumer` is `None` inside the rebalance listener.
+    pub async fn confirm(
+        &self,
+        thread: &ThreadHandle,
+        consumer: Option<&mut Consumer>,
+    ) -> Result<Instant> {
+        let now = Instant::now();
+        if let Some(confirmed_at) = *self.confirmed_at.lock()
+            && now - confirmed_at < CONFIRMATION_AGE_MAX.min(self.lease)
+        {
+            return Ok(confirmed_at + self.lease);
         }
-        let started_at = Instant::now();
-        let partitions = self.consumer.assignment();
-        let offsets = self.consumer.committed_topic_offsets(&partitions).await;
-        let offsets = offsets.map_err(|error| client_error(&error))?;
-        match self.consumer.commit_topic_offsets(&offsets).await {
-            Ok(()) => *self.confirmed_at = started_at,
-            Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {}
-            Err(error) => return Err(client_error(&error)),
+        match consumer {
+            Some(consumer) if self.has_streams_group => repeat_commit(consumer).await?,
+            consumer => self.heartbeat(thread, consumer).await?,
         }
-        Ok(())
+        *self.confirmed_at.lock() = Some(now);
+        Ok(now + self.lease)
+    }
+
+    /// Renews the session in a classic group. Unlike an offset commit, this works during a rebalance.
+    async fn heartbeat(
+        &self,
+        thread: &ThreadHandle,
+        consumer: Option<&mut Consumer>,
+    ) -> Result<()> {
+        let is_joining = consumer.as_deref().is_some_and(Consumer::is_rebalancing);
+        let mut retry = self.cluster.retry("Heartbeat");
+        loop {
+            let group = current_group(thread, consumer.as_deref())?;
+            let target = Target::Group(group.group_id.clone());
+            let build = |version| HeartbeatRequest {
+                group_id: group.group_id.clone(),
+                generation_id: group.generation,
+                member_id: group.member_id.clone(),
+                group_instance_id: group.instance_id.clone().filter(|_| version >= 3),
+                ..HeartbeatRequest::default()
+            };
+            let versions = HeartbeatRequest::VERSIONS;
+            let sent = self.cluster.attempt(&target, &versions, &build, None).await;
+            let checked =
+                sent.and_then(|(response, _)| Ok(ApiError::check(response.error_code, None)?));
+            let Err(error) = checked else { return Ok(()) };
+            let retried = match error.code() {
+                Some(ErrorCode::RebalanceInProgress) => return Ok(()),
+                // The response with the new generation is on its way.
+                Some(ErrorCode::IllegalGeneration) if is_joining => retry.pause(error).await,
+                _ => {
+                    self.cluster.invalidate_on_error(&target, &error);
+                    retry.again(error).await
+                }
+            };
+            retried.map_err(|error| client_error(&error))?;
+        }
+    }
+}
+
+/// Returns the identity under which a thread owns its tasks.
+///
+/// A join starts a new generation long before the thread polls its assignment, and the coordinator
+/// rejects the old generation from then on. Rebalances are cooperative, so a member that has kept its
+/// ID still owns its tasks in the new generation.
+pub(super) fn current_group(
+    thread: &ThreadHandle,
+    consumer: Option<&Consumer>,
+) -> Result<GroupMetadata> {
+    let assigned = thread.group()?;
+    let joining = consumer.filter(|consumer| consumer.is_rebalancing());
+    let joined = joining.and_then(Consumer::group_metadata).filter(|joined| {
+        joined.member_id == assigned.member_id && joined.generation > assigned.generation
+    });
+    Ok(joined.unwrap_or(assigned))
+}
+
+/// Makes a producer discard the records that it has not sent when the session may have expired.
+pub(super) fn limit_delivery(config: &mut ProducerConfig, session_timeout: Duration) {
+    let lease = lease(session_timeout);
+    config.delivery_timeout = config.delivery_timeout.min(session_timeout.saturating_sub(lease));
+    config.linger = config.linger.min(lease);
+}
+
+fn lease(session_timeout: Duration) -> Duration {
+    session_timeout / 3
+}
+
+/// Commits the already committed offsets again, which only a member can do.
+async fn repeat_commit(consumer: &mut Consumer) -> Result<()> {
+    let partitions = consumer.assignment();
+    let offsets = consumer.committed_topic_offsets(&partitions).await;
+    let offsets = offsets.map_err(|error| client_error(&error))?;
+    consumer.commit_topic_offsets(&offsets).await.map_err(|error| client_error(&error))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+    use std::sync::Arc;
+
+    use ottla_streams_core::StreamsConfig;
+    use ottla_streams_core::task::ProducerRecord;
+
+    use super::*;
+    use crate::thread::output::RecordCollector;
+
+    #[tokio::test]
+    async fn records_do_not_outlive_the_session() {
+        let broker = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let mut config = ProducerConfig::new(&broker.local_addr().expect("bound").to_string());
+        let session_timeout = Duration::from_secs(45);
+        limit_delivery(&mut config, session_timeout);
+        assert!(lease(session_timeout) + config.delivery_timeout <= session_timeout);
+
+        let thread = Arc::new(ThreadHandle::new("thread".to_owned(), 1, 0));
+        let streams = StreamsConfig::new([("application.id", "app")]);
+        let mut output = RecordCollector::new(config, &streams, thread).expect("valid");
+        let mut round = vec![ProducerRecord {
+            topic: "changelog".into(),
+            partition: Some(0),
+            partition_by: None,
+            key: None,
+            value: None,
+            timestamp: None,
+            headers: Vec::new(),
+        }];
+        output.send_until(&mut round, Some(Instant::now())).await.expect("nothing is sent");
+        assert_eq!(round.len(), 1, "the record waits for the next confirmation");
     }
 }

@@ -14,6 +14,7 @@ use ottla_client::wire::records::HeaderView;
 use ottla_client::{Error as ClientError, ErrorCode, GroupMetadata, Producer, ProducerConfig};
 use ottla_streams_core::handlers::refused_record;
 use ottla_streams_core::{Error, ErrorKind, Result, StreamsConfig, task};
+use tokio::time::Instant;
 
 use super::ThreadHandle;
 use crate::errors::{client_error, record_error};
@@ -108,21 +109,43 @@ impl RecordCollector {
         self.is_initialized
     }
 
+    pub fn has_open_transaction(&self) -> bool {
+        self.in_transaction
+    }
+
     /// Sends the records in order, draining `records`.
     pub async fn send(&mut self, records: &mut Vec<task::ProducerRecord>) -> Result<()> {
+        self.send_until(records, None).await
+    }
+
+    /// Like [`send`](Self::send), but leaves the remaining records once `deadline` has passed.
+    pub async fn send_until(
+        &mut self,
+        records: &mut Vec<task::ProducerRecord>,
+        deadline: Option<Instant>,
+    ) -> Result<()> {
         if records.is_empty() && self.dead_letters.is_empty() {
             return Ok(());
         }
-        or_interrupted(self.interruption(), self.send_all(records)).await
+        or_interrupted(self.interruption(), self.send_all(records, deadline)).await
     }
 
-    async fn send_all(&mut self, records: &mut Vec<task::ProducerRecord>) -> Result<()> {
+    async fn send_all(
+        &mut self,
+        records: &mut Vec<task::ProducerRecord>,
+        deadline: Option<Instant>,
+    ) -> Result<()> {
         self.begin()?;
-        for record in records.drain(..) {
+        let mut remaining = records.drain(..);
+        while deadline.is_none_or(|deadline| Instant::now() < deadline)
+            && let Some(record) = remaining.next()
+        {
             if let Err(error) = self.send_record(&record, false).await {
                 self.handle_send_error(&error, Some(&record), false)?;
             }
         }
+        let unsent: Vec<_> = remaining.collect();
+        records.extend(unsent);
         self.send_dead_letters().await?;
         self.check_deliveries().await
     }

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_client::{RebalanceListener, TopicPartition};
+use ottla_client::{Consumer, RebalanceListener, TopicPartition};
 use ottla_streams_core::task::TaskId;
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::ThreadHandle;
-use super::membership::Membership;
+use super::membership::{Membership, current_group};
 use super::output::{CommitOffsets, RecordCollector};
 use super::tasks::TaskManager;
 use crate::application::Application;
@@ -25,6 +25,7 @@ pub(super) struct Shared {
     pub tasks: Arc<Mutex<TaskManager>>,
     pub output: tokio::sync::Mutex<RecordCollector>,
     pub exactly_once: bool,
+    pub membership: Membership,
     pub thread: Arc<ThreadHandle>,
     /// The name of the progress topic, if the application can use it.
     pub progress_topic: Mutex<Option<Arc<str>>>,
@@ -37,8 +38,8 @@ pub(super) struct Shared {
 
 impl Shared {
     /// Commits everything the tasks have processed. Under at-least-once, flushes the output and
-    /// returns the offsets for the caller to commit. `membership` is `None` inside a rebalance.
-    pub async fn commit(&self, mut membership: Option<Membership<'_>>) -> Result<CommitOffsets> {
+    /// returns the offsets for the caller to commit. `consumer` is `None` inside the listener.
+    pub async fn commit(&self, mut consumer: Option<&mut Consumer>) -> Result<CommitOffsets> {
         let mut output = self.output.lock().await;
         let running = self.tasks.lock().running_ids();
         let mut offsets = CommitOffsets::new();
@@ -65,13 +66,13 @@ impl Shared {
                 journaled_bytes += local.task.unwritten_bytes();
             }
             if journaled_bytes >= SHARED_ROUNDS_BYTES {
-                self.write_rounds(&journaled, &mut output, &mut membership).await?;
+                self.write_rounds(&journaled, &mut output, consumer.as_deref_mut()).await?;
                 journaled.clear();
                 journaled_bytes = 0;
             }
         }
         if !journaled.is_empty() {
-            self.write_rounds(&journaled, &mut output, &mut membership).await?;
+            self.write_rounds(&journaled, &mut output, consumer.as_deref_mut()).await?;
         }
         let progress_topic = self.progress_topic.lock().clone();
         if let Some(topic) = progress_topic {
@@ -86,7 +87,8 @@ impl Shared {
             output.flush().await?;
             return Ok(offsets);
         }
-        output.commit(&offsets, &self.thread.group()?).await?;
+        let group = current_group(&self.thread, consumer.as_deref())?;
+        output.commit(&offsets, &group).await?;
         let mut tasks = self.tasks.lock();
         tasks.save(&output.take_written())?;
         tasks.mark_committed();
@@ -99,22 +101,25 @@ impl Shared {
         &self,
         tasks: &[TaskId],
         output: &mut RecordCollector,
-        membership: &mut Option<Membership<'_>>,
+        mut consumer: Option<&mut Consumer>,
     ) -> Result<()> {
         let has_rounds = |id: &TaskId| {
             self.tasks.lock().get_mut(*id).is_some_and(|local| local.task.has_rounds())
         };
         output.flush().await?;
         while tasks.iter().any(has_rounds) {
-            if let Some(membership) = membership
-                && !self.exactly_once
-            {
-                membership.confirm().await?;
-            }
             for id in tasks {
                 let round =
                     self.tasks.lock().get_mut(*id).and_then(|local| local.task.take_next_round());
-                output.send(&mut round.unwrap_or_default()).await?;
+                let mut round = round.unwrap_or_default();
+                while !round.is_empty() {
+                    let deadline = if self.exactly_once {
+                        None
+                    } else {
+                        Some(self.membership.confirm(&self.thread, consumer.as_deref_mut()).await?)
+                    };
+                    output.send_until(&mut round, deadline).await?;
+                }
             }
             output.flush().await?;
         }
@@ -150,6 +155,7 @@ impl Listener {
     /// Blocks on a future. This needs a helper thread, because the callback runs in the runtime's
     /// context, where `block_on` is not allowed.
     fn block_on<T: Send>(&self, future: impl Future<Output = Result<T>> + Send) -> Result<T> {
+        let future = self.application.abort.guard(future);
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| self.application.runtime.block_on(future));
             waiting.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
@@ -193,8 +199,9 @@ impl RebalanceListener for Listener {
 #[cfg(test)]
 mod tests {
     use std::net::TcpListener;
+    use std::time::Duration;
 
-    use ottla_client::ProducerConfig;
+    use ottla_client::{Cluster, ProducerConfig};
     use ottla_streams_core::StreamsConfig;
 
     use super::*;
@@ -209,6 +216,7 @@ mod tests {
                 transactional_id: exactly_once.then(|| "thread".to_owned()),
                 ..ProducerConfig::new(&address)
             };
+            let cluster = Cluster::new(config.client.clone()).expect("valid");
             let thread = Arc::new(ThreadHandle::new("thread".to_owned(), 1, 0));
             let output = RecordCollector::new(
                 config,
@@ -219,6 +227,7 @@ mod tests {
                 tasks: Arc::clone(&thread.tasks),
                 output: tokio::sync::Mutex::new(output.expect("valid")),
                 exactly_once,
+                membership: Membership::new(cluster, Duration::from_secs(45), false),
                 thread,
                 progress_topic: Mutex::default(),
                 repartition_topics: BTreeSet::new(),

@@ -22,7 +22,7 @@ use tokio::time::Instant;
 use super::ThreadHandle;
 use super::backlog::Backlog;
 use super::batch::{BatchScheduler, DEFERRED_TICK_INTERVAL};
-use super::membership::Membership;
+use super::membership::{self, Membership};
 use super::ordered::{OrderedScheduler, TurnContext};
 use super::output::RecordCollector;
 use super::rebalance::{Listener, Shared};
@@ -72,8 +72,6 @@ pub(super) struct Worker<'a> {
     /// True while another thread still holds the lock on an assigned task's state.
     pub waits_for_state: bool,
     committed_at: Instant,
-    /// When the last offset commit that succeeded was started.
-    confirmed_at: Instant,
     /// When the current rebalance started.
     rebalancing_since: Option<Instant>,
     purged_at: Instant,
@@ -114,8 +112,18 @@ pub(super) enum CommitOutcome {
 /// Runs a thread until it is stopped or fails.
 pub(super) async fn run(application: &Arc<Application>, handle: &Arc<ThreadHandle>) -> Result<()> {
     let mut worker = Worker::new(application, handle)?;
-    let outcome = worker.run_loop().await;
-    worker.shut_down(outcome).await
+    let shared = Arc::clone(&worker.shared);
+    let work = Box::pin(async move {
+        let outcome = worker.run_loop().await;
+        Ok(worker.shut_down(outcome).await)
+    });
+    if let Ok(outcome) = application.abort.guard(work).await {
+        return outcome;
+    }
+    shared.tasks.lock().clear();
+    // A producer that is merely dropped keeps sending.
+    shared.output.lock().await.close(Duration::ZERO).await;
+    Ok(())
 }
 
 impl<'a> Worker<'a> {
@@ -129,6 +137,11 @@ impl<'a> Worker<'a> {
             tasks: Arc::clone(&handle.tasks),
             output: tokio::sync::Mutex::new(create_record_collector(application, handle)?),
             exactly_once: settings.exactly_once,
+            membership: Membership::new(
+                application.admin.cluster().clone(),
+                settings.consumer.session_timeout,
+                settings.has_streams_group,
+            ),
             thread: Arc::clone(handle),
             assigned: Notify::new(),
             error: Mutex::default(),
@@ -174,7 +187,6 @@ impl<'a> Worker<'a> {
             is_assigned: false,
             waits_for_state: false,
             committed_at: Instant::now(),
-            confirmed_at: Instant::now(),
             rebalancing_since: None,
             purged_at: Instant::now(),
             summarized_at: Instant::now(),
@@ -435,7 +447,7 @@ impl<'a> Worker<'a> {
     /// timeout if a member crashed. In the meantime, the thread only commits when it cannot wait.
     /// Under at-least-once, that is when buffered store changes must be written. Under
     /// exactly-once, it is before the transaction times out, which works because transactional
-    /// offset commits are accepted until the very end of a rebalance.
+    /// offset commits are accepted during a rebalance.
     pub fn must_commit(&mut self) -> bool {
         let settings = &self.application.settings;
         let is_full = self.shared.tasks.lock().needs_commit(settings.unwritten_bytes);
@@ -448,8 +460,16 @@ impl<'a> Worker<'a> {
         if !settings.exactly_once {
             return is_full;
         }
-        let max_delay = settings.producer.transaction_timeout / 3;
-        since.elapsed() >= max_delay && self.committed_at.elapsed() >= max_delay
+        since.elapsed() >= self.commit_delay_max() && self.is_transaction_old()
+    }
+
+    /// Returns true if a commit that is due must not wait, because the transaction could time out.
+    pub fn is_transaction_old(&self) -> bool {
+        self.shared.exactly_once && self.committed_at.elapsed() >= self.commit_delay_max()
+    }
+
+    fn commit_delay_max(&self) -> Duration {
+        self.application.settings.producer.transaction_timeout / 3
     }
 
     /// Logs a summary of the thread's work if the summary interval has elapsed.
@@ -558,16 +578,10 @@ impl<'a> Worker<'a> {
 
     async fn flush_and_commit(&mut self) -> Result<CommitOutcome> {
         let started_at = Instant::now();
-        let membership =
-            Membership { consumer: &mut self.consumer, confirmed_at: &mut self.confirmed_at };
-        let offsets = self.shared.commit(Some(membership)).await?;
+        let offsets = self.shared.commit(Some(&mut self.consumer)).await?;
         if !offsets.is_empty() {
-            let sent_at = Instant::now();
             match self.consumer.commit_topic_offsets(&offsets).await {
-                Ok(()) => {
-                    self.confirmed_at = sent_at;
-                    self.task_timeout.clear();
-                }
+                Ok(()) => self.task_timeout.clear(),
                 Err(error) if error.code() == Some(ErrorCode::RebalanceInProgress) => {
                     tracing::debug!(
                         thread = self.handle.name(),
@@ -722,6 +736,8 @@ fn create_record_collector(
         let process = &application.process_id;
         let application = &settings.application_id;
         config.transactional_id = Some(format!("{application}-{process}-{}", handle.index));
+    } else if batch_settings::has_state(&application.topology) {
+        membership::limit_delivery(&mut config, settings.consumer.session_timeout);
     }
     let mut collector = RecordCollector::new(config, &application.config, Arc::clone(handle))?;
     if batch_settings::has_state(&application.topology) {

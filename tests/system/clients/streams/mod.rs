@@ -1,6 +1,7 @@
 //! Tests Kafka Streams against a real node, with a word count application whose instances stop and
 //! start.
 
+mod commits;
 mod outages;
 mod patterns;
 mod progress;

@@ -430,7 +430,7 @@ async fn latest_is_decided_once() {
 }
 
 /// Forwards each line as a word with a count of 1, starting from the earliest offset.
-fn passthrough_topology(config: &StreamsConfig) -> Topology {
+pub(super) fn passthrough_topology(config: &StreamsConfig) -> Topology {
     let builder = StreamsBuilder::new(config);
     let earliest =
         Consumed { offset_reset_policy: Some(AutoOffsetReset::Earliest), ..Consumed::default() };

@@ -33,8 +33,6 @@ impl Servers {
         let node = SqlNode::start_on(setup, "").await;
         let broker = node.node.address;
         let start = |number: u16| {
-            // On a busy machine, the default transaction timeout forces commits during rebalances.
-            // Those can be rejected, which starts further rebalances.
             let settings = format!(
                 "bootstrap.servers={broker}
                  ksql.service.id={SERVICE_ID}
@@ -44,7 +42,6 @@ impl Servers {
                  ksql.streams.state.dir=state
                  ksql.streams.processing.guarantee=exactly_once_v2
                  ksql.streams.num.stream.threads={threads}
-                 ksql.streams.producer.transaction.timeout.ms=60000
                  ksql.streams.consumer.heartbeat.interval.ms=500"
             );
             let address = format!("{}:{}", broker.ip(), SQL_PORT + number)

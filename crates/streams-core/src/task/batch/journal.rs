@@ -35,8 +35,8 @@
 //!   recovered and deleted in the first transaction.
 //!
 //! The state can be ahead of the committed offsets, and recovery repeats output, so a stage must
-//! recognize repeated input. Nothing fences a former owner that is still writing. The runtime makes
-//! that unlikely by confirming its group membership before a round.
+//! recognize repeated input. The brokers do not fence a former owner that is still writing. The
+//! runtime therefore sends rounds 1 to 3 only while its group membership is confirmed.
 //!
 //! # Stored format
 //!
