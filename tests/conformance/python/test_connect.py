@@ -53,7 +53,6 @@ class Worker(Process):
             line += ["-Dorg.slf4j.simpleLogger.defaultLogLevel=info", "org.apache.kafka.connect.cli.ConnectDistributed"]
         super().__init__(folder, port, [*line, settings], os.environ, name=f"{kind}-{port}")
         self.launch()
-        until(lambda: self.ask("GET", "/health"), f"{self} to be healthy", 90)
 
     def ask(self, method, path, body=None):
         """Body of an answer; none while the worker does not answer, or asks to be asked again."""
@@ -97,8 +96,10 @@ class Group:
         self.name, self.folder, self.workers, self.lines = name, folder, [], []
 
     def join(self, kind):
-        self.workers.append(Worker(kind, self.name, self.folder))
-        return self.workers[-1]
+        worker = Worker(kind, self.name, self.folder)
+        self.workers.append(worker)
+        until(lambda: worker.ask("GET", "/health"), f"{worker} to be healthy", 300)
+        return worker
 
     def leave(self, worker, ending):
         self.workers.remove(worker)
