@@ -149,7 +149,7 @@ impl BatchProcessor for StageProcessor {
     }
 
     fn needs_completeness(&self) -> bool {
-        matches!(self.input, StageInput::Topic(_)) && self.output.outbox.has_heartbeats()
+        matches!(self.input, StageInput::Topic(_)) && self.output.outbox.is_awaited()
     }
 }
 

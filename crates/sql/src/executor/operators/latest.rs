@@ -3,7 +3,7 @@
 //! A key's records can be in several source partitions, if partitions were added or if producers
 //! use different partitioners. Within a partition the later record wins. Offsets of different
 //! partitions cannot be compared, so between partitions the higher time wins. A deletion is
-//! remembered for a while, because an older row may still be in another partition's backlog.
+//! remembered until every partition has delivered its backlog, which may have an older row.
 //!
 //! # Stored encoding
 //!
@@ -24,7 +24,7 @@ use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
 use crate::standard::plan::{Node, QueryMode};
 
-/// How long a continuous query remembers a deletion after it has read it.
+/// How long after a deletion was read an older row may still be produced to another partition.
 const DELETION_RETENTION_MS: i64 = 60 * 60 * 1000;
 
 /// Returns the operator for a table scan. The input's origins are the rows' source partitions.
@@ -60,9 +60,9 @@ struct Latest {
 
 impl Latest {
     /// Lists the new deletions, and forgets old ones. Returns true if more of them may be due.
-    fn expire_deletions(&mut self, now: i64, state: &mut dyn State) -> Result<bool> {
+    fn expire_deletions(&mut self, input: Progress, state: &mut dyn State) -> Result<bool> {
         for (key, value) in std::mem::take(&mut self.new_deletions) {
-            let entry = [&now.max(0).to_be_bytes()[..], &key].concat();
+            let entry = [&input.known_at.max(0).to_be_bytes()[..], &key].concat();
             self.deletions.put(state, &[], &entry, Some(&value))?;
         }
         for _ in 0..ROWS_MAX {
@@ -70,7 +70,7 @@ impl Latest {
                 return Ok(false);
             };
             let ([read_at], key) = read_integers(entry)?;
-            if now < read_at + DELETION_RETENTION_MS {
+            if input.complete_at < read_at + DELETION_RETENTION_MS {
                 return Ok(false);
             }
             if self.rows.get(state, key)?[..] == *value {
@@ -129,7 +129,7 @@ impl Operator for Latest {
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
         if self.emits_changes {
-            return self.expire_deletions(inputs[0].known_at, context);
+            return self.expire_deletions(inputs[0], context);
         }
         if inputs.iter().all(|input| input.is_end()) {
             self.flush(context)?;
@@ -197,7 +197,10 @@ mod tests {
                 continuous.interrupt(&rng);
             }
             let known_at = 1 + DELETION_RETENTION_MS;
+            let entries = continuous.stored_entries();
             continuous.advance(&[Progress { known_at, ..Progress::START }]);
+            assert_eq!(continuous.stored_entries(), entries, "a backlog may remain");
+            continuous.advance(&[Progress { known_at, complete_at: known_at, ..Progress::START }]);
             assert_eq!(continuous.stored_entries(), rows.len());
             assert_eq!(one_time.output(), []);
             one_time.advance(&[Progress::END]);

@@ -20,6 +20,8 @@ const RECORD_BYTES: usize = 128 * 1024;
 /// within these limits.
 const HEARTBEAT_INTERVAL_MIN_MS: i64 = 200;
 const HEARTBEAT_INTERVAL_MAX_MS: i64 = 5000;
+/// The interval if the receivers need progress only to forget a table's old deletions.
+const CLEANUP_HEARTBEAT_INTERVAL_MS: i64 = 10 * 60 * 1000;
 const SEQUENCES_PER_MS: i64 = 1 << 16;
 
 pub(in crate::executor) struct Outbox {
@@ -93,9 +95,9 @@ impl Outbox {
         Ok(())
     }
 
-    /// Returns true if any receiver needs this stage's progress.
-    pub fn has_heartbeats(&self) -> bool {
-        self.heartbeat_shuffles().next().is_some()
+    /// Returns true if any result waits for this stage's progress.
+    pub fn is_awaited(&self) -> bool {
+        self.outputs.keys().any(|shuffle| self.needs_progress(*shuffle))
     }
 
     /// Tells all receivers the dataflow's progress, if any needs it and a heartbeat is due.
@@ -106,16 +108,21 @@ impl Outbox {
     ) -> Result<()> {
         assert!(self.buffers.is_empty(), "progress must not overtake the rows that it covers");
         let plan = &self.plan;
-        if !self.has_heartbeats() {
+        if self.heartbeat_shuffles().next().is_none() {
             return Ok(());
         }
         let senders = match self.stage {
             Stage::Source(_) => context.partition_count(0)?,
             Stage::Main => plan.partitions,
         };
-        let pairs = i64::from(senders) * i64::from(plan.partitions);
-        let interval_ms = pairs.clamp(HEARTBEAT_INTERVAL_MIN_MS, HEARTBEAT_INTERVAL_MAX_MS);
         let now = context.now();
+        let interval_ms = if self.is_awaited() {
+            let pairs = i64::from(senders) * i64::from(plan.partitions);
+            pairs.clamp(HEARTBEAT_INTERVAL_MIN_MS, HEARTBEAT_INTERVAL_MAX_MS)
+        } else {
+            self.last_heartbeat_at.get_or_insert(now);
+            CLEANUP_HEARTBEAT_INTERVAL_MS
+        };
         if self.last_heartbeat_at.is_some_and(|last| (last..last + interval_ms).contains(&now)) {
             return Ok(());
         }
@@ -137,8 +144,13 @@ impl Outbox {
     }
 
     fn heartbeat_shuffles(&self) -> impl Iterator<Item = &usize> {
-        let shuffles = self.outputs.keys();
-        shuffles.filter(|id| self.plan.steps[self.plan.shuffles[**id].sender].needs_progress)
+        self.outputs.keys().filter(|id| {
+            self.needs_progress(**id) || self.plan.shuffles[**id].content == Content::Upserts
+        })
+    }
+
+    fn needs_progress(&self, shuffle: usize) -> bool {
+        self.plan.steps[self.plan.shuffles[shuffle].sender].needs_progress
     }
 
     fn send_rows(
