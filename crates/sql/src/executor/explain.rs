@@ -2,13 +2,13 @@
 
 use std::fmt;
 
-use super::physical::{Action, PhysicalPlan, Stage, StepId};
+use super::physical::{Action, PhysicalPlan, Stage, StepId, StepState};
 use crate::parser::syntax::{JoinType, SourceKind, WindowKind};
 use crate::plan::Columns;
 use crate::standard::plan::{Aggregate, Join, Node, Operation, Plan, Rank, Scalar, SortKey};
 
 impl PhysicalPlan {
-    /// Returns the numbers, column types and partitioning of everything that the query stores or
+    /// Returns the numbers, formats, column types and partitioning of all that the query stores or
     /// shuffles. Stored plans have a hash of this text, so it has no names or other wording.
     pub fn state_layout(&self) -> String {
         let types = |id: &StepId| list(self.steps[*id].columns.iter().map(|(_, kind)| kind));
@@ -18,9 +18,9 @@ impl PhysicalPlan {
             lines.push(format!("shuffle {number} ({}) by ({key})", types(&shuffle.sender)));
         }
         for (id, step) in self.steps.iter().enumerate() {
-            if let Some(state) = &step.state {
+            if let Some(StepState { namespace, format, .. }) = &step.state {
                 let inputs = list(step.inputs.iter().map(|input| format!("({})", types(input))));
-                lines.push(format!("state {} {inputs} -> ({})", state.namespace, types(&id)));
+                lines.push(format!("state {namespace} {format} {inputs} -> ({})", types(&id)));
             }
         }
         lines.join("\n")
@@ -57,6 +57,22 @@ impl fmt::Display for PhysicalPlan {
             1 => self.write_stage(f, Stage::Main, "In one task"),
             count => self.write_stage(f, Stage::Main, &format!("In {count} tasks")),
         }
+    }
+}
+
+/// Returns the [`StepState::format`] for a stateful node: its operator and the columns in its keys.
+pub(super) fn state_format(node: &Node) -> String {
+    match &node.operation {
+        Operation::Aggregate(Aggregate { groups, calls, .. }) => {
+            let calls = calls.iter().map(|call| format!("{} {:?}", call.name, call.arguments));
+            format!("aggregate {groups:?} {}", list(calls))
+        }
+        Operation::Join(join) => format!("join {:?} {:?}", join.left_keys, join.right_keys),
+        Operation::Lookup(join) => format!("lookup {:?}", join.right_keys),
+        Operation::Rank(Rank { partition, order, .. }) => {
+            format!("rank {partition:?} {}", list(order.iter().map(|key| key.column)))
+        }
+        _ => unreachable!("the operation has no state"),
     }
 }
 

@@ -79,6 +79,8 @@ pub(super) enum Action {
 pub(super) struct StepState {
     /// The prefix of the operator's keys in the store. The stage itself uses zero.
     pub namespace: u16,
+    /// Identifies the encoding of the entries. Stored plans have a hash of this text.
+    pub format: String,
     pub description: String,
 }
 

@@ -4,7 +4,7 @@
 //! the numbers assigned here. A change to these decisions therefore needs a new plan version.
 
 use super::distribution::{ResultPartitioner, TrackedKey};
-use super::explain::{column_names, describe, describe_state};
+use super::explain::{column_names, describe, describe_state, state_format};
 use super::operator::OperatorFactory;
 use super::operators::{
     aggregate, join, latest, lookup, rank, stateless, time_order, unique, upserts,
@@ -153,7 +153,7 @@ impl<'a> Placement<'a> {
         let action = Action::Run(latest::latest(node, self.plan.mode));
         let description = format!("Latest row by {}", column_names(&node.columns, key));
         let step = self.add(action, &[records.step], &node.columns, description);
-        self.add_state(step, "one row per key");
+        self.add_state(step, format!("latest {key:?}"), "one row per key");
         let unique_key = TrackedKey::new(key.iter().copied());
         Placed { step, content: Content::Changes, unique_key, ..records }
     }
@@ -332,7 +332,7 @@ impl<'a> Placement<'a> {
             let action = self.in_order(unique::unique(node, key), &[placed.step]);
             let description = format!("Order changes by {}", column_names(&node.columns, key));
             placed.step = self.add(action, &[placed.step], &node.columns, description);
-            self.add_state(placed.step, "one row per key");
+            self.add_state(placed.step, format!("unique {key:?}"), "one row per key");
         }
         Placed { unique_key: TrackedKey::new(key.iter().copied()), ..placed }
     }
@@ -397,7 +397,7 @@ impl<'a> Placement<'a> {
         if self.is_time_ordered {
             state.push_str("; input that waits to be sorted by time");
         }
-        self.add_state(placed.step, &state);
+        self.add_state(placed.step, state_format(node), &state);
         placed
     }
 
@@ -410,12 +410,15 @@ impl<'a> Placement<'a> {
         Action::Run(time_order::in_time_order(operator, columns.collect()))
     }
 
-    fn add_state(&mut self, step: StepId, description: &str) {
+    fn add_state(&mut self, step: StepId, mut format: String, description: &str) {
+        if self.is_time_ordered {
+            format.push_str(" ordered");
+        }
         let step = &mut self.physical.steps[step];
         assert_eq!(step.stage, Stage::Main, "only the main stage has a store");
         self.namespaces += 1;
         let description = description.to_owned();
-        step.state = Some(StepState { namespace: self.namespaces, description });
+        step.state = Some(StepState { namespace: self.namespaces, format, description });
     }
 
     fn add_node(&mut self, node: &Node, action: Action, inputs: &[StepId]) -> Placed {
