@@ -5,9 +5,11 @@
 //! like its source topic, the other partitions are searched too, because a producer may have used a
 //! different partitioner.
 //!
-//! Rows are streamed to the client as they are found. A read that fails before returning a row is
-//! retried, on the next standby replica if `ksql.query.pull.enable.standby.reads` is set. A read
-//! that fails later ends the query with an error, because a retry would send duplicate rows.
+//! A read that fails before any of its rows are sent is retried, on the next standby replica if
+//! `ksql.query.pull.enable.standby.reads` is set. A read that fails later ends the query with an
+//! error, because a retry would send duplicate rows.
+
+mod sender;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,10 +24,11 @@ use ottla_streams::{KafkaStreams, KeyQueryMetadata, State};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 
+use self::sender::ResultSender;
 use super::forward::{ForwardedRows, ReadError};
-use super::table::{RowBatch, StoreCursor};
+use super::table::StoreCursor;
 use super::warnings::{Warning, WarningCollector};
-use super::{QueryResult, ResultItem, RowStream};
+use super::{QueryResult, RowStream};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::peers::is_alive;
 use crate::persistent::QueryHandle;
@@ -76,14 +79,7 @@ pub(super) async fn run(
     };
     let (rows, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let (started, has_started) = oneshot::channel();
-    let result = ResultSender {
-        rows,
-        started: Some(started),
-        left: query.limit.unwrap_or(usize::MAX),
-        sent: 0,
-        found_keys: BTreeSet::new(),
-        warnings,
-    };
+    let result = ResultSender::new(rows, started, query.limit.unwrap_or(usize::MAX), warnings);
     let pull = PullExecution {
         server: Arc::clone(server),
         running,
@@ -97,73 +93,19 @@ pub(super) async fn run(
     Ok(QueryResult { id, columns: query.columns.clone(), rows: RowStream::Table(receiver) })
 }
 
-/// Sends result rows to the client.
-struct ResultSender {
-    rows: mpsc::Sender<Vec<ResultItem>>,
-    /// Signaled at the first row, at the end of an empty result, or on an earlier failure.
-    started: Option<oneshot::Sender<Result<(), String>>>,
-    /// Number of rows left before the `LIMIT` is reached.
-    left: usize,
-    sent: usize,
-    /// Indexes of the query's keys for which rows were found.
-    found_keys: BTreeSet<usize>,
-    warnings: WarningCollector,
-}
-
-impl ResultSender {
-    fn begin(&mut self) {
-        self.started.take().map(|started| started.send(Ok(())));
-    }
-
-    /// Sends rows to the client. If the client has disconnected, the whole query is canceled.
-    async fn send(&mut self, found: RowBatch) {
-        let RowBatch { mut rows, keys } = found;
-        self.found_keys.extend(&keys);
-        if rows.is_empty() {
-            return;
-        }
-        rows.truncate(self.left);
-        self.left -= rows.len();
-        self.sent += rows.len();
-        self.begin();
-        let items =
-            rows.into_iter().map(ResultItem::Row).chain(keys.into_iter().map(ResultItem::KeyFound));
-        let _ = self.rows.send(items.collect()).await;
-    }
-
-    async fn end(mut self, outcome: Result<(), String>) {
-        if let Some(warning) = self.warnings.take_update() {
-            // The channel has room if the client is still waiting for the first row.
-            let _ = self.rows.send(vec![ResultItem::Warning(warning)]).await;
-        }
-        match (self.started.take(), outcome) {
-            (Some(started), outcome) => drop(started.send(outcome)),
-            (None, Err(error)) => drop(self.rows.send(vec![ResultItem::Error(error)]).await),
-            (None, Ok(())) => {}
-        }
-    }
-}
-
 /// Tracks which partitions have been read.
 struct ReadProgress {
     read: BTreeSet<i32>,
     /// Servers whose last request failed.
     failed_hosts: BTreeSet<String>,
     deadline: Instant,
-    /// Whether a read failed after some of its rows were sent, so that it cannot be retried.
-    is_partially_sent: bool,
 }
 
 impl ReadProgress {
     fn new() -> Self {
         let read = BTreeSet::new();
         let failed_hosts = BTreeSet::new();
-        Self {
-            read,
-            failed_hosts,
-            deadline: Instant::now() + RESTORE_TIMEOUT,
-            is_partially_sent: false,
-        }
+        Self { read, failed_hosts, deadline: Instant::now() + RESTORE_TIMEOUT }
     }
 
     /// Selects the server for a partition: the active host, or the next standby if the active host
@@ -211,7 +153,7 @@ impl PullExecution {
     }
 
     async fn read(&self, result: &mut ResultSender) -> Result<(), String> {
-        if result.left == 0 {
+        if !result.needs_rows() {
             return Ok(());
         }
         if self.session.skips_forwarding {
@@ -220,7 +162,7 @@ impl PullExecution {
         }
         let mut progress = ReadProgress::new();
         while let Err(error) = self.try_read(&mut progress, result).await {
-            let is_final = progress.is_partially_sent || self.running.is_placeholder();
+            let is_final = !result.can_retry() || self.running.is_placeholder();
             if is_final || Instant::now() >= progress.deadline {
                 return Err(error);
             }
@@ -237,7 +179,7 @@ impl PullExecution {
     ) -> Result<(), String> {
         self.read_missing(progress, result).await?;
         match &self.query.keys {
-            Some(keys) if result.left > 0 && result.found_keys.len() < keys.len() => {
+            Some(keys) if result.needs_rows() && result.found_keys() < keys.len() => {
                 self.read_mispartitioned_keys(progress, result).await
             }
             _ => Ok(()),
@@ -295,10 +237,7 @@ impl PullExecution {
         let streams = self.streams()?;
         let mut locations = self.partition_locations(&streams)?;
         if locations.is_empty() {
-            let sent = result.sent;
-            let outcome = self.read_local(None, result).await;
-            progress.is_partially_sent = result.sent > sent;
-            return outcome;
+            return self.read_local(None, result).await;
         }
         if let Some(key_partitions) = self.partitions_of_keys(&streams, &locations).await? {
             locations.retain(|location| key_partitions.contains(&location.partition));
@@ -320,10 +259,9 @@ impl PullExecution {
         }
         let mut message = None;
         for (host, partitions) in local.into_iter().chain(remote) {
-            if result.left == 0 {
+            if !result.needs_rows() {
                 return Ok(());
             }
-            let sent = result.sent;
             let timeout = if has_standbys {
                 STANDBY_TIMEOUT
             } else {
@@ -335,10 +273,7 @@ impl PullExecution {
                     progress.read.extend(partitions);
                     progress.deadline = Instant::now() + RESTORE_TIMEOUT;
                 }
-                Err(error) if result.sent > sent => {
-                    progress.is_partially_sent = true;
-                    return Err(error);
-                }
+                Err(error) if !result.can_retry() => return Err(error),
                 Err(error) => {
                     progress.failed_hosts.insert(host);
                     message = Some(error);
@@ -395,7 +330,6 @@ impl PullExecution {
             hosts.entry(host).or_default().insert(location.partition);
         }
         for (host, partitions) in hosts {
-            let sent = result.sent;
             let outcome = if is_alive(&self.server, &host) {
                 self.read_remote(&host, &partitions, MISPARTITIONED_KEY_TIMEOUT, result).await
             } else {
@@ -406,10 +340,7 @@ impl PullExecution {
                 Err(ReadError::Unreachable(cause)) => {
                     result.warnings.add(Warning::for_skipped_server(cause));
                 }
-                Err(ReadError::Failed(error)) => {
-                    progress.is_partially_sent = result.sent > sent;
-                    return Err(error);
-                }
+                Err(ReadError::Failed(error)) => return Err(error),
             }
             progress.read.extend(partitions);
         }
@@ -435,12 +366,18 @@ impl PullExecution {
             timeout,
         )
         .await?;
-        while result.left > 0
-            && let Some(rows) = rows.next(&result.warnings).await?
-        {
-            result.send(rows).await;
+        result.start_read();
+        let outcome = async {
+            while result.needs_rows()
+                && let Some(rows) = rows.next(&result.warnings).await?
+            {
+                result.add(rows).await;
+            }
+            Ok(())
         }
-        Ok(())
+        .await;
+        result.end_read(outcome.is_ok()).await;
+        outcome
     }
 
     async fn read_local(
@@ -457,8 +394,19 @@ impl PullExecution {
         }
         let query = Arc::clone(&self.query);
         let partitions = partitions.cloned();
-        let mut stored = StoreCursor::new(streams, query, partitions, self.allows_standby_reads());
-        while result.left > 0
+        let stored = StoreCursor::new(streams, query, partitions, self.allows_standby_reads());
+        result.start_read();
+        let outcome = self.read_stores(stored, result).await;
+        result.end_read(outcome.is_ok()).await;
+        outcome
+    }
+
+    async fn read_stores(
+        &self,
+        mut stored: StoreCursor,
+        result: &mut ResultSender,
+    ) -> Result<(), String> {
+        while result.needs_rows()
             && let Some((rest, rows)) = stored.next().await?
         {
             stored = rest;
@@ -467,7 +415,7 @@ impl PullExecution {
                 // partitions.
                 result.begin();
             }
-            result.send(rows).await;
+            result.add(rows).await;
         }
         Ok(())
     }

@@ -58,6 +58,15 @@ impl WarningCollector {
         }
     }
 
+    pub fn total(&self) -> Warning {
+        self.0.lock().total.clone()
+    }
+
+    /// Forgets the problems that followed an earlier [`total`](Self::total).
+    pub fn reset_to(&self, total: Warning) {
+        *self.0.lock() = State { has_changed: total != Warning::default(), total };
+    }
+
     /// Returns all problems so far, if there are new ones since the last call.
     pub fn take_update(&self) -> Option<Warning> {
         let mut state = self.0.lock();
