@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use harness::address::free_port;
-use harness::child::{ChildProcess, Signal};
+use harness::child::{ChildProcess, PROCESS_TIMEOUT, Signal};
 use harness::launch::{self, CONFIG_FILE, LOG_FILE, single_node_kafka_settings};
 use harness::logs;
 use harness::{Clients, ottla_binary};
@@ -12,9 +12,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::str::FromStr;
-use std::time::Duration;
-
-const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Server under test.
 #[derive(Clone, Debug, PartialEq)]
@@ -112,7 +109,7 @@ impl Server {
     pub fn restart(&mut self) -> Result<()> {
         let Some(Process { command, child }) = &mut self.process else { return Ok(()) };
         let child = child.get_mut();
-        child.stop_with(Signal::TERM, SHUTDOWN_TIMEOUT)?;
+        child.stop_with(Signal::TERM, PROCESS_TIMEOUT)?;
         *child = ChildProcess::spawn_appending(command, &self.directory.join(LOG_FILE))?;
         child.wait_for_listener(&self.bootstrap)
     }
@@ -147,7 +144,7 @@ impl Server {
     /// Shuts the server down cleanly and removes its directory.
     pub fn stop(self) -> Result<()> {
         if let Some(process) = self.process {
-            process.child.into_inner().stop_with(Signal::TERM, SHUTDOWN_TIMEOUT)?;
+            process.child.into_inner().stop_with(Signal::TERM, PROCESS_TIMEOUT)?;
             fs::remove_dir_all(&self.directory)?;
         }
         Ok(())
