@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client::admin::NewPartitions;
+use ottla_client::admin::{NewPartitions, TopicRef};
 use ottla_client::{Producer, ProducerConfig, ProducerRecord};
 use serde_json::json;
 
@@ -153,7 +153,7 @@ async fn repartitioned_table_is_loaded_before_the_stream_if_the_setting_says_so(
 async fn partition_that_is_added_while_the_query_runs_is_read() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;
-    let query = "SET 'metadata.max.age.ms' = '100'; SELECT k FROM s EMIT CHANGES;";
+    let query = "SELECT k FROM s EMIT CHANGES;";
     let mut result = sql.select(query).await.expect("startup succeeds");
     let addition = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
     sql.admin.create_partitions(&[addition], false).await.expect("added");
@@ -206,7 +206,7 @@ async fn standard_query_joins_new_records_of_all_partitions_with_the_whole_table
     let rows = sql.rows(&earliest).await.expect("all matches");
     assert!(rows.iter().all(|row| row[0] == row[1]));
 
-    let latest = format!("SET 'metadata.max.age.ms' = '100'; {query};");
+    let latest = format!("{query};");
     let mut result = sql.select(&latest).await.expect("startup succeeds");
     let addition = NewPartitions { topic: "s".to_owned(), total: 2, assignments: None };
     sql.admin.create_partitions(&[addition], false).await.expect("added");
@@ -240,4 +240,42 @@ async fn window_of_a_standard_query_waits_for_an_open_transaction() {
     producer.commit_transaction().await.expect("the commit succeeds");
     let row = result.next().await.expect("the query runs").expect("a row");
     assert_eq!(row.columns, [json!(11)]);
+}
+
+#[tokio::test]
+async fn standard_join_follows_the_partition_count_of_its_table() {
+    let sql = SqlNode::start().await;
+    create(&sql, "TABLE", "t", 1).await;
+    create(&sql, "STREAM", "s", 1).await;
+    let query = "SELECT t.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;";
+    let mut result = sql.select(query).await.expect("startup succeeds");
+    let mut assert_joins = async |partition: i32, key: &'static str, time: i64| {
+        for (topic, partition) in [("t", partition), ("s", 0)] {
+            sql.produce(vec![record(topic, partition, time, key, "1")])
+                .await
+                .expect("the write succeeds");
+        }
+        let row = result.next().await.expect("the query runs").expect("a row");
+        assert_eq!(row.columns, [json!(1)], "{key}");
+    };
+    let addition = NewPartitions { topic: "t".to_owned(), total: 2, assignments: None };
+    sql.admin.create_partitions(&[addition], false).await.expect("added");
+    assert_joins(1, "more", START_MS).await;
+
+    sql.admin.delete_topics(&[TopicRef::Name("t".to_owned())]).await.expect("deleted");
+    sql.execute("DROP TABLE t;").await.expect("dropped");
+    create(&sql, "TABLE", "t", 1).await;
+    assert_joins(0, "fewer", START_MS + 60_000).await;
+}
+
+#[tokio::test]
+async fn protobuf_sink_without_a_registry_needs_a_representation_only_for_an_existing_topic() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "s", 1).await;
+    let statement =
+        "CREATE STREAM r WITH (VALUE_FORMAT='PROTOBUF_NOSR') AS SELECT * FROM (SELECT * FROM s);";
+    sql.execute(statement).await.expect("the topic is new");
+    sql.execute("DROP STREAM r;").await.expect("dropped");
+    let error = sql.execute(statement).await.expect_err("the topic exists");
+    assert!(error.contains("VALUE_PROTOBUF_NULLABLE_REPRESENTATION"), "{error}");
 }

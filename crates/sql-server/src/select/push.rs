@@ -153,7 +153,7 @@ impl PushExecution {
 
     /// Dispatches the polled records to their tasks.
     async fn fetch(&mut self) -> Result<(), String> {
-        if self.inputs.read_added_partitions().await.map_err(|error| error.to_string())? {
+        if self.inputs.update_partitions().await.map_err(|error| error.to_string())? {
             let counts = self.inputs.partition_counts();
             let now = self.server.admin.cluster().now_ms();
             tokio::task::block_in_place(|| self.tasks.add_partitions(&counts, now))

@@ -128,20 +128,21 @@ async fn push(
     reporter: &ErrorReporter,
     client: &Client,
 ) -> Outcome {
-    let mut high_watermarks = HighWatermarks::default();
-    set_partitions(&mut query, &inputs, &mut high_watermarks);
+    let mut high_watermarks = watch_partitions(&mut query, &inputs);
     let mut has_more = false;
     while !query.has_reached_limit() {
-        if inputs.read_added_partitions().await.map_err(|error| error.to_string())? {
-            set_partitions(&mut query, &inputs, &mut high_watermarks);
-        }
         inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
         let timeout = if has_more { Duration::ZERO } else { TICK_INTERVAL };
-        let records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
-        let records: Vec<_> = records.into_iter().map(to_input_record).collect();
+        let mut records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
         inputs.report_gaps(reporter);
         let now = server.admin.cluster().now_ms();
-        high_watermarks.refresh(&server.admin, now);
+        high_watermarks.refresh(&server.admin, inputs.cluster(), now);
+        // The partition counts must be at least as recent as the high watermarks.
+        if inputs.update_partitions().await.map_err(|error| error.to_string())? {
+            high_watermarks = watch_partitions(&mut query, &inputs);
+            records.retain(|record| inputs.contains(&record.topic_partition()));
+        }
+        let records: Vec<_> = records.into_iter().map(to_input_record).collect();
         for (topic, time_ms) in high_watermarks.times() {
             query.set_confirmed_at(topic, time_ms);
         }
@@ -160,17 +161,16 @@ async fn push(
     Ok("Limit Reached")
 }
 
-fn set_partitions(
-    query: &mut StandardClientQuery,
-    inputs: &Inputs,
-    high_watermarks: &mut HighWatermarks,
-) {
+/// Sets the query's partition counts, and returns a new tracker for their high watermarks.
+fn watch_partitions(query: &mut StandardClientQuery, inputs: &Inputs) -> HighWatermarks {
+    let mut high_watermarks = HighWatermarks::default();
     for (topic, count) in inputs.partition_counts() {
         query.set_partitions(&topic, count);
         if query.needs_completeness(&topic) {
             high_watermarks.watch(&topic, count);
         }
     }
+    high_watermarks
 }
 
 async fn one_time(

@@ -47,7 +47,10 @@ impl Engine {
             window: planned.rows.window,
             first: &planned.first,
         };
-        let sink = self.sink(create, defaults, id)?;
+        let mut sink = self.sink(create, defaults, id)?;
+        if let Some(replaced) = self.catalog.sources.get(&create.name) {
+            inherit_null_representation(create, &mut sink.format, &replaced.format)?;
+        }
         if planned.has_nested_state
             && matches!(sink.format.value.kind, FormatKind::Delimited | FormatKind::Kafka)
         {
@@ -88,14 +91,7 @@ impl Engine {
         let has_nulls = can_contain_null(&keys, create.kind);
         let mut sink =
             self.sink(create, SinkDefaults { columns, key, value, window, first }, id)?;
-        if has_nulls {
-            default_to_optional(&mut sink.format.key);
-        }
-        // A replacement must not change how the existing records are read.
-        let replaced = self.catalog.sources.get(&create.name);
-        if !replaced.is_some_and(|replaced| writes_null_as_default(&replaced.format.value)) {
-            default_to_optional(&mut sink.format.value);
-        }
+        self.select_null_representation(create, &mut sink.format, has_nulls)?;
         if !holds_values(&sink.format.value) {
             refuse!(
                 "All columns of the result are key columns, and the '{}' format cannot hold an empty value. \
@@ -105,6 +101,44 @@ impl Engine {
         }
         self.check_source(&sink.columns, &sink.format, sink.timestamp.as_ref())?;
         Ok(sink)
+    }
+
+    /// Makes generated Protobuf schemas keep NULL, unless that changes how existing records are read.
+    fn select_null_representation(
+        &self,
+        create: &CreateAs,
+        format: &mut TopicFormat,
+        key_has_nulls: bool,
+    ) -> Result<()> {
+        let sources = &self.catalog.sources;
+        let TopicFormat { topic, key, value, .. } = format;
+        let sharing = || sources.values().find(|source| source.format.topic == *topic);
+        if let Some(existing) = sources.get(&create.name).or_else(sharing) {
+            return inherit_null_representation(create, format, &existing.format);
+        }
+        // Only a request's validation can tell whether the topic is older than the statement. The
+        // server plans the command with its topic in place, and a queries file runs at every startup.
+        let is_validating = self.command_offset.is_none()
+            && !self.is_replaying
+            && self.setting("ksql.queries.file").is_none_or(str::is_empty);
+        let may_have_records = is_validating && self.topics.contains_key(topic);
+        for (part, format, has_nulls) in [("KEY", key, key_has_nulls), ("VALUE", value, true)] {
+            if !has_nulls || !writes_null_as_default(format) || format.property(SCHEMA_ID).is_some()
+            {
+                continue;
+            }
+            // With a registry, each record identifies its own schema.
+            if may_have_records && format.kind == FormatKind::ProtobufNosr {
+                refuse!(
+                    "The topic {topic} already exists, and PROTOBUF_NOSR records do not show whether an absent \
+                     field is NULL or zero. If the topic is empty or a standard query created it, set \
+                     {part}_PROTOBUF_NULLABLE_REPRESENTATION='OPTIONAL'. Otherwise, first declare a stream or \
+                     table over the topic, whose representation the query then uses."
+                );
+            }
+            format.properties.insert(NULLABLE.to_owned(), "OPTIONAL".to_owned());
+        }
+        Ok(())
     }
 
     fn sink(&self, create: &CreateAs, defaults: SinkDefaults<'_>, id: &str) -> Result<Source> {
@@ -240,11 +274,25 @@ fn can_contain_null(key: &[&Column], kind: SourceKind) -> bool {
     kind == SourceKind::Table && (key.len() > 1 || key.iter().any(|column| column.kind.is_nested()))
 }
 
-/// Makes a generated Protobuf schema keep NULL, unless it already has a representation for it.
-fn default_to_optional(format: &mut Format) {
-    if writes_null_as_default(format) && format.property(SCHEMA_ID).is_none() {
-        format.properties.insert(NULLABLE.to_owned(), "OPTIONAL".to_owned());
+/// Copies an existing source's Protobuf representation of NULL, unless the statement specifies one.
+fn inherit_null_representation(
+    create: &CreateAs,
+    format: &mut TopicFormat,
+    existing: &TopicFormat,
+) -> Result<()> {
+    let with_clause = WithClause::new(&create.properties, false)?;
+    for (part, new, old) in
+        [("KEY", &mut format.key, &existing.key), ("VALUE", &mut format.value, &existing.value)]
+    {
+        let specified = with_clause.string(&format!("{part}_PROTOBUF_NULLABLE_REPRESENTATION"));
+        if new.kind == old.kind && specified.is_none() {
+            match old.property(NULLABLE) {
+                Some(name) => new.properties.insert(NULLABLE.to_owned(), name.to_owned()),
+                None => new.properties.remove(NULLABLE),
+            };
+        }
     }
+    Ok(())
 }
 
 fn writes_null_as_default(format: &Format) -> bool {

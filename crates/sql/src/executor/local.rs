@@ -101,10 +101,10 @@ impl LocalQuery {
         self.plan.topics.iter().map(|topic| (topic.clone(), self.inputs[topic].kind())).collect()
     }
 
-    /// Sets a topic's partition count, before its first record and whenever it grows.
+    /// Sets a topic's partition count, before its first record and whenever it changes.
     pub fn set_partitions(&mut self, topic: &str, count: i32) {
         if let Some(input) = self.inputs.get_mut(topic) {
-            (0..count).for_each(|partition| input.add_partition(partition, -1));
+            input.set_partitions(count);
         }
     }
 

@@ -62,6 +62,8 @@ enum OnlyNull {
     /// Whatever the codec writes. The `KAFKA` format fails.
     Serialized,
     NullValue,
+    /// A null value that is reported, because standard queries skip such records in a stream.
+    ReportedNullValue,
     /// An empty field in quotes, because the `DELIMITED` format cannot read an empty line.
     QuotedField,
 }
@@ -120,6 +122,9 @@ impl SinkEncoder {
     pub fn with_read_back(mut self, sink: &Source) -> Self {
         self.key.codec = checked(self.key.codec, sink, &ColumnRole::Key, &self.environment);
         self.value.codec = checked(self.value.codec, sink, &ColumnRole::Value, &self.environment);
+        if matches!(self.only_null, OnlyNull::NullValue) {
+            self.only_null = OnlyNull::ReportedNullValue;
+        }
         if let Some((serde, _)) = &mut self.window {
             *serde =
                 windowed(CodecSerde::for_keys(Arc::clone(&self.key.codec)), sink.format.window);
@@ -196,6 +201,14 @@ impl SinkEncoder {
             }
             value => value?,
         };
+        if !has_value && matches!(self.only_null, OnlyNull::ReportedNullValue) {
+            let message = format!(
+                "The only value column of {} is NULL, so the record has a null value, which queries \
+                 can skip. Replace NULL in the query, or use a format that wraps the value, such as JSON.",
+                self.key.topic
+            );
+            self.environment.report(message, source.map(locate));
+        }
         let partition_by =
             self.window.as_ref().and_then(|(serde, _)| serde.partition_bytes(key.as_ref()?));
         let headers = source.map_or_else(Vec::new, result_headers);
@@ -215,8 +228,8 @@ impl SinkEncoder {
     fn has_value(&self, batch: &Batch, row: usize, source: Option<&InputRecord>) -> bool {
         let inherits_null = self.inherited_nulls != InheritedNulls::None
             && source.is_some_and(|source| source.value.is_none());
-        let is_null =
-            matches!(self.only_null, OnlyNull::NullValue) && self.value.is_only_null(batch, row);
+        let is_null = matches!(self.only_null, OnlyNull::NullValue | OnlyNull::ReportedNullValue)
+            && self.value.is_only_null(batch, row);
         batch.weights[row] > 0 && !inherits_null && !is_null
     }
 

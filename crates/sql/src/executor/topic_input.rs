@@ -61,6 +61,14 @@ impl TopicInput {
         }
     }
 
+    /// Adds the partitions below `count`, and removes all others.
+    pub fn set_partitions(&mut self, count: i32) {
+        for scan in &mut self.scans {
+            scan.clocks.retain(|partition, _| *partition < count);
+        }
+        (0..count).for_each(|partition| self.add_partition(partition, -1));
+    }
+
     /// Returns the event time that all scans have reached in all partitions, or -1.
     pub fn time(&self) -> i64 {
         let clocks = self.scans.iter().flat_map(|scan| scan.clocks.values());

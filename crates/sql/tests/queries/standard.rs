@@ -184,6 +184,46 @@ fn existing_protobuf_sink_keeps_its_representation_and_reports_nulls() {
 }
 
 #[test]
+fn protobuf_default_does_not_reinterpret_an_existing_topic() {
+    let (mut engine, _) = reporting_engine();
+    engine.topics.insert("old".to_owned(), TopicSize { partitions: 1, replicas: 1 });
+    let with = "WITH (KAFKA_TOPIC='old', VALUE_FORMAT='PROTOBUF_NOSR')";
+    let create = format!("CREATE STREAM r {with} AS SELECT user_id FROM (SELECT * FROM clicks);");
+    let parsed = engine.parse(&create).expect("valid syntax");
+    let error =
+        engine.execute(&parsed[0]).map(drop).expect_err("the representation is unknown").message;
+    assert!(error.contains("whether an absent field is NULL or zero"), "{error}");
+    run(&mut engine, &format!("CREATE STREAM d (user_id INT) {with}; {create}")).expect("a query");
+    assert_eq!(engine.catalog.sources["R"].format.value, engine.catalog.sources["D"].format.value);
+}
+
+#[test]
+fn ksqldb_replacement_keeps_the_protobuf_representation() {
+    let (mut engine, _) = reporting_engine();
+    let create = "CREATE OR REPLACE STREAM r WITH (VALUE_FORMAT='PROTOBUF_NOSR') AS SELECT * FROM";
+    let [before, after] = ["(SELECT * FROM clicks)", "clicks"].map(|from| {
+        run(&mut engine, &format!("{create} {from};")).expect("a query");
+        engine.catalog.sources["R"].format.clone()
+    });
+    assert_eq!(before, after);
+}
+
+#[test]
+fn null_record_in_a_stream_is_reported() {
+    for (from, reports) in [("(SELECT * FROM clicks)", 1), ("clicks", 0)] {
+        let (mut engine, reported) = reporting_engine();
+        let create = format!(
+            "CREATE STREAM r WITH (VALUE_FORMAT='KAFKA') AS SELECT page, user_id FROM {from};"
+        );
+        let query = run(&mut engine, &create).expect("a query");
+        let inputs =
+            [r#"{"user_id":1}"#, "{}"].map(|value| test_record(&("clicks", b"a", value, 1)));
+        assert!(matches!(output(&query, inputs)[..], [(_, Some(_), _), (_, None, _)]));
+        assert_eq!(reported.lock().expect("not poisoned").len(), reports, "{from}");
+    }
+}
+
+#[test]
 fn empty_delimited_key_neither_overwrites_nor_deletes_the_null_group() {
     let (mut engine, reported) = reporting_engine();
     let create = "CREATE TABLE r WITH (KEY_FORMAT='DELIMITED') AS SELECT DISTINCT id * 0 AS n, name FROM users;";

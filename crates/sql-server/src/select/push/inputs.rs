@@ -8,7 +8,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt as _;
 use ottla_client::consumer::OffsetReset;
-use ottla_client::{Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
+use ottla_client::wire::Uuid;
+use ottla_client::{Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
 use ottla_sql::engine::InputTopic;
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 use ottla_streams::StreamsConfig;
@@ -21,12 +22,15 @@ use crate::server::Server;
 
 /// Default for `buffered.records.per.partition`.
 const BUFFERED_RECORDS: i64 = 1000;
+/// Upper bound for `metadata.max.age.ms`, which determines how soon a new partition is read.
+const METADATA_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// A consumer for all of a query's source partitions.
 pub(in crate::select) struct Inputs {
     consumer: Consumer,
     partitions: BTreeMap<TopicPartition, Input>,
     counts: PartitionCounts,
+    topic_ids: BTreeMap<Arc<str>, Uuid>,
     /// True if the query ends after reading the records that existed when it started.
     is_bounded: bool,
     /// True while the priority tables are loading and all other partitions are paused.
@@ -62,14 +66,15 @@ impl Inputs {
         let buffered_max = setting("buffered.records.per.partition")?.unwrap_or(BUFFERED_RECORDS);
         let idle_ms = u64::try_from(setting("max.task.idle.ms")?.unwrap_or(0)).ok();
         let is_join = topics.len() > 1;
-        let consumer = Consumer::new(ConsumerConfig {
-            offset_reset: OffsetReset::Earliest,
-            ..consumer_config(server, config)?
-        })?;
+        let mut config = consumer_config(server, config)?;
+        config.client.metadata_max_age = config.client.metadata_max_age.min(METADATA_AGE_MAX);
+        let consumer =
+            Consumer::new(ConsumerConfig { offset_reset: OffsetReset::Earliest, ..config })?;
         let mut inputs = Self {
             consumer,
             partitions: BTreeMap::new(),
             counts: PartitionCounts::new(),
+            topic_ids: BTreeMap::new(),
             is_bounded,
             is_loading: false,
             skips_nulls: false,
@@ -96,6 +101,9 @@ impl Inputs {
         if partitions.is_empty() {
             let message = format!("Topic '{}' does not exist.", topic.name);
             return Err(ApiError::new(BAD_REQUEST, message));
+        }
+        if let Some(found) = self.cluster().metadata().topic(&topic.name) {
+            self.topic_ids.insert(Arc::from(topic.name.as_str()), found.topic_id);
         }
         let ends = self.consumer.end_offsets(&partitions).await?;
         let starts = if topic.is_from_beginning {
@@ -128,27 +136,55 @@ impl Inputs {
         self.counts.clone()
     }
 
-    /// Starts reading newly added partitions from the beginning. Returns true if there are any.
-    pub async fn read_added_partitions(&mut self) -> Result<bool, Error> {
+    /// Returns the client whose metadata determines the partitions to read.
+    pub fn cluster(&self) -> &Cluster {
+        self.consumer.cluster()
+    }
+
+    /// Returns true if the partition is being read.
+    pub fn contains(&self, partition: &TopicPartition) -> bool {
+        self.partitions.contains_key(partition)
+    }
+
+    /// Starts reading added partitions from the beginning, and drops those that a recreated topic
+    /// lacks. Returns true if a partition count has changed.
+    pub async fn update_partitions(&mut self) -> Result<bool, Error> {
         if self.is_bounded {
             return Ok(false);
         }
         let image = self.consumer.cluster().metadata();
-        let known_count = self.partitions.len();
+        let mut has_changed = false;
         for (topic, count) in &mut self.counts {
-            let current = image.topic(topic).map_or(0, |topic| topic.partitions.len());
-            let current = i32::try_from(current).unwrap_or(i32::MAX);
+            let Some(found) = image.topic(topic).filter(|found| !found.partitions.is_empty())
+            else {
+                continue;
+            };
+            let current = i32::try_from(found.partitions.len()).unwrap_or(i32::MAX);
+            if self
+                .topic_ids
+                .insert(Arc::clone(topic), found.topic_id)
+                .is_some_and(|id| id != found.topic_id)
+            {
+                self.partitions.retain(|key, _| key.topic != *topic || key.partition < current);
+                for (_, input) in self.partitions.iter_mut().filter(|(key, _)| key.topic == *topic)
+                {
+                    input.backlog_end = None;
+                }
+            } else if current < *count {
+                // A topic never loses partitions, so this metadata is outdated.
+                continue;
+            }
             for partition in *count..current {
                 let input = Input { backlog_end: None, is_read_first: false, empty_since: None };
                 self.partitions.insert(TopicPartition::new(Arc::clone(topic), partition), input);
             }
-            *count = current.max(*count);
+            has_changed |= current != *count;
+            *count = current;
         }
-        if self.partitions.len() == known_count {
-            return Ok(false);
+        if has_changed {
+            self.assign().await?;
         }
-        self.assign().await?;
-        Ok(true)
+        Ok(has_changed)
     }
 
     /// Updates each partition's count of unprocessed records, and pauses partitions whose buffer is

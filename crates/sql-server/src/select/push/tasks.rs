@@ -82,7 +82,7 @@ impl Tasks {
         if counts.len() > 1 || !self.repartitions.is_empty() {
             return Err(Error::new(
                 ErrorKind::Topology,
-                "Partitions were added to a topic that the query joins or regroups. Run the query again.",
+                "Partitions were added to or removed from a topic that the query joins or regroups. Run the query again.",
             ));
         }
         let mut plan = TaskPlan::new(&self.subtopologies, counts)?;

@@ -2,13 +2,15 @@
 //!
 //! The consumer's lag excludes everything after the start of an open transaction, and is outdated
 //! while a leader is unavailable. A partition is therefore fully read only once the consumer has
-//! reached its high watermark, and only as of the time when that offset was requested.
+//! reached its high watermark, and only as of the time when that offset was requested. Each
+//! request also refreshes the consumer's metadata, because a record could be in a new partition.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
-use ottla_client::{Admin, TopicPartition};
+use ottla_client::cluster::Topics;
+use ottla_client::{Admin, Cluster, TopicPartition};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -39,7 +41,7 @@ impl HighWatermarks {
     }
 
     /// Takes the last response, and starts the next request if it is due.
-    pub fn refresh(&mut self, admin: &Admin, time_ms: i64) {
+    pub fn refresh(&mut self, admin: &Admin, cluster: &Cluster, time_ms: i64) {
         if let Some(Ok(listed)) = self.request.try_join_next() {
             self.partitions.extend(listed);
         }
@@ -49,14 +51,18 @@ impl HighWatermarks {
         }
         self.requested_at = Some(Instant::now());
         let admin = admin.clone();
+        let cluster = cluster.clone();
         let queries: Vec<_> =
             self.partitions.keys().map(|key| (key.clone(), OffsetSpec::Latest)).collect();
         self.request.spawn(async move {
+            let mut names: Vec<&str> = queries.iter().map(|(key, _)| &*key.topic).collect();
+            names.dedup();
+            let refresh = cluster.refresh(Topics::Named { names: &names, create: false });
+            let list = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted);
             // A partition that fails keeps its old time, so the query waits for the next request.
-            let listed = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await;
+            let Ok((listed, _)) = tokio::try_join!(list, refresh) else { return Vec::new() };
             listed
                 .into_iter()
-                .flatten()
                 .filter_map(|(key, found)| {
                     Some((key, Listed { offset: found.ok()?.offset, time_ms }))
                 })
