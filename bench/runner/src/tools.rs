@@ -182,8 +182,10 @@ impl Tools {
 fn build(root: &Path, is_smoke: bool, targets: &[(&str, &str, &str)]) -> Result<PathBuf> {
     let mut cargo = harness::cargo(root, &["build"]);
     cargo.arg(if is_smoke { "--workspace" } else { "--release" });
+    // Selecting a package changes the features, which would compile the release build again.
+    let selects_packages = !is_smoke && targets.iter().any(|(package, ..)| *package != "ottla-cli");
     for (package, kind, name) in targets {
-        if !is_smoke {
+        if selects_packages {
             cargo.args(["--package", package]);
         }
         cargo.args([kind, name]);
