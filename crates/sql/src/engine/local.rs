@@ -136,7 +136,7 @@ impl Engine {
 }
 
 impl StandardClientQuery {
-    /// Sets a topic's partition count. A push query's count may increase later.
+    /// Sets a topic's partition count. A push query's count may change later.
     pub fn set_partitions(&mut self, topic: &str, count: i32) {
         self.local.set_partitions(topic, count);
     }
