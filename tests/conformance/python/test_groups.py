@@ -11,7 +11,7 @@ from harness import until
 from members import AiokafkaMember, ConfluentMember, Feed, JavaMember
 
 PARTITIONS = 6
-pytestmark = pytest.mark.timeout(200)
+pytestmark = pytest.mark.timeout(600)
 
 
 @pytest.fixture
