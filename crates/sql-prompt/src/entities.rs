@@ -168,13 +168,32 @@ fn offsets(source: &Json) -> String {
     }
 }
 
+/// Formats the runtime statistics of a source or a query, such as the watermark.
+fn statistics(description: &Json) -> String {
+    match description.get("statistics").and_then(Json::as_str) {
+        None | Some("") => String::new(),
+        Some(lines) => format!("{lines}\n"),
+    }
+}
+
+/// Formats the statistics in a list of extended descriptions.
+fn listed_statistics(entity: &Json) -> String {
+    let list = |name| entity.get(name).map_or(&[][..], Json::elements);
+    let mut text: String = list("sourceDescriptions").iter().map(statistics).collect();
+    for query in list("queryDescriptions").iter().filter(|query| query.get("statistics").is_some())
+    {
+        text += &format!("\nQuery {}\n{}", member(query, "id"), statistics(query));
+    }
+    text
+}
+
 /// Formats a response entity.
 pub(crate) fn format_entity(entity: &Json) -> String {
     if let Some((header, rows)) = rows(entity) {
         return if rows.is_empty() {
             "No results.\n".to_owned()
         } else {
-            table(&header, &rows, terminal_width())
+            table(&header, &rows, terminal_width()) + &listed_statistics(entity)
         };
     }
     let kind = entity.get("@type").and_then(Json::as_str).unwrap_or_default();
@@ -208,6 +227,7 @@ pub(crate) fn format_entity(entity: &Json) -> String {
                 // The cause of a failure is already listed with its query.
                 let new: Vec<_> = problems.lines().filter(|line| !text.contains(line)).collect();
                 text.extend(new.iter().map(|line| format!("{line}\n")));
+                text += &statistics(&source);
                 text += &format!("{}\n{}", member(&source, "statement"), offsets(&source));
             }
             text
@@ -216,6 +236,7 @@ pub(crate) fn format_entity(entity: &Json) -> String {
             let query = entity.get("queryDescription").cloned().unwrap_or(Json::Null);
             let mut text = format!("{}\n{}", member(&query, "statementText"), fields(&query));
             text += &format!("\n{}\n", member(&query, "executionPlan"));
+            text += &statistics(&query);
             for error in query.get("queryErrors").map_or(&[][..], Json::elements) {
                 text += &format!("error: {}\n", member(error, "errorMessage"));
             }

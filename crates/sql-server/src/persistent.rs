@@ -4,6 +4,7 @@
 //! failed query is restarted with exponential backoff.
 
 mod partitioning;
+mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 
 use crate::legacy::QueryTraces;
 pub(crate) use partitioning::PartitioningCheck;
+pub(crate) use tasks::StatefulTask;
 
 /// Number of recent errors kept per query.
 const ERRORS_MAX: usize = 10;
@@ -81,6 +83,7 @@ pub(crate) struct QueryHandle {
     has_stopped: watch::Sender<bool>,
     streams: Mutex<Option<Arc<KafkaStreams>>>,
     errors: Mutex<VecDeque<QueryError>>,
+    shown_watermark: Mutex<Option<i64>>,
     /// Whether the query is a placeholder whose topology could not be built.
     is_placeholder: bool,
     /// Initial and maximum restart delay.
@@ -103,6 +106,7 @@ impl QueryHandle {
             has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
+            shown_watermark: Mutex::default(),
             is_placeholder: false,
             backoff,
         })
@@ -121,6 +125,7 @@ impl QueryHandle {
             has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
             errors: Mutex::default(),
+            shown_watermark: Mutex::default(),
             is_placeholder: true,
             backoff,
         };

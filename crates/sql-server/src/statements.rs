@@ -14,6 +14,7 @@ mod queries;
 mod repair;
 mod session;
 mod show;
+mod statistics;
 mod topics;
 
 use std::collections::BTreeMap;
@@ -293,7 +294,7 @@ async fn handle_request(
     };
     let outcome = match request {
         Request::Describe { name, is_extended } => {
-            describe::source(server, name, *is_extended).await
+            describe::source(server, session, name, *is_extended).await
         }
         Request::DescribeFunction(name) => describe::function(server, name),
         Request::CreateConnector { .. }

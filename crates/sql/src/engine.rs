@@ -30,6 +30,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 
 use crate::catalog::Catalog;
 use crate::error::{Error, Result, refuse};
+use crate::executor::QueryMonitor;
 use crate::expression::{Settings, TypedExpr};
 use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::limits::{CompressedSize, LimitsLookup};
@@ -86,6 +87,8 @@ pub struct PersistentQuery {
     pub topology: Topology,
     /// Kafka Streams configuration.
     pub config: StreamsConfig,
+    /// The status of a standard query's tasks.
+    pub monitor: QueryMonitor,
 }
 
 /// A record to write.

@@ -15,6 +15,7 @@ pub mod request;
 mod script;
 mod statement;
 pub mod syntax;
+mod time;
 mod types;
 mod unsupported;
 

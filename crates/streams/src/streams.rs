@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use ottla_streams_core::task::TaskId;
 use ottla_streams_core::value::Value;
 use ottla_streams_core::{Error, ErrorKind, Metric, Result, StreamsConfig, Topology};
 use prometheus_client::registry::Registry;
@@ -294,6 +295,14 @@ impl KafkaStreams {
         let threads = self.application.threads.lock().clone();
         let live = threads.iter().filter(|thread| thread.is_alive());
         live.filter_map(|thread| *thread.blocked_since.lock()).map(|since| since.elapsed()).max()
+    }
+
+    /// Returns the approximate size in bytes of each running task's persistent stores.
+    #[doc(hidden)]
+    pub fn state_sizes(&self) -> BTreeMap<TaskId, u64> {
+        let threads = self.application.threads.lock().clone();
+        let live = threads.iter().filter(|thread| thread.is_alive());
+        live.flat_map(|thread| thread.tasks.lock().state_sizes()).collect()
     }
 
     /// Returns the retriable error that is keeping the instance from running, such as an outage or

@@ -13,11 +13,12 @@ const BLOCK_COMMENT = String.raw`/\*[^]*?(?:\*/|$)`;
 const oneOf = (words) => `(?:${words.trim().split(/\s+/).join("|")})\\b`;
 
 const SQL_KEYWORDS = oneOf(`
-  advance after all alter and as assert before between by case cast changes connector connectors create define delete
-  describe distinct drop else emit end exists explain extended final from full grace group having headers hopping if in
-  inner insert into is join key left like limit list not on or outer partition pause period primary print queries replace
-  resume retention right select session set show sink size source stream streams table tables terminate then topic topics
-  tumbling type unset values when where window with within
+  advance after all alter and as asc assert before between by case cast changes connector connectors create current
+  define delete desc describe descriptor distinct drop else emit end exists explain extended filter final from full
+  grace group having headers hop hopping if in inner insert interval into is join key left like limit list not offset on
+  or order outer over partition pause period preceding primary print queries range replace resume retention right row
+  rows select session set show sink size source stream streams table tables terminate then topic topics tumble tumbling
+  type unbounded union unset values when where window with within
   array bigint boolean bytes date decimal double int integer map string struct time timestamp varchar`);
 const PROTOBUF_KEYWORDS = oneOf(`
   edition enum extend extensions import map message oneof option optional package public repeated required reserved returns

@@ -44,6 +44,8 @@ pub struct Query {
     pub sinks: Vec<Source>,
     /// Its consumer group.
     pub group: String,
+    /// The names and values of a standard query's figures, such as its watermark.
+    pub statistics: Vec<(String, String)>,
 }
 
 /// A stream or a table.
@@ -96,7 +98,12 @@ impl Query {
             .unwrap_or("UNKNOWN")
             .to_owned();
         let latest = errors.first().filter(|_| state == ERROR).map(|(_, message)| message.clone());
+        let lines = described["statistics"].as_str().unwrap_or_default().lines();
+        let statistics = lines.filter_map(|line| line.split_once(": "));
         Self {
+            statistics: statistics
+                .map(|(name, value)| (name.to_owned(), value.to_owned()))
+                .collect(),
             statement: text(&described["statementText"]),
             cause: listed["cause"].as_str().map(str::to_owned).or(latest),
             sources: named(&described["sources"]),

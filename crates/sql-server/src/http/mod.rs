@@ -3,6 +3,7 @@
 pub(crate) mod cluster;
 mod inserts;
 mod media_types;
+mod metrics;
 mod queries;
 mod router;
 mod routes;

@@ -12,7 +12,7 @@ use ottla_sql::json::Json;
 use percent_encoding::percent_decode_str;
 
 use super::{
-    App, cluster, inserts, json_response, media_types, queries, respond, status, websocket,
+    App, cluster, inserts, json_response, media_types, metrics, queries, respond, status, websocket,
 };
 use crate::error::{ApiError, BAD_REQUEST, NOT_FOUND};
 use crate::select::output::Extras;
@@ -39,6 +39,11 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
             Ok(response)
         }
         (Method::GET, ["chc", "live"]) => Ok(json_response(200, &Json::Object(Vec::new()))),
+        (Method::GET, ["metrics"]) => {
+            // A scrape does not start an unused server.
+            let text = app.start.get().map(|server| metrics::render(server)).unwrap_or_default();
+            Ok(respond(200, metrics::CONTENT_TYPE, Body::from(text)))
+        }
         (Method::GET, ["is_valid_property", key]) => status::is_valid_property(&app.config, key),
         (Method::POST, ["ksql"]) => run_statements(app.server().await?, request).await,
         (Method::POST, ["ksql", "terminate"]) => {

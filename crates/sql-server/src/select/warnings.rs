@@ -3,6 +3,7 @@
 use std::fmt;
 use std::sync::Arc;
 
+use ottla_sql::executor::reported_late_rows;
 use ottla_sql::json::Json;
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
 use parking_lot::Mutex;
@@ -14,6 +15,7 @@ use crate::json::{number, object, text};
 pub(crate) struct Warning {
     unreadable_records: i64,
     failed_values: i64,
+    late_rows: i64,
     /// Number of servers that a pull query could not search for keys written with a different
     /// partitioner.
     skipped_servers: i64,
@@ -52,6 +54,7 @@ impl WarningCollector {
         let total = &mut state.total;
         total.unreadable_records = total.unreadable_records.saturating_add(more.unreadable_records);
         total.failed_values = total.failed_values.saturating_add(more.failed_values);
+        total.late_rows = total.late_rows.saturating_add(more.late_rows);
         total.skipped_servers = total.skipped_servers.saturating_add(more.skipped_servers);
         if total.first.is_empty() {
             total.first = more.first;
@@ -84,6 +87,7 @@ impl Warning {
             ("message", text(self.to_string())),
             ("unreadableRecords", number(self.unreadable_records)),
             ("failedValues", number(self.failed_values)),
+            ("lateRows", number(self.late_rows)),
             ("first", text(&self.first)),
         ])
     }
@@ -92,6 +96,8 @@ impl Warning {
         Some(Self {
             unreadable_records: json.get("unreadableRecords")?.as_i64()?,
             failed_values: json.get("failedValues")?.as_i64()?,
+            // Only pull queries are forwarded.
+            late_rows: 0,
             skipped_servers: 0,
             first: json.get("first")?.as_str()?.to_owned(),
         })
@@ -104,9 +110,11 @@ impl From<&ProcessingError> for Warning {
             Some(location) => format!("{}: {}", position(location), error.message),
             None => error.message.clone(),
         };
+        let late_rows = reported_late_rows(&error.message);
         Self {
             unreadable_records: i64::from(error.raw_value.is_some()),
-            failed_values: i64::from(error.raw_value.is_none()),
+            failed_values: i64::from(error.raw_value.is_none() && late_rows.is_none()),
+            late_rows: late_rows.unwrap_or(0),
             skipped_servers: 0,
             first,
         }
@@ -118,6 +126,7 @@ impl fmt::Display for Warning {
         let kinds = [
             (self.unreadable_records, "record", "could not be read"),
             (self.failed_values, "value", "could not be computed"),
+            (self.late_rows, "row", "arrived late"),
             (
                 self.skipped_servers,
                 "server",

@@ -13,7 +13,9 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Parsed, SourceKind, Statement};
 
 use super::Session;
+use super::queries::{self, ListedQuery};
 use super::show::query_entry;
+use super::statistics::Statistics;
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{field, map, number, object, strings, text};
 use crate::persistent::{QueryError, QueryHandle};
@@ -21,6 +23,7 @@ use crate::server::Server;
 
 pub(super) async fn source(
     server: &Arc<Server>,
+    session: &Session,
     name: &str,
     is_extended: bool,
 ) -> Result<Json, ApiError> {
@@ -37,9 +40,11 @@ pub(super) async fn source(
         let message = format!("Could not find STREAM/TABLE '{name}' in the Metastore{hint}");
         return Err(ApiError::new(BAD_REQUEST, message));
     };
+    let is_shown = |query: &QueryHandle| is_extended && writes_to(server, query, source);
+    let remote = queries::for_statistics(server, session, is_shown).await;
     Ok(object([
         ("@type", text("sourceDescription")),
-        ("sourceDescription", description(server, source, is_extended).await?),
+        ("sourceDescription", description(server, source, is_extended, &remote).await?),
     ]))
 }
 
@@ -48,6 +53,7 @@ pub(super) async fn description(
     server: &Arc<Server>,
     source: &Source,
     is_extended: bool,
+    remote: &[ListedQuery],
 ) -> Result<Json, ApiError> {
     let metastore = server.metastore();
     let queries_matching = |predicate: &dyn Fn(&str) -> bool| {
@@ -86,7 +92,10 @@ pub(super) async fn description(
         ("fields", Json::Array(source.columns.iter().map(field).collect())),
         ("type", text(kind)),
         ("timestamp", text(time)),
-        ("statistics", text("")),
+        (
+            "statistics",
+            text(if is_extended { statistics(server, source, remote) } else { String::new() }),
+        ),
         ("errorStats", text(problems.join("\n"))),
         ("extended", Json::Boolean(is_extended)),
         ("keyFormat", text(source.format.key.kind.name())),
@@ -100,6 +109,23 @@ pub(super) async fn description(
         ("clusterStatistics", Json::Array(Vec::new())),
         ("clusterErrorStats", Json::Array(Vec::new())),
     ]))
+}
+
+fn writes_to(server: &Server, running: &QueryHandle, source: &Source) -> bool {
+    let metastore = server.metastore();
+    metastore.engine.running.get(&running.query.id).is_some_and(|query| query.writes == source.name)
+}
+
+/// Describes the watermarks and the state of the queries that write to a source.
+fn statistics(server: &Server, source: &Source, remote: &[ListedQuery]) -> String {
+    let mut lines = Vec::new();
+    for running in server.queries().iter().filter(|query| writes_to(server, query, source)) {
+        if let Some(statistics) = Statistics::new(server, running, Some(remote)) {
+            lines.push(format!("Query {}, on all servers:", running.query.id));
+            lines.extend(statistics.lines().iter().map(|line| format!("  {line}")));
+        }
+    }
+    lines.join("\n")
 }
 
 /// Describes the gaps in the input of the queries that write or read a source.
@@ -121,12 +147,8 @@ async fn gaps(server: &Server, source: &Source) -> Vec<String> {
 
 /// Returns the offsets of the queries that write to a source, grouped by input topic.
 async fn offsets(server: &Arc<Server>, source: &Source) -> Result<Vec<Json>, ApiError> {
-    let metastore = server.metastore();
-    let writes = |id: &str| {
-        metastore.engine.running.get(id).is_some_and(|query| query.writes == source.name)
-    };
     let mut summaries = Vec::new();
-    for query in server.queries().iter().filter(|query| writes(&query.query.id)) {
+    for query in server.queries().iter().filter(|query| writes_to(server, query, source)) {
         let group = query.query.config.application_id().to_owned();
         let committed = server
             .admin
@@ -181,7 +203,11 @@ fn read_error(subject: &impl Display, error: &impl Display) -> ApiError {
 }
 
 /// Describes a running query.
-pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
+pub(super) fn query(
+    server: &Server,
+    running: &QueryHandle,
+    remote: Option<&[ListedQuery]>,
+) -> Json {
     let metastore = server.metastore();
     let id = &running.query.id;
     let engine_query = metastore.engine.running.get(id);
@@ -208,7 +234,7 @@ pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
     let tasks: Vec<_> =
         tasks.iter().flatten().flat_map(|thread| &thread.active_tasks).map(task).collect();
     let state = running.state();
-    object([
+    let mut description = object([
         ("id", text(id)),
         ("applicationId", text(running.query.config.application_id())),
         ("statementText", text(&running.statement)),
@@ -240,7 +266,13 @@ pub(super) fn query(server: &Server, running: &QueryHandle) -> Json {
         ("queryErrors", Json::Array(errors)),
         ("tasksMetadata", Json::Array(tasks)),
         ("state", text(state)),
-    ])
+    ]);
+    if let Json::Object(members) = &mut description
+        && let Some(statistics) = Statistics::new(server, running, remote)
+    {
+        members.extend(statistics.into_fields());
+    }
+    description
 }
 
 pub(super) async fn explain(
@@ -255,7 +287,9 @@ pub(super) async fn explain(
             );
             return Err(ApiError::for_statement(message, &parsed.text));
         };
-        let description = query(server, &running);
+        let is_shown = |query: &QueryHandle| query.query.id == running.query.id;
+        let remote = queries::for_statistics(server, session, is_shown).await;
+        let description = query(server, &running, Some(&remote));
         return Ok(object([
             ("@type", text("queryDescription")),
             ("queryDescription", description),

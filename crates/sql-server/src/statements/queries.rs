@@ -1,7 +1,8 @@
 //! The list of queries for `SHOW QUERIES`, `EXPLAIN` and `TERMINATE`.
 //!
 //! Every server knows all persistent queries. A push query is known only to the server that its
-//! client is connected to, so the other servers are asked for theirs.
+//! client is connected to, so the other servers are asked for theirs. Their responses also
+//! describe their tasks of the persistent queries.
 
 use std::time::Duration;
 
@@ -17,6 +18,7 @@ use super::{SKIPS_FORWARDING, Session, describe, list, show};
 use crate::error::ApiError;
 use crate::http::cluster::hosts;
 use crate::json::{field, number, object, strings, text};
+use crate::persistent::QueryHandle;
 use crate::select::{ClientQueries, ClientQueryDescription};
 use crate::server::Server;
 
@@ -28,9 +30,9 @@ const RUNNING: &str = "RUNNING";
 const PEER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A query's entry in the list.
-struct ListedQuery {
-    json: Json,
-    /// The other server that runs the query, if it is a push query.
+pub(super) struct ListedQuery {
+    pub json: Json,
+    /// The other server that has listed the query, if any.
     host: Option<String>,
 }
 
@@ -99,15 +101,40 @@ async fn find_push(
 
 /// Returns the persistent queries, followed by the push queries of all reachable servers.
 async fn all(server: &Server, session: &Session, is_extended: bool) -> Vec<ListedQuery> {
-    let persistent = if is_extended { describe::query } else { show::query_entry };
+    let remote = on_other_servers(server, session, is_extended).await;
+    let persistent = |query: &QueryHandle| {
+        if is_extended {
+            describe::query(server, query, (!session.skips_forwarding).then_some(&remote[..]))
+        } else {
+            show::query_entry(server, query)
+        }
+    };
     let push = |query: &ClientQueryDescription| {
         if is_extended { push_description(server, query) } else { push_entry(query) }
     };
-    let mut local: Vec<_> =
-        server.queries().iter().map(|query| persistent(server, query)).collect();
+    let mut local: Vec<_> = server.queries().iter().map(|query| persistent(query)).collect();
     local.extend(server.client_queries.descriptions().iter().map(push));
-    let mut queries: Vec<_> =
-        local.into_iter().map(|json| ListedQuery { json, host: None }).collect();
+    let local = local.into_iter().map(|json| ListedQuery { json, host: None });
+    local.chain(remote.into_iter().filter(|query| is_push(&query.json))).collect()
+}
+
+/// Returns the other servers' descriptions of their queries, if a selected query has statistics.
+pub(super) async fn for_statistics(
+    server: &Server,
+    session: &Session,
+    is_selected: impl Fn(&QueryHandle) -> bool,
+) -> Vec<ListedQuery> {
+    let is_needed =
+        server.queries().iter().any(|query| query.has_statistics() && is_selected(query));
+    if is_needed { on_other_servers(server, session, true).await } else { Vec::new() }
+}
+
+async fn on_other_servers(
+    server: &Server,
+    session: &Session,
+    is_extended: bool,
+) -> Vec<ListedQuery> {
+    let mut queries = Vec::new();
     if session.skips_forwarding {
         return queries;
     }
@@ -123,10 +150,10 @@ async fn all(server: &Server, session: &Session, is_extended: bool) -> Vec<Liste
                     entity.get(entity_names(is_extended).1).map_or(&[][..], Json::elements);
                 let remote =
                     |json: &Json| ListedQuery { json: json.clone(), host: Some(host.clone()) };
-                queries.extend(listed.iter().filter(|json| is_push(json)).map(remote));
+                queries.extend(listed.iter().map(remote));
             }
             Err(error) => {
-                tracing::warn!(host, error, "cannot list the push queries of another server")
+                tracing::warn!(host, error, "cannot list the queries of another server")
             }
         }
     }

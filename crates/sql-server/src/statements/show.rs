@@ -27,9 +27,11 @@ pub(super) async fn run(
             let all =
                 metastore.engine.catalog.sources.values().filter(|source| source.kind == *kind);
             if *is_described || *is_extended {
+                let remote = queries::for_statistics(server, session, |_| *is_extended).await;
                 let mut described = Vec::new();
                 for source in all {
-                    described.push(describe::description(server, source, *is_extended).await?);
+                    described
+                        .push(describe::description(server, source, *is_extended, &remote).await?);
                 }
                 return Ok(list("source_descriptions", "sourceDescriptions", described));
             }

@@ -10,6 +10,7 @@ use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, State
 use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
+use crate::executor::QueryMonitor;
 use crate::expression::is_enabled;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
@@ -303,7 +304,7 @@ impl Engine {
             _ => refuse!("The columns of the result are not known yet."),
         };
         if let Some(layout) = &plan.standard {
-            let planned = fit_to_sink(self.plan_standard(query)?, query, &sink)?;
+            let planned = fit_to_sink(self.plan_standard(query, sink.kind)?, query, &sink)?;
             let restored = self.restore_standard(&id, query, planned, layout)?;
             return self.build_standard(id, query, restored, &sink);
         }
@@ -354,6 +355,7 @@ impl Engine {
             sink_topic: topic(&plan.writes).unwrap_or_default(),
             topology: Topology::new(),
             config: config.unwrap_or_else(|_| minimal()),
+            monitor: QueryMonitor::default(),
         }
     }
 }

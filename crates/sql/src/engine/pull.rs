@@ -9,6 +9,7 @@ use super::{Engine, Materialization, PersistentQuery, RunningQuery, StatementOut
 use crate::catalog::{Source, WINDOW_COLUMNS};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result, refuse};
+use crate::executor::QueryMonitor;
 use crate::expression::{Compiler, TypedExpr, is_enabled};
 use crate::parser::syntax::{Comparison, Expr, Query, SourceKind};
 use crate::plan::{Step, evaluate_or_null};
@@ -159,7 +160,14 @@ impl Engine {
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;
         let source_topics = vec![source.format.topic.clone()];
-        Ok(PersistentQuery { id, source_topics, sink_topic: String::new(), topology, config })
+        Ok(PersistentQuery {
+            id,
+            source_topics,
+            sink_topic: String::new(),
+            topology,
+            config,
+            monitor: QueryMonitor::default(),
+        })
     }
 
     /// Rejects `LIKE` and `BETWEEN` with operands of the wrong type.

@@ -15,7 +15,7 @@ use super::versions::is_stateless;
 use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
-use crate::executor::LoweredQuery;
+use crate::executor::{LoweredQuery, QueryMonitor};
 use crate::formats::registered;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
@@ -67,7 +67,7 @@ impl Engine {
             self.ksqldb_sink(create, &planned, &id).map(|sink| (planned, sink))
         };
         let plan_standard = || {
-            let plan = self.plan_standard(&create.query)?;
+            let plan = self.plan_standard(&create.query, kind)?;
             self.standard_sink(create, &plan, &id).map(|sink| (plan, sink))
         };
         let (plan, sink) = self.plan_in_dialect(&id, &create.query, plan_ksqldb, plan_standard)?;
@@ -235,6 +235,7 @@ impl Engine {
             sink_topic: sink.format.topic.clone(),
             topology,
             config,
+            monitor: QueryMonitor::default(),
         })
     }
 
@@ -270,7 +271,7 @@ impl Engine {
             Ok((planned, Source::clone(&sink)))
         };
         let plan_standard = || {
-            let plan = self.plan_standard(query)?;
+            let plan = self.plan_standard(query, sink.kind)?;
             check_insertable(plan.result().kind).map_err(|error| explain_kind(&plan, error))?;
             Ok((fit_to_sink(plan, query, &sink)?, Source::clone(&sink)))
         };

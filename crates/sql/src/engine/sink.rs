@@ -204,8 +204,8 @@ pub(super) fn explain_kind(plan: &Plan, error: Error) -> Error {
         return error;
     }
     Error::new(format!(
-        "{error}\nDeduplication into a stream with ROW_NUMBER is not supported, because another \
-         row can replace the kept row."
+        "{error}\nAnother row can replace the kept row. ROW_NUMBER gives a stream if it is ordered \
+         only by the ascending time column, or partitioned by both bounds of a window."
     ))
 }
 
@@ -258,6 +258,11 @@ fn key_can_be_empty(plan: &Plan) -> bool {
             | Operation::TableFunctions(_)
             | Operation::Join(_)
             | Operation::Lookup(_)
+            | Operation::IntervalJoin(..)
+            | Operation::AssignWindows { .. }
+            | Operation::WindowRank(..)
+            | Operation::FirstRow(..)
+            | Operation::Over(_)
             | Operation::Rank(_) => input_column(index),
         };
         let can_be_empty = node.columns.iter().enumerate().map(|(index, (_, kind))| {

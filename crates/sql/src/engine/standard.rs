@@ -14,7 +14,7 @@ use crate::executor::result::result_sink;
 use crate::expression::is_enabled;
 use crate::parser::quoted;
 use crate::parser::syntax::{Query, SourceKind};
-use crate::standard::{self, Plan, QueryMode};
+use crate::standard::{self, Plan};
 use crate::topology::Materialization;
 use crate::types::column_list;
 
@@ -32,8 +32,8 @@ pub(super) struct StandardQuery {
 }
 
 impl Engine {
-    pub(super) fn plan_standard(&self, query: &Query) -> Result<Plan> {
-        standard::plan_query(query, &self.planner(), QueryMode::Persistent)
+    pub(super) fn plan_standard(&self, query: &Query, sink: SourceKind) -> Result<Plan> {
+        standard::plan_persistent(query, &self.planner(), sink)
     }
 
     /// Lays out a new query, and checks that it can use any state that exists under its ID.
@@ -167,7 +167,8 @@ impl Engine {
         config.set("application.id", &application_id[..]);
         let environment = self.environment(&id)?;
         let result = result_sink(&plan, sink, &environment).map_err(to_error)?;
-        let topology = physical.topology(&environment, result).map_err(to_error)?;
+        physical.apply_defaults(&mut config);
+        let (topology, monitor) = physical.topology(&environment, result).map_err(to_error)?;
         environment.install_gates(&topology, &mut config).map_err(to_error)?;
         let materialization = match sink.kind {
             SourceKind::Table => Some(Materialization::for_standard(
@@ -200,6 +201,7 @@ impl Engine {
             sink_topic: sink.format.topic.clone(),
             topology,
             config,
+            monitor,
         })
     }
 }

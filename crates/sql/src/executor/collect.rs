@@ -245,6 +245,7 @@ mod tests {
             offset,
             limit,
             window: None,
+            join_grace_ms: None,
         }
     }
 

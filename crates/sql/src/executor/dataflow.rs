@@ -6,9 +6,10 @@ use bytes::Bytes;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::operator::{Context, Operator, State};
-use super::physical::{Action, PhysicalPlan, Stage, StepId};
-use super::progress::{Frontier, Progress};
+use super::physical::{Action, PhysicalPlan, Stage, Step, StepId};
+use super::progress::Progress;
 use super::state::Namespace;
+use super::watermarks::StreamGroups;
 use crate::batch::Batch;
 use crate::stack::ensure_stack;
 
@@ -26,6 +27,9 @@ pub(super) trait Host {
 
     fn report(&mut self, origin: Option<u32>, message: &str);
 
+    /// Adds to the query's number of late rows.
+    fn count_late(&mut self, _rows: i64) {}
+
     /// Called after each batch with its operator's memory. Fails if the query must stop.
     fn check_limits(&self, _bytes: usize) -> Result<()> {
         Ok(())
@@ -39,7 +43,7 @@ pub(super) struct Dataflow {
     operators: Vec<Option<Box<dyn Operator>>>,
     /// The progress of each step's output.
     progress: Vec<Progress>,
-    frontiers: Vec<Frontier>,
+    streams: StreamGroups,
     /// The latest [`Progress::known_at`] of any input.
     known_at: i64,
 }
@@ -54,7 +58,7 @@ impl Dataflow {
             stage,
             operators: operators.collect(),
             progress: vec![Progress::START; plan.steps.len()],
-            frontiers: vec![Frontier::default(); plan.steps.len()],
+            streams: StreamGroups::new(&plan, stage),
             known_at: i64::MIN,
             plan,
         }
@@ -72,14 +76,27 @@ impl Dataflow {
         self.step(step, host).1.emit(batch)
     }
 
-    /// Sets the progress of a step at which rows enter the stage.
+    /// Sets the progress of a step at which rows enter the stage. Its watermark never decreases.
     pub fn set_progress(&mut self, step: StepId, progress: Progress) {
         self.known_at = self.known_at.max(progress.known_at);
-        self.progress[step] = progress;
+        let watermark = progress.watermark.max(self.progress[step].watermark);
+        self.progress[step] = Progress { watermark, ..progress };
     }
 
     pub fn progress(&self, step: StepId) -> Progress {
         Progress { known_at: self.known_at, ..self.progress[step] }
+    }
+
+    /// Returns the lowest watermark that has reached an operator that uses it.
+    pub fn watermark(&self) -> i64 {
+        let steps = self.plan.steps.iter().filter(|step| step.uses_watermark);
+        let inputs = steps.flat_map(Step::followed_inputs);
+        inputs.map(|input| self.progress[*input].watermark).min().unwrap_or(i64::MIN)
+    }
+
+    /// Returns true if a stream that feeds a watermark enters the stage at this step.
+    pub fn feeds_watermark(&self, step: StepId) -> bool {
+        self.streams.contains(step)
     }
 
     /// Returns true if a shuffle's rows that were known at this time would overtake their table.
@@ -128,6 +145,7 @@ impl Dataflow {
         let plan = Arc::clone(&self.plan);
         let mut has_more = false;
         let mut inputs = Vec::new();
+        self.streams.raise_idle(&mut self.progress);
         for (id, step) in plan.steps.iter().enumerate() {
             let is_entry = step.inputs.is_empty() || matches!(step.action, Action::Receive);
             if step.stage != self.stage || is_entry || self.progress[id].is_end() {
@@ -136,9 +154,14 @@ impl Dataflow {
             inputs.clear();
             inputs.extend(step.inputs.iter().map(|input| self.progress(*input)));
             let is_end = inputs.iter().all(Progress::is_end);
+            // Rows that are combined before a shuffle must not hold a watermark until the commit.
+            let holds_watermark = step.stage == Stage::Main
+                && step.state.is_none()
+                && step.needs_progress
+                && inputs[0].watermark > self.progress[id].watermark;
             if let (Some(operator), mut context) = self.step(id, host) {
                 let is_unfinished = operator.advance(&inputs, &mut context)?;
-                if flushes || is_end {
+                if flushes || is_end || holds_watermark {
                     operator.flush(&mut context)?;
                 }
                 has_more |= is_unfinished;
@@ -153,8 +176,12 @@ impl Dataflow {
             if is_end {
                 self.operators[id] = None;
             }
-            let followed = if step.follows_first_input { &inputs[..1] } else { &inputs[..] };
-            self.progress[id] = self.frontiers[id].combine(followed);
+            let progress = Progress::lowest(&inputs[..step.followed_inputs().len()]);
+            assert!(
+                progress.watermark >= self.progress[id].watermark,
+                "a watermark never decreases"
+            );
+            self.progress[id] = progress;
         }
         Ok(has_more)
     }
@@ -258,6 +285,10 @@ impl Context for StepContext<'_> {
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
         self.host.report(origin, message);
+    }
+
+    fn count_late(&mut self, rows: i64) {
+        self.host.count_late(rows);
     }
 
     fn check_limits(&self, bytes: usize) -> Result<()> {

@@ -5,7 +5,10 @@ use std::fmt;
 use super::physical::{Action, PhysicalPlan, Stage, StepId, StepState};
 use crate::parser::syntax::{JoinType, SourceKind, WindowKind};
 use crate::plan::Columns;
-use crate::standard::plan::{Aggregate, Join, Node, Operation, Plan, Rank, Scalar, SortKey};
+use crate::standard::plan::{
+    Aggregate, Frame, Join, JoinOutput, Node, Operation, Over, OverCall, Plan, Rank, Scalar,
+    SortKey, TimeBounds, Windowing,
+};
 
 impl PhysicalPlan {
     /// Returns the numbers, formats, column types and partitioning of all that the query stores or
@@ -62,15 +65,38 @@ impl fmt::Display for PhysicalPlan {
 
 /// Returns the [`StepState::format`] for a stateful node: its operator and the columns in its keys.
 pub(super) fn state_format(node: &Node) -> String {
+    let rank_format = |name: &str, Rank { partition, order, .. }: &Rank| {
+        format!("{name} {partition:?} {}", list(order.iter().map(|key| key.column)))
+    };
+    let prefix = |join: &Join| match (join.output, &join.condition) {
+        (JoinOutput::Pairs, _) => "",
+        (_, None) => "semi ",
+        (_, Some(_)) => "conditional semi ",
+    };
     match &node.operation {
         Operation::Aggregate(Aggregate { groups, calls, .. }) => {
             let calls = calls.iter().map(|call| format!("{} {:?}", call.name, call.arguments));
             format!("aggregate {groups:?} {}", list(calls))
         }
-        Operation::Join(join) => format!("join {:?} {:?}", join.left_keys, join.right_keys),
-        Operation::Lookup(join) => format!("lookup {:?}", join.right_keys),
-        Operation::Rank(Rank { partition, order, .. }) => {
-            format!("rank {partition:?} {}", list(order.iter().map(|key| key.column)))
+        Operation::Join(join) => {
+            format!("{}join {:?} {:?}", prefix(join), join.left_keys, join.right_keys)
+        }
+        Operation::Lookup(join) => format!("{}lookup {:?}", prefix(join), join.right_keys),
+        Operation::IntervalJoin(join, TimeBounds { left, right, .. }) => {
+            let times = [left.column, right.column];
+            format!(
+                "{}interval join {:?} {:?} {times:?}",
+                prefix(join),
+                join.left_keys,
+                join.right_keys
+            )
+        }
+        Operation::Rank(rank) => rank_format("rank", rank),
+        Operation::WindowRank(rank, _) => rank_format("window rank", rank),
+        Operation::FirstRow(rank, _) => rank_format("first row", rank),
+        Operation::AssignWindows { partition, .. } => format!("sessions {partition:?}"),
+        Operation::Over(Over { partition, time, .. }) => {
+            format!("over {partition:?} {}", time.column)
         }
         _ => unreachable!("the operation has no state"),
     }
@@ -97,7 +123,24 @@ pub(super) fn describe(plan: &Plan, node: &Node) -> String {
         Operation::Aggregate(aggregate) => describe_aggregate(aggregate, input(0)),
         Operation::Join(join) => describe_join(join, "join", input(0), input(1)),
         Operation::Lookup(join) => describe_join(join, "lookup join", input(0), input(1)),
+        Operation::IntervalJoin(join, TimeBounds { left, right, lower_ms, upper_ms }) => format!(
+            "{} AND {} - {} BETWEEN {lower_ms} ms AND {upper_ms} ms",
+            describe_join(join, "interval join", input(0), input(1)),
+            input(1)[right.column].0,
+            input(0)[left.column].0,
+        ),
         Operation::Rank(rank) => describe_rank(rank, input(0)),
+        Operation::WindowRank(rank, _) | Operation::FirstRow(rank, _) => {
+            format!("{}, at the watermark", describe_rank(rank, input(0)))
+        }
+        Operation::AssignWindows { windows, .. } => {
+            format!(
+                "Assign {} to {}",
+                input(0)[windows.time.column].0,
+                describe_windows(windows.kind)
+            )
+        }
+        Operation::Over(over) => describe_over(over, input(0)),
     }
 }
 
@@ -109,12 +152,18 @@ pub(super) fn describe_state(plan: &Plan, node: &Node) -> &'static str {
             let keeps_values = aggregate.calls.iter().any(|call| {
                 call.is_distinct || reads_table && matches!(&call.name[..], "MIN" | "MAX")
             });
-            if keeps_values {
-                "one entry per group, and the group's distinct values"
-            } else {
-                "one entry per group"
+            match (aggregate.window.is_some(), keeps_values) {
+                (false, false) => "one entry per group",
+                (false, true) => "one entry per group, and the group's distinct values",
+                (true, false) => "one entry per group and open window",
+                (true, true) => "one entry per group and open window, and its distinct values",
             }
         }
+        Operation::IntervalJoin(..) => "the rows that can still be matched",
+        Operation::AssignWindows { .. } => "the rows of open sessions",
+        Operation::WindowRank(..) => "the candidates of open windows",
+        Operation::FirstRow(..) => "one entry per partition, and rows that wait for the watermark",
+        Operation::Over(_) => "each partition's frames, and rows that wait for the watermark",
         Operation::Lookup(_) => {
             "the table's rows, with the versions that the stream may still need"
         }
@@ -126,11 +175,13 @@ pub(super) fn describe_state(plan: &Plan, node: &Node) -> &'static str {
 fn describe_aggregate(aggregate: &Aggregate, input: &Columns) -> String {
     let groups = column_names(input, &aggregate.groups);
     let calls = list(aggregate.calls.iter().map(|call| &call.text));
-    let window = match aggregate.window.map(|window| window.kind) {
+    let window = match aggregate.window {
         None => String::new(),
-        Some(WindowKind::Tumbling(size)) => format!(" in windows of {size} ms"),
-        Some(WindowKind::Hopping(size, hop)) => format!(" in windows of {size} ms every {hop} ms"),
-        Some(WindowKind::Session(gap)) => format!(" in sessions with a gap of {gap} ms"),
+        Some(Windowing::Clause { clause, .. }) => format!(" in {}", describe_windows(clause.kind)),
+        Some(Windowing::Function(windows)) => {
+            format!(" in {}, at the watermark", describe_windows(windows.kind))
+        }
+        Some(Windowing::Bounds(_)) => ", at the watermark".to_owned(),
     };
     if aggregate.calls.is_empty() {
         format!("Distinct {groups}{window}")
@@ -139,12 +190,37 @@ fn describe_aggregate(aggregate: &Aggregate, input: &Columns) -> String {
     }
 }
 
+fn describe_windows(kind: WindowKind) -> String {
+    match kind {
+        WindowKind::Tumbling(size) => format!("windows of {size} ms"),
+        WindowKind::Hopping(size, hop) => format!("windows of {size} ms every {hop} ms"),
+        WindowKind::Session(gap) => format!("sessions with a gap of {gap} ms"),
+    }
+}
+
+fn describe_over(over: &Over, input: &Columns) -> String {
+    let calls = over.calls.iter().map(|call| match call {
+        OverCall::Lag { value, offset, .. } => format!("LAG({}, {offset})", input[*value].0),
+        OverCall::Aggregate(call, Frame::Rows(Some(rows))) => {
+            format!("{} from {rows} rows earlier", call.text)
+        }
+        OverCall::Aggregate(call, Frame::Range(Some(range_ms))) => {
+            format!("{} from {range_ms} ms earlier", call.text)
+        }
+        OverCall::Aggregate(call, _) => format!("running {}", call.text),
+    });
+    let partition = column_names(input, &over.partition);
+    format!("Compute {} for each {partition} by {}", list(calls), input[over.time.column].0)
+}
+
 fn describe_join(join: &Join, name: &str, left: &Columns, right: &Columns) -> String {
-    let kind = match join.kind {
-        JoinType::Inner => "Inner",
-        JoinType::Left => "Left",
-        JoinType::Right => "Right",
-        JoinType::Full => "Full",
+    let kind = match (join.output, join.kind) {
+        (JoinOutput::Matched, _) => "Semi",
+        (JoinOutput::Unmatched, _) => "Anti",
+        (JoinOutput::Pairs, JoinType::Inner) => "Inner",
+        (JoinOutput::Pairs, JoinType::Left) => "Left",
+        (JoinOutput::Pairs, JoinType::Right) => "Right",
+        (JoinOutput::Pairs, JoinType::Full) => "Full",
     };
     let pairs = join.left_keys.iter().zip(&join.right_keys);
     let terms: Vec<_> = pairs

@@ -65,6 +65,7 @@ impl<'a> LoweredQuery<'a> {
             offset: 0,
             limit: None,
             window: None,
+            join_grace_ms: None,
         };
         add_relation(&mut plan, input, columns, used)?;
         let column =
@@ -89,6 +90,7 @@ impl<'a> LoweredQuery<'a> {
         let physical = PhysicalPlan::new(&self.plan, 1, settings)?;
         PhysicalPlan { limits_rows: false, ..physical }
             .topology(environment, sink)
+            .map(|(topology, _)| topology)
             .map_err(to_error)
     }
 }

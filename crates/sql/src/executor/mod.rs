@@ -26,10 +26,12 @@ mod sorted_maps;
 mod source;
 mod stage;
 mod state;
+mod status;
 #[cfg(test)]
 mod testing;
 mod topic_input;
 mod topology;
+mod watermarks;
 
 use std::str::FromStr;
 
@@ -37,6 +39,7 @@ pub use distribution::ResultPartitioner;
 pub use local::LocalQuery;
 pub(crate) use lowering::LoweredQuery;
 pub(crate) use physical::PhysicalPlan;
+pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus, reported_late_rows};
 pub(crate) use topology::{ResultSink, ResultWriter};
 
 use crate::error::{Error, Result};

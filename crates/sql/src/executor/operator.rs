@@ -79,6 +79,19 @@ pub(crate) trait Context: State {
     /// Writes to the processing log. `origin` is the row's entry in [`Batch::origins`], if any.
     fn report(&mut self, origin: Option<u32>, message: &str);
 
+    /// Counts and logs rows with this time that arrived after their result was final.
+    fn report_late(&mut self, rows: i64, time: i64, watermark: i64) {
+        self.count_late(rows);
+        let rows = if rows == 1 { "a late row".to_owned() } else { format!("{rows} late rows") };
+        let message = format!(
+            "Skipping {rows} for a result that is final: the time is {time} and the watermark is {watermark}"
+        );
+        self.report(None, &message);
+    }
+
+    /// Adds to the query's number of late rows.
+    fn count_late(&mut self, _rows: i64) {}
+
     /// Fails if the query was canceled, or if the operator may not use this much memory. This is
     /// checked after every batch, so only an operator whose work per row is unbounded calls it.
     fn check_limits(&self, _bytes: usize) -> Result<()> {

@@ -57,8 +57,17 @@ pub(super) struct Step {
     pub state: Option<StepState>,
     /// Whether the step's operator, or any later one, depends on the progress of its inputs.
     pub needs_progress: bool,
+    /// Whether the step's operator depends on the watermark.
+    pub uses_watermark: bool,
     /// Whether only the first input causes output.
     pub follows_first_input: bool,
+}
+
+impl Step {
+    /// Returns the inputs whose progress determines the step's progress.
+    pub fn followed_inputs(&self) -> &[StepId] {
+        if self.follows_first_input { &self.inputs[..1] } else { &self.inputs }
+    }
 }
 
 #[derive(Clone)]
@@ -117,6 +126,11 @@ impl PhysicalPlan {
     /// Returns true if the query has state or internal topics.
     pub fn is_stateful(&self) -> bool {
         !self.shuffles.is_empty() || self.steps.iter().any(|step| step.state.is_some())
+    }
+
+    /// Returns true if any operator depends on the watermark.
+    pub fn uses_watermark(&self) -> bool {
+        self.steps.iter().any(|step| step.uses_watermark)
     }
 
     pub fn result_partitioner(&self) -> ResultPartitioner {

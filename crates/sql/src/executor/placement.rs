@@ -3,20 +3,24 @@
 //! A stored query is planned again at every start, and finds its state and its shuffled rows by
 //! the numbers assigned here. A change to these decisions therefore needs a new plan version.
 
+mod steps;
+
 use super::distribution::{ResultPartitioner, TrackedKey};
-use super::explain::{column_names, describe, describe_state, state_format};
+use super::explain::column_names;
 use super::operator::OperatorFactory;
 use super::operators::{
-    aggregate, join, latest, lookup, rank, stateless, time_order, unique, upserts,
+    aggregate, first_row, interval_join, join, latest, lookup, over, rank, stateless, upserts,
+    window_rank, windows,
 };
-use super::physical::{Action, Content, PhysicalPlan, Shuffle, Stage, Step, StepId, StepState};
+use super::physical::{Action, Content, PhysicalPlan, Stage, StepId};
 use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
 use crate::error::{Result, refuse};
 use crate::expression::Settings;
 use crate::parser::syntax::{JoinType, SourceKind};
 use crate::plan::{Columns, TABLE_FIRST};
 use crate::standard::plan::{
-    Aggregate, Join, Node, NodeId, Operation, Plan, QueryMode, Rank, Scalar, Scan,
+    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryMode, Rank, Scalar, Scan,
+    TimeBounds, Windows,
 };
 
 const DEFAULT_DELAY_MS: i64 = 1000;
@@ -58,9 +62,10 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
         topics: Vec::new(),
         partitions,
         idle_ms: number_setting(settings, WATERMARK_IDLE, DEFAULT_IDLE_MS)?,
-        delay_ms: match plan.window.and_then(|window| window.grace) {
-            Some(_) => 0,
-            None => number_setting(settings, WATERMARK_DELAY, DEFAULT_DELAY_MS)?,
+        delay_ms: match (plan.join_grace_ms, plan.window.and_then(|window| window.grace)) {
+            (Some(grace_ms), _) => grace_ms,
+            (None, Some(_)) => 0,
+            (None, None) => number_setting(settings, WATERMARK_DELAY, DEFAULT_DELAY_MS)?,
         },
         limits_rows: true,
         result_partitioner: ResultPartitioner {
@@ -78,7 +83,8 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
         is_time_ordered: false,
     };
     for (id, is_looked_up) in looked_up_nodes(plan).into_iter().enumerate() {
-        placement.is_time_ordered = is_looked_up && placement.keeps_history;
+        let is_table = plan.nodes[id].kind == SourceKind::Table;
+        placement.is_time_ordered = is_looked_up && is_table && placement.keeps_history;
         let placed = placement.node(id);
         placement.placed.push(placed);
     }
@@ -130,7 +136,19 @@ impl<'a> Placement<'a> {
             Operation::Aggregate(aggregate) => self.aggregate(node, aggregate),
             Operation::Join(join) => self.join(node, join),
             Operation::Lookup(join) => self.lookup(node, join),
+            Operation::IntervalJoin(join, bounds) => self.interval_join(node, join, *bounds),
             Operation::Rank(rank) => self.rank(node, rank),
+            Operation::AssignWindows { windows, partition } => {
+                self.assign_windows(node, *windows, partition)
+            }
+            Operation::WindowRank(rank, time) => self.per_partition(node, &rank.partition, |_| {
+                window_rank::window_rank(rank, *time, node)
+            }),
+            Operation::FirstRow(rank, time) => self
+                .per_partition(node, &rank.partition, |_| first_row::first_row(rank, *time, node)),
+            Operation::Over(spec) => {
+                self.per_partition(node, &spec.partition, |input| over::over(spec, input, node))
+            }
         }
     }
 
@@ -209,7 +227,6 @@ impl<'a> Placement<'a> {
             inputs.push(self.first_records(input.step));
         }
         let placed = self.add_stateful(node, operator, &inputs);
-        self.physical.steps[placed.step].needs_progress |= spec.window.is_some();
         let bounds = groups.len() + spec.calls.len()..node.columns.len();
         let positions = input.partitioning.positions_in(&groups);
         Placed {
@@ -255,14 +272,30 @@ impl<'a> Placement<'a> {
         Placed { partitioning: join_partitioning(spec, left_node), ..placed }
     }
 
+    fn interval_join(&mut self, node: &Node, spec: &Join, bounds: TimeBounds) -> Placed {
+        let (left_node, left) = self.input(node, 0);
+        let (right_node, right) = self.input(node, 1);
+        let left = self.partition_by(left, &spec.left_keys);
+        let right = self.partition_by(right, &spec.right_keys);
+        let operator =
+            interval_join::interval_join(spec, bounds, left_node, right_node, node, self.plan.mode);
+        let placed = self.add_stateful(node, operator, &[left.step, right.step]);
+        Placed { partitioning: join_partitioning(spec, left_node), ..placed }
+    }
+
     fn lookup(&mut self, node: &Node, spec: &Join) -> Placed {
         let (stream_node, stream) = self.input(node, 0);
         let (table_node, table) = self.input(node, 1);
         self.is_time_ordered = self.keeps_history;
-        let table = self.unique_by(table_node, table, &spec.right_keys, Self::partition_by);
+        let (table, operator) = if spec.output == JoinOutput::Pairs {
+            let table = self.unique_by(table_node, table, &spec.right_keys, Self::partition_by);
+            (table, lookup::lookup(spec, node, self.keeps_history))
+        } else {
+            let table = self.partition_by(table, &spec.right_keys);
+            (table, lookup::exists(spec, stream_node, self.keeps_history))
+        };
         self.is_time_ordered = false;
         let stream = self.shuffle(&stream, Some(&spec.left_keys), Some(table.step));
-        let operator = lookup::lookup(spec, node, self.keeps_history);
         let placed = self.add_stateful(node, operator, &[stream.step, table.step]);
         let step = &mut self.physical.steps[placed.step];
         step.needs_progress = true;
@@ -288,6 +321,29 @@ impl<'a> Placement<'a> {
             TrackedKey::unknown()
         };
         Placed { partitioning: input.partitioning, unique_key, ..placed }
+    }
+
+    fn assign_windows(&mut self, node: &Node, spec: Windows, partition: &[usize]) -> Placed {
+        let operator = windows::assign(spec, partition, node);
+        if node.operation.uses_watermark() {
+            return self.per_partition(node, partition, |_| operator);
+        }
+        let (_, input) = self.input(node, 0);
+        let placed = self.add_node(node, Action::Run(operator), &[input.step]);
+        Placed { partitioning: input.partitioning, ..placed }
+    }
+
+    /// Adds a stateful operator that needs all rows of a partition, and keeps its input's columns.
+    fn per_partition(
+        &mut self,
+        node: &Node,
+        partition: &[usize],
+        operator: impl FnOnce(&Node) -> OperatorFactory,
+    ) -> Placed {
+        let (input_node, input) = self.input(node, 0);
+        let input = self.group_by(input, partition);
+        let placed = self.add_stateful(node, operator(input_node), &[input.step]);
+        Placed { partitioning: input.partitioning, ..placed }
     }
 
     fn output(&mut self) {
@@ -316,168 +372,16 @@ impl<'a> Placement<'a> {
         let has_upserts = result.kind == SourceKind::Table && self.plan.mode != QueryMode::OneTime;
         has_upserts.then(|| result.key.as_deref().expect("a continuous table has a key"))
     }
-
-    /// Moves a table's rows with `distribute`, and ensures that each key's old row is retracted
-    /// before its new row is added. The two may have taken different paths.
-    fn unique_by(
-        &mut self,
-        node: &Node,
-        input: Placed,
-        key: &[usize],
-        distribute: fn(&mut Self, Placed, &[usize]) -> Placed,
-    ) -> Placed {
-        let is_unique = input.unique_key.is_within(key);
-        let mut placed = distribute(self, input, key);
-        if !is_unique {
-            let action = self.in_order(unique::unique(node, key), &[placed.step]);
-            let description = format!("Order changes by {}", column_names(&node.columns, key));
-            placed.step = self.add(action, &[placed.step], &node.columns, description);
-            self.add_state(placed.step, format!("unique {key:?}"), "one row per key");
-        }
-        Placed { unique_key: TrackedKey::new(key.iter().copied()), ..placed }
-    }
-
-    /// Ensures that rows that agree in `columns` are in the same task of the main stage.
-    fn group_by(&mut self, input: Placed, columns: &[usize]) -> Placed {
-        if self.is_placed(&input, input.partitioning.is_within(columns)) {
-            return input;
-        }
-        self.shuffle(&input, Some(columns), None)
-    }
-
-    /// Ensures that the hash of exactly these columns chooses each row's task.
-    fn partition_by(&mut self, input: Placed, columns: &[usize]) -> Placed {
-        if self.is_placed(&input, input.partitioning.equals(columns)) {
-            return input;
-        }
-        self.shuffle(&input, Some(columns), None)
-    }
-
-    /// Returns true if grouping needs a shuffle, before which a stream's rows may be combined.
-    fn can_combine(&self, input: &Placed, columns: &[usize]) -> bool {
-        let is_shuffled = !self.is_placed(input, input.partitioning.is_within(columns));
-        is_shuffled && input.content == Content::Appends && !self.is_time_ordered
-    }
-
-    fn is_placed(&self, input: &Placed, has_partitioning: bool) -> bool {
-        self.stage(input) == Stage::Main && (has_partitioning || self.physical.partitions == 1)
-    }
-
-    fn shuffle(
-        &mut self,
-        input: &Placed,
-        key: Option<&[usize]>,
-        waits_for: Option<StepId>,
-    ) -> Placed {
-        let number = self.physical.shuffles.len();
-        let columns = self.physical.steps[input.step].columns.clone();
-        let description = match key {
-            None => "Shuffle by source partition".to_owned(),
-            Some([]) => "Shuffle to one task".to_owned(),
-            Some(key) => format!("Shuffle by {}", column_names(&columns, key)),
-        };
-        let sender = self.add(Action::Send(number), &[input.step], &columns, description);
-        let receiver = self.add(Action::Receive, &[sender], &columns, "Receive".to_owned());
-        self.physical.steps[receiver].stage = Stage::Main;
-        let key = key.map(<[usize]>::to_vec);
-        let partitioning = key.clone().map_or_else(TrackedKey::unknown, TrackedKey::new);
-        let content = input.content;
-        self.physical.shuffles.push(Shuffle { sender, receiver, key, content, waits_for });
-        Placed { step: receiver, content, partitioning, unique_key: TrackedKey::unknown() }
-    }
-
-    fn add_stateful(
-        &mut self,
-        node: &Node,
-        operator: OperatorFactory,
-        inputs: &[StepId],
-    ) -> Placed {
-        let placed = self.add_node(node, self.in_order(operator, inputs), inputs);
-        let mut state = describe_state(self.plan, node).to_owned();
-        if self.is_time_ordered {
-            state.push_str("; input that waits to be sorted by time");
-        }
-        self.add_state(placed.step, state_format(node), &state);
-        placed
-    }
-
-    /// Makes an operator process its input in time order, if a lookup join needs its history.
-    fn in_order(&self, operator: OperatorFactory, inputs: &[StepId]) -> Action {
-        if !self.is_time_ordered {
-            return Action::Run(operator);
-        }
-        let columns = inputs.iter().map(|input| self.physical.steps[*input].columns.clone());
-        Action::Run(time_order::in_time_order(operator, columns.collect()))
-    }
-
-    fn add_state(&mut self, step: StepId, mut format: String, description: &str) {
-        if self.is_time_ordered {
-            format.push_str(" ordered");
-        }
-        let step = &mut self.physical.steps[step];
-        assert_eq!(step.stage, Stage::Main, "only the main stage has a store");
-        self.namespaces += 1;
-        let description = description.to_owned();
-        step.state = Some(StepState { namespace: self.namespaces, format, description });
-    }
-
-    fn add_node(&mut self, node: &Node, action: Action, inputs: &[StepId]) -> Placed {
-        Placed {
-            step: self.add(action, inputs, &node.columns, describe(self.plan, node)),
-            content: match node.kind {
-                SourceKind::Stream => Content::Appends,
-                SourceKind::Table => Content::Changes,
-            },
-            partitioning: TrackedKey::unknown(),
-            unique_key: TrackedKey::unknown(),
-        }
-    }
-
-    /// Adds a step to the stage of its inputs.
-    fn add(
-        &mut self,
-        action: Action,
-        inputs: &[StepId],
-        columns: &Columns,
-        description: String,
-    ) -> StepId {
-        let steps = &mut self.physical.steps;
-        let id = steps.len();
-        let stage = inputs.first().map_or(Stage::Main, |input| steps[*input].stage);
-        for (index, input) in inputs.iter().enumerate() {
-            assert_eq!(steps[*input].stage, stage, "a step's inputs are in one stage");
-            steps[*input].readers.push((id, index));
-        }
-        steps.push(Step {
-            action,
-            stage,
-            inputs: inputs.to_vec(),
-            readers: Vec::new(),
-            columns: columns.clone(),
-            description,
-            state: None,
-            needs_progress: false,
-            follows_first_input: false,
-        });
-        id
-    }
-
-    fn input(&self, node: &Node, index: usize) -> (&'a Node, Placed) {
-        let id = node.inputs[index];
-        (&self.plan.nodes[id], self.placed[id].clone())
-    }
-
-    fn stage(&self, placed: &Placed) -> Stage {
-        self.physical.steps[placed.step].stage
-    }
 }
 
 /// Returns the partitioning of a join's output. Columns that may be padded do not describe it.
 fn join_partitioning(join: &Join, left: &Node) -> TrackedKey {
     let right_keys = join.right_keys.iter().map(|column| left.columns.len() + column);
     match join.kind {
-        JoinType::Inner => TrackedKey::in_both(&join.left_keys, right_keys),
-        JoinType::Left => TrackedKey::new(join.left_keys.iter().copied()),
+        JoinType::Inner if join.output == JoinOutput::Pairs => {
+            TrackedKey::in_both(&join.left_keys, right_keys)
+        }
+        JoinType::Inner | JoinType::Left => TrackedKey::new(join.left_keys.iter().copied()),
         JoinType::Right => TrackedKey::new(right_keys),
         JoinType::Full => TrackedKey::unknown(),
     }

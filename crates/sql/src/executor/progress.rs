@@ -6,6 +6,10 @@
 //! overtake another input waits until that input is complete as of the time when its own rows were
 //! known. Senders repeat their progress, so receivers do not store it.
 
+use std::collections::VecDeque;
+
+/// Limits the watermarks that wait for an idle partition that is unavailable.
+const UNCONFIRMED_MAX: usize = 32;
 /// How long a fetch may take to reveal a record that the broker already has.
 const FETCH_DELAY_MS: i64 = 50;
 
@@ -32,45 +36,52 @@ impl Progress {
     pub fn is_end(&self) -> bool {
         self.complete_at == i64::MAX
     }
-}
 
-/// Combines the progress of several partitions, senders or inputs.
-#[derive(Clone, Debug)]
-pub(super) struct Frontier {
-    watermark: i64,
-    /// A watermark that would leave idle parts behind, and the wall-clock time as of which they
-    /// must confirm that they are still idle. After an outage, they may have a backlog instead.
-    unconfirmed: Option<(i64, i64)>,
-}
-
-impl Default for Frontier {
-    fn default() -> Self {
-        Self { watermark: i64::MIN, unconfirmed: None }
-    }
-}
-
-impl Frontier {
-    pub fn combine(&mut self, parts: &[Progress]) -> Progress {
-        let Some(first) = parts.first() else { return Progress::START };
-        let lowest = parts.iter().fold(*first, |all, part| Progress {
+    /// Returns the progress that all parts have made, whether or not they are idle.
+    pub fn lowest(parts: &[Self]) -> Self {
+        let lowest = parts.iter().copied().reduce(|all, part| Self {
             watermark: all.watermark.min(part.watermark),
             is_idle: all.is_idle && part.is_idle,
             complete_at: all.complete_at.min(part.complete_at),
             known_at: all.known_at.max(part.known_at),
         });
+        lowest.unwrap_or(Self::START)
+    }
+}
+
+/// Combines the progress of source partitions, without waiting for the idle ones.
+#[derive(Clone, Debug)]
+pub(super) struct Frontier {
+    watermark: i64,
+    /// Watermarks that would leave idle parts behind, each with the wall-clock time as of which they
+    /// must confirm that they are still idle. After an outage, they may have a backlog instead.
+    unconfirmed: VecDeque<(i64, i64)>,
+}
+
+impl Default for Frontier {
+    fn default() -> Self {
+        Self { watermark: i64::MIN, unconfirmed: VecDeque::new() }
+    }
+}
+
+impl Frontier {
+    pub fn combine(&mut self, parts: &[Progress]) -> Progress {
+        let lowest = Progress::lowest(parts);
         let highest = parts.iter().map(|part| part.watermark).fold(i64::MIN, i64::max);
         let active = parts.iter().filter(|part| !part.is_idle);
         let candidate = active.map(|part| part.watermark).fold(highest, i64::min);
 
         self.watermark = self.watermark.max(lowest.watermark);
-        if let Some((watermark, known_at)) = self.unconfirmed
-            && parts.iter().all(|part| !part.is_idle || part.complete_at >= known_at)
+        if candidate > self.unconfirmed.back().map_or(self.watermark, |(watermark, _)| *watermark) {
+            self.unconfirmed.truncate(UNCONFIRMED_MAX - 1);
+            self.unconfirmed.push_back((candidate, lowest.known_at));
+        }
+        let idle = parts.iter().filter(|part| part.is_idle);
+        let confirmed_at = idle.map(|part| part.complete_at).fold(i64::MAX, i64::min);
+        while let Some((watermark, _)) =
+            self.unconfirmed.pop_front_if(|(_, known_at)| *known_at <= confirmed_at)
         {
             self.watermark = self.watermark.max(watermark.min(candidate));
-            self.unconfirmed = None;
-        }
-        if candidate > self.watermark {
-            self.unconfirmed.get_or_insert((candidate, lowest.known_at));
         }
         Progress { watermark: self.watermark, ..lowest }
     }
@@ -150,6 +161,17 @@ mod tests {
         let confirmed = Progress { complete_at: 70, ..idle };
         assert_eq!(frontier.combine(&[active, confirmed]).watermark, 900);
         assert_eq!(frontier.combine(&[active, with_backlog]).watermark, 900);
+    }
+
+    #[test]
+    fn one_confirmation_releases_all_watermarks_that_precede_it() {
+        let active = |time| Progress { watermark: time, known_at: time, ..Progress::START };
+        let idle = |complete_at| Progress { is_idle: true, complete_at, ..active(0) };
+        let mut frontier = Frontier::default();
+        for time in [10, 20, 30] {
+            assert_eq!(frontier.combine(&[active(time), idle(5)]).watermark, 0);
+        }
+        assert_eq!(frontier.combine(&[active(30), idle(25)]).watermark, 20);
     }
 
     #[test]

@@ -8,6 +8,7 @@ use ottla_streams_core::task::batch::{BatchContext, BatchProcessor};
 use super::dataflow::{Dataflow, Host};
 use super::operator::State;
 use super::shuffle::{Inbox, Outbox};
+use super::status::StatusTracker;
 use super::topic_input::{TopicInput, report_row};
 use super::topology::ResultWriter;
 use crate::batch::Batch;
@@ -31,6 +32,8 @@ pub(super) struct StageOutput {
     pub reporting: Option<(String, ErrorReporter)>,
     /// Whether any rows have left the dataflow since the last commit.
     pub has_uncommitted: bool,
+    /// The number of late rows since the last commit.
+    pub late_rows: i64,
 }
 
 pub(super) struct StageProcessor {
@@ -39,11 +42,35 @@ pub(super) struct StageProcessor {
     output: StageOutput,
     /// When to commit early, unless more rows arrive. `None` while the input has a backlog.
     early_commit_at: Option<i64>,
+    /// Set in the main stage of a query that has a watermark.
+    status: Option<StatusTracker>,
+    /// Whether such a stage has results left to emit. It takes no input until then, or its state
+    /// would grow with a backlog, and its watermark would not reach the later operators.
+    is_emitting: bool,
 }
 
 impl StageProcessor {
-    pub fn new(input: StageInput, dataflow: Dataflow, output: StageOutput) -> Self {
-        Self { input, dataflow, output, early_commit_at: Some(i64::MIN) }
+    pub fn new(
+        input: StageInput,
+        dataflow: Dataflow,
+        output: StageOutput,
+        status: Option<StatusTracker>,
+    ) -> Self {
+        Self {
+            input,
+            dataflow,
+            output,
+            early_commit_at: Some(i64::MIN),
+            status,
+            is_emitting: false,
+        }
+    }
+
+    fn refresh_status(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
+        let (Some(status), StageInput::Shuffles(inbox)) = (&mut self.status, &self.input) else {
+            return Ok(());
+        };
+        status.refresh(context.partition(), context.now(), || inbox.holder(&self.dataflow), context)
     }
 
     fn postpone_commit(&mut self, has_backlog: bool, now: i64) {
@@ -73,7 +100,7 @@ impl BatchProcessor for StageProcessor {
         if let StageInput::Topic(topic) = &mut self.input {
             topic.add_partition(context.partition(), context.partition_time(0));
         }
-        Ok(())
+        self.refresh_status(context)
     }
 
     fn process(
@@ -82,6 +109,9 @@ impl BatchProcessor for StageProcessor {
         input: usize,
         records: &[InputRecord],
     ) -> Result<usize> {
+        if self.is_emitting {
+            return Ok(0);
+        }
         let now = context.now();
         let consumed = match &mut self.input {
             StageInput::Topic(topic) => {
@@ -110,7 +140,7 @@ impl BatchProcessor for StageProcessor {
         let mut is_drained = false;
         if let StageInput::Topic(topic) = &mut self.input {
             let backlog = context.backlog(0);
-            topic.confirmed_at = context.complete_at(0);
+            topic.complete_at = context.complete_at(0);
             topic.tick(&|_| backlog, now, &mut self.dataflow);
             is_drained = backlog == Some(0);
         }
@@ -128,7 +158,11 @@ impl BatchProcessor for StageProcessor {
         if is_due && !has_more && self.gains_from_commit(context) {
             context.request_commit();
         }
-        Ok(has_more)
+        self.refresh_status(context)?;
+        // One more turn offers the blocked input again without a wait.
+        let was_emitting = self.is_emitting;
+        self.is_emitting = has_more && self.status.is_some();
+        Ok(has_more || was_emitting)
     }
 
     fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
@@ -136,6 +170,10 @@ impl BatchProcessor for StageProcessor {
         self.output.outbox.commit(context)?;
         if let StageInput::Shuffles(inbox) = &mut self.input {
             inbox.save(context)?;
+        }
+        if let Some(status) = &mut self.status {
+            let late_rows = std::mem::take(&mut self.output.late_rows);
+            status.save(self.dataflow.watermark(), late_rows, context)?;
         }
         self.output.has_uncommitted = false;
         self.early_commit_at = Some(context.now() + SILENCE_MS);
@@ -188,6 +226,10 @@ impl Host for TaskHost<'_, '_> {
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
         report_row(self.output.reporting.as_ref(), self.records, origin, message);
+    }
+
+    fn count_late(&mut self, rows: i64) {
+        self.output.late_rows = self.output.late_rows.saturating_add(rows);
     }
 }
 

@@ -19,9 +19,11 @@ pub(super) struct TopicInput {
     scans: Vec<ScanInput>,
     idle_ms: i64,
     delay_ms: i64,
-    /// The wall-clock time as of which the topic is confirmed to be fully read. Without a
+    /// The wall-clock time up to which the backlogs are confirmed to include every record. Without a
     /// confirmation, the backlog alone decides.
     pub confirmed_at: Option<i64>,
+    /// The wall-clock time as of which the topic is confirmed to be fully read, whatever its backlog.
+    pub complete_at: Option<i64>,
 }
 
 #[derive(Clone)]
@@ -45,7 +47,13 @@ impl TopicInput {
                 frontier: Frontier::default(),
             });
         }
-        Ok(Self { scans, idle_ms: plan.idle_ms, delay_ms: plan.delay_ms, confirmed_at: None })
+        Ok(Self {
+            scans,
+            idle_ms: plan.idle_ms,
+            delay_ms: plan.delay_ms,
+            confirmed_at: None,
+            complete_at: None,
+        })
     }
 
     /// Returns `Table` if any scan reads the topic as a table, which needs all its records.
@@ -111,8 +119,9 @@ impl TopicInput {
             for (partition, clock) in &mut scan.clocks {
                 clock.on_tick(backlog(*partition), self.idle_ms, now);
                 let watermark = clock.progress.watermark.saturating_sub(self.delay_ms);
-                let complete_at =
+                let by_backlog =
                     clock.progress.complete_at.min(self.confirmed_at.unwrap_or(i64::MAX));
+                let complete_at = self.complete_at.unwrap_or(by_backlog);
                 parts.push(Progress { watermark, complete_at, ..clock.progress });
             }
             dataflow.set_progress(scan.step, scan.frontier.combine(&parts));

@@ -6,18 +6,22 @@ use std::sync::Arc;
 use ottla_streams_core::store::StoreBuilder;
 use ottla_streams_core::task::InputRecord;
 use ottla_streams_core::task::batch::{BatchContext, BatchProcessor, BatchStage};
-use ottla_streams_core::{Result, Topology};
+use ottla_streams_core::{Result, StreamsConfig, Topology};
 
 use super::dataflow::Dataflow;
 use super::physical::{PhysicalPlan, Stage};
 use super::shuffle::{Inbox, Outbox};
 use super::stage::{StageInput, StageOutput, StageProcessor};
+use super::status::{QueryMonitor, StatusTracker};
 use super::topic_input::TopicInput;
 use crate::batch::Batch;
 use crate::environment::QueryEnvironment;
 
 /// The store that all of a query's operators share.
 const STATE_STORE: &str = "State";
+/// A watermark waits for a poll to end and for the producer at each shuffle, and its results wait
+/// for the producer again. Kafka Streams' default for both settings is 100 ms.
+const WATERMARK_DEFAULTS: [(&str, &str); 2] = [("linger.ms", "10"), ("poll.ms", "25")];
 
 /// Where a persistent query's result goes.
 pub(crate) struct ResultSink {
@@ -42,7 +46,28 @@ pub(crate) trait ResultWriter: Send {
 }
 
 impl PhysicalPlan {
-    pub fn topology(&self, environment: &QueryEnvironment, sink: ResultSink) -> Result<Topology> {
+    /// Shortens the default waits of a query whose results follow a watermark. Under exactly-once,
+    /// they wait for commits instead.
+    pub fn apply_defaults(&self, config: &mut StreamsConfig) {
+        if !self.uses_watermark() || config.is_exactly_once() {
+            return;
+        }
+        for (key, value) in WATERMARK_DEFAULTS {
+            if config.get(key).is_none() {
+                config.set(key, value);
+            }
+        }
+    }
+
+    /// Returns the topology, and the monitor to which its tasks report.
+    pub fn topology(
+        &self,
+        environment: &QueryEnvironment,
+        sink: ResultSink,
+    ) -> Result<(Topology, QueryMonitor)> {
+        let has_state = self.steps.iter().any(|step| step.state.is_some());
+        let task_count = if has_state { self.partitions } else { 0 };
+        let monitor = QueryMonitor::new(task_count, self.uses_watermark());
         let plan = Arc::new(self.clone());
         let mut topology = Topology::new();
         let repartition_topics: BTreeSet<_> =
@@ -54,22 +79,24 @@ impl PhysicalPlan {
             let input = TopicInput::new(self, topic, environment)?;
             let reset = environment.resets.for_kind(input.kind());
             let new_input = move || StageInput::Topic(input.clone());
-            let mut stage = batch_stage(&plan, Stage::Source(index), new_input, environment, &sink);
+            let mut stage =
+                batch_stage(&plan, Stage::Source(index), new_input, environment, &sink, &monitor);
             stage.inputs.push((topic.clone(), Some(reset)));
             topology.add_batch_stage(stage)?;
         }
         if !repartition_topics.is_empty() {
             let shared = Arc::clone(&plan);
             let new_input = move || StageInput::Shuffles(Inbox::new(Arc::clone(&shared)));
-            let mut stage = batch_stage(&plan, Stage::Main, new_input, environment, &sink);
+            let mut stage =
+                batch_stage(&plan, Stage::Main, new_input, environment, &sink, &monitor);
             stage.inputs.extend(repartition_topics.into_iter().map(|topic| (topic, None)));
-            if self.steps.iter().any(|step| step.state.is_some()) {
+            if has_state {
                 stage.state = Some(STATE_STORE.to_owned());
             }
             stage.stores.extend(sink.store);
             topology.add_batch_stage(stage)?;
         }
-        Ok(topology)
+        Ok((topology, monitor))
     }
 
     fn repartition_topic(&self, shuffle: usize) -> String {
@@ -87,6 +114,7 @@ fn batch_stage(
     new_input: impl Fn() -> StageInput + Send + Sync + 'static,
     environment: &QueryEnvironment,
     sink: &ResultSink,
+    monitor: &QueryMonitor,
 ) -> BatchStage {
     let mut outputs: Vec<String> = Vec::new();
     let mut add_output = |topic: String| {
@@ -105,14 +133,18 @@ fn batch_stage(
     let plan = Arc::clone(plan);
     let new_writer = Arc::clone(&sink.writer);
     let reporting = environment.reporting.clone();
+    let monitor = (stage == Stage::Main && monitor.uses_watermark).then(|| monitor.clone());
     let supplier = move || -> Box<dyn BatchProcessor> {
         let output = StageOutput {
             outbox: Outbox::new(Arc::clone(&plan), stage, shuffle_outputs.clone()),
             result: result_output.map(|output| (new_writer(), output)),
             reporting: reporting.clone(),
             has_uncommitted: false,
+            late_rows: 0,
         };
-        Box::new(StageProcessor::new(new_input(), Dataflow::new(Arc::clone(&plan), stage), output))
+        let dataflow = Dataflow::new(Arc::clone(&plan), stage);
+        let status = monitor.clone().map(StatusTracker::new);
+        Box::new(StageProcessor::new(new_input(), dataflow, output, status))
     };
     BatchStage {
         name: match stage {

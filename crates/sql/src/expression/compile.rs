@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::coerce::decimal_type;
+use super::interval::misplaced_interval;
 use super::like::Pattern;
 use super::operators::{arithmetic, cast_to, compare, evaluate_comparison};
 use super::{Call, Compiler, Form, Scope, TypedExpr, cast, is_enabled};
@@ -10,7 +11,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::functions::growth::growth;
 use crate::functions::{CallResult, HIGHER_ORDER_FUNCTIONS, split_part};
-use crate::parser::syntax::{Comparison, Expr};
+use crate::parser::syntax::{Arithmetic, Comparison, Expr};
 use crate::time;
 use crate::types::SqlType;
 
@@ -88,12 +89,19 @@ impl Compiler<'_> {
                 Ok(self.memory_limit.apply_to(self.higher_order(name, arguments)?))
             }
             Expr::Call(name, arguments) => self.call(name, arguments),
-            Expr::Aggregate(_) | Expr::Over(_) | Expr::Resolved(_) => {
+            Expr::Aggregate(_) | Expr::Over(_) | Expr::Subquery(_) | Expr::Resolved(_) => {
                 refuse!("{expression} cannot be used here.")
             }
             Expr::Lambda(..) => refuse!("A lambda must be an argument of a function: {expression}"),
             Expr::Negate(inner) => self.negation(expression, inner),
             Expr::Plus(inner) => self.compile_expression(inner),
+            Expr::Interval(_, location) => Err(misplaced_interval(*location)),
+            Expr::Arithmetic(operator, time, interval)
+            | Expr::Arithmetic(operator @ Arithmetic::Add, interval, time)
+                if let Expr::Interval(length_ms, location) = **interval =>
+            {
+                self.shift_time(time, *operator, length_ms, location)
+            }
             Expr::Arithmetic(operator, left, right) => {
                 let left = self.compile_expression(left)?;
                 let right = self.compile_expression(right)?;

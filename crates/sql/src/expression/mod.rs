@@ -5,6 +5,7 @@ mod coerce;
 mod compile;
 mod form;
 mod insert_values;
+mod interval;
 mod lambda;
 mod like;
 pub(crate) mod memory;

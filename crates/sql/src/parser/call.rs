@@ -5,8 +5,9 @@ use super::syntax::{AggregateExpr, Expr, Location, Over};
 use crate::error::Result;
 use crate::functions::extract::FIELDS;
 
-const OVER_HINT: &str =
-    "The only window function is ROW_NUMBER() OVER ([PARTITION BY ...] ORDER BY ...).";
+const OVER_FUNCTIONS: [&str; 6] = ["COUNT", "SUM", "AVG", "MIN", "MAX", "LAG"];
+const OVER_HINT: &str = "Write OVER ([PARTITION BY ...] ORDER BY ...) after ROW_NUMBER(), COUNT, \
+    SUM, AVG, MIN, MAX or LAG.";
 
 impl Parser<'_> {
     /// Parses a call after its opening parenthesis.
@@ -32,23 +33,24 @@ impl Parser<'_> {
             filter = Some(self.expression()?);
             self.expect_symbol(")")?;
         }
+        if self.is_next(&["IGNORE", "NULLS"]) {
+            let hint = "Filter the rows with IS NOT NULL.";
+            return Err(self.unsupported(self.peek().location, "IGNORE NULLS", hint));
+        }
         let is_plain = !is_distinct && filter.is_none();
+        let call = AggregateExpr { name, arguments, is_distinct, filter, location };
         if self.is_keyword(0, "OVER") && (self.is_symbol(1, "(") || self.is_identifier(1)) {
-            if name != "ROW_NUMBER" || !is_plain || !arguments.is_empty() {
-                return Err(self.unsupported(location, &format!("{name}(...) OVER"), OVER_HINT));
+            let is_row_number = call.name == "ROW_NUMBER" && is_plain && call.arguments.is_empty();
+            if !is_row_number && !OVER_FUNCTIONS.contains(&&call.name[..]) {
+                let construct = format!("{}(...) OVER", call.name);
+                return Err(self.unsupported(location, &construct, OVER_HINT));
             }
-            return self.over(location);
+            return self.over(call);
         }
         Ok(if is_plain {
-            Expr::Call(name, arguments)
+            Expr::Call(call.name, call.arguments)
         } else {
-            Expr::Aggregate(Box::new(AggregateExpr {
-                name,
-                arguments,
-                is_distinct,
-                filter,
-                location,
-            }))
+            Expr::Aggregate(Box::new(call))
         })
     }
 
@@ -75,7 +77,8 @@ impl Parser<'_> {
         Ok(vec![Expr::Unit(field), value])
     }
 
-    fn over(&mut self, location: Location) -> Result<Expr> {
+    fn over(&mut self, call: AggregateExpr) -> Result<Expr> {
+        let location = call.location;
         self.expect_keyword("OVER")?;
         if !self.eat_symbol("(") {
             return Err(self.unsupported(location, "OVER with a named window", OVER_HINT));
@@ -86,13 +89,15 @@ impl Parser<'_> {
             Vec::new()
         };
         let order_by = self.order_by()?;
-        if self.is_keyword(0, "ROWS") || self.is_keyword(0, "RANGE") {
+        let over = Over { call, partition_by, order_by, frame: self.frame()? };
+        if over.is_row_number() && over.frame.is_some() {
             return Err(self.unsupported(location, "ROW_NUMBER with ROWS or RANGE", OVER_HINT));
         }
         self.expect_symbol(")")?;
-        if order_by.is_empty() {
-            return Err(self.unsupported(location, "ROW_NUMBER without ORDER BY", OVER_HINT));
+        if over.order_by.is_empty() {
+            let construct = format!("{} without ORDER BY in OVER", over.call.name);
+            return Err(self.unsupported(location, &construct, OVER_HINT));
         }
-        Ok(Expr::Over(Box::new(Over { partition_by, order_by, location })))
+        Ok(Expr::Over(Box::new(over)))
     }
 }

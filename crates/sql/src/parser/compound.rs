@@ -1,8 +1,11 @@
 //! Parses a whole query: `WITH`, `UNION ALL`, parentheses, and the clauses that apply to the result.
 
+use std::sync::Arc;
+
 use super::Parser;
 use super::syntax::{
-    Emit, FromBody, FromSource, Location, NamedQuery, OrderItem, Query, SelectItem,
+    Emit, Expr, FromBody, FromSource, Location, NamedQuery, OrderItem, Query, SelectItem,
+    SubqueryTest,
 };
 use super::unsupported::COLUMNS_HINT;
 use crate::error::Result;
@@ -73,6 +76,22 @@ impl Parser<'_> {
         let query = self.nested(Self::query)?;
         self.expect_symbol(")")?;
         Ok(query)
+    }
+
+    /// Parses the query after `IN` or `EXISTS`.
+    pub(super) fn subquery_test(&mut self, value: Option<Expr>) -> Result<Expr> {
+        let keyword = &self.tokens[self.position - 1];
+        let location = keyword.location;
+        if !self.is_in_where {
+            let construct =
+                format!("{} with a subquery outside WHERE", keyword.text.to_uppercase());
+            let hint = "Move the condition to WHERE, if necessary in an outer query.";
+            return Err(self.unsupported(location, &construct, hint));
+        }
+        self.is_in_where = false;
+        let query = Arc::new(self.parenthesized_query()?);
+        self.is_in_where = true;
+        Ok(Expr::Subquery(Box::new(SubqueryTest { value, query, location })))
     }
 
     fn named_query(&mut self) -> Result<NamedQuery> {

@@ -24,6 +24,8 @@ pub(super) struct Parser<'t> {
     pub(super) height: usize,
     /// Variables of the lambdas that enclose the current token.
     pub(super) lambda_variables: Vec<String>,
+    /// Whether the innermost query's `WHERE` clause is being parsed.
+    pub(super) is_in_where: bool,
 }
 
 impl<'t> Parser<'t> {
@@ -39,6 +41,7 @@ impl<'t> Parser<'t> {
             copied_type_bytes: 0,
             height: 0,
             lambda_variables,
+            is_in_where: false,
         })
     }
 }

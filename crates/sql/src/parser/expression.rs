@@ -110,14 +110,7 @@ impl Parser<'_> {
             self.expect_keyword("AND")?;
             Expr::Between(value, Box::new(low), Box::new(self.value_expression()?))
         } else if self.eat_keyword("IN") {
-            self.reject_subquery("IN with a subquery")?;
-            self.expect_symbol("(")?;
-            if self.is_symbol(0, ")") {
-                return Err(self.unexpected());
-            }
-            let items = self.list(Self::expression)?;
-            self.expect_symbol(")")?;
-            Expr::In(value, items)
+            self.in_predicate(*value)?
         } else {
             self.expect_keyword("LIKE")?;
             let pattern = Box::new(self.value_expression()?);
@@ -125,6 +118,20 @@ impl Parser<'_> {
             Expr::Like(value, pattern, escape)
         };
         Ok((if is_negated { Expr::Not(Box::new(parsed)) } else { parsed }, true))
+    }
+
+    /// Parses the list or the query after `IN`.
+    fn in_predicate(&mut self, value: Expr) -> Result<Expr> {
+        if self.is_query_next() {
+            return self.subquery_test(Some(value));
+        }
+        self.expect_symbol("(")?;
+        if self.is_symbol(0, ")") {
+            return Err(self.unexpected());
+        }
+        let items = self.list(Self::expression)?;
+        self.expect_symbol(")")?;
+        Ok(Expr::In(Box::new(value), items))
     }
 
     fn escape(&mut self) -> Result<char> {
@@ -249,16 +256,24 @@ impl Parser<'_> {
                 if let Some(lambda) = self.lambda()? {
                     return Ok(lambda);
                 }
-                self.reject_subquery("A scalar subquery")?;
+                self.reject_scalar_subquery()?;
                 self.next();
                 let inner = self.expression()?;
                 if self.is_symbol(0, ",") {
+                    self.reject_row_in_subquery(token.location)?;
                     return Err(
                         self.error_at(self.peek().location, "Syntax Error\nmissing ')' at ','")
                     );
                 }
                 self.expect_symbol(")")?;
                 Ok(inner)
+            }
+            TokenKind::Word(_) if self.is_interval_next() => {
+                Ok(Expr::Interval(self.interval()?, token.location))
+            }
+            TokenKind::Word(_) if self.is_next(&["EXISTS", "("]) => {
+                self.next();
+                self.subquery_test(None)
             }
             TokenKind::Word(word) => self.word(word),
             TokenKind::Quoted(_) => self.column_or_call(),

@@ -20,14 +20,14 @@ impl Query {
             defined.push(&named.name);
         }
         for input in self.inputs() {
-            match &input.body {
-                FromBody::Named if !defined.contains(&&input.name[..]) => sources.push(&input.name),
-                FromBody::Named | FromBody::Absent => {}
-                FromBody::Subquery(query) => query.collect_sources(defined, sources),
-                FromBody::Union(branches) => {
-                    branches.iter().for_each(|branch| branch.collect_sources(defined, sources));
+            input.collect_sources(defined, sources);
+        }
+        for expression in self.expressions() {
+            expression.visit(&mut |part| {
+                if let Expr::Subquery(test) = part {
+                    test.query.collect_sources(defined, sources);
                 }
-            }
+            });
         }
         defined.truncate(outer);
     }
@@ -39,18 +39,24 @@ impl Query {
 
     /// Returns the name and location of a construct that ksqlDB's grammar lacks.
     pub(crate) fn standard_syntax(&self) -> Option<(&'static str, Location)> {
-        let mut found = self.inputs().find_map(|input| match input.body {
+        let mut found = self.inputs().find_map(|input| match &input.body {
             FromBody::Named => None,
             FromBody::Absent => Some(("SELECT without FROM", input.location)),
             FromBody::Subquery(_) => Some(("A subquery", input.location)),
             FromBody::Union(_) => Some(("UNION ALL", input.location)),
+            FromBody::Windows(function) => Some((function.kind.function_name(), input.location)),
         });
         for expression in self.expressions() {
             expression.visit(&mut |part| {
                 found = found.or(match part {
                     Expr::Aggregate(call) if call.is_distinct => Some(("DISTINCT", call.location)),
                     Expr::Aggregate(call) => Some(("FILTER", call.location)),
-                    Expr::Over(over) => Some(("ROW_NUMBER", over.location)),
+                    Expr::Over(over) if over.is_row_number() => {
+                        Some(("ROW_NUMBER", over.call.location))
+                    }
+                    Expr::Over(over) => Some(("OVER", over.call.location)),
+                    Expr::Interval(_, location) => Some(("INTERVAL", *location)),
+                    Expr::Subquery(test) => Some((test.name(), test.location)),
                     _ => None,
                 });
             });
@@ -81,5 +87,19 @@ impl Query {
             .chain(self.group_by.iter().chain(&self.partition_by).flatten())
             .chain(&self.having)
             .chain(self.order_by.iter().map(|item| &item.expression))
+    }
+}
+
+impl FromSource {
+    fn collect_sources<'q>(&'q self, defined: &mut Vec<&'q str>, sources: &mut Vec<&'q str>) {
+        match &self.body {
+            FromBody::Named if !defined.contains(&&self.name[..]) => sources.push(&self.name),
+            FromBody::Named | FromBody::Absent => {}
+            FromBody::Subquery(query) => query.collect_sources(defined, sources),
+            FromBody::Union(branches) => {
+                branches.iter().for_each(|branch| branch.collect_sources(defined, sources));
+            }
+            FromBody::Windows(function) => function.input.collect_sources(defined, sources),
+        }
     }
 }

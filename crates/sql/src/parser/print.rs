@@ -3,9 +3,11 @@
 use std::fmt;
 
 use super::is_plain_name;
+use super::query::unit_milliseconds;
 use super::syntax::{
-    Arithmetic, Comparison, CreateAs, Emit, Expr, FromBody, FromSource, JoinType, OrderItem, Query,
-    SelectItem, SourceKind, WindowKind, Within,
+    AggregateExpr, Arithmetic, Comparison, CreateAs, Emit, Expr, Frame, FromBody, FromSource,
+    JoinType, OrderItem, Over, Query, SelectItem, SourceKind, SubqueryTest, WindowFunction,
+    WindowKind, Within,
 };
 use crate::datum::Datum;
 use crate::stack::ensure_stack;
@@ -17,6 +19,16 @@ pub fn quoted(name: &str) -> String {
 
 fn list<T: fmt::Display>(items: &[T]) -> String {
     items.iter().map(T::to_string).collect::<Vec<_>>().join(", ")
+}
+
+/// Formats an interval in the largest unit that divides it.
+fn interval(length_ms: i64) -> String {
+    let in_unit = |unit| {
+        let unit_ms = unit_milliseconds(unit).filter(|unit_ms| length_ms % unit_ms == 0)?;
+        Some(format!("INTERVAL '{}' {unit}", length_ms / unit_ms))
+    };
+    let units = ["DAY", "HOUR", "MINUTE", "SECOND", "MILLISECOND"];
+    units.into_iter().find_map(in_unit).expect("the last unit divides every length")
 }
 
 impl fmt::Display for Arithmetic {
@@ -96,18 +108,10 @@ impl Expr {
             Self::Call(name, arguments) if name == "EXTRACT" && arguments.len() == 2 => {
                 write!(f, "EXTRACT({} FROM {})", arguments[0], arguments[1])
             }
-            Self::Aggregate(call) => {
-                let distinct = if call.is_distinct { "DISTINCT " } else { "" };
-                write!(f, "{}({distinct}{})", call.name, list(&call.arguments))?;
-                call.filter.iter().try_for_each(|filter| write!(f, " FILTER (WHERE {filter})"))
-            }
-            Self::Over(over) => {
-                f.write_str("ROW_NUMBER() OVER (")?;
-                if !over.partition_by.is_empty() {
-                    write!(f, "PARTITION BY {} ", list(&over.partition_by))?;
-                }
-                write!(f, "ORDER BY {})", list(&over.order_by))
-            }
+            Self::Aggregate(call) => write!(f, "{call}"),
+            Self::Over(over) => write!(f, "{over}"),
+            Self::Interval(length_ms, _) => f.write_str(&interval(*length_ms)),
+            Self::Subquery(test) => write!(f, "({test})"),
             Self::Resolved(column) => write!(f, "#{column}"),
             Self::Call(name, arguments) => write!(f, "{name}({})", list(arguments)),
             Self::Lambda(names, body) if names.len() == 1 => write!(f, "{} => {body}", names[0]),
@@ -153,6 +157,59 @@ impl Expr {
     }
 }
 
+impl fmt::Display for AggregateExpr {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let distinct = if self.is_distinct { "DISTINCT " } else { "" };
+        write!(f, "{}({distinct}{})", self.name, list(&self.arguments))?;
+        self.filter.iter().try_for_each(|filter| write!(f, " FILTER (WHERE {filter})"))
+    }
+}
+
+impl fmt::Display for Over {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} OVER (", self.call)?;
+        if !self.partition_by.is_empty() {
+            write!(f, "PARTITION BY {} ", list(&self.partition_by))?;
+        }
+        write!(f, "ORDER BY {}", list(&self.order_by))?;
+        let (unit, start) = match self.frame {
+            None => return f.write_str(")"),
+            Some(Frame::Rows(rows)) => ("ROWS", rows.map(|rows| rows.to_string())),
+            Some(Frame::Range(length_ms)) => ("RANGE", length_ms.map(interval)),
+        };
+        let start = start.as_deref().unwrap_or("UNBOUNDED");
+        write!(f, " {unit} BETWEEN {start} PRECEDING AND CURRENT ROW)")
+    }
+}
+
+impl fmt::Display for SubqueryTest {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match &self.value {
+            Some(value) => write!(f, "{value} IN ")?,
+            None => f.write_str("EXISTS ")?,
+        }
+        self.query.print_nested(f)
+    }
+}
+
+impl fmt::Display for WindowFunction {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "TABLE({}(TABLE ", self.kind.function_name())?;
+        match &self.input.body {
+            FromBody::Subquery(query) => query.print_nested(f)?,
+            _ => f.write_str(&quoted(&self.input.name))?,
+        }
+        if !self.partition_by.is_empty() {
+            write!(f, " PARTITION BY ({})", list(&self.partition_by))?;
+        }
+        let intervals = match self.kind {
+            WindowKind::Tumbling(length) | WindowKind::Session(length) => interval(length),
+            WindowKind::Hopping(size, slide) => list(&[slide, size].map(interval)),
+        };
+        write!(f, ", DESCRIPTOR({}), {intervals}))", self.time)
+    }
+}
+
 impl fmt::Display for SelectItem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -189,6 +246,7 @@ impl fmt::Display for FromSource {
             FromBody::Absent => {}
             FromBody::Named => f.write_str(&quoted(&self.name))?,
             FromBody::Subquery(query) => query.print_nested(f)?,
+            FromBody::Windows(function) => write!(f, "{function}")?,
             FromBody::Union(branches) => {
                 for (index, branch) in branches.iter().enumerate() {
                     f.write_str(if index == 0 { "" } else { "\nUNION ALL\n" })?;

@@ -27,7 +27,10 @@ impl Parser<'_> {
             joins.push(join);
         }
         let window = if self.eat_keyword("WINDOW") { Some(self.window()?) } else { None };
-        let filter = if self.eat_keyword("WHERE") { Some(self.expression()?) } else { None };
+        self.is_in_where = self.eat_keyword("WHERE");
+        let filter = self.is_in_where.then(|| self.expression());
+        self.is_in_where = false;
+        let filter = filter.transpose()?;
         let group_by =
             if self.eat_keywords(&["GROUP", "BY"]) { Some(self.expressions()?) } else { None };
         let partition_by =
@@ -101,22 +104,33 @@ impl Parser<'_> {
     fn source(&mut self) -> Result<FromSource> {
         let location = self.peek().location;
         self.reject_unsupported_source()?;
+        let mut source = if self.is_next(&["TABLE", "("]) {
+            let function = self.window_function()?;
+            let alias = function.input.alias.clone();
+            let body = FromBody::Windows(Box::new(function));
+            FromSource { name: String::new(), alias, location, body }
+        } else {
+            self.name_or_subquery()?
+        };
+        if self.is_symbol(0, "(") {
+            return Err(self.unexpected());
+        }
+        if self.eat_keyword("AS") || self.is_alias() {
+            source.alias = self.identifier()?;
+        }
+        self.reject_unsupported_clause()?;
+        self.reject_alias_columns()?;
+        Ok(source)
+    }
+
+    pub(super) fn name_or_subquery(&mut self) -> Result<FromSource> {
+        let location = self.peek().location;
         let (name, body) = if self.is_symbol(0, "(") {
             (String::new(), FromBody::Subquery(Box::new(self.parenthesized_query()?)))
         } else {
             (self.identifier()?, FromBody::Named)
         };
-        if self.is_symbol(0, "(") {
-            return Err(self.unexpected());
-        }
-        let alias = if self.eat_keyword("AS") || self.is_alias() {
-            self.identifier()?
-        } else {
-            name.clone()
-        };
-        self.reject_unsupported_clause()?;
-        self.reject_alias_columns()?;
-        Ok(FromSource { name, alias, location, body })
+        Ok(FromSource { alias: name.clone(), name, location, body })
     }
 
     fn join_type(&mut self) -> Result<Option<JoinType>> {
@@ -253,8 +267,10 @@ impl Parser<'_> {
 
     /// Parses a key expression. Operators in earlier expressions do not count toward its limit.
     fn key_expression(&mut self) -> Result<Expr> {
-        self.height = 0;
-        self.value_expression()
+        let siblings = std::mem::take(&mut self.height);
+        let parsed = self.value_expression();
+        self.height = siblings.max(self.height);
+        parsed
     }
 
     fn ends_clause(&self) -> bool {

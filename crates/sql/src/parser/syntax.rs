@@ -1,5 +1,7 @@
 //! The abstract syntax tree for statements and expressions.
 
+use std::sync::Arc;
+
 use crate::datum::Datum;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
@@ -111,8 +113,12 @@ pub enum Expr {
     Struct(Vec<(String, Expr)>),
     /// An aggregate call with `DISTINCT` or `FILTER`. Any other is a [`Call`](Self::Call).
     Aggregate(Box<AggregateExpr>),
-    /// `ROW_NUMBER() OVER (…)`
+    /// `name(a, …) OVER (…)`
     Over(Box<Over>),
+    /// `INTERVAL 'n' unit`, in milliseconds.
+    Interval(i64, Location),
+    /// `a IN (query)` or `EXISTS (query)`. The query's expressions are not subexpressions.
+    Subquery(Box<SubqueryTest>),
     /// The ID of a column that the standard planner has resolved. The parser never produces it.
     Resolved(usize),
 }
@@ -128,19 +134,74 @@ pub struct AggregateExpr {
     pub location: Location,
 }
 
-/// The `OVER` clause of `ROW_NUMBER()`.
+impl AggregateExpr {
+    /// Returns the arguments, followed by the filter.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        self.arguments.iter().chain(&self.filter)
+    }
+
+    fn try_map<E>(&self, mut map: impl FnMut(&Expr) -> Result<Expr, E>) -> Result<Self, E> {
+        Ok(Self {
+            name: self.name.clone(),
+            arguments: self.arguments.iter().map(&mut map).collect::<Result<_, E>>()?,
+            filter: self.filter.as_ref().map(map).transpose()?,
+            ..*self
+        })
+    }
+}
+
+/// A call with an `OVER` clause.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Over {
+    pub call: AggregateExpr,
     pub partition_by: Vec<Expr>,
     pub order_by: Vec<OrderItem>,
-    /// Location of the function's name.
-    pub location: Location,
+    pub frame: Option<Frame>,
 }
 
 impl Over {
-    /// Returns the `PARTITION BY` expressions, followed by the `ORDER BY` expressions.
+    /// Returns the expressions of the call, of `PARTITION BY` and of `ORDER BY`.
     pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
-        self.partition_by.iter().chain(self.order_by.iter().map(|item| &item.expression))
+        let order = self.order_by.iter().map(|item| &item.expression);
+        self.call.expressions().chain(&self.partition_by).chain(order)
+    }
+
+    /// Returns true if the function is `ROW_NUMBER`.
+    pub fn is_row_number(&self) -> bool {
+        self.call.name == "ROW_NUMBER"
+    }
+
+    fn try_map<E>(&self, mut map: impl FnMut(&Expr) -> Result<Expr, E>) -> Result<Self, E> {
+        let call = self.call.try_map(&mut map)?;
+        let partition_by = self.partition_by.iter().map(&mut map).collect::<Result<_, E>>()?;
+        let item = |item: &OrderItem| Ok(OrderItem { expression: map(&item.expression)?, ..*item });
+        let order_by = self.order_by.iter().map(item).collect::<Result<_, E>>()?;
+        Ok(Self { call, partition_by, order_by, frame: self.frame })
+    }
+}
+
+/// The rows that an `OVER` clause aggregates. `None` means all preceding rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Frame {
+    /// The current row and this many before it.
+    Rows(Option<usize>),
+    /// All rows with the current row's time, or up to this many milliseconds less.
+    Range(Option<i64>),
+}
+
+/// `value IN (query)`, or `EXISTS (query)` if there is no value.
+#[derive(Clone, Debug, PartialEq)]
+pub struct SubqueryTest {
+    pub value: Option<Expr>,
+    pub query: Arc<Query>,
+    /// Location of the keyword.
+    pub location: Location,
+}
+
+impl SubqueryTest {
+    /// Returns the construct's name for messages.
+    pub fn name(&self) -> &'static str {
+        if self.value.is_some() { "IN with a subquery" } else { "EXISTS" }
     }
 }
 
@@ -170,6 +231,7 @@ impl Expr {
             | Self::Column(..)
             | Self::Variable(_)
             | Self::Unit(_)
+            | Self::Interval(..)
             | Self::Resolved(_) => {}
             Self::Field(inner, _)
             | Self::Lambda(_, inner)
@@ -209,9 +271,8 @@ impl Expr {
             }
             Self::Map(entries) => visit_pairs(entries, visitor),
             Self::Struct(fields) => fields.iter().for_each(|(_, field)| field.visit(visitor)),
-            Self::Aggregate(call) => {
-                call.arguments.iter().chain(&call.filter).for_each(|part| part.visit(visitor));
-            }
+            Self::Aggregate(call) => call.expressions().for_each(|part| part.visit(visitor)),
+            Self::Subquery(test) => test.value.iter().for_each(|part| part.visit(visitor)),
             Self::Over(over) => over.expressions().for_each(|part| part.visit(visitor)),
         }
     }
@@ -234,6 +295,7 @@ impl Expr {
             | Self::Column(..)
             | Self::Variable(_)
             | Self::Unit(_)
+            | Self::Interval(..)
             | Self::Resolved(_) => self.clone(),
             Self::Field(inner, name) => Self::Field(Box::new(one(inner)?), name.clone()),
             Self::Lambda(names, inner) => Self::Lambda(names.clone(), Box::new(one(inner)?)),
@@ -278,21 +340,13 @@ impl Expr {
                 let field = |(name, value): &(String, Expr)| Ok((name.clone(), one(value)?));
                 Self::Struct(fields.iter().map(field).collect::<Result<_, E>>()?)
             }
-            Self::Aggregate(call) => Self::Aggregate(Box::new(AggregateExpr {
-                name: call.name.clone(),
-                arguments: call.arguments.iter().map(&mut one).collect::<Result<_, E>>()?,
-                filter: call.filter.as_ref().map(one).transpose()?,
-                ..**call
+            Self::Aggregate(call) => Self::Aggregate(Box::new(call.try_map(one)?)),
+            Self::Over(over) => Self::Over(Box::new(over.try_map(one)?)),
+            Self::Subquery(test) => Self::Subquery(Box::new(SubqueryTest {
+                value: test.value.as_ref().map(one).transpose()?,
+                query: Arc::clone(&test.query),
+                location: test.location,
             })),
-            Self::Over(over) => {
-                let partition_by =
-                    over.partition_by.iter().map(&mut one).collect::<Result<_, E>>()?;
-                let item = |item: &OrderItem| {
-                    Ok(OrderItem { expression: one(&item.expression)?, ..*item })
-                };
-                let order_by = over.order_by.iter().map(item).collect::<Result<_, E>>()?;
-                Self::Over(Box::new(Over { partition_by, order_by, location: over.location }))
-            }
         })
     }
 
@@ -371,6 +425,19 @@ pub enum FromBody {
     /// The branches of `UNION ALL`. The query that holds them selects `*`, and has the clauses that
     /// apply to the whole union.
     Union(Vec<Query>),
+    /// `TABLE(TUMBLE(…))`, `TABLE(HOP(…))` or `TABLE(SESSION(…))`
+    Windows(Box<WindowFunction>),
+}
+
+/// A table function that adds the columns `window_start` and `window_end` to a stream.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WindowFunction {
+    pub kind: WindowKind,
+    pub input: FromSource,
+    /// The `PARTITION BY` expressions of `SESSION`.
+    pub partition_by: Vec<Expr>,
+    /// The argument of `DESCRIPTOR`.
+    pub time: Expr,
 }
 
 /// `name AS (query)` in a `WITH` clause.
@@ -414,6 +481,17 @@ pub enum WindowKind {
     Hopping(i64, i64),
     /// Inactivity gap.
     Session(i64),
+}
+
+impl WindowKind {
+    /// Returns the name of the table function for these windows.
+    pub fn function_name(self) -> &'static str {
+        match self {
+            Self::Tumbling(_) => "TUMBLE",
+            Self::Hopping(..) => "HOP",
+            Self::Session(_) => "SESSION",
+        }
+    }
 }
 
 /// When a query emits its results.

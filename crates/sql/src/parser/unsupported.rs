@@ -3,6 +3,7 @@
 //! No pattern here may match valid text, in which the same words can be names.
 
 use super::syntax::Location;
+use super::time::WINDOW_HINT;
 use super::{Parser, TokenKind};
 use crate::error::{Error, Result};
 
@@ -28,7 +29,7 @@ const CLAUSES: [([&str; 2], &str, &str); 9] = [
 /// The keyword, the name and the hint of each unsupported set operation.
 const SET_OPERATIONS: [(&str, &str, &str); 3] = [
     ("UNION", "UNION without ALL", "Use SELECT DISTINCT over a subquery with UNION ALL."),
-    ("EXCEPT", "EXCEPT", "Use a LEFT JOIN, and keep the rows whose right side IS NULL."),
+    ("EXCEPT", "EXCEPT", "Use SELECT DISTINCT with NOT EXISTS."),
     ("INTERSECT", "INTERSECT", "Use SELECT DISTINCT over a JOIN."),
 ];
 
@@ -46,9 +47,9 @@ impl Parser<'_> {
     }
 
     pub(super) fn reject_unsupported_source(&self) -> Result<()> {
-        if self.is_next(&["TABLE", "("]) {
-            let construct = format!("TABLE({}(...))", self.peek_nth(2).text.to_uppercase());
-            self.reject(&construct, "Use a clause such as WINDOW TUMBLING (SIZE 1 MINUTE).")
+        if self.is_symbol(1, "(") && self.is_keyword(2, "TABLE") {
+            let construct = format!("{} outside TABLE(...)", self.peek().text.to_uppercase());
+            self.reject(&construct, WINDOW_HINT)
         } else if self.is_next(&["UNNEST", "("]) {
             self.reject("UNNEST", "Use EXPLODE in the SELECT list.")
         } else if self.is_next(&["LATERAL", "("]) || self.is_next(&["LATERAL", "TABLE"]) {
@@ -74,17 +75,11 @@ impl Parser<'_> {
     }
 
     pub(super) fn reject_unsupported_expression(&self) -> Result<()> {
-        if self.is_next(&["EXISTS", "("]) {
-            self.reject("EXISTS with a subquery", SUBQUERY_HINT)
-        } else if self.is_symbol(1, "(") && self.is_keyword(2, "SELECT") {
+        if self.is_symbol(1, "(") && self.is_keyword(2, "SELECT") {
             let construct = format!("{} with a subquery", self.peek().text.to_uppercase());
             self.reject(&construct, SUBQUERY_HINT)
         } else if self.is_next(&["GROUPING", "SETS", "("]) {
             self.reject("GROUPING SETS", "Write one query for each grouping.")
-        } else if self.is_keyword(0, "INTERVAL")
-            && matches!(self.peek_nth(1).kind, TokenKind::Text(_))
-        {
-            self.reject("INTERVAL", "Use TIMESTAMPADD, or add milliseconds to a BIGINT.")
         } else {
             Ok(())
         }
@@ -116,9 +111,19 @@ impl Parser<'_> {
     }
 
     /// Rejects a subquery, if one comes next in an expression.
-    pub(super) fn reject_subquery(&self, construct: &str) -> Result<()> {
+    pub(super) fn reject_scalar_subquery(&self) -> Result<()> {
         if self.is_next(&["(", "SELECT"]) || self.is_next(&["(", "WITH"]) {
-            return self.reject(construct, SUBQUERY_HINT);
+            return self.reject("A scalar subquery", SUBQUERY_HINT);
+        }
+        Ok(())
+    }
+
+    /// Rejects `(a, b) IN (query)`, whose first comma comes next.
+    pub(super) fn reject_row_in_subquery(&self, location: Location) -> Result<()> {
+        let end = (0..self.tokens.len()).take_while(|index| !self.is_symbol(*index, ")")).count();
+        let keyword = end + 1 + usize::from(self.is_keyword(end + 1, "NOT"));
+        if self.is_keyword(keyword, "IN") && self.is_keyword(keyword + 2, "SELECT") {
+            return Err(self.unsupported(location, "IN with several columns", "Use EXISTS."));
         }
         Ok(())
     }

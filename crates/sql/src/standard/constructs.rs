@@ -31,10 +31,10 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
         return is_join || is_grouped || has_aggregate || is_accepted();
     }
     let Some(sources) = sources else { return false };
-    if sources[1..].iter().any(|source| source.kind == SourceKind::Stream) {
+    let is_table = sources[0].kind == SourceKind::Table;
+    if is_table && sources.iter().any(|source| source.kind == SourceKind::Stream) {
         return false;
     }
-    let is_table = sources[0].kind == SourceKind::Table;
     let is_windowed_table =
         |source: &&Source| source.kind == SourceKind::Table && source.format.window.is_some();
     let has_standard_aggregate = calls(query, |name| STANDARD_AGGREGATES.contains(&name));

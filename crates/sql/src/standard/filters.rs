@@ -1,12 +1,12 @@
 //! Moves conditions toward the sources, and turns conditions on a row number into a limit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::expressions::{columns_of, compare_with, integer, replace_columns, volatile_function};
 use super::graph::{ColumnId, Graph, Relation, RelationId, Role, Step};
 use super::unsupported;
 use crate::error::Result;
-use crate::parser::syntax::{Comparison, Expr, JoinType};
+use crate::parser::syntax::{Comparison, Expr, JoinType, WindowKind};
 
 /// Fails if a continuous query numbers rows without a limit.
 pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<()> {
@@ -16,7 +16,6 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
         let (earlier, rest) = graph.relations.split_at_mut(id);
         let Relation { step, inputs, filters, location, .. } = &mut rest[0];
         match step {
-            Step::Compute(_) | Step::TableFunctions(_) => push(filters, &mut earlier[inputs[0]]),
             Step::Join(join) => {
                 for (&input, preserving) in inputs.iter().zip([JoinType::Left, JoinType::Right]) {
                     // `ON` must not remove the rows that an outer join preserves.
@@ -29,7 +28,17 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
                     }
                 }
             }
-            Step::Rank { rank, number } => {
+            // Removing only some rows of a partition would change its sessions.
+            Step::Windows { windows, partition, .. }
+                if matches!(windows.kind, WindowKind::Session(_)) =>
+            {
+                let partition = partition.iter().copied().collect();
+                earlier[inputs[0]].filters.extend(take_terms(filters, &partition));
+            }
+            Step::Compute(_) | Step::TableFunctions(_) | Step::Windows { .. } => {
+                push(filters, &mut earlier[inputs[0]]);
+            }
+            Step::Rank { rank, number, .. } => {
                 if let Some(limit) = highest_number(filters, *number).map(|limit| limit.max(1)) {
                     rank.limit = usize::try_from(limit).unwrap_or(usize::MAX);
                     filters.retain(|term| {
@@ -53,9 +62,15 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
 
 /// Moves the terms that read only the input's columns to the input.
 fn push(terms: &mut Vec<Expr>, input: &mut Relation) {
-    input.filters.extend(terms.extract_if(.., |term| {
-        volatile_function(term).is_none() && columns_of([&*term]).is_subset(&input.columns)
-    }));
+    input.filters.extend(take_terms(terms, &input.columns));
+}
+
+/// Removes and returns the terms that depend only on these columns.
+fn take_terms(terms: &mut Vec<Expr>, columns: &BTreeSet<ColumnId>) -> Vec<Expr> {
+    let is_determined = |term: &mut Expr| {
+        volatile_function(term).is_none() && columns_of([&*term]).is_subset(columns)
+    };
+    terms.extract_if(.., is_determined).collect()
 }
 
 /// Gives a `WITH` query the conditions of its only reader, or the row limits that satisfy all of

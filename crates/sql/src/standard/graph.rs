@@ -7,14 +7,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::expressions::{columns_of, replace_columns, volatile_function};
-use super::plan::{Aggregate, QueryMode, Rank, Scalar};
+use super::plan::{
+    Aggregate, JoinOutput, Over, QueryMode, Rank, Scalar, TimeBounds, TimeColumn, Windows,
+};
 use super::{error_at, unsupported};
 use crate::catalog::Source;
-use crate::error::{Result, refuse};
+use crate::error::{Error, Result, refuse};
 use crate::expression::Compiler;
 use crate::expression::memory::MemoryLimit;
 use crate::functions::FunctionBody;
-use crate::parser::syntax::{Expr, JoinType, Location, SourceKind};
+use crate::parser::syntax::{Expr, JoinType, Location, SourceKind, Within};
 use crate::plan::{Columns, Planner};
 use crate::types::SqlType;
 
@@ -56,8 +58,10 @@ pub(super) struct Column {
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
     Plain,
-    /// A stream's time column.
+    /// The values of a source's time column. They need not follow the watermark in every relation.
     Time,
+    /// `window_start` or `window_end`.
+    WindowBound,
     RowNumber,
     /// A NULL without a type. It counts as a string unless `UNION ALL` gives it a type.
     UntypedNull,
@@ -69,9 +73,12 @@ pub(super) struct Relation {
     /// Conditions on the step's output.
     pub filters: Vec<Expr>,
     pub columns: BTreeSet<ColumnId>,
+    /// This field and the next two depend on the conditions, so `kinds` sets them after binding.
     pub kind: SourceKind,
     /// Whether rows can be retracted. A one-time query reads only the final rows of a table.
     pub retracts: bool,
+    /// The start and end of the window whose final rows an aggregate or a rank emits.
+    pub window: Option<[ColumnId; 2]>,
     pub location: Location,
     /// The number of relations that this one depends on, counting each use of a shared one.
     size: usize,
@@ -94,11 +101,26 @@ pub(super) enum Step {
         aggregate: Aggregate,
         results: Vec<ColumnId>,
         bounds: Vec<ColumnId>,
+        /// The error to report if the input is a table.
+        table_error: Option<Error>,
     },
     Join(JoinStep),
     Rank {
         rank: Rank,
         number: ColumnId,
+        /// The column that makes the rows final, if the result is a stream.
+        time: Option<TimeColumn>,
+    },
+    /// Adds the start and end of each row's windows.
+    Windows {
+        windows: Windows,
+        partition: Vec<ColumnId>,
+        bounds: [ColumnId; 2],
+    },
+    /// `results` has a column for each call.
+    Over {
+        over: Over,
+        results: Vec<ColumnId>,
     },
 }
 
@@ -108,25 +130,48 @@ pub(super) struct TableFunction {
     pub result: ColumnId,
 }
 
+#[derive(Clone)]
 pub(super) struct JoinStep {
     pub kind: JoinType,
-    pub is_lookup: bool,
-    /// Like `is_lookup`, but also true in a one-time query, which can join on any columns.
-    pub is_stream_table: bool,
+    pub output: JoinOutput,
+    /// The construct's name for messages.
+    pub name: &'static str,
+    pub method: JoinMethod,
+    /// The `WITHIN` clause, which is also one of the conditions.
+    pub within: Option<Within>,
     pub equalities: Vec<Equality>,
+    /// The equalities as they were written.
+    pub equality_terms: Vec<Expr>,
     /// The other terms of the `ON` clause.
     pub conditions: Vec<Expr>,
     /// The columns that the inputs select, on which the key of a top-N depends.
     pub selected: Vec<ColumnId>,
 }
 
+/// How a join treats its inputs, which `kinds` decides.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum JoinMethod {
+    /// Follows the changes of both inputs.
+    Changes,
+    /// Joins a stream with a table as of each row's time.
+    Lookup,
+    /// Joins a stream with a table's final rows in a one-time query, on any columns.
+    FinalTable,
+    Interval(TimeBounds),
+}
+
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Equality {
     pub left: Operand,
     pub right: Operand,
-    /// Whether the left side is a constant, which can complete the key of a lookup. Such an equality
-    /// is also one of the join's conditions.
-    pub is_constant: bool,
+}
+
+impl Equality {
+    /// Returns true if a side is a constant, which can complete the key of a lookup. Such an
+    /// equality is also one of the join's conditions.
+    pub fn is_constant(&self) -> bool {
+        self.left.is_constant || self.right.is_constant
+    }
 }
 
 /// A side of an equality.
@@ -135,6 +180,7 @@ pub(super) struct Operand {
     pub column: ColumnId,
     /// The column after its conversion to the common type of both sides.
     pub converted: ColumnId,
+    pub is_constant: bool,
 }
 
 impl Step {
@@ -187,35 +233,25 @@ impl Graph<'_> {
                 inherited.chain(calls.iter().map(|call| call.result)).collect()
             }
             Step::Union(columns) => columns.keys().copied().collect(),
-            Step::Aggregate { aggregate, results, bounds } => {
+            Step::Aggregate { aggregate, results, bounds, .. } => {
                 aggregate.groups.iter().chain(results).chain(bounds).copied().collect()
             }
+            Step::Join(join) if join.output != JoinOutput::Pairs => {
+                self.relations[inputs[0]].columns.clone()
+            }
+            Step::Windows { bounds, .. } => inherited.chain(*bounds).collect(),
+            Step::Over { results, .. } => inherited.chain(results.iter().copied()).collect(),
             Step::SingleRow | Step::Join(_) => inherited.collect(),
             Step::Rank { number, .. } => inherited.chain([*number]).collect(),
         };
-        let retracts = match &step {
-            Step::Scan(source, _) => source.kind == SourceKind::Table && self.is_continuous(),
-            Step::Aggregate { .. } => self.is_continuous(),
-            Step::Join(join) if join.is_stream_table => false,
-            Step::Join(join) if join.kind != JoinType::Inner => true,
-            Step::Rank { .. } => true,
-            _ => read().any(|input| input.retracts),
-        };
-        let is_table = match &step {
-            Step::Scan(source, _) => source.kind == SourceKind::Table,
-            Step::Aggregate { .. } => true,
-            Step::Join(_) => read().all(|input| input.kind == SourceKind::Table),
-            _ => read().any(|input| input.kind == SourceKind::Table),
-        };
-        let kind = if is_table || retracts { SourceKind::Table } else { SourceKind::Stream };
-        let filters = Vec::new();
         self.relations.push(Relation {
             step,
             inputs,
-            filters,
+            filters: Vec::new(),
             columns,
-            kind,
-            retracts,
+            kind: SourceKind::Stream,
+            retracts: false,
+            window: None,
             location,
             size,
         });

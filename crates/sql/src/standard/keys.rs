@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::filters::highest_number;
 use super::graph::{
-    ColumnId, Equality, Graph, JoinStep, Operand, Relation, RelationId, Role, Step,
+    ColumnId, Equality, Graph, JoinMethod, JoinStep, Operand, Relation, RelationId, Role, Step,
 };
+use super::plan::JoinOutput;
 use super::{error_at, unsupported};
 use crate::catalog::{KeyWindow, Source, WINDOW_COLUMNS};
 use crate::error::Result;
@@ -21,6 +22,8 @@ pub(super) struct Keys {
     /// The possible keys in order of preference. Only a top-N introduces a second one, which
     /// applies if the row number is not selected.
     pub alternatives: Vec<Vec<ColumnId>>,
+    /// The possible keys of a stream that can also be created as a table, because no key repeats.
+    unique: Vec<Vec<ColumnId>>,
     /// Columns that an inner join has equated map to the same column.
     representatives: BTreeMap<ColumnId, ColumnId>,
 }
@@ -48,6 +51,27 @@ impl Keys {
         self.alternatives.iter().find(|key| key.iter().all(is_available))
     }
 
+    /// Returns the keys that a stream has as a table, if it can be one.
+    pub fn to_table(&self) -> Option<Self> {
+        (!self.unique.is_empty()).then(|| self.with_alternatives(self.unique.clone()))
+    }
+
+    /// Returns the keys of an aggregate or a rank, whose rows the `unique` keys identify. The key of
+    /// a stream is its `groups` without the window's bounds.
+    fn grouped(
+        &self,
+        relation: &Relation,
+        groups: &[ColumnId],
+        unique: Vec<Vec<ColumnId>>,
+    ) -> Self {
+        if relation.kind == SourceKind::Table {
+            return self.with_alternatives(unique);
+        }
+        let mut key = groups.to_vec();
+        key.retain(|id| relation.window.is_none_or(|bounds| !bounds.contains(id)));
+        Self { unique, ..self.with_alternatives(vec![key]) }
+    }
+
     fn representative(&self, column: ColumnId) -> ColumnId {
         self.representatives.get(&column).copied().unwrap_or(column)
     }
@@ -60,7 +84,7 @@ impl Keys {
     }
 
     fn with_alternatives(&self, alternatives: Vec<Vec<ColumnId>>) -> Self {
-        Self { alternatives, representatives: self.representatives.clone() }
+        Self { alternatives, unique: Vec::new(), representatives: self.representatives.clone() }
     }
 }
 
@@ -77,24 +101,35 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
             Step::SingleRow | Step::Union(_) => Keys::default(),
             Step::Reference(renamed) => reference_keys(graph, relation, renamed, input(0)),
             Step::TableFunctions(_) if relation.kind == SourceKind::Table => Keys::default(),
-            Step::Compute(_) | Step::TableFunctions(_) => input(0).clone(),
-            Step::Aggregate { aggregate, bounds, .. } => {
-                input(0).with_alternatives(vec![[&aggregate.groups[..], bounds].concat()])
+            Step::TableFunctions(_) | Step::Windows { .. } => {
+                Keys { unique: Vec::new(), ..input(0).clone() }
             }
-            Step::Join(join) => join_keys(graph, relation, join, input(0), input(1))?,
-            Step::Rank { rank, number } => {
+            Step::Join(join) if join.output == JoinOutput::Pairs => {
+                join_keys(graph, relation, join, input(0), input(1))?
+            }
+            Step::Compute(_) | Step::Join(_) => input(0).clone(),
+            Step::Aggregate { aggregate, bounds, .. } => {
+                let key = [&aggregate.groups[..], bounds].concat();
+                input(0).grouped(relation, &aggregate.groups, vec![key])
+            }
+            Step::Rank { rank, number, .. } => {
                 let mut alternatives = vec![rank.partition.clone()];
                 if rank.limit > 1 {
                     alternatives[0].push(*number);
-                    if graph.relations[relation.inputs[0]].kind == SourceKind::Table {
-                        alternatives.extend(input(0).alternatives.clone());
-                    }
+                    alternatives.extend_from_slice(
+                        match graph.relations[relation.inputs[0]].kind {
+                            SourceKind::Table => &input(0).alternatives,
+                            SourceKind::Stream => &input(0).unique,
+                        },
+                    );
                 }
-                input(0).with_alternatives(alternatives)
+                input(0).grouped(relation, &rank.partition, alternatives)
             }
+            Step::Over { over, .. } => input(0).with_alternatives(vec![over.partition.clone()]),
         };
         if let Step::Join(join) = &relation.step
-            && join.is_lookup
+            && join.method == JoinMethod::Lookup
+            && join.output == JoinOutput::Pairs
         {
             graph.relations[id].step =
                 Step::Join(lookup_by_key(graph, join, input(1), relation.location)?);
@@ -138,6 +173,7 @@ fn reference_keys(
     let rename = |key: &Vec<ColumnId>| key.iter().map(|column| renamed[column]).collect();
     let mut keys =
         Keys::default().with_alternatives(input.alternatives.iter().map(rename).collect());
+    keys.unique = input.unique.iter().map(rename).collect();
     let mut first_members = BTreeMap::new();
     for (old, new) in renamed {
         let first = *first_members.entry(input.representative(*old)).or_insert(*new);
@@ -146,13 +182,13 @@ fn reference_keys(
         }
     }
     // This reader may keep only the first row of a top-N that keeps more for other readers.
-    if relation.kind == SourceKind::Table {
-        for key in &mut keys.alternatives {
-            key.retain(|id| {
-                graph.columns[*id].role != Role::RowNumber
-                    || highest_number(&relation.filters, *id) != Some(1)
-            });
-        }
+    let is_table = relation.kind == SourceKind::Table;
+    let unique = if is_table { &mut keys.alternatives } else { &mut keys.unique };
+    for key in unique {
+        key.retain(|id| {
+            graph.columns[*id].role != Role::RowNumber
+                || highest_number(&relation.filters, *id) != Some(1)
+        });
     }
     keys
 }
@@ -164,12 +200,13 @@ fn join_keys(
     left: &Keys,
     right: &Keys,
 ) -> Result<Keys> {
-    let is_keyless =
-        right.alternatives.is_empty() || !join.is_lookup && left.alternatives.is_empty();
+    let is_keyless = relation.inputs.iter().zip([left, right]).any(|(input, keys)| {
+        graph.relations[*input].kind == SourceKind::Table && keys.alternatives.is_empty()
+    });
     if is_keyless && graph.is_continuous() {
         return reject_keyless_table(relation.location, "the input of a JOIN");
     }
-    let equalities = || join.equalities.iter().filter(|equality| !equality.is_constant);
+    let equalities = || join.equalities.iter().filter(|equality| !equality.is_constant());
     let left_columns: Vec<_> =
         equalities().map(|equality| equated_column(graph, equality.left)).collect();
     let right_columns: Vec<_> =
@@ -181,7 +218,9 @@ fn join_keys(
         key.is_some_and(|key| key.iter().all(|column| keys.position(*column, columns).is_some()))
     };
     let alternatives = match join.kind {
-        _ if join.is_lookup => vec![equalities().map(|equality| equality.left.column).collect()],
+        JoinType::Inner | JoinType::Left if reads_stream && graph.is_continuous() => {
+            vec![equalities().map(|equality| equality.left.column).collect()]
+        }
         _ if reads_stream => Vec::new(),
         JoinType::Inner | JoinType::Left if equates_key(right, &right_columns) => {
             left.alternatives.clone()
@@ -243,7 +282,7 @@ fn lookup_by_key(
         Expr::Compare(Comparison::Equal, left, right)
     };
     let others =
-        join.equalities.iter().filter(|other| !other.is_constant && !equalities.contains(other));
+        join.equalities.iter().filter(|other| !other.is_constant() && !equalities.contains(other));
     let conditions = others.map(condition).chain(join.conditions.iter().cloned()).collect();
-    Ok(JoinStep { equalities, conditions, selected: join.selected.clone(), ..*join })
+    Ok(JoinStep { equalities, conditions, ..join.clone() })
 }

@@ -7,9 +7,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::expressions::{columns_of, conjunction, replace_columns, volatile_function};
-use super::graph::{ColumnId, Graph, JoinStep, RelationId, Step, TableFunction, index_of};
+use super::graph::{
+    ColumnId, Graph, JoinMethod, JoinStep, RelationId, Step, TableFunction, index_of,
+};
 use super::keys::Keys;
-use super::plan::{Join, Node, NodeId, Operation, Scalar, Scan};
+use super::plan::{
+    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Over, OverCall, Rank, Scalar, Scan,
+    TimeColumn, Windowing, Windows,
+};
 use super::result::ResultLayout;
 use crate::datum::Datum;
 use crate::error::Result;
@@ -38,6 +43,7 @@ pub(super) fn lower(
     rows.pending.extend(result.constant_key.map(|id| (id, Expr::Literal(Datum::Integer(0)))));
     let last = builder.project(&rows, result.columns.clone())?.node;
     let node = &mut builder.nodes[last];
+    node.kind = result.kind;
     node.key.clone_from(&result.key);
     for ((label, _), name) in node.columns.iter_mut().zip(&result.names) {
         label.clone_from(name);
@@ -105,26 +111,88 @@ impl PlanBuilder<'_> {
                 }
                 self.add(id, Operation::Union, nodes, outputs.keys().copied().collect())
             }
-            Step::Aggregate { aggregate, results, bounds } => {
-                let input = self.narrow(&inputs[0])?;
+            Step::Aggregate { aggregate, results, bounds, .. } => {
                 let layout = [&aggregate.groups[..], results, bounds].concat();
-                let mut aggregate = aggregate.clone();
-                to_indexes(&mut aggregate.groups, &input.layout);
-                for call in &mut aggregate.calls {
-                    to_indexes(call.arguments.iter_mut().chain(&mut call.filter), &input.layout);
-                }
-                self.add(id, Operation::Aggregate(aggregate), vec![input.node], layout)
+                self.aggregate(id, aggregate.clone(), layout, &inputs[0])?
             }
             Step::Join(join) => self.join(id, join, &inputs[0], &inputs[1])?,
-            Step::Rank { rank, number } => {
-                let Rows { node, mut layout, .. } = self.narrow(&inputs[0])?;
-                let mut rank = rank.clone();
-                to_indexes(&mut rank.partition, &layout);
-                to_indexes(rank.order.iter_mut().map(|key| &mut key.column), &layout);
-                layout.extend(rank.has_number.then_some(*number));
-                self.add(id, Operation::Rank(rank), vec![node], layout)
+            Step::Rank { rank, number, time } => {
+                self.rank(id, rank.clone(), *number, *time, &inputs[0])?
             }
+            Step::Windows { windows, partition, bounds } => {
+                let Rows { node, mut layout, .. } = self.narrow(&inputs[0])?;
+                let mut windows = *windows;
+                let mut partition = partition.clone();
+                to_indexes(partition.iter_mut().chain([&mut windows.time.column]), &layout);
+                layout.extend(bounds);
+                self.add(id, Operation::AssignWindows { windows, partition }, vec![node], layout)
+            }
+            Step::Over { over, results } => self.over(id, over.clone(), results, &inputs[0])?,
         })
+    }
+
+    fn aggregate(
+        &mut self,
+        id: RelationId,
+        mut aggregate: Aggregate,
+        layout: Vec<ColumnId>,
+        input: &Rows,
+    ) -> Result<Rows> {
+        let input = self.narrow(input)?;
+        to_indexes(&mut aggregate.groups, &input.layout);
+        for call in &mut aggregate.calls {
+            to_indexes(call.arguments.iter_mut().chain(&mut call.filter), &input.layout);
+        }
+        if let Some(Windowing::Function(Windows { time, .. }) | Windowing::Bounds(time)) =
+            &mut aggregate.window
+        {
+            to_indexes([&mut time.column], &input.layout);
+        }
+        Ok(self.add(id, Operation::Aggregate(aggregate), vec![input.node], layout))
+    }
+
+    fn rank(
+        &mut self,
+        id: RelationId,
+        mut rank: Rank,
+        number: ColumnId,
+        mut time: Option<TimeColumn>,
+        input: &Rows,
+    ) -> Result<Rows> {
+        let Rows { node, mut layout, .. } = self.narrow(input)?;
+        to_indexes(&mut rank.partition, &layout);
+        to_indexes(rank.order.iter_mut().map(|key| &mut key.column), &layout);
+        to_indexes(time.as_mut().map(|time| &mut time.column), &layout);
+        layout.extend(rank.has_number.then_some(number));
+        let operation = match (time, self.graph.relations[id].window) {
+            (None, _) => Operation::Rank(rank),
+            (Some(time), Some(_)) => Operation::WindowRank(rank, time),
+            (Some(time), None) => Operation::FirstRow(rank, time),
+        };
+        Ok(self.add(id, operation, vec![node], layout))
+    }
+
+    fn over(
+        &mut self,
+        id: RelationId,
+        mut over: Over,
+        results: &[ColumnId],
+        input: &Rows,
+    ) -> Result<Rows> {
+        let Rows { node, mut layout, .. } = self.narrow(input)?;
+        to_indexes(over.partition.iter_mut().chain([&mut over.time.column]), &layout);
+        for call in &mut over.calls {
+            match call {
+                OverCall::Aggregate(call, _) => {
+                    to_indexes(call.arguments.iter_mut().chain(&mut call.filter), &layout);
+                }
+                OverCall::Lag { value, default, .. } => {
+                    to_indexes(default.iter_mut().chain([value]), &layout);
+                }
+            }
+        }
+        layout.extend(results);
+        Ok(self.add(id, Operation::Over(over), vec![node], layout))
     }
 
     fn table_functions(
@@ -157,23 +225,55 @@ impl PlanBuilder<'_> {
                 )
             })
             .unzip();
+        let has_pairs = step.output == JoinOutput::Pairs;
         // The lookup may use a converted key column, or one that an earlier join has equated.
-        if step.is_lookup && self.nodes[right.node].key.as_ref() != Some(&right_keys) {
+        if has_pairs
+            && step.method == JoinMethod::Lookup
+            && self.nodes[right.node].key.as_ref() != Some(&right_keys)
+        {
             right = self.project(&right, right.layout.clone())?;
             self.nodes[right.node].key = Some(right_keys.clone());
         }
-        let layout = [left.layout, right.layout].concat();
-        let condition = self.condition(&step.conditions, &layout)?;
+        if !has_pairs && !matches!(step.method, JoinMethod::Interval(_)) {
+            right.node = self.distinct_if_stream(right.node);
+        }
+        let both = [&left.layout[..], &right.layout].concat();
         let join = Join {
             kind: step.kind,
+            output: step.output,
             left_keys,
             right_keys,
-            condition,
-            is_stream_table: step.is_stream_table,
+            condition: self.condition(&step.conditions, &both)?,
+            is_stream_table: matches!(step.method, JoinMethod::Lookup | JoinMethod::FinalTable),
         };
-        let operation =
-            if step.is_lookup { Operation::Lookup(join) } else { Operation::Join(join) };
+        let operation = match step.method {
+            JoinMethod::Changes | JoinMethod::FinalTable => Operation::Join(join),
+            JoinMethod::Lookup => Operation::Lookup(join),
+            JoinMethod::Interval(mut bounds) => {
+                to_indexes([&mut bounds.left.column], &left.layout);
+                to_indexes([&mut bounds.right.column], &right.layout);
+                Operation::IntervalJoin(join, bounds)
+            }
+        };
+        let layout = if has_pairs { both } else { left.layout };
         Ok(self.add(id, operation, vec![left.node, right.node], layout))
+    }
+
+    /// Turns a stream into the table of its distinct rows.
+    fn distinct_if_stream(&mut self, input: NodeId) -> NodeId {
+        if self.nodes[input].kind == SourceKind::Table {
+            return input;
+        }
+        let columns = self.nodes[input].columns.clone();
+        let groups: Vec<_> = (0..columns.len()).collect();
+        self.nodes.push(Node {
+            key: Some(groups.clone()),
+            operation: Operation::Aggregate(Aggregate { groups, calls: Vec::new(), window: None }),
+            inputs: vec![input],
+            columns,
+            kind: SourceKind::Table,
+        });
+        self.nodes.len() - 1
     }
 
     /// Applies the relation's conditions.

@@ -3,10 +3,13 @@
 //! Planning has these steps:
 //! 1. `bind` resolves names and checks types, and builds a `graph` of relations.
 //! 2. `filters` moves conditions toward the sources, and finds the limit of each `ROW_NUMBER`.
-//! 3. `keys` derives the key of each relation.
-//! 4. `result` lays out the result's columns and key.
-//! 5. `prune` finds the columns that each relation must produce.
-//! 6. `lower` compiles the expressions and writes the [`Plan`].
+//! 3. `kinds` decides which relations are streams, follows their `time` columns, and chooses the
+//!    operations that wait for the watermark.
+//! 4. `keys` derives the key of each relation.
+//! 5. `windows` lets aggregates assign their own windows where that gives the same result.
+//! 6. `result` lays out the result's columns and key.
+//! 7. `prune` finds the columns that each relation must produce.
+//! 8. `lower` compiles the expressions and writes the [`Plan`].
 //!
 //! A stored query is planned again at every start, and the layout of its state follows from the
 //! plan. Planning is therefore deterministic, and a change to the plan of an accepted statement
@@ -18,18 +21,23 @@ mod expressions;
 mod filters;
 mod graph;
 mod keys;
+mod kinds;
 mod lower;
+mod nulls;
 pub mod plan;
 mod prune;
 mod result;
 #[cfg(test)]
 mod tests;
+mod time;
+mod time_bounds;
+mod windows;
 
 pub use constructs::uses_standard_construct;
 pub use plan::*;
 
 use crate::error::{Error, Result};
-use crate::parser::syntax::{Location, Query, WindowKind};
+use crate::parser::syntax::{Location, Query, SourceKind, WindowKind};
 use crate::plan::Planner;
 
 /// The setting that enables standard SQL. It is `true` by default.
@@ -40,15 +48,44 @@ const WINDOWS_PER_ROW_MAX: i64 = 10_000;
 
 /// Plans a query by the rules of standard SQL.
 pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Result<Plan> {
+    plan_as(query, planner, mode, SourceKind::Stream)
+}
+
+/// Plans a persistent query. A result that can be either a stream or a table gets the sink's kind.
+pub(crate) fn plan_persistent(
+    query: &Query,
+    planner: &Planner<'_>,
+    sink: SourceKind,
+) -> Result<Plan> {
+    plan_as(query, planner, QueryMode::Persistent, sink)
+}
+
+fn plan_as(
+    query: &Query,
+    planner: &Planner<'_>,
+    mode: QueryMode,
+    preferred: SourceKind,
+) -> Result<Plan> {
     let (mut graph, selection) = bind::bind(query, planner, mode)?;
     let relations = graph.reachable_from(selection.relation);
     filters::push_down(&mut graph, &relations)?;
+    kinds::derive(&mut graph, &relations)?;
     let keys = keys::derive(&mut graph, &relations)?;
-    let result =
-        result::lay_out(&mut graph, &selection, &keys[selection.relation], query.location)?;
+    windows::merge_into_aggregates(&mut graph, &relations);
+    let result = result::lay_out(
+        &mut graph,
+        &selection,
+        &keys[selection.relation],
+        preferred,
+        query.location,
+    )?;
     let needed = prune::prune(&mut graph, &relations, &keys, &result);
     graph.check_volatile_functions(&relations)?;
     let count = |rows: i64| usize::try_from(rows).unwrap_or(usize::MAX);
+    let grace_periods = relations.iter().filter_map(|id| match &graph.relations[*id].step {
+        graph::Step::Join(join) => join.within?.grace,
+        _ => None,
+    });
     Ok(Plan {
         mode,
         nodes: lower::lower(&graph, &relations, &keys, &needed, &result)?,
@@ -57,6 +94,7 @@ pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Resu
         offset: query.offset.map_or(0, count),
         limit: query.limit.map(count),
         window: query.window.filter(|_| mode != QueryMode::OneTime),
+        join_grace_ms: grace_periods.max(),
     })
 }
 

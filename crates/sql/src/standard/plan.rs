@@ -8,7 +8,8 @@ use std::sync::Arc;
 use crate::catalog::Source;
 use crate::expression::TypedExpr;
 use crate::functions::aggregate::Fold;
-use crate::parser::syntax::{JoinType, SourceKind, WindowClause};
+pub use crate::parser::syntax::Frame;
+use crate::parser::syntax::{JoinType, SourceKind, WindowClause, WindowKind};
 use crate::plan::{Columns, TableFunctionCall};
 
 /// An index into [`Plan::nodes`].
@@ -42,6 +43,8 @@ pub struct Plan {
     pub limit: Option<usize>,
     /// The windows of a windowed table. Its last two key columns are the window's start and end.
     pub window: Option<WindowClause>,
+    /// The longest `GRACE PERIOD` of a join, which replaces the watermark delay.
+    pub join_grace_ms: Option<i64>,
 }
 
 impl Plan {
@@ -89,10 +92,73 @@ pub enum Operation {
     Aggregate(Aggregate),
     /// A join that follows the changes of both inputs.
     Join(Join),
-    /// An inner or left join of a stream with a table as of each row's time. The right columns of
-    /// the equalities are exactly the table's key.
+    /// An inner or left join of a stream with a table as of each row's time. For
+    /// [`JoinOutput::Pairs`], the right columns of the equalities are exactly the table's key.
     Lookup(Join),
+    /// A join of two streams whose rows match only within time bounds.
+    IntervalJoin(Join, TimeBounds),
     Rank(Rank),
+    /// Repeats each row for each of its windows, and appends their bounds. Sessions are formed among
+    /// the rows that agree in `partition`, and their rows are emitted when they close.
+    AssignWindows {
+        windows: Windows,
+        partition: Vec<usize>,
+    },
+    /// Ranks a stream whose partition columns include the time column, which is a window's end. Each
+    /// partition is emitted once, when the frontier has passed that time.
+    WindowRank(Rank, TimeColumn),
+    /// Emits the earliest row of each partition when the frontier has passed it. The rank's limit is
+    /// 1, and its order is the ascending time column.
+    FirstRow(Rank, TimeColumn),
+    Over(Over),
+}
+
+impl Operation {
+    /// Returns true if the operation waits for the watermark, or uses it to remove state.
+    pub fn uses_watermark(&self) -> bool {
+        match self {
+            Self::Aggregate(aggregate) => aggregate.window.is_some(),
+            Self::AssignWindows { windows, .. } => matches!(windows.kind, WindowKind::Session(_)),
+            Self::IntervalJoin(..) | Self::WindowRank(..) | Self::FirstRow(..) | Self::Over(_) => {
+                true
+            }
+            _ => false,
+        }
+    }
+}
+
+/// A `BIGINT` or `TIMESTAMP` column of a stream whose values advance with the watermark.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeColumn {
+    pub column: usize,
+    /// How far the values can be behind the watermark because earlier operations hold rows back.
+    pub lag_ms: i64,
+}
+
+impl TimeColumn {
+    /// Returns the lowest value that a row can still have without being late.
+    pub fn frontier(self, watermark: i64) -> i64 {
+        if watermark == i64::MAX { watermark } else { watermark.saturating_sub(self.lag_ms) }
+    }
+}
+
+/// The windows of `TUMBLE`, `HOP` or `SESSION`. Both bounds are `TIMESTAMP`, and the end is
+/// exclusive. A hopping window can start before the epoch, and a session ends a gap after its last row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Windows {
+    pub kind: WindowKind,
+    pub time: TimeColumn,
+}
+
+/// Two rows match only if the right time minus the left time is within these inclusive bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TimeBounds {
+    /// A column of the left input.
+    pub left: TimeColumn,
+    /// A column of the right input.
+    pub right: TimeColumn,
+    pub lower_ms: i64,
+    pub upper_ms: i64,
 }
 
 /// A compiled expression over the input's columns.
@@ -113,16 +179,50 @@ pub struct Scan {
     pub columns: Vec<usize>,
 }
 
-/// Produces the grouping columns, the results of the calls and, with a window, its two bounds.
+/// Produces the grouping columns, the results of the calls and, if it assigns windows, their bounds.
 #[derive(Clone)]
 pub struct Aggregate {
     pub groups: Vec<usize>,
     /// Empty for `SELECT DISTINCT`.
     pub calls: Vec<AggregateCall>,
-    /// ksqlDB's `WINDOW` clause. The input is then a stream.
-    pub window: Option<WindowClause>,
-    /// Whether only the final result of each window is emitted.
-    pub is_final: bool,
+    /// The input of an aggregate with windows is a stream.
+    pub window: Option<Windowing>,
+}
+
+/// How time divides and closes the groups of an aggregate.
+#[derive(Clone, Copy)]
+pub enum Windowing {
+    /// ksqlDB's `WINDOW` clause, which uses each row's timestamp and produces a windowed table.
+    Clause {
+        clause: WindowClause,
+        /// Whether only the final result of each window is emitted.
+        is_final: bool,
+        /// The [`TimeColumn::lag_ms`] of the timestamps.
+        lag_ms: i64,
+    },
+    /// A stream with one row per group and window. Sessions are formed within each group.
+    Function(Windows),
+    /// A stream with one row per group. The time column is a window's end and one of the grouping
+    /// columns, so no windows are assigned.
+    Bounds(TimeColumn),
+}
+
+/// Appends a column for each call, and emits a stream's rows in time order.
+#[derive(Clone)]
+pub struct Over {
+    pub partition: Vec<usize>,
+    pub time: TimeColumn,
+    pub calls: Vec<OverCall>,
+}
+
+/// A function of a row and the preceding rows in its partition.
+#[derive(Clone)]
+pub enum OverCall {
+    /// `COUNT`, `SUM`, `AVG`, `MIN` or `MAX`.
+    Aggregate(AggregateCall, Frame),
+    /// The column `value` of the row that is `offset` rows earlier. If there is no such row, the
+    /// result is the column `default` of the current row, which has the same type, or NULL.
+    Lag { value: usize, offset: usize, default: Option<usize> },
 }
 
 /// A call to an aggregate function.
@@ -141,10 +241,22 @@ pub struct AggregateCall {
     pub text: String,
 }
 
-/// Produces the left input's columns, followed by the right input's.
+/// The rows that a join produces.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinOutput {
+    /// The left input's columns, followed by the right input's.
+    Pairs,
+    /// The left rows that have a match, for `IN` and `EXISTS`. The join is an inner join.
+    Matched,
+    /// The left rows that have no match, for `NOT IN` and `NOT EXISTS`. The join is a left join.
+    Unmatched,
+}
+
+/// A join with at least one equality.
 #[derive(Clone)]
 pub struct Join {
     pub kind: JoinType,
+    pub output: JoinOutput,
     /// The left columns of the equalities. Each has the type of its right counterpart.
     pub left_keys: Vec<usize>,
     pub right_keys: Vec<usize>,

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use super::expressions::columns_of;
-use super::graph::{ColumnId, Graph, RelationId, Step};
+use super::graph::{ColumnId, Graph, JoinMethod, RelationId, Step};
 use super::keys::Keys;
+use super::plan::{JoinOutput, OverCall, Windowing};
 use super::result::ResultLayout;
 use crate::parser::syntax::SourceKind;
 
@@ -23,11 +24,15 @@ pub(super) fn prune(
         let produced = &needed[id] | &columns_of(&relation.filters);
         let read = prune_step(&mut relation.step, produced);
         let relation = &graph.relations[id];
-        for &input in &relation.inputs {
+        for (side, &input) in relation.inputs.iter().enumerate() {
             let columns: Vec<_> =
                 read.intersection(&graph.relations[input].columns).copied().collect();
             // Joins and ranks store their input's rows, which a table's key identifies.
-            if matches!(relation.step, Step::Join(_) | Step::Rank { .. })
+            let needs_key = match &relation.step {
+                Step::Join(join) => side == 0 || join.output == JoinOutput::Pairs,
+                step => matches!(step, Step::Rank { .. }),
+            };
+            if needs_key
                 && graph.relations[input].kind == SourceKind::Table
                 && let Some(key) = keys[input].preferred(graph, &columns)
             {
@@ -54,21 +59,41 @@ fn prune_step(step: &mut Step, mut columns: BTreeSet<ColumnId>) -> BTreeSet<Colu
             columns.extend(outputs.values().flatten());
         }
         Step::Aggregate { aggregate, results, .. } => {
-            let calls = std::mem::take(&mut aggregate.calls).into_iter().zip(&*results);
-            aggregate.calls =
-                calls.filter(|(_, id)| columns.contains(id)).map(|(call, _)| call).collect();
-            results.retain(|id| columns.contains(id));
+            prune_calls(&mut aggregate.calls, results, &columns);
+            if let Some(Windowing::Function(windows)) = aggregate.window {
+                columns.insert(windows.time.column);
+            }
             columns.extend(&aggregate.groups);
             for call in &aggregate.calls {
                 columns.extend(call.arguments.iter().chain(&call.filter));
             }
         }
+        Step::Windows { windows, partition, .. } => {
+            columns.extend(partition.iter().chain([&windows.time.column]));
+        }
+        Step::Over { over, results } => {
+            prune_calls(&mut over.calls, results, &columns);
+            columns.extend(over.partition.iter().chain([&over.time.column]));
+            for call in &over.calls {
+                match call {
+                    OverCall::Aggregate(call, _) => {
+                        columns.extend(call.arguments.iter().chain(&call.filter))
+                    }
+                    OverCall::Lag { value, default, .. } => {
+                        columns.extend(default.iter().chain([value]))
+                    }
+                }
+            }
+        }
         Step::Join(join) => {
+            if let JoinMethod::Interval(bounds) = join.method {
+                columns.extend([bounds.left.column, bounds.right.column]);
+            }
             for equality in &join.equalities {
                 columns.extend([equality.left.converted, equality.right.converted]);
             }
         }
-        Step::Rank { rank, number } => {
+        Step::Rank { rank, number, .. } => {
             rank.has_number = columns.contains(number);
             columns.extend(&rank.partition);
             columns.extend(rank.order.iter().map(|key| key.column));
@@ -76,4 +101,11 @@ fn prune_step(step: &mut Step, mut columns: BTreeSet<ColumnId>) -> BTreeSet<Colu
     }
     columns.extend(columns_of(step.expressions()));
     columns
+}
+
+/// Keeps the calls whose results are needed.
+fn prune_calls<T>(calls: &mut Vec<T>, results: &mut Vec<ColumnId>, needed: &BTreeSet<ColumnId>) {
+    let mut ids = results.iter();
+    calls.retain(|_| ids.next().is_some_and(|id| needed.contains(id)));
+    results.retain(|id| needed.contains(id));
 }

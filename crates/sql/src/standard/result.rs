@@ -4,10 +4,10 @@
 use std::collections::BTreeSet;
 
 use super::bind::Selection;
-use super::error_at;
 use super::graph::{ColumnId, Graph, RelationId, Role};
 use super::keys::{Keys, reject_keyless_table};
 use super::plan::{QueryMode, SortKey};
+use super::{error_at, unsupported};
 use crate::catalog::is_reserved;
 use crate::error::Result;
 use crate::parser::syntax::{Location, SourceKind};
@@ -16,9 +16,9 @@ use crate::types::SqlType;
 /// The key column of a persistent table whose key is empty.
 const CONSTANT_KEY: &str = "ROWKEY";
 
-#[derive(Default)]
 pub(super) struct ResultLayout {
     pub relation: RelationId,
+    pub kind: SourceKind,
     pub columns: Vec<ColumnId>,
     pub names: Vec<String>,
     /// The number of leading columns that the user sees.
@@ -33,8 +33,17 @@ pub(super) fn lay_out(
     graph: &mut Graph<'_>,
     selection: &Selection,
     keys: &Keys,
+    preferred: SourceKind,
     location: Location,
 ) -> Result<ResultLayout> {
+    let table_keys = keys.to_table().filter(|_| preferred == SourceKind::Table);
+    let (kind, keys) = match &table_keys {
+        Some(keys) => (SourceKind::Table, keys),
+        None => (graph.relations[selection.relation].kind, keys),
+    };
+    if kind == SourceKind::Table && graph.is_continuous() && selection.partition_by.is_some() {
+        return unsupported(location, "PARTITION BY on a table", "Use GROUP BY.");
+    }
     let (names, columns): (Vec<_>, Vec<_>) =
         selection.visible().map(|field| (field.name.clone(), field.column)).unzip();
     let mut result = ResultLayout {
@@ -42,14 +51,17 @@ pub(super) fn lay_out(
         selected: columns.len(),
         columns,
         names,
-        ..ResultLayout::default()
+        kind,
+        key: None,
+        order: Vec::new(),
+        constant_key: None,
     };
     for key in &selection.order {
         let column =
             result.position(key.column).unwrap_or_else(|| result.append(graph, key.column));
         result.order.push(SortKey { column, ..*key });
     }
-    result.key = match graph.relations[selection.relation].kind {
+    result.key = match kind {
         SourceKind::Stream => {
             let key = selection.partition_by.as_ref().or(keys.alternatives.first());
             key.and_then(|key| result.stream_key(key))

@@ -1,5 +1,7 @@
 //! Tests of the syntax, the keys, the plans and the errors of standard queries.
 
+mod time;
+
 use std::sync::Arc;
 
 use super::QueryMode::{OneTime, Persistent, Push};
@@ -13,6 +15,8 @@ use crate::schemas::MemorySchemas;
 const SOURCES: &str = "
     CREATE STREAM s (k STRING KEY, x INT, v BIGINT, d DECIMAL(6, 2), tags ARRAY<STRING>)
         WITH (KAFKA_TOPIC='s', FORMAT='JSON', PARTITIONS=1);
+    CREATE STREAM e (k STRING, x INT, t TIMESTAMP)
+        WITH (KAFKA_TOPIC='e', FORMAT='JSON', PARTITIONS=1, TIMESTAMP='t');
     CREATE TABLE a (id INT PRIMARY KEY, x INT, v BIGINT)
         WITH (KAFKA_TOPIC='a', FORMAT='JSON', PARTITIONS=1);
     CREATE TABLE b (id INT PRIMARY KEY, x INT, w BIGINT)
@@ -56,21 +60,21 @@ fn check(cases: &str, actual: impl Fn(&str) -> String, matches: fn(&str, &str) -
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-/// Checks the result's kind and columns. A `*` marks a key column.
 fn check_results(mode: QueryMode, cases: &str) {
-    let describe = |text: &str| {
-        let plan = plan(text, mode).expect(text);
-        let Node { columns, key, kind, .. } = plan.result();
-        let names = columns.iter().enumerate().map(|(index, (name, _))| {
-            if key.iter().flatten().any(|key| *key == index) {
-                format!("{name}*")
-            } else {
-                name.clone()
-            }
-        });
-        format!("{} {}", kind.name(), names.collect::<Vec<_>>().join(" "))
-    };
-    check(cases, describe, str::eq);
+    check(cases, |text| describe_result(&plan(text, mode).expect(text)), str::eq);
+}
+
+/// Returns the result's kind and columns. A `*` marks a key column.
+fn describe_result(plan: &Plan) -> String {
+    let Node { columns, key, kind, .. } = plan.result();
+    let names = columns.iter().enumerate().map(|(index, (name, _))| {
+        if key.iter().flatten().any(|key| *key == index) {
+            format!("{name}*")
+        } else {
+            name.clone()
+        }
+    });
+    format!("{} {}", kind.name(), names.collect::<Vec<_>>().join(" "))
 }
 
 #[test]
@@ -113,7 +117,7 @@ fn aggregates_and_unions_derive_their_keys() {
         OneTime,
         "SELECT 1, NULL n => stream KSQL_COL_0 N
          SELECT x FROM s GROUP BY x ORDER BY SUM(v) DESC, 1 => table X* SUM(V)
-         SELECT l.k FROM s l LEFT JOIN s r WITHIN 1 HOUR ON l.x = r.x => table L_K",
+         SELECT l.k FROM s l LEFT JOIN s r WITHIN 1 HOUR ON l.x = r.x => stream L_K",
     );
 }
 
@@ -142,6 +146,7 @@ fn plans_filter_early_and_keep_only_the_needed_columns() {
             Operation::Aggregate(_) => "group",
             Operation::Join(_) | Operation::Lookup(_) => "join",
             Operation::Rank(_) => "rank",
+            _ => "timed",
         };
         format!("{name}{}", node.columns.len())
     };
@@ -152,6 +157,9 @@ fn plans_filter_early_and_keep_only_the_needed_columns() {
          SELECT w FROM a LEFT JOIN b ON a.x = b.id WHERE w IS NULL => scan2 scan2 join4 filter4 map2
          SELECT w FROM a LEFT JOIN b ON a.x = b.id AND v > 1 AND w > 1 => scan3 scan2 filter2 join5 map2
          WITH t AS (SELECT x + 1 y FROM s) SELECT * FROM t UNION ALL SELECT * FROM t => scan1 map1 union1 map1
+         SELECT id FROM a WHERE x IN (SELECT x FROM s WHERE v > 1) => scan2 scan2 filter2 map1 group1 join2 map1
+         SELECT k FROM s WHERE EXISTS (SELECT * FROM b WHERE x = s.x) => scan2 scan2 map1 join2 map1
+         SELECT n FROM (SELECT x, COUNT(*) OVER (ORDER BY t) n FROM e) WHERE x > 1 => scan2 timed3 filter3 map1
          RANKED SELECT id FROM r WHERE rn <= 3 => scan3 rank3 map1",
         |text| plan(text, Push).expect(text).nodes.iter().map(step).collect::<Vec<_>>().join(" "),
         str::eq,
@@ -163,8 +171,6 @@ fn errors_name_the_construct_and_its_location() {
     check(
         "SELECT RANK() OVER (ORDER BY x) FROM s => 1:8: RANK(...) OVER
          SELECT (SELECT 1) FROM s => 1:8: A scalar subquery
-         SELECT x FROM s WHERE x NOT IN (SELECT 1) => 1:32: IN with a subquery
-         SELECT x FROM s WHERE NOT EXISTS (SELECT 1) => 1:27: EXISTS
          SELECT x FROM s UNION SELECT x FROM s => 1:17: UNION without ALL
          SELECT x FROM s WHERE x > 1 EXCEPT SELECT 1 => 1:29: EXCEPT
          SELECT * FROM a CROSS JOIN b => 1:17: CROSS JOIN
@@ -178,7 +184,6 @@ fn errors_name_the_construct_and_its_location() {
          SELECT * FROM a JOIN b USING (id) => 1:24: JOIN ... USING
          WITH RECURSIVE t AS (SELECT 1) SELECT 1 => 1:6: WITH RECURSIVE
          SELECT * FROM TABLE(TUMBLE(TABLE s)) => 1:15: TABLE(TUMBLE
-         SELECT ROWTIME + INTERVAL '1' DAY FROM s => 1:18: INTERVAL
          SELECT * FROM s JOIN s t ON s.x = t.x => 1:22: A stream-stream JOIN
          SELECT * FROM s ORDER BY x => 1:26: ORDER BY in a continuous query
          SELECT * FROM a JOIN b ON a.x < b.x => without an equality
@@ -241,6 +246,11 @@ fn printed_queries_parse_to_the_same_tree() {
         "SELECT x FROM s UNION ALL SELECT x FROM s PARTITION BY x EMIT CHANGES",
         "SELECT COUNT(*) FILTER (WHERE x > 1), SUM(DISTINCT v) FROM s \
          WINDOW TUMBLING (SIZE 1 DAY, GRACE PERIOD 1 HOUR) GROUP BY (k, x) EMIT FINAL",
+        "SELECT * FROM TABLE(HOP(TABLE e, DESCRIPTOR(t), INTERVAL '90' SECONDS, INTERVAL '48' HOUR)) w",
+        "SELECT * FROM TABLE(SESSION((SELECT * FROM e) PARTITION BY k, x, DESCRIPTOR(t), INTERVAL '1' DAY))",
+        "SELECT LAG(x, 2, 0) OVER (ORDER BY t ROWS 2 PRECEDING), COUNT(DISTINCT x) FILTER (WHERE x > 1) \
+         OVER (PARTITION BY k ORDER BY t RANGE BETWEEN INTERVAL '0' DAY PRECEDING AND CURRENT ROW) FROM e",
+        "SELECT x FROM s WHERE x NOT IN (SELECT 1 UNION ALL SELECT 2) AND NOT EXISTS (SELECT * FROM a)",
         "SELECT POSITION('a' IN k), EXTRACT(year FROM ROWTIME) FROM s OFFSET 1",
     ] {
         let parsed = query(text).expect(text);
@@ -250,9 +260,9 @@ fn printed_queries_parse_to_the_same_tree() {
 
 #[test]
 fn new_keywords_remain_names() {
-    for word in
-        "order union all offset over filter cross natural using except interval position".split(' ')
-    {
+    let words = "order union all offset over filter cross natural using except interval position \
+                 tumble hop session descriptor rows range preceding lag window_start";
+    for word in words.split(' ') {
         let text = format!(
             "SELECT {word} {word}, ABS(x) {word} FROM {word} {word} JOIN b {word} ON {word} = 1"
         );
@@ -280,6 +290,8 @@ fn only_standard_constructs_replace_ksqldbs_errors() {
          SELECT MIN(v) FROM a GROUP BY x => true
          SELECT x, COUNT(*) FROM s GROUP BY 1 => true
          SELECT * FROM visits => true
+         SELECT v FROM s JOIN e WITHIN 1 DAY ON s.k = e.k AND s.x < e.x => true
+         SELECT v FROM s JOIN e ON s.k = e.k => false
          SELECT v FROM s => false
          SELECT x, x y, COUNT(*) FROM s GROUP BY x => false
          SELECT COUNT(*) FROM s GROUP BY x => false
@@ -309,6 +321,9 @@ fn standard_function_names_are_evaluated() {
          EXTRACT(QUARTER FROM DATE '2024-04-01') => 2
          EXTRACT(DOW FROM TIMESTAMP '2024-03-31T23:59:59') => 0
          EXTRACT(MINUTE FROM TIME '10:20:30') => 20
+         INTERVAL '2' MINUTES + CAST(5 AS BIGINT) - INTERVAL '1' SECOND => 119005
+         UNIX_TIMESTAMP(FROM_UNIXTIME(5) - INTERVAL '1' HOUR) => -3599995
+         CAST(NULL AS BIGINT) + INTERVAL '1' DAY IS NULL => true
          EXTRACT(YEAR FROM -1) => 1969",
         evaluate,
         str::eq,

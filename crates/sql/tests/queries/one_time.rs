@@ -39,6 +39,27 @@ fn projections_and_filters_keep_the_order_of_a_subquery() {
 }
 
 #[test]
+fn subquery_tests_treat_null_and_duplicates_as_in_standard_sql() {
+    const WITH: &str = "WITH t AS (SELECT 1 n, 1 x UNION ALL SELECT 2, 2 UNION ALL SELECT 3, NULL),
+        u AS (SELECT * FROM (SELECT EXPLODE(ARRAY[1.0, 1.0, NULL]) y) WHERE y IS NOT NULL)";
+    for (condition, expected) in [
+        ("x IN (SELECT y FROM u)", &[1][..]),
+        ("1 IN (SELECT y FROM u)", &[1, 2, 3]),
+        ("x NOT IN (SELECT y FROM u)", &[2]),
+        ("x NOT IN (SELECT y FROM u WHERE y > 5)", &[1, 2, 3]),
+        ("x NOT IN (SELECT y FROM u WHERE y >= n)", &[2, 3]),
+        ("NOT EXISTS (SELECT * FROM u WHERE y = x)", &[2, 3]),
+        ("NOT EXISTS (SELECT * FROM u WHERE y = x AND n > 1)", &[1, 2, 3]),
+        ("EXISTS (SELECT 1 FROM t i WHERE x = t.n - 1 AND x IN (SELECT y FROM u))", &[2]),
+    ] {
+        for from in ["t", "(SELECT DISTINCT * FROM t) t"] {
+            let select = format!("{WITH} SELECT n FROM {from} WHERE {condition} ORDER BY n;");
+            assert_eq!(first_column(&select), expected, "{select}");
+        }
+    }
+}
+
+#[test]
 fn sign_of_zero_and_nan_does_not_affect_the_order() {
     let select = "WITH d AS (SELECT 1 n, 0e0 x UNION ALL SELECT 3, CAST('NaN' AS DOUBLE))
         SELECT n, x FROM d UNION ALL SELECT n + 1, -x FROM d ORDER BY x, n;";

@@ -58,8 +58,8 @@ fn invalid_sinks_are_rejected() {
         ("CREATE STREAM r AS SELECT DISTINCT page FROM clicks;", "produces a TABLE"),
         (
             "CREATE STREAM r AS SELECT page FROM (SELECT page,
-                 ROW_NUMBER() OVER (PARTITION BY page ORDER BY ROWTIME) rn FROM clicks) WHERE rn = 1;",
-            "ROW_NUMBER is not supported",
+                 ROW_NUMBER() OVER (PARTITION BY page ORDER BY ROWTIME DESC) rn FROM clicks) WHERE rn = 1;",
+            "ascending time column",
         ),
         ("CREATE TABLE r AS SELECT COUNT(*) AS rowkey FROM clicks;", "Duplicate column name"),
         (
@@ -97,6 +97,15 @@ fn insert_matches_columns_by_name_and_fills_the_key() {
     written.sort();
     let expected = [("r", &b"7"[..], r#"{"PAGE":"a"}"#, 7), ("r", b"8", r#"{"PAGE":"b"}"#, 8)];
     assert_eq!(written, expected.map(|record| test_record(&record).1));
+}
+
+#[test]
+fn closed_windows_can_be_inserted_into_a_stream() {
+    let statements = "CREATE STREAM r (page STRING KEY, n BIGINT) WITH (KAFKA_TOPIC='r', VALUE_FORMAT='JSON', PARTITIONS=1);
+        INSERT INTO r SELECT COUNT(*) AS n, page FROM TABLE(TUMBLE(TABLE clicks, DESCRIPTOR(ROWTIME), INTERVAL '1' SECOND))
+        GROUP BY window_start, page, window_end;";
+    let inputs = [1, 999, 2000].map(|time| ("clicks", &b"a"[..], "{}", time));
+    assert_eq!(results(statements, &inputs), [r#"999 a {"N":2}"#]);
 }
 
 #[test]

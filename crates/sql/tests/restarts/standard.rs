@@ -75,6 +75,40 @@ fn state_is_restored_and_deleted_with_its_query() {
 }
 
 #[test]
+fn rows_that_wait_for_the_watermark_survive_a_move_with_their_settings() {
+    let cluster = Cluster::start();
+    let mut sql = server(&cluster, "first", &[("ottla.sql.watermark.delay.ms", "0")]);
+    sql.rejection("SET 'ottla.sql.watermark.delay.ms'='-1';");
+    sql.run(
+        "CREATE STREAM s (k INT KEY, t BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1, TIMESTAMP='t');
+         CREATE TABLE counts AS SELECT window_start, window_end, COUNT(*) AS n
+             FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '1' SECOND)) GROUP BY 1, 2;
+         CREATE TABLE firsts AS SELECT k, t
+             FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY t) AS rn FROM s) WHERE rn = 1;
+         CREATE STREAM lasts AS SELECT t, SUM(k) OVER (ORDER BY t) AS total FROM s WHERE NOT EXISTS
+             (SELECT 1 FROM s n WHERE k = s.k AND t > s.t AND t <= s.t + INTERVAL '1' SECOND);
+         INSERT INTO s VALUES (1, 100); INSERT INTO s VALUES (2, 1200); INSERT INTO s VALUES (3, 1300);",
+    );
+    let expect = |sql: &TestServer<'_>, counts, firsts, lasts| {
+        wait_for_rows(sql, "SELECT n FROM counts;", counts);
+        wait_for_rows(sql, "SELECT t FROM firsts WHERE k IN (2, 3);", firsts);
+        wait_for_rows(sql, "SELECT DISTINCT t, total FROM lasts;", lasts);
+    };
+    expect(&sql, "[1]", "[1200]", "[100,1]");
+    sql.stop();
+    let mut sql = server(&cluster, "second", &[("ottla.sql.watermark.delay.ms", "60000")]);
+    sql.run("INSERT INTO s VALUES (2, 1400); INSERT INTO s VALUES (4, 2401);");
+    expect(&sql, "[1] [3]", "[1200] [1300]", "[100,1] [1300,4] [1400,6]");
+
+    let unlisted = "SELECT k FROM firsts WHERE k + 2 NOT IN (SELECT k FROM s);";
+    wait_for_rows(&sql, unlisted, "[3]");
+    sql.run("INSERT INTO s (t) VALUES (2401);");
+    wait_for_rows(&sql, unlisted, "");
+    sql.stop();
+    cluster.stop();
+}
+
+#[test]
 fn a_deleted_repartition_topic_is_reported_as_a_gap() {
     let cluster = Cluster::start();
     let mut sql = server(&cluster, "first", &[]);

@@ -45,6 +45,11 @@ impl StoreRows {
         Self { rows, overflow: Arc::clone(overflow), prefix }
     }
 
+    /// Returns the size of the files of the store's own keyspace.
+    pub fn disk_bytes(&self) -> u64 {
+        self.rows.disk_space()
+    }
+
     /// Adds a change to a batch. A value of `None` deletes the row.
     pub fn write(
         &self,

@@ -148,6 +148,13 @@ impl TaskState {
         self.stores.get(store).map(|rows| Box::new(rows.clone()) as _)
     }
 
+    /// Returns the size of the stores' files and memtables. Old versions of rows count until they are
+    /// compacted. The preallocated journal does not count.
+    pub fn approximate_bytes(&self) -> u64 {
+        self.stores.values().map(StoreRows::disk_bytes).sum::<u64>()
+            + self.database.write_buffer_size()
+    }
+
     /// Returns the stored positions.
     pub fn positions(&self) -> Result<Positions> {
         let mut positions = Positions::new();

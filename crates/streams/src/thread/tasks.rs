@@ -535,6 +535,14 @@ impl TaskManager {
         self.tasks.iter().map(|(id, task)| (*id, sum(task))).collect()
     }
 
+    /// Returns the approximate size of each running task's persistent stores.
+    pub fn state_sizes(&self) -> Vec<(TaskId, u64)> {
+        let running = self.tasks.iter().filter(|(_, task)| task.role == TaskRole::Running);
+        running
+            .filter_map(|(id, task)| Some((*id, task.state.as_ref()?.approximate_bytes())))
+            .collect()
+    }
+
     /// Returns the metrics for all tasks, with the thread's tags prepended.
     pub fn metrics(&mut self, thread: &[(&'static str, String)]) -> Vec<Metric> {
         let mut metrics = Vec::new();

@@ -3,11 +3,11 @@
 //! An operator assigns each input row to its groups, and [`Groups`] then updates one aggregate
 //! call at a time for the whole batch. Results are deferred until the next flush.
 
-mod accumulator;
-mod exact_sum;
+pub(super) mod accumulator;
+pub(super) mod exact_sum;
 mod groups;
-mod kernels;
-mod layout;
+pub(super) mod kernels;
+pub(super) mod layout;
 mod partial;
 #[cfg(test)]
 mod tests;
@@ -22,14 +22,13 @@ use ottla_streams_core::error::{Error, ErrorKind};
 
 use self::groups::Groups;
 use self::layout::Layout;
-use self::partial::PartialAggregate;
+use self::partial::{PartialAggregate, Slices};
 use self::windowed::WindowedAggregate;
-use crate::batch::{Batch, ValueRef};
-use crate::datum::Datum;
+use crate::batch::Batch;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::plan::Columns;
-use crate::standard::plan::{Aggregate, Node, QueryMode};
+use crate::standard::plan::{Aggregate, Node, QueryMode, Windowing, Windows};
 
 /// The first byte of a state key. The module that writes each kind of entry documents it.
 mod prefix {
@@ -39,6 +38,8 @@ mod prefix {
     pub const WATERMARK: u8 = 3;
     pub const TIMERS: u8 = 4;
     pub const SESSIONS: u8 = 5;
+    pub const ROWS: u8 = 6;
+    pub const ROW_NUMBER: u8 = 7;
 }
 
 /// The input on which an aggregate without `GROUP BY` learns that its sources have had a record.
@@ -60,26 +61,42 @@ pub(crate) fn single(
     output: &Node,
     mode: QueryMode,
 ) -> OperatorFactory {
-    let layout = Arc::new(Layout::new(aggregate, input, output, mode));
-    match aggregate.window {
-        Some(clause) => Arc::new(move || Box::new(WindowedAggregate::new(&layout, &clause))),
-        None => Arc::new(move || Box::new(GroupAggregate::new(&layout, InputKind::Rows))),
-    }
+    factory(Arc::new(Layout::new(aggregate, input, output, mode)), InputKind::Rows)
 }
 
-/// Splits a persistent query's aggregation. Returns `None` for a table, for windows, and for
-/// functions whose state can grow or depends on the order of the rows.
+/// Splits a persistent query's aggregation. Returns `None` for a table, for windows without
+/// [`Slices`], and for functions whose state can grow or depends on the order of the rows.
 pub(crate) fn two_phase(aggregate: &Aggregate, input: &Node, output: &Node) -> Option<TwoPhase> {
     let layout = Arc::new(Layout::new(aggregate, input, output, QueryMode::Persistent));
-    if layout.has_retractions || layout.has_windows || layout.other_functions() > 0 {
+    if layout.has_retractions || layout.other_functions() > 0 {
         return None;
     }
-    let partial_layout = Arc::clone(&layout);
+    let slices = match &layout.windows {
+        Some(rules) => Some(Slices::new(rules)?),
+        None => None,
+    };
     Some(TwoPhase {
         columns: partial::columns(&layout),
-        partial: Arc::new(move || Box::new(PartialAggregate::new(&partial_layout))),
-        merge: Arc::new(move || Box::new(GroupAggregate::new(&layout, InputKind::Partials))),
+        merge: factory(Arc::clone(&layout), InputKind::Partials),
+        partial: Arc::new(move || Box::new(PartialAggregate::new(&layout, slices))),
     })
+}
+
+/// Returns an operator that emits the rows of each session with its bounds, when it closes.
+pub(super) fn session_rows(windows: Windows, partition: &[usize], node: &Node) -> OperatorFactory {
+    let window = Some(Windowing::Function(windows));
+    let sessions = Aggregate { groups: partition.to_vec(), calls: Vec::new(), window };
+    // Only timers emit the rows, so the operator runs in the same way in every mode.
+    let layout = Arc::new(Layout::new(&sessions, node, node, QueryMode::Persistent));
+    Arc::new(move || Box::new(WindowedAggregate::with_session_rows(&layout)))
+}
+
+fn factory(layout: Arc<Layout>, input: InputKind) -> OperatorFactory {
+    if layout.windows.is_some() {
+        Arc::new(move || Box::new(WindowedAggregate::new(&layout, input)))
+    } else {
+        Arc::new(move || Box::new(GroupAggregate::new(&layout, input)))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -87,6 +104,15 @@ enum InputKind {
     Rows,
     /// The output of [`PartialAggregate`].
     Partials,
+}
+
+impl InputKind {
+    fn key_columns(self, layout: &Layout) -> Vec<usize> {
+        match self {
+            Self::Rows => layout.groups.clone(),
+            Self::Partials => (0..layout.groups.len()).collect(),
+        }
+    }
 }
 
 /// An aggregation without windows.
@@ -99,10 +125,7 @@ struct GroupAggregate {
 
 impl GroupAggregate {
     fn new(layout: &Arc<Layout>, input: InputKind) -> Self {
-        let key_columns = match input {
-            InputKind::Rows => layout.groups.clone(),
-            InputKind::Partials => (0..layout.groups.len()).collect(),
-        };
+        let key_columns = input.key_columns(layout);
         Self { layout: Arc::clone(layout), input, key_columns, groups: Groups::new(layout) }
     }
 }
@@ -122,16 +145,7 @@ impl Operator for GroupAggregate {
             if skips_duplicates && self.groups.rows(slot) > 0 {
                 continue;
             }
-            match self.input {
-                InputKind::Rows => self.groups.assign(&batch, row, slot),
-                InputKind::Partials => {
-                    let column = &batch.columns[self.key_columns.len()];
-                    let ValueRef::Other(Datum::Bytes(partial)) = column.value(row) else {
-                        return Err(malformed());
-                    };
-                    self.groups.merge_partial(context, slot, partial, batch.times[row])?;
-                }
-            }
+            self.groups.add(context, self.input, &batch, row, slot)?;
         }
         self.groups.accumulate(context, &batch)
     }

@@ -11,19 +11,26 @@
 //! Only one round runs at a time, so its candidates do not change. Later changes wait in the
 //! [`Backlog`], and are combined again when they leave it.
 //!
-//! A one-time query also joins a stream with a table here. The stream's rows wait until the table has
-//! ended, so that no result is retracted, and the table's times are ignored.
+//! For `IN` and `EXISTS`, a left row counts its matches in the same way, and is emitted while it has
+//! any, or while it has none. Equal right rows count once, so only the first and the last copy are
+//! joined. Unless the condition reads them, right rows have no values, and those of a key are equal.
+//!
+//! A one-time query also joins a stream with a table here, or tests it with `IN` or `EXISTS`. The
+//! stream's rows wait until the right input has ended, so that no result is retracted, and the right
+//! input's times are ignored.
 //!
 //! # Stored encoding
 //!
 //! The left rows are in [`SortedMaps`] with prefix 0, and the right rows with prefix 1. The group
 //! is the join key, and the key is the row. The value is the row's weight, its time, and the total
-//! weight of its matches (0 unless the side is outer), as big-endian 8-byte integers. A row with
+//! weight of its matches (0 unless the side counts them), as big-endian 8-byte integers. A row with
 //! NULL in its join key is not stored. The [`backlog`] uses the prefixes 2 to 5.
 
 mod backlog;
 mod condition;
 mod probe;
+#[cfg(test)]
+pub(super) mod testing;
 #[cfg(test)]
 mod tests;
 
@@ -32,7 +39,7 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 
 use self::backlog::{Backlog, Round};
-use self::condition::Condition;
+pub(super) use self::condition::Condition;
 use self::probe::Probe;
 use super::changes::{NetChanges, Output};
 use crate::batch::Batch;
@@ -40,10 +47,10 @@ use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
 use crate::parser::syntax::{JoinType, SourceKind};
-use crate::standard::plan::{Join, Node};
+use crate::standard::plan::{Join, JoinOutput, Node};
 
-const LEFT: usize = 0;
-const RIGHT: usize = 1;
+pub(super) const LEFT: usize = 0;
+pub(super) const RIGHT: usize = 1;
 
 /// The budget for a join that can resume its work in [`Operator::advance`].
 pub(crate) const BUDGET: usize = 1 << 20;
@@ -52,6 +59,16 @@ const COST_MIN: usize = 512;
 /// Returns the work for a row or a pair of this size. One budget thus limits both bytes and rows.
 fn cost(bytes: usize) -> usize {
     bytes.max(COST_MIN)
+}
+
+/// Returns true if a join of this type emits an input's rows that have no match.
+pub(super) fn is_outer(kind: JoinType, input: usize) -> bool {
+    match kind {
+        JoinType::Inner => false,
+        JoinType::Left => input == LEFT,
+        JoinType::Right => input == RIGHT,
+        JoinType::Full => true,
+    }
 }
 
 /// Returns the operator for a join. The time of a result is the later time of its two rows.
@@ -67,12 +84,14 @@ pub(crate) fn join(
     let join = join.clone();
     let inputs = [left.clone(), right.clone()];
     let columns = output.columns.clone();
+    let tests_stream = join.output != JoinOutput::Pairs && left.kind == SourceKind::Stream;
     Arc::new(move || {
         Box::new(TableJoin {
             sides: [LEFT, RIGHT].map(|input| Side::new(&join, input, &inputs[input])),
             condition: Condition::new(join.condition.as_ref(), inputs[LEFT].columns.len()),
             output: Output::new(&columns),
-            is_stream_table: join.is_stream_table,
+            output_kind: join.output,
+            is_stream_table: join.is_stream_table || tests_stream,
             budget,
             backlog: Backlog::default(),
         })
@@ -83,6 +102,7 @@ struct TableJoin {
     sides: [Side; 2],
     condition: Condition,
     output: Output,
+    output_kind: JoinOutput,
     is_stream_table: bool,
     budget: Option<usize>,
     backlog: Backlog,
@@ -95,8 +115,10 @@ struct Side {
     /// Whether each encoded row ends with its time. Equal rows of a stream are separate events.
     /// Only a one-time query joins a stream with this operator.
     is_stream: bool,
-    /// Whether a row without matches is emitted with NULL for the other side.
-    is_outer: bool,
+    /// Whether the result depends on whether a row has matches, as on an outer side.
+    counts_matches: bool,
+    /// Whether this is the right side of `IN` or `EXISTS`.
+    is_subquery: bool,
     /// Whether the input is finished, so that the other side's rows need not be stored.
     has_ended: bool,
     /// The changes that have not been joined, grouped by join key.
@@ -110,18 +132,15 @@ const NULL_GROUP: &[u8] = &[0xFF];
 impl Side {
     fn new(join: &Join, input: usize, node: &Node) -> Self {
         let key = if input == LEFT { &join.left_keys } else { &join.right_keys };
-        let is_outer = match join.kind {
-            JoinType::Inner => false,
-            JoinType::Left => input == LEFT,
-            JoinType::Right => input == RIGHT,
-            JoinType::Full => true,
-        };
+        let is_test = join.output != JoinOutput::Pairs;
+        let is_subquery = is_test && input == RIGHT;
         Self {
             input,
             key: key.clone(),
             width: node.columns.len(),
-            is_stream: node.kind == SourceKind::Stream,
-            is_outer,
+            is_stream: node.kind == SourceKind::Stream && !is_subquery,
+            counts_matches: if is_test { input == LEFT } else { is_outer(join.kind, input) },
+            is_subquery,
             has_ended: false,
             pending: NetChanges::default(),
             rows: SortedMaps::new(input as u8),
@@ -145,13 +164,15 @@ impl Operator for TableJoin {
             bytes.clear();
             if !batch.has_null(row, &side.key) {
                 batch.write_key(row, &side.key, &mut bytes);
-            } else if side.is_outer {
+            } else if side.counts_matches {
                 bytes.extend_from_slice(NULL_GROUP);
             } else {
                 continue;
             }
             let group_len = bytes.len();
-            batch.write_row(row, &mut bytes);
+            if !side.is_subquery || self.condition.reads(input) {
+                batch.write_row(row, &mut bytes);
+            }
             if side.is_stream {
                 bytes.extend_from_slice(&batch.times[row].to_be_bytes());
             }
@@ -169,7 +190,9 @@ impl Operator for TableJoin {
             if inputs[input].is_end() && !self.sides[input].has_ended && !self.is_waiting(input) {
                 self.work(&[input], context)?;
                 self.sides[input].has_ended = true;
-                self.sides[1 - input].rows.evict();
+                if !self.sides[1 - input].is_subquery {
+                    self.sides[1 - input].rows.evict();
+                }
             }
         }
         Ok(false)
@@ -207,7 +230,7 @@ impl Operator for TableJoin {
 impl TableJoin {
     /// Puts an outer side last, so that its new rows find their matches and are not padded first.
     fn input_order(&self) -> [usize; 2] {
-        if self.sides[RIGHT].is_outer { [LEFT, RIGHT] } else { [RIGHT, LEFT] }
+        if self.sides[RIGHT].counts_matches { [LEFT, RIGHT] } else { [RIGHT, LEFT] }
     }
 
     /// Returns true if the input is a stream whose table has not ended.
@@ -249,6 +272,7 @@ impl TableJoin {
         let budget = self.budget.map_or(usize::MAX, |budget| budget + 2 * round.cost());
         let [own, other] =
             sides.get_disjoint_mut([round.input, 1 - round.input]).expect("a join has two inputs");
-        Probe { own, other, condition, output, context, budget, spent: 0 }.run(round)
+        let output_kind = self.output_kind;
+        Probe { own, other, condition, output, output_kind, context, budget, spent: 0 }.run(round)
     }
 }

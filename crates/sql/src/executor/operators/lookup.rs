@@ -8,19 +8,25 @@
 //! The state has three parts, by the first byte of the key:
 //! - 0: for each table key, a map from `i64::MAX - time`, or [`BASE`], to a row. A deletion is an
 //!   empty value, and a row is a byte 1 followed by its values.
-//! - 1: the versions in arrival order, as a map from their number to their time and table key.
-//! - 2: the last of those numbers.
+//! - 1 and 2: the [`History`], which describes a version by its position and its table key.
+
+mod exists;
+mod history;
+mod lifetimes;
+#[cfg(test)]
+mod tests;
 
 use std::sync::Arc;
 
 use ottla_streams_core::Result;
 
-use crate::batch::{Batch, BatchBuilder, ROWS_MAX, evaluate};
+pub(crate) use self::exists::exists;
+use self::history::History;
+use crate::batch::{Batch, BatchBuilder, evaluate};
 use crate::executor::entries::malformed_state;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
-use crate::executor::state::Counter;
 use crate::parser::syntax::JoinType;
 use crate::plan::Columns;
 use crate::standard::plan::{Join, Node};
@@ -40,10 +46,7 @@ pub(crate) fn lookup(join: &Join, output: &Node, keeps_history: bool) -> Operato
             columns: columns.clone(),
             keeps_history,
             versions: SortedMaps::new(0),
-            arrivals: SortedMaps::new(1),
-            last_number: Counter::new(&[2]),
-            merged_number: 0,
-            next_merge: None,
+            history: History::new(),
         })
     })
 }
@@ -53,18 +56,21 @@ struct Lookup {
     columns: Columns,
     keeps_history: bool,
     versions: SortedMaps,
-    arrivals: SortedMaps,
-    last_number: Counter,
-    /// The versions up to this number are known to have been merged into base rows.
-    merged_number: i64,
-    /// A version's number, and the wall-clock time as of which the stream must be complete before
-    /// the versions up to that number are merged.
-    next_merge: Option<(i64, i64)>,
+    history: History,
 }
 
 /// Returns the position of a version. Later versions come first.
 fn position(time: i64) -> [u8; 8] {
     (i64::MAX - time.max(0)).to_be_bytes()
+}
+
+fn set_base(
+    versions: &mut SortedMaps,
+    key: &[u8],
+    value: &[u8],
+    state: &mut dyn State,
+) -> Result<()> {
+    versions.put(state, key, &BASE, (!value.is_empty()).then_some(value))
 }
 
 impl Lookup {
@@ -85,7 +91,7 @@ impl Lookup {
             if self.keeps_history {
                 self.add_version(&key, changes.times[row], &value, state)?;
             } else {
-                self.set_base(&key, &value, state)?;
+                set_base(&mut self.versions, &key, &value, state)?;
             }
         }
         Ok(())
@@ -106,28 +112,8 @@ impl Lookup {
             return self.versions.put(state, key, newest, Some(value));
         }
         self.versions.put(state, key, &position, Some(value))?;
-        let number = self.last_number.increment(state)?;
-        self.arrivals.put(state, &[], &number.to_be_bytes(), Some(&[&position, key].concat()))
-    }
-
-    fn set_base(&mut self, key: &[u8], value: &[u8], state: &mut dyn State) -> Result<()> {
-        self.versions.put(state, key, &BASE, (!value.is_empty()).then_some(value))
-    }
-
-    /// Merges the oldest versions, up to `last`, into base rows. Returns true if some may remain.
-    fn merge_versions(&mut self, last: i64, state: &mut dyn State) -> Result<bool> {
-        let mut arrivals = self.arrivals.range(state, &[], &[], ROWS_MAX)?;
-        arrivals.retain(|(number, _)| number[..] <= last.to_be_bytes()[..]);
-        for (number, arrival) in &arrivals {
-            let (position, key) =
-                arrival.split_at_checked(BASE.len()).ok_or_else(malformed_state)?;
-            if let Some(value) = self.versions.get(state, key, position)? {
-                self.versions.put(state, key, position, None)?;
-                self.set_base(key, &value, state)?;
-            }
-            self.arrivals.put(state, &[], number, None)?;
-        }
-        Ok(arrivals.len() == ROWS_MAX)
+        self.history.push(state, &[&position, key].concat())?;
+        Ok(())
     }
 
     fn probe(&mut self, stream: &Batch, context: &mut dyn Context) -> Result<()> {
@@ -204,36 +190,26 @@ impl Operator for Lookup {
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
-        let last_number = self.last_number.get(context)?;
-        // After a restart, the age of the versions is unknown until all senders have reported.
-        if last_number == self.merged_number || inputs[TABLE].complete_at == i64::MIN {
-            return Ok(false);
-        }
-        let (number, known_at) =
-            *self.next_merge.get_or_insert((last_number, inputs[TABLE].known_at));
-        if inputs[STREAM].complete_at < known_at {
-            return Ok(false);
-        }
-        let has_more = self.merge_versions(number, context)?;
-        if !has_more {
-            self.merged_number = number;
-            self.next_merge = None;
-        }
-        Ok(has_more)
+        self.history.advance(inputs, context, |state, _, version| {
+            let (position, key) =
+                version.split_at_checked(BASE.len()).ok_or_else(malformed_state)?;
+            let Some(value) = self.versions.get(state, key, position)? else { return Ok(()) };
+            self.versions.put(state, key, position, None)?;
+            set_base(&mut self.versions, key, &value, state)
+        })
     }
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
         self.versions.save(state)?;
-        self.arrivals.save(state)?;
-        self.last_number.save(state)
+        self.history.save(state)
     }
 
     fn evict(&mut self) {
         self.versions.evict();
-        self.arrivals.evict();
+        self.history.evict();
     }
 
     fn memory_bytes(&self) -> usize {
-        self.versions.memory_bytes() + self.arrivals.memory_bytes()
+        self.versions.memory_bytes() + self.history.memory_bytes()
     }
 }

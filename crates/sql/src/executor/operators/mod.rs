@@ -2,13 +2,19 @@
 
 pub(super) mod aggregate;
 mod changes;
+pub(super) mod first_row;
+pub(super) mod interval_join;
 pub(super) mod join;
 pub(super) mod latest;
 pub(super) mod lookup;
+pub(super) mod over;
 pub(super) mod rank;
 pub(super) mod stateless;
 #[cfg(test)]
 pub(super) mod table_testing;
 pub(super) mod time_order;
+mod timed;
 pub(super) mod unique;
 pub(super) mod upserts;
+pub(super) mod window_rank;
+pub(super) mod windows;

@@ -24,7 +24,7 @@ mod difference;
 mod first;
 #[cfg(test)]
 mod tests;
-mod top;
+pub(super) mod top;
 
 use std::sync::Arc;
 
@@ -193,7 +193,13 @@ impl TopN {
 }
 
 /// Replaces `out` with a row's sort key, followed by the non-negative numbers that break ties.
-fn write_position(rank: &Rank, batch: &Batch, row: usize, tie_breakers: &[i64], out: &mut Vec<u8>) {
+pub(super) fn write_position(
+    rank: &Rank,
+    batch: &Batch,
+    row: usize,
+    tie_breakers: &[i64],
+    out: &mut Vec<u8>,
+) {
     out.clear();
     batch.write_sort_key(row, &rank.order, out);
     for &number in tie_breakers {

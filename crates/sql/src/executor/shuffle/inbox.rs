@@ -11,9 +11,10 @@ use super::message::{Body, Message, read_row};
 use crate::batch::BatchBuilder;
 use crate::executor::dataflow::{Dataflow, Host};
 use crate::executor::operator::State;
-use crate::executor::physical::{Content, PhysicalPlan};
+use crate::executor::physical::{Content, PhysicalPlan, Stage};
 use crate::executor::progress::{Frontier, Progress};
 use crate::executor::state::Counter;
+use crate::executor::status::{Heartbeat, Holder, SourcePartition};
 
 pub(in crate::executor) struct Inbox {
     plan: Arc<PhysicalPlan>,
@@ -29,10 +30,11 @@ struct Channel {
     /// The sender of each row, if the rows are upserts.
     origins: Vec<u32>,
     known_at: i64,
-    /// The progress in each sender's last heartbeat.
-    progress: BTreeMap<i32, Progress>,
+    /// Each sender's last heartbeat.
+    heartbeats: BTreeMap<i32, Heartbeat>,
     senders: i32,
-    frontier: Frontier,
+    /// `None` if the senders are stateful tasks, which can hold rows back even while they are idle.
+    frontier: Option<Frontier>,
 }
 
 /// The records that [`Inbox::receive`] has consumed.
@@ -50,9 +52,9 @@ impl Inbox {
             rows: BatchBuilder::new(&plan.steps[shuffle.receiver].columns),
             origins: Vec::new(),
             known_at: i64::MIN,
-            progress: BTreeMap::new(),
+            heartbeats: BTreeMap::new(),
             senders: 1,
-            frontier: Frontier::default(),
+            frontier: (plan.steps[shuffle.sender].stage != Stage::Main).then(Frontier::default),
         });
         Self { channels: channels.collect(), sequences: BTreeMap::new(), plan }
     }
@@ -75,7 +77,9 @@ impl Inbox {
                 Body::Heartbeat { senders, progress } => {
                     let channel = &mut self.channels[shuffle];
                     channel.senders = senders;
-                    channel.progress.insert(sender, progress);
+                    channel
+                        .heartbeats
+                        .insert(sender, Heartbeat { progress, sent_at: record.timestamp });
                     has_heartbeats = true;
                 }
                 Body::Rows { known_at, .. } if dataflow.must_wait(shuffle, known_at) => break,
@@ -112,6 +116,25 @@ impl Inbox {
         Ok(received)
     }
 
+    /// Returns the source partition that the dataflow's watermark is waiting for.
+    pub fn holder(&self, dataflow: &Dataflow) -> Option<Holder> {
+        let mut sources = Vec::new();
+        for (channel, shuffle) in self.channels.iter().zip(&self.plan.shuffles) {
+            if let Stage::Source(topic) = self.plan.steps[shuffle.sender].stage
+                && dataflow.feeds_watermark(shuffle.receiver)
+            {
+                // One missing heartbeat is enough, however many senders a record claims.
+                let partitions = (0..channel.senders).take(channel.heartbeats.len() + 1);
+                sources.extend(partitions.map(|partition| SourcePartition {
+                    topic: &self.plan.topics[topic],
+                    partition,
+                    heartbeat: channel.heartbeats.get(&partition).copied(),
+                }));
+            }
+        }
+        Holder::find(&sources, self.plan.delay_ms)
+    }
+
     pub fn save(&mut self, state: &mut dyn State) -> Result<()> {
         self.sequences.values_mut().try_for_each(|sequence| sequence.save(state))
     }
@@ -146,10 +169,11 @@ impl Inbox {
 
 impl Channel {
     fn combined_progress(&mut self) -> Progress {
-        let parts = (0..self.senders).map(|sender| self.progress.get(&sender).copied());
-        match parts.collect::<Option<Vec<_>>>() {
-            Some(parts) => self.frontier.combine(&parts),
-            None => Progress::START,
+        let parts = (0..self.senders).map(|sender| Some(self.heartbeats.get(&sender)?.progress));
+        let Some(parts) = parts.collect::<Option<Vec<_>>>() else { return Progress::START };
+        match &mut self.frontier {
+            Some(frontier) => frontier.combine(&parts),
+            None => Progress::lowest(&parts),
         }
     }
 }

@@ -20,6 +20,8 @@ const RECORD_BYTES: usize = 128 * 1024;
 /// within these limits.
 const HEARTBEAT_INTERVAL_MIN_MS: i64 = 200;
 const HEARTBEAT_INTERVAL_MAX_MS: i64 = 5000;
+/// The lower limit instead, if a watermark has advanced or an idle partition has confirmed its silence.
+const WATERMARK_INTERVAL_MIN_MS: i64 = 40;
 /// The interval if the receivers need progress only to forget a table's old deletions.
 const CLEANUP_HEARTBEAT_INTERVAL_MS: i64 = 10 * 60 * 1000;
 const SEQUENCES_PER_MS: i64 = 1 << 16;
@@ -36,6 +38,8 @@ pub(in crate::executor) struct Outbox {
     /// Whether changes are waiting for the commit, which a heartbeat must not overtake.
     has_held_changes: bool,
     last_heartbeat_at: Option<i64>,
+    /// The watermark in each of the last heartbeats, with the completeness of an idle source.
+    sent_watermarks: Vec<(i64, Option<i64>)>,
 }
 
 impl Outbox {
@@ -49,6 +53,7 @@ impl Outbox {
             sequence: Counter::new(&SEQUENCE_KEY),
             has_held_changes: false,
             last_heartbeat_at: None,
+            sent_watermarks: Vec::new(),
         }
     }
 
@@ -116,9 +121,18 @@ impl Outbox {
             Stage::Main => plan.partitions,
         };
         let now = context.now();
+        let progress = |shuffle: &usize| dataflow.progress(plan.shuffles[*shuffle].sender);
+        let watermarks = self.heartbeat_shuffles().map(progress).map(|progress| {
+            let is_idle_source = progress.is_idle && self.stage != Stage::Main;
+            (progress.watermark, is_idle_source.then_some(progress.complete_at))
+        });
+        let watermarks: Vec<_> = watermarks.collect();
         let interval_ms = if self.is_awaited() {
             let pairs = i64::from(senders) * i64::from(plan.partitions);
-            pairs.clamp(HEARTBEAT_INTERVAL_MIN_MS, HEARTBEAT_INTERVAL_MAX_MS)
+            let has_advanced = watermarks != self.sent_watermarks && plan.uses_watermark();
+            let min_ms =
+                if has_advanced { WATERMARK_INTERVAL_MIN_MS } else { HEARTBEAT_INTERVAL_MIN_MS };
+            pairs.clamp(min_ms, HEARTBEAT_INTERVAL_MAX_MS)
         } else {
             self.last_heartbeat_at.get_or_insert(now);
             CLEANUP_HEARTBEAT_INTERVAL_MS
@@ -127,12 +141,13 @@ impl Outbox {
             return Ok(());
         }
         for shuffle in self.heartbeat_shuffles() {
-            let progress = dataflow.progress(plan.shuffles[*shuffle].sender);
+            let progress = progress(shuffle);
             for receiver in 0..plan.partitions {
                 self.send(*shuffle, receiver, Body::Heartbeat { senders, progress }, context)?;
             }
         }
         self.last_heartbeat_at = Some(now);
+        self.sent_watermarks = watermarks;
         Ok(())
     }
 

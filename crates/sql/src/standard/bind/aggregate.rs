@@ -2,15 +2,23 @@
 
 use super::scope::{Scope, check_scalar};
 use super::{Binder, Computed};
-use crate::error::Result;
-use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query, SourceKind};
+use crate::error::{Error, Result};
+use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
 use crate::standard::constructs::STANDARD_AGGREGATES;
 use crate::standard::expressions::{columns_of, integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::without_duplicates;
-use crate::standard::plan::{Aggregate, AggregateCall};
+use crate::standard::plan::{Aggregate, AggregateCall, Windowing};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
+
+/// An aggregate call whose arguments are columns.
+pub(super) struct BoundCall {
+    pub call: AggregateCall,
+    pub result: SqlType,
+    /// The error to report if the input is a table.
+    table_error: Option<Error>,
+}
 
 impl Binder<'_> {
     /// Resolves the `GROUP BY` clause.
@@ -38,8 +46,8 @@ impl Binder<'_> {
         outputs: impl Iterator<Item = &'e mut Expr>,
     ) -> Result<RelationId> {
         let location = query.location;
-        let kind = self.graph.relations[input].kind;
-        check_window(query, kind)?;
+        let window = window_clause(query)?;
+        let mut table_error = None;
         let mut computed = Computed::new();
         let mut known = Vec::new();
         for group in groups {
@@ -55,10 +63,11 @@ impl Binder<'_> {
                 }
                 match part {
                     Expr::Aggregate(call) => {
-                        let (call, result) =
-                            self.call(call, self.graph.text(part), kind, &mut computed)?;
-                        let column = self.graph.add_column(self.label(part), result, Role::Plain);
-                        calls.push(call);
+                        let bound = self.call(call, self.graph.text(part), &mut computed)?;
+                        let column =
+                            self.graph.add_column(self.label(part), bound.result, Role::Plain);
+                        table_error = table_error.take().or(bound.table_error);
+                        calls.push(bound.call);
                         results.push(column);
                         known.push((column, part.clone()));
                         Ok(Some(Expr::Resolved(column)))
@@ -86,14 +95,9 @@ impl Binder<'_> {
             );
         }
         let input = self.compute(input, computed, location)?;
-        let aggregate = Aggregate {
-            groups,
-            calls,
-            window: query.window,
-            is_final: query.emit == Some(Emit::Final),
-        };
+        let aggregate = Aggregate { groups, calls, window };
         self.graph.add(
-            Step::Aggregate { aggregate, results, bounds: bounds.to_vec() },
+            Step::Aggregate { aggregate, results, bounds: bounds.to_vec(), table_error },
             vec![input],
             location,
         )
@@ -106,19 +110,23 @@ impl Binder<'_> {
         location: Location,
     ) -> Result<RelationId> {
         let groups = without_duplicates(columns.to_vec());
-        let aggregate = Aggregate { groups, calls: Vec::new(), window: None, is_final: false };
-        let step = Step::Aggregate { aggregate, results: Vec::new(), bounds: Vec::new() };
+        let aggregate = Aggregate { groups, calls: Vec::new(), window: None };
+        let step = Step::Aggregate {
+            aggregate,
+            results: Vec::new(),
+            bounds: Vec::new(),
+            table_error: None,
+        };
         self.graph.add(step, vec![input], location)
     }
 
-    /// Returns the call and its result type, and adds its arguments and filter to `computed`.
-    fn call(
+    /// Binds a call, and adds its arguments and filter to `computed`.
+    pub(super) fn call(
         &mut self,
         call: &AggregateExpr,
         text: String,
-        input: SourceKind,
         computed: &mut Computed,
-    ) -> Result<(AggregateCall, SqlType)> {
+    ) -> Result<BoundCall> {
         let name = &call.name[..];
         for part in call.arguments.iter().chain(&call.filter) {
             check_scalar(part, "another aggregate function")?;
@@ -152,10 +160,12 @@ impl Binder<'_> {
             planner.settings,
         )?;
         let is_extreme = name == "MIN" || name == "MAX";
-        if input == SourceKind::Table && !function.supports_tables && !is_extreme {
+        let mut table_error = None;
+        if !function.supports_tables && !is_extreme {
             let hint = "It cannot undo a row that changes. Apply it to a stream, or use \
                         COUNT(DISTINCT x), MIN, MAX or ROW_NUMBER.";
-            return unsupported(call.location, &format!("{name} over a table"), hint);
+            table_error =
+                unsupported::<()>(call.location, &format!("{name} over a table"), hint).err();
         }
         let mut arguments = Vec::new();
         for (value, kind) in values.iter().zip(&function.conversions) {
@@ -175,14 +185,12 @@ impl Binder<'_> {
             filter,
             text,
         };
-        Ok((call, function.instance.result))
+        Ok(BoundCall { call, result: function.instance.result, table_error })
     }
 }
 
-fn check_window(query: &Query, input: SourceKind) -> Result<()> {
-    let Some(window) = query.window else { return Ok(()) };
-    if input == SourceKind::Table {
-        return unsupported(query.location, "WINDOW over a table", "Apply it to a stream.");
-    }
-    window.validate().map_err(|error| error_at(query.location, error.message()))
+fn window_clause(query: &Query) -> Result<Option<Windowing>> {
+    let Some(clause) = query.window else { return Ok(None) };
+    clause.validate().map_err(|error| error_at(query.location, error.message()))?;
+    Ok(Some(Windowing::Clause { clause, is_final: query.emit == Some(Emit::Final), lag_ms: 0 }))
 }

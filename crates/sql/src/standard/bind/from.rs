@@ -34,6 +34,7 @@ impl Binder<'_> {
                 None => self.scan(from)?,
             },
             FromBody::Subquery(query) => self.query(query, Level::Subquery)?,
+            FromBody::Windows(function) => self.window_function(function, from.location)?,
             FromBody::Union(branches) => {
                 let level = if level == Level::Subquery { level } else { Level::Branch };
                 self.union(branches, level, from.location)?
@@ -147,7 +148,7 @@ impl Binder<'_> {
                 error_at(location, message)
             })?;
         }
-        let role = [Role::Time, Role::UntypedNull]
+        let role = [Role::Time, Role::WindowBound, Role::UntypedNull]
             .into_iter()
             .find(|role| columns().all(|column| column.role == *role));
         Ok(self.graph.add_column(name, common, role.unwrap_or(Role::Plain)))

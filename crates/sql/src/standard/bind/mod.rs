@@ -4,8 +4,11 @@ mod aggregate;
 mod from;
 mod items;
 mod join;
+mod over;
 mod scope;
 mod select;
+mod subquery;
+mod time;
 
 use std::collections::BTreeMap;
 
@@ -34,6 +37,8 @@ pub(super) struct Selection {
     pub partition_by: Option<Vec<ColumnId>>,
     /// The start and end of the `WINDOW` clause's windows, or nothing.
     pub bounds: Vec<ColumnId>,
+    /// The terms of `WHERE` that read columns of the outer query.
+    correlated: Vec<Expr>,
 }
 
 impl Selection {
@@ -80,6 +85,16 @@ type Computed = BTreeMap<ColumnId, Expr>;
 
 impl Binder<'_> {
     fn query(&mut self, query: &Query, level: Level) -> Result<Selection> {
+        self.correlated_query(query, level, &[])
+    }
+
+    /// Binds a query whose `WHERE` clause can also read `outer_fields`.
+    fn correlated_query(
+        &mut self,
+        query: &Query,
+        level: Level,
+        outer_fields: &[Field],
+    ) -> Result<Selection> {
         let outer = self.named.len();
         for named in &query.with {
             if self.named[outer..].iter().any(|(name, _)| *name == named.name) {
@@ -97,7 +112,7 @@ impl Binder<'_> {
             let selection = self.query(&named.query, Level::Subquery)?;
             self.named.push((named.name.clone(), selection));
         }
-        let selection = ensure_stack(|| self.select(query, level));
+        let selection = ensure_stack(|| self.select(query, level, outer_fields));
         self.named.truncate(outer);
         selection
     }
@@ -125,6 +140,13 @@ impl Binder<'_> {
         let column = self.graph.add_column(label, kind, role);
         computed.insert(column, expression);
         Ok(column)
+    }
+
+    /// Makes messages show the source of each column.
+    fn qualify(&mut self, fields: &[Field]) {
+        for field in fields.iter().filter(|field| !field.source.is_empty()) {
+            self.graph.columns[field.column].qualifier = Some(field.source.clone());
+        }
     }
 
     fn label(&self, expression: &Expr) -> String {

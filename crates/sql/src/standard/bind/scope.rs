@@ -147,9 +147,14 @@ impl Binder<'_> {
                 }))))
             }
             Expr::Call(name, _) if !functions.is_known(name) => match &name[..] {
-                "ROW_NUMBER" => unsupported(
+                "TUMBLE" | "HOP" | "SESSION" => unsupported(
                     scope.location,
-                    "ROW_NUMBER without OVER",
+                    &format!("{name} in {}", scope.clause),
+                    &format!("Write FROM TABLE({name}(TABLE s, DESCRIPTOR(time), ...))."),
+                ),
+                "ROW_NUMBER" | "LAG" => unsupported(
+                    scope.location,
+                    &format!("{name} without OVER"),
                     "Add OVER (ORDER BY ...).",
                 ),
                 "ROLLUP" | "CUBE" => {
@@ -157,6 +162,11 @@ impl Binder<'_> {
                 }
                 _ => Err(error_at(scope.location, functions.unknown_function_error(name))),
             },
+            Expr::Subquery(test) => unsupported(
+                test.location,
+                &format!("{} inside OR or another expression", test.name()),
+                "Join it to the other terms of WHERE with AND.",
+            ),
             Expr::Aggregate(call) if !functions.is_aggregate(&call.name) => {
                 let construct = format!("DISTINCT or FILTER with {}", call.name);
                 unsupported(call.location, &construct, "Only aggregate functions accept them.")
@@ -184,13 +194,16 @@ impl Binder<'_> {
     }
 }
 
-/// Rejects aggregate functions and `ROW_NUMBER`.
+/// Rejects aggregate functions and `OVER`.
 pub(super) fn check_scalar(expression: &Expr, clause: &str) -> Result<()> {
     let found = find(expression, |part| match part {
         Expr::Aggregate(call) => {
             Some((format!("The aggregate function {}", call.name), call.location))
         }
-        Expr::Over(over) => Some(("ROW_NUMBER".to_owned(), over.location)),
+        Expr::Over(over) if over.is_row_number() => {
+            Some((over.call.name.clone(), over.call.location))
+        }
+        Expr::Over(over) => Some((format!("{}(...) OVER", over.call.name), over.call.location)),
         _ => None,
     });
     found.map_or(Ok(()), |(name, location)| {

@@ -6,20 +6,24 @@ use super::{Binder, Computed, Level, Selection};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::Datum;
 use crate::error::{Error, Result};
-use crate::parser::syntax::{Comparison, Emit, Expr, Location, Over, Query, SourceKind};
+use crate::parser::syntax::{Comparison, Emit, Expr, Location, Query};
 use crate::standard::expressions::{compare_with, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step, TableFunction};
-use crate::standard::keys::without_duplicates;
-use crate::standard::plan::{QueryMode, Rank, SortKey};
+use crate::standard::plan::{QueryMode, SortKey};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 
 impl Binder<'_> {
-    pub(super) fn select(&mut self, query: &Query, level: Level) -> Result<Selection> {
+    pub(super) fn select(
+        &mut self,
+        query: &Query,
+        level: Level,
+        outer: &[Field],
+    ) -> Result<Selection> {
         self.check_clauses(query, level)?;
         let location = query.location;
-        let Selection { mut relation, mut fields, order: input_order, .. } =
-            self.input(query, level)?;
+        let Selection { mut relation, mut fields, order: input_order, correlated, .. } =
+            self.input(query, level, outer)?;
         let bounds =
             if query.window.is_some() { self.add_bounds(query, &mut fields) } else { Vec::new() };
         let scope = Scope { clause: "SELECT", fields: &fields, items: &[], location };
@@ -59,7 +63,7 @@ impl Binder<'_> {
             check_scalar(&having, "HAVING")?;
             self.filter(relation, having, "HAVING", location)?;
         }
-        relation = self.row_numbers(relation, &mut outputs)?;
+        relation = self.over_calls(relation, &mut outputs)?;
         relation = self.table_functions(relation, &mut outputs, location)?;
         let mut computed = Computed::new();
         let columns: Vec<_> = outputs
@@ -67,7 +71,8 @@ impl Binder<'_> {
             .map(|output| self.column_for(output, &mut computed))
             .collect::<Result<_>>()?;
         relation = self.compute(relation, computed, location)?;
-        if query.distinct {
+        // Duplicates do not affect `IN` and `EXISTS`, whose conditions need the other columns.
+        if query.distinct && correlated.is_empty() {
             relation = self.distinct(relation, &columns, location)?;
         }
         // As in SQLite and PostgreSQL, projections and filters keep a subquery's order.
@@ -79,7 +84,7 @@ impl Binder<'_> {
         if level != Level::Outermost {
             relation = self.limit(relation, query, &order)?;
         }
-        let partition_by = self.partition_by(query, scope("PARTITION BY"), relation, &columns)?;
+        let partition_by = self.partition_by(query, scope("PARTITION BY"), &columns)?;
         let mut selected = self.name_columns(items, &columns, level);
         if query.joins.is_empty() {
             // Pseudocolumns such as `ROWTIME` stay usable for as long as the rows have them.
@@ -90,7 +95,7 @@ impl Binder<'_> {
             });
             selected.extend(fields);
         }
-        Ok(Selection { relation, fields: selected, order, partition_by, bounds })
+        Ok(Selection { relation, fields: selected, order, partition_by, bounds, correlated })
     }
 
     /// Rejects the clauses that the query's mode or level does not allow.
@@ -128,7 +133,7 @@ impl Binder<'_> {
                 if is_nested {
                     "WINDOW in a subquery"
                 } else {
-                    "WINDOW with DISTINCT or ROW_NUMBER"
+                    "WINDOW with DISTINCT, ROW_NUMBER or OVER"
                 },
                 "Create the windowed table in a statement of its own, and read that table.",
             ),
@@ -138,22 +143,12 @@ impl Binder<'_> {
     }
 
     /// Binds the `FROM`, `JOIN` and `WHERE` clauses.
-    fn input(&mut self, query: &Query, level: Level) -> Result<Selection> {
+    fn input(&mut self, query: &Query, level: Level, outer: &[Field]) -> Result<Selection> {
         let mut input = self.source(&query.from, level)?;
         for join in &query.joins {
             input = self.join(input, join)?;
         }
-        if let Some(filter) = &query.filter {
-            let scope = Scope {
-                clause: "WHERE",
-                fields: &input.fields,
-                items: &[],
-                location: query.location,
-            };
-            let condition = self.resolve_scalar(filter, scope)?;
-            self.filter(input.relation, condition, scope.clause, scope.location)?;
-        }
-        Ok(input)
+        self.where_clause(query, input, outer)
     }
 
     /// Makes `WINDOWSTART` and `WINDOWEND` refer to the query's own windows.
@@ -212,80 +207,8 @@ impl Binder<'_> {
         Ok(keys)
     }
 
-    /// Adds a relation for each `ROW_NUMBER`, and rewrites `outputs` to read the numbers.
-    fn row_numbers(
-        &mut self,
-        mut relation: RelationId,
-        outputs: &mut [Expr],
-    ) -> Result<RelationId> {
-        let mut known: Vec<(Expr, ColumnId)> = Vec::new();
-        let mut calls = Vec::new();
-        outputs.iter().for_each(|output| {
-            output.visit(&mut |part| {
-                if let Expr::Over(over) = part {
-                    calls.push((part, over));
-                }
-            })
-        });
-        for (call, over) in calls {
-            if !known.iter().any(|(other, _)| is_same(other, call)) {
-                let (ranked, number) = self.row_number(relation, over, &mut known)?;
-                relation = ranked;
-                known.push((call.clone(), number));
-            }
-        }
-        for output in outputs {
-            *output = output.replace::<Error>(&mut |part| {
-                let is_replaced = std::ptr::eq(part, output) || matches!(part, Expr::Over(_));
-                let found = known.iter().find(|(other, _)| is_replaced && is_same(other, part));
-                Ok(found.map(|(_, column)| Expr::Resolved(*column)))
-            })?;
-        }
-        Ok(relation)
-    }
-
-    /// Adds the partitioning expressions to `known`, so that selecting one selects a key column.
-    fn row_number(
-        &mut self,
-        input: RelationId,
-        over: &Over,
-        known: &mut Vec<(Expr, ColumnId)>,
-    ) -> Result<(RelationId, ColumnId)> {
-        over.expressions().try_for_each(|value| check_scalar(value, "OVER"))?;
-        let mut computed = Computed::new();
-        let mut partition = Vec::new();
-        for value in &over.partition_by {
-            let column = self.column_for(value.clone(), &mut computed)?;
-            partition.push(column);
-            known.push((value.clone(), column));
-        }
-        let mut order = Vec::new();
-        for item in &over.order_by {
-            let column = self.column_for(item.expression.clone(), &mut computed)?;
-            order.push(SortKey { column, is_descending: item.is_descending });
-        }
-        let input = self.compute(input, computed, over.location)?;
-        self.rank(input, without_duplicates(partition), order, over.location)
-    }
-
-    /// Numbers all rows. The conditions on the number later become the limit.
-    fn rank(
-        &mut self,
-        input: RelationId,
-        partition: Vec<ColumnId>,
-        order: Vec<SortKey>,
-        location: Location,
-    ) -> Result<(RelationId, ColumnId)> {
-        let prefers_later = order
-            .iter()
-            .any(|key| key.is_descending && self.graph.columns[key.column].role == Role::Time);
-        let rank = Rank { partition, order, limit: usize::MAX, prefers_later, has_number: true };
-        let number = self.graph.add_column("ROW_NUMBER()", SqlType::Bigint, Role::RowNumber);
-        Ok((self.graph.add(Step::Rank { rank, number }, vec![input], location)?, number))
-    }
-
     /// Adds a relation for the table functions, and rewrites `outputs` to read their results.
-    fn table_functions(
+    pub(super) fn table_functions(
         &mut self,
         input: RelationId,
         outputs: &mut [Expr],
@@ -339,13 +262,9 @@ impl Binder<'_> {
         &mut self,
         query: &Query,
         scope: Scope<'_>,
-        relation: RelationId,
         columns: &[ColumnId],
     ) -> Result<Option<Vec<ColumnId>>> {
         let Some(values) = &query.partition_by else { return Ok(None) };
-        if self.graph.is_continuous() && self.graph.relations[relation].kind == SourceKind::Table {
-            return unsupported(scope.location, "PARTITION BY on a table", "Use GROUP BY.");
-        }
         let mut key = Vec::new();
         for value in values.iter().filter(|value| **value != Expr::Literal(Datum::Null)) {
             let resolved = self.resolve_scalar(value, scope)?;

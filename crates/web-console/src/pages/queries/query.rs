@@ -49,6 +49,7 @@ pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) 
                 (context.form(&context.current_url(), action, html! { button { (name) } }))
             }
             (failures(query))
+            (statistics(query))
             h2 { "Skipped records" }
             (skipped_records(context, id, skipped))
             (backlog(context, &query.group, positions, Position::lag))
@@ -123,6 +124,20 @@ fn failures(query: &Query) -> Markup {
         @if !query.errors.is_empty() {
             h2 { "Failures" }
             (table("Failures", html! { th { "Time" } th { "Reason" } }, rows))
+        }
+    }
+}
+
+fn statistics(query: &Query) -> Markup {
+    let rows = html! {
+        @for (name, value) in &query.statistics {
+            tr { td { (visible(name)) } td.name { (visible(value)) } }
+        }
+    };
+    html! {
+        @if !query.statistics.is_empty() {
+            h2 { "Statistics" }
+            (table("Statistics", html! { th { "Name" } th { "Value for all servers" } }, rows))
         }
     }
 }

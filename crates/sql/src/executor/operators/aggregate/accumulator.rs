@@ -11,18 +11,18 @@ use crate::executor::operator::Context;
 use crate::functions::CallResult;
 
 /// One accumulator for each call.
-pub(super) type Accumulators = Vec<Box<dyn Accumulator>>;
+pub(crate) type Accumulators = Vec<Box<dyn Accumulator>>;
 
 /// Assigns a row of a batch to a group.
 #[derive(Clone, Copy)]
-pub(super) struct Assignment {
+pub(crate) struct Assignment {
     pub row: usize,
     pub slot: usize,
     pub update: Update,
 }
 
 /// The states of one call. A function's errors go to the processing log.
-pub(super) trait Accumulator: Send {
+pub(crate) trait Accumulator: Send {
     /// Gives the state of an empty group to an existing slot, or to the next new slot.
     fn reset(&mut self, slot: usize);
 
@@ -45,7 +45,7 @@ pub(super) trait Accumulator: Send {
 }
 
 /// The accumulator for a kernel.
-pub(super) struct States<K: Kernel> {
+pub(crate) struct States<K: Kernel> {
     call: Call,
     kernel: K,
     states: Vec<K::State>,

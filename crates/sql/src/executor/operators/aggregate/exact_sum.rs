@@ -15,7 +15,7 @@ const EXPONENT_MAX: u32 = 2097;
 
 /// The sum `mantissa << exponent`, plus the overflow.
 #[derive(Default)]
-pub(super) struct ExactSum {
+pub(crate) struct ExactSum {
     mantissa: i128,
     exponent: u32,
     overflow: Option<Box<Overflow>>,
@@ -146,13 +146,13 @@ fn unit(exponent: u32) -> f64 {
 }
 
 /// Writes the signed varints `low` and `high` for which the number is `low + (high << 64)`.
-pub(super) fn write_wide(number: i128, out: &mut Vec<u8>) {
+pub(crate) fn write_wide(number: i128, out: &mut Vec<u8>) {
     let low = number as i64;
     write_varint(low, out);
     write_varint((number.wrapping_sub(low.into()) >> 64) as i64, out);
 }
 
-pub(super) fn read_wide(bytes: &mut &[u8]) -> Option<i128> {
+pub(crate) fn read_wide(bytes: &mut &[u8]) -> Option<i128> {
     let low = i128::from(read_varint(bytes)?);
     let high = i128::from(read_varint(bytes)?);
     Some(low.wrapping_add(high << 64))

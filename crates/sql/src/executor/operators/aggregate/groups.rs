@@ -98,20 +98,18 @@ impl Groups {
         if let Some(slot) = self.keys.find(key) {
             return Ok(slot);
         }
-        let slot = self.keys.insert(key, ());
-        if slot == self.groups.len() {
-            self.groups.push(Group::default());
-            self.reset(slot);
-        }
-        if self.coverage == Coverage::Unknown {
-            self.restore(state)?;
-        }
+        let slot = self.insert(state, key)?;
         if self.coverage == Coverage::Partial
             && let Some(stored) = state.get(self.state_key(slot))?
         {
             self.read(slot, &stored)?;
         }
         Ok(slot)
+    }
+
+    /// Like [`load`](Self::load), for a group that is in the cache if it exists.
+    pub fn load_cached(&mut self, state: &mut dyn State, key: &[u8]) -> Result<usize> {
+        self.keys.find(key).map_or_else(|| self.insert(state, key), Ok)
     }
 
     pub fn rows(&self, slot: usize) -> i64 {
@@ -197,6 +195,18 @@ impl Groups {
             + capacity_bytes(&self.unsaved)
     }
 
+    fn insert(&mut self, state: &mut dyn State, key: &[u8]) -> Result<usize> {
+        let slot = self.keys.insert(key, ());
+        if slot == self.groups.len() {
+            self.groups.push(Group::default());
+            self.reset(slot);
+        }
+        if self.coverage == Coverage::Unknown {
+            self.restore(state)?;
+        }
+        Ok(slot)
+    }
+
     fn restore(&mut self, state: &mut dyn State) -> Result<()> {
         let is_empty = state.scan(&[prefix::GROUPS], &[prefix::GROUPS], 1)?.is_empty();
         self.coverage = if is_empty { Coverage::Complete } else { Coverage::Partial };
@@ -237,7 +247,7 @@ impl Groups {
         let group = &mut self.groups[slot];
         group.rows = next()?;
         group.time = next()?;
-        if self.layout.has_windows {
+        if self.layout.windows.is_some() {
             group.window = Some(Window { start: next()?, end: next()? });
         }
         group.has_result = true;

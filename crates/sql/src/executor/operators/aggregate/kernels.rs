@@ -19,7 +19,7 @@ type UpdateResult = Result<(), String>;
 
 /// How a row changes a state.
 #[derive(Clone, Copy)]
-pub(super) struct Update {
+pub(crate) struct Update {
     pub weight: i64,
     /// The position of the row's first copy in processing order.
     pub order: i64,
@@ -30,7 +30,7 @@ impl Update {
     pub const ADD_ONE: Self = Self { weight: 1, order: 0 };
 }
 
-pub(super) trait Kernel: Send + 'static {
+pub(crate) trait Kernel: Send + 'static {
     type State: Default + Send;
 
     fn initial(&self) -> Self::State {
@@ -69,12 +69,12 @@ pub(super) trait Kernel: Send + 'static {
 }
 
 /// Adds to a count. Retracting an absent row does not make the count negative.
-pub(super) fn add_count(count: &mut i64, weight: i64) {
+pub(crate) fn add_count(count: &mut i64, weight: i64) {
     *count = count.saturating_add(weight).max(0);
 }
 
 /// `COUNT`. Stores the count.
-pub(super) struct Count;
+pub(crate) struct Count;
 
 impl Kernel for Count {
     type State = i64;
@@ -119,13 +119,13 @@ impl Kernel for Count {
 
 /// A state and the number of non-null values in it.
 #[derive(Default)]
-pub(super) struct Counted<T> {
+pub(crate) struct Counted<T> {
     count: i64,
     value: T,
 }
 
 /// `SUM` or `AVG` of integers. Stores the count, and the sum as in [`write_wide`].
-pub(super) struct IntegerSum {
+pub(crate) struct IntegerSum {
     pub is_average: bool,
     pub result: SqlType,
 }
@@ -164,7 +164,7 @@ impl Kernel for IntegerSum {
 }
 
 /// `SUM` or `AVG` of doubles. Stores the count and the [`ExactSum`].
-pub(super) struct DoubleSum {
+pub(crate) struct DoubleSum {
     pub is_average: bool,
 }
 
@@ -208,7 +208,7 @@ impl Kernel for DoubleSum {
 }
 
 /// `MIN` or `MAX` of values that are only added. Stores the result.
-pub(super) struct Extreme {
+pub(crate) struct Extreme {
     pub is_max: bool,
 }
 
@@ -273,7 +273,7 @@ impl Kernel for Extreme {
 }
 
 /// Any function of the registry. Stores the count and the fold's state.
-pub(super) struct RegistryFold {
+pub(crate) struct RegistryFold {
     pub fold: Arc<dyn Fold>,
     pub is_null_without_values: bool,
     /// The size limit of the stored state.
@@ -343,7 +343,7 @@ impl Kernel for RegistryFold {
 }
 
 /// Estimates the heap memory of a value.
-fn heap_bytes(value: &Datum) -> usize {
+pub(crate) fn heap_bytes(value: &Datum) -> usize {
     const ALLOCATION_BYTES: usize = 32;
     let nested = |value| size_of::<Datum>() + heap_bytes(value);
     let content_bytes = match value {

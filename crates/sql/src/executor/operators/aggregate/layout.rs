@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use super::accumulator::{Accumulator, Accumulators, States};
 use super::kernels::{Count, DoubleSum, Extreme, IntegerSum, RegistryFold};
+use super::windows::WindowRules;
 use crate::batch::Batch;
 use crate::functions::aggregate::Fold;
 use crate::parser::syntax::SourceKind;
@@ -27,13 +28,13 @@ pub(super) struct Layout {
     pub distinct_sets: Vec<DistinctSet>,
     pub output: Columns,
     pub has_retractions: bool,
-    pub has_windows: bool,
+    pub windows: Option<WindowRules>,
     /// Whether results are emitted only when their window closes.
     pub is_final: bool,
 }
 
 #[derive(Clone)]
-pub(super) struct Call {
+pub(crate) struct Call {
     pub function: Function,
     pub input: CallInput,
     pub fold: Arc<dyn Fold>,
@@ -42,7 +43,7 @@ pub(super) struct Call {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Function {
+pub(crate) enum Function {
     Count,
     IntegerSum { is_average: bool },
     DoubleSum { is_average: bool },
@@ -53,7 +54,7 @@ pub(super) enum Function {
 
 /// The input of a call's accumulator.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum CallInput {
+pub(crate) enum CallInput {
     Rows,
     /// Each value when its first row is added, and when its last row is retracted.
     Distinct,
@@ -72,6 +73,7 @@ pub(super) struct DistinctSet {
 impl Layout {
     pub fn new(aggregate: &Aggregate, input: &Node, output: &Node, mode: QueryMode) -> Self {
         let calls: Vec<_> = aggregate.calls.iter().map(|call| Call::new(call, input)).collect();
+        let windows = aggregate.window.map(WindowRules::new);
         Self {
             mode,
             groups: aggregate.groups.clone(),
@@ -79,17 +81,15 @@ impl Layout {
             calls,
             output: output.columns.clone(),
             has_retractions: input.kind == SourceKind::Table,
-            has_windows: aggregate.window.is_some(),
+            windows,
             // The only flush of a one-time query already emits the final results.
-            is_final: aggregate.is_final
-                && aggregate.window.is_some()
-                && mode != QueryMode::OneTime,
+            is_final: windows.is_some_and(|rules| rules.is_final()) && mode != QueryMode::OneTime,
         }
     }
 
     /// Returns true if there is only one group, which has a result even without rows.
     pub fn is_global(&self) -> bool {
-        self.groups.is_empty() && !self.has_windows
+        self.groups.is_empty() && self.windows.is_none()
     }
 
     /// Returns the number of calls to functions other than the five standard aggregates.
@@ -105,7 +105,7 @@ impl Layout {
             }
             QueryMode::Push | QueryMode::OneTime => usize::MAX,
         };
-        let calls = self.calls.iter().zip(&self.output[self.groups.len()..]);
+        let calls = self.calls.iter().zip(self.output.iter().skip(self.groups.len()));
         calls.map(|(call, (_, result))| call.accumulator(result, bytes_max)).collect()
     }
 
@@ -118,7 +118,7 @@ impl Layout {
 }
 
 impl Call {
-    fn new(call: &AggregateCall, input: &Node) -> Self {
+    pub fn new(call: &AggregateCall, input: &Node) -> Self {
         let types: Vec<_> = call.arguments.iter().map(|column| &input.columns[*column].1).collect();
         let is_average = call.name == "AVG";
         let function = match (&call.name[..], &types[..]) {
@@ -148,7 +148,8 @@ impl Call {
         self.filter.is_none_or(|column| batch.columns[column].is_true(row))
     }
 
-    fn accumulator(&self, result: &SqlType, bytes_max: usize) -> Box<dyn Accumulator> {
+    /// Creates the call's accumulator. `bytes_max` limits the size of a state that can grow.
+    pub fn accumulator(&self, result: &SqlType, bytes_max: usize) -> Box<dyn Accumulator> {
         match self.function {
             Function::Count => States::boxed(self, Count),
             Function::IntegerSum { is_average } => {

@@ -8,6 +8,9 @@
 //!    [`CallMask`] and its length, followed by the arguments encoded as a key.
 //!
 //! A group with many distinct values continues in further rows, whose number of input rows is 0.
+//!
+//! With windows, only rows in the same slice are combined, and a last `BIGINT` column holds the
+//! highest value of their time column.
 
 use std::sync::Arc;
 
@@ -17,12 +20,17 @@ use ottla_streams_core::Result;
 use super::accumulator::{Accumulators, Assignment};
 use super::kernels::{Update, add_count};
 use super::layout::{CallInput, CallMask, Layout};
+use super::malformed;
 use super::values::DistinctValue;
-use crate::batch::{Batch, BatchBuilder};
+use super::windows::WindowRules;
+use crate::batch::{Batch, BatchBuilder, ValueRef};
 use crate::datum::Datum;
 use crate::executor::byte_map::ByteMap;
 use crate::executor::operator::{Context, Operator};
+use crate::executor::operators::windows::{FixedWindows, Shape, time_at};
+use crate::executor::progress::Progress;
 use crate::plan::Columns;
+use crate::standard::plan::TimeColumn;
 use crate::stored::{read_varint, write_varint};
 use crate::types::SqlType;
 
@@ -33,7 +41,20 @@ const PARTIAL_BYTES_MAX: usize = 8 * 1024;
 pub(super) fn columns(layout: &Layout) -> Columns {
     let mut columns = layout.output[..layout.groups.len()].to_vec();
     columns.push(("PARTIAL".to_owned(), SqlType::Bytes));
+    if layout.windows.is_some() {
+        columns.push(("TIME".to_owned(), SqlType::Bigint));
+    }
     columns
+}
+
+/// Returns the number of input rows in a partial aggregate, and the bytes after that number.
+pub(super) fn read<'a>(layout: &Layout, batch: &'a Batch, row: usize) -> Result<(i64, &'a [u8])> {
+    let ValueRef::Other(Datum::Bytes(bytes)) = batch.columns[layout.groups.len()].value(row) else {
+        return Err(malformed());
+    };
+    let mut bytes = &bytes[..];
+    let rows = read_varint(&mut bytes).ok_or_else(malformed)?;
+    Ok((rows, bytes))
 }
 
 /// Reads a distinct value of a partial aggregate and advances `bytes` past it.
@@ -47,8 +68,28 @@ pub(super) fn read_distinct<'a, 'b: 'a>(
     Some(DistinctValue { set, calls, key: bytes.split_off(..length)? })
 }
 
+/// Divides rows by time, so that rows that are combined are either all late or all on time.
+#[derive(Clone, Copy)]
+pub(super) struct Slices {
+    windows: FixedWindows,
+    time: TimeColumn,
+    /// The start of the slice that contains the frontier.
+    current_start: i64,
+}
+
+impl Slices {
+    /// Returns `None` for a `WINDOW` clause, and for sessions. Whether a session's row is late
+    /// depends on its own time and on the sessions that are open when it arrives.
+    pub fn new(rules: &WindowRules) -> Option<Self> {
+        let Shape::Fixed(windows) = rules.shape else { return None };
+        Some(Self { windows, time: rules.time_column()?, current_start: i64::MIN })
+    }
+}
+
 pub(super) struct PartialAggregate {
     layout: Arc<Layout>,
+    slices: Option<Slices>,
+    /// Each key is the grouping values, followed by the slice's start if there are windows.
     groups: ByteMap<Group>,
     /// Only for the calls that do not keep distinct values.
     accumulators: Accumulators,
@@ -56,7 +97,6 @@ pub(super) struct PartialAggregate {
     values: ByteMap<Value>,
 }
 
-#[derive(Default)]
 struct Group {
     rows: i64,
     time: i64,
@@ -71,12 +111,13 @@ struct Value {
 }
 
 impl PartialAggregate {
-    pub fn new(layout: &Arc<Layout>) -> Self {
+    pub fn new(layout: &Arc<Layout>, slices: Option<Slices>) -> Self {
         let calls = layout.calls.iter().zip(layout.accumulators());
         let accumulators =
             calls.filter(|(call, _)| call.input == CallInput::Rows).map(|(_, states)| states);
         Self {
             layout: Arc::clone(layout),
+            slices,
             groups: ByteMap::default(),
             accumulators: accumulators.collect(),
             values: ByteMap::default(),
@@ -89,8 +130,16 @@ impl PartialAggregate {
         for (row, &weight) in batch.weights.iter().enumerate() {
             key.clear();
             batch.write_key(row, &self.layout.groups, &mut key);
+            let time = match &self.slices {
+                Some(slices) => {
+                    let Some(time) = time_at(batch, slices.time.column, row) else { continue };
+                    key.extend_from_slice(&slices.windows.slice_start(time).to_ne_bytes());
+                    time
+                }
+                None => batch.times[row],
+            };
             let slot = self.groups.find(&key).unwrap_or_else(|| {
-                let slot = self.groups.insert(&key, Group::default());
+                let slot = self.groups.insert(&key, Group { rows: 0, time, first_value: None });
                 for accumulator in &mut self.accumulators {
                     accumulator.reset(slot);
                 }
@@ -98,7 +147,7 @@ impl PartialAggregate {
             });
             let group = self.groups.value_mut(slot);
             add_count(&mut group.rows, weight);
-            group.time = group.time.max(batch.times[row]);
+            group.time = group.time.max(time);
             assignments.push(Assignment { row, slot, update: Update { weight, order: 0 } });
         }
         assignments
@@ -134,9 +183,15 @@ impl PartialAggregate {
         slot: usize,
         partial: &[u8],
     ) -> Result<()> {
-        output.push_encoded(self.groups.key(slot))?;
+        let key = self.groups.key(slot);
+        let time = self.groups.value(slot).time;
+        let slice_bytes = if self.slices.is_some() { size_of::<i64>() } else { 0 };
+        output.push_encoded(&key[..key.len() - slice_bytes])?;
         output.push(Datum::Bytes(Bytes::copy_from_slice(partial)));
-        output.end_row(1, self.groups.value(slot).time);
+        if self.slices.is_some() {
+            output.push(Datum::Bigint(time));
+        }
+        output.end_row(1, time.max(0));
         if output.is_full() { context.emit(output.finish()) } else { Ok(()) }
     }
 }
@@ -149,6 +204,17 @@ impl Operator for PartialAggregate {
         }
         self.add_distinct(&batch, &assignments);
         Ok(())
+    }
+
+    fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+        let Some(slices) = &mut self.slices else { return Ok(false) };
+        let start = slices.windows.slice_start(slices.time.frontier(inputs[0].watermark));
+        // Deferred rows must not hold back a watermark that can close a window.
+        if start > slices.current_start {
+            slices.current_start = start;
+            self.flush(context)?;
+        }
+        Ok(false)
     }
 
     fn has_deferred(&self) -> bool {
@@ -181,7 +247,7 @@ impl Operator for PartialAggregate {
             }
             self.push_row(context, &mut output, slot, &partial)?;
         }
-        *self = Self::new(&self.layout);
+        *self = Self::new(&self.layout, self.slices);
         if output.is_empty() { Ok(()) } else { context.emit(output.finish()) }
     }
 

@@ -1,9 +1,10 @@
 mod harness;
 mod model;
+mod windows;
 
 use ottla_java::decimal::Decimal;
 
-use self::harness::{DECIMAL, Harness, KEY, NUMBER, Query, TEXT, batch};
+use self::harness::{DECIMAL, KEY, NUMBER, Query, TEXT, batch};
 use super::*;
 use crate::datum::Datum::{self, Bigint, Integer, Null};
 use crate::parser::syntax::{SourceKind, WindowClause, WindowKind};
@@ -15,8 +16,10 @@ fn change(key: i64, number: i32, weight: i64, time: i64) -> (Vec<Datum>, i64, i6
 fn distinct_count(kind: SourceKind, window: Option<WindowKind>) -> Query {
     let mut query = Query::new(kind, &[KEY]);
     query.call("COUNT", &[NUMBER]).is_distinct = true;
-    query.aggregate.window = window.map(|kind| WindowClause { kind, retention: None, grace: None });
-    query.aggregate.is_final = window.is_some();
+    query.aggregate.window = window.map(|kind| {
+        let clause = WindowClause { kind, retention: None, grace: None };
+        Windowing::Clause { clause, is_final: true, lag_ms: 0 }
+    });
     query
 }
 
@@ -130,9 +133,7 @@ fn collection_stops_growing_at_the_size_limit() {
 fn many_distinct_values_are_split_into_small_partial_rows() {
     let mut query = distinct_count(SourceKind::Stream, None);
     query.call("COUNT", &[]);
-    let phases = two_phase(&query.aggregate, &query.input, &query.output()).expect("phases");
-    let mut partial = Harness::new(&query, phases.partial);
-    let mut merge = Harness::new(&query, phases.merge);
+    let (mut partial, mut merge) = query.start_phases();
     partial.process(batch((0..4000).map(|number| change(0, number, 2, 0))));
     for partials in partial.flush() {
         for row in 0..partials.len() {

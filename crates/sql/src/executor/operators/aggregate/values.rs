@@ -20,7 +20,7 @@ use crate::executor::sorted_maps::SortedMaps;
 use crate::stored::{self, read_value, read_varint, write_varint};
 
 /// The number of entries to remove in one step.
-const PAGE_ENTRIES: usize = 1024;
+pub(super) const PAGE_ENTRIES: usize = 1024;
 
 /// A value of a [`DistinctSet`], and the calls that it applies to.
 #[derive(Clone, Copy)]

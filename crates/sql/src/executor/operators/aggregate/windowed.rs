@@ -1,105 +1,133 @@
 //! Assigns a stream's rows to windows, and closes the windows as the watermark advances.
 //!
-//! Each window is a group. The ID of a fixed window is its start. A session has a serial number
-//! instead, so that its entries keep their keys while its bounds change. Besides the groups, the
-//! state has these entries, in which all numbers are big-endian 64-bit integers:
+//! A window is closed as soon as the frontier passes its deadline. Its timer then emits and removes
+//! it, which can be several steps later. Rows that arrive in between treat it as already removed.
 //!
-//! - The watermark entry holds the watermark and the next session's serial number.
-//! - The timers are one sorted map without values, keyed by a time and a group's key. Each group
-//!   has one timer, no later than its closing time. If a session has grown when its timer fires,
-//!   the timer is set again.
-//! - The sessions with the same grouping values are a sorted map from the complement of the start
-//!   to the ID. The latest session is first, and a row that extends its end leaves the map as is.
+//! Each window is a group. The ID of a fixed window is its start. A session has a serial number
+//! instead, so that its entries keep their keys while its bounds change. Besides the groups and
+//! the entries of [`sessions`] and [`rows`], the state has:
+//!
+//! - The watermark entry, which holds the watermark and the highest ID so far, as big-endian 64-bit
+//!   integers.
+//! - A queue of timers, each of which holds a group's key. Each group has one timer, no later than
+//!   its deadline. If a session has grown when its timer fires, the timer is set again.
+
+mod rows;
+mod sessions;
 
 use std::sync::Arc;
 
 use ottla_streams_core::Result;
 use ottla_streams_core::windows::Window;
 
+use self::rows::SessionRows;
 use super::groups::{Groups, WindowId};
 use super::layout::Layout;
-use super::windows::{close_delay_ms, fixed_windows, union};
-use super::{malformed, prefix};
+use super::values::PAGE_ENTRIES;
+use super::windows::WindowRules;
+use super::{InputKind, malformed, partial, prefix};
 use crate::batch::{Batch, BatchBuilder, ROWS_MAX};
 use crate::executor::entries::read_integers;
 use crate::executor::operator::{Context, Operator, State};
+use crate::executor::operators::timed::TimeQueue;
+use crate::executor::operators::windows::{FixedWindows, Shape, time_at};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
-use crate::parser::syntax::{WindowClause, WindowKind};
 use crate::standard::plan::QueryMode;
 
-/// The number of timers and values after which one step of closing windows ends.
-const STEP_ENTRIES: usize = 1024;
+/// The number of timers, values and rows after which one step of closing windows ends. Tests use
+/// short steps, so that rows and restarts often fall between two of them.
+const STEP_ENTRIES: usize = if cfg!(test) { 2 } else { ROWS_MAX };
 
 pub(super) struct WindowedAggregate {
     layout: Arc<Layout>,
-    kind: WindowKind,
-    close_delay_ms: i64,
+    rules: WindowRules,
+    input: InputKind,
     groups: Groups,
-    timers: SortedMaps,
-    /// No timer is earlier than this.
-    next_timer: i64,
+    timers: TimeQueue,
     sessions: SortedMaps,
+    /// Present if a session's rows are emitted instead of its aggregates.
+    rows: Option<SessionRows>,
     position: Position,
     /// `None` until the state has been read.
     saved_position: Option<Position>,
+    /// Every group with a higher ID is in the cache, so a new window needs no reads.
+    highest_uncached_id: i64,
+    /// The number of rows that were added to windows since the last step, if that step left work.
+    /// The next step is longer in proportion, so that closing keeps up with any input rate.
+    added_while_closing: Option<usize>,
     /// The key of the group that was loaded last.
     key: Vec<u8>,
 }
 
-#[derive(Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 struct Position {
     watermark: i64,
-    next_session: i64,
+    highest_id: i64,
 }
 
+/// An input row or a partial aggregate.
 #[derive(Clone, Copy)]
-struct Session {
-    id: WindowId,
-    slot: usize,
-    window: Window,
+struct InputRow<'a> {
+    batch: &'a Batch,
+    index: usize,
+    /// The grouping values, encoded as a key.
+    grouping: &'a [u8],
+    time: i64,
 }
 
 impl WindowedAggregate {
-    pub fn new(layout: &Arc<Layout>, clause: &WindowClause) -> Self {
+    pub fn new(layout: &Arc<Layout>, input: InputKind) -> Self {
         Self {
             layout: Arc::clone(layout),
-            kind: clause.kind,
-            close_delay_ms: close_delay_ms(clause, layout.is_final),
+            rules: layout.windows.expect("the aggregation has windows"),
+            input,
             groups: Groups::new(layout),
-            timers: SortedMaps::new(prefix::TIMERS),
-            next_timer: 0,
+            timers: TimeQueue::new(prefix::TIMERS),
             sessions: SortedMaps::new(prefix::SESSIONS),
-            position: Position::default(),
+            rows: None,
+            position: Position { watermark: i64::MIN, highest_id: i64::MIN },
             saved_position: None,
+            highest_uncached_id: i64::MIN,
+            added_while_closing: None,
             key: Vec::new(),
         }
+    }
+
+    /// Creates an operator that emits the rows of each session, followed by the session's bounds.
+    pub fn with_session_rows(layout: &Arc<Layout>) -> Self {
+        Self { rows: Some(SessionRows::new()), ..Self::new(layout, InputKind::Rows) }
     }
 
     fn restore(&mut self, state: &mut dyn State) -> Result<()> {
         if self.saved_position.is_none() {
             if let Some(stored) = state.get(&[prefix::WATERMARK])? {
-                let ([watermark, next_session], _) = read_integers(&stored)?;
-                self.position = Position { watermark, next_session };
+                let ([watermark, highest_id], _) = read_integers(&stored)?;
+                self.position = Position { watermark, highest_id };
+                self.highest_uncached_id = highest_id;
             }
             self.saved_position = Some(self.position);
         }
         Ok(())
     }
 
-    fn close_time(&self, window: Window) -> i64 {
-        window.end.saturating_add(self.close_delay_ms)
+    fn frontier(&self) -> i64 {
+        self.rules.frontier(self.position.watermark)
     }
 
     fn is_closed(&self, window: Window) -> bool {
-        self.close_time(window) <= self.position.watermark
+        self.rules.deadline(window) < self.frontier()
     }
 
     fn load(&mut self, state: &mut dyn State, grouping: &[u8], id: WindowId) -> Result<usize> {
         self.key.clear();
         self.key.extend_from_slice(grouping);
         self.key.extend_from_slice(&id);
-        self.groups.load(state, &self.key)
+        if i64::from_be_bytes(id) > self.highest_uncached_id {
+            self.groups.load_cached(state, &self.key)
+        } else {
+            self.groups.load(state, &self.key)
+        }
     }
 
     /// Returns the slot of a window, which is created if it does not exist.
@@ -113,179 +141,127 @@ impl WindowedAggregate {
         let slot = self.load(state, grouping, id)?;
         if self.groups.window(slot).is_none() {
             self.groups.set_window(slot, window);
+            self.position.highest_id = self.position.highest_id.max(i64::from_be_bytes(id));
             if self.layout.mode != QueryMode::OneTime {
-                self.set_timer(state, grouping, id, self.close_time(window))?;
+                self.timers.push(state, self.rules.deadline(window), &self.key)?;
             }
         }
         Ok(slot)
     }
 
-    fn set_timer(
-        &mut self,
-        state: &mut dyn State,
-        grouping: &[u8],
-        id: WindowId,
-        time: i64,
-    ) -> Result<()> {
-        self.next_timer = self.next_timer.min(time);
-        self.timers.put(state, &[], &[&time.to_be_bytes(), grouping, &id].concat(), Some(&[]))
-    }
-
-    /// Assigns a row to its open windows. Returns false if any of its windows has closed.
-    fn assign(
+    /// Adds a row to its open windows. Returns false if any of its windows has closed.
+    fn assign_fixed(
         &mut self,
         context: &mut dyn Context,
-        batch: &Batch,
-        row: usize,
-        grouping: &[u8],
+        row: InputRow<'_>,
+        windows: FixedWindows,
     ) -> Result<bool> {
-        let time = batch.times[row];
-        let windows = match self.kind {
-            WindowKind::Tumbling(size) => fixed_windows(size, size, time),
-            WindowKind::Hopping(size, advance) => fixed_windows(size, advance, time),
-            WindowKind::Session(gap) => {
-                return self.assign_session(context, batch, row, grouping, gap);
-            }
-        };
         let mut is_on_time = true;
-        for window in windows {
+        for window in windows.containing(row.time, self.rules.earliest_start()) {
             if self.is_closed(window) {
                 is_on_time = false;
             } else {
-                let slot = self.open(context, grouping, window.start.to_be_bytes(), window)?;
-                self.groups.assign(batch, row, slot);
-            }
-            // One row can belong to any number of hopping windows.
-            if self.groups.assigned() >= ROWS_MAX {
-                self.groups.accumulate(context, batch)?;
-                context.check_limits(self.memory_bytes())?;
+                let slot = self.open(context, row.grouping, window.start.to_be_bytes(), window)?;
+                self.add(context, row, slot)?;
             }
         }
         Ok(is_on_time)
     }
 
-    /// Starts, extends or merges sessions for a row. Returns false if the row is late.
-    fn assign_session(
-        &mut self,
-        context: &mut dyn Context,
-        batch: &Batch,
-        row: usize,
-        grouping: &[u8],
-        gap: i64,
-    ) -> Result<bool> {
-        let time = batch.times[row];
-        let mut window = Window { start: time, end: time };
-        let earliest_end = time - gap;
-        let found = self.find_session(context, grouping, time.saturating_add(gap), earliest_end)?;
-        let Some(mut session) = found else {
-            if self.is_closed(window) {
-                return Ok(false);
-            }
-            let id = self.position.next_session.to_be_bytes();
-            self.position.next_session += 1;
-            self.sessions.put(context, grouping, &session_key(time), Some(&id))?;
-            let slot = self.open(context, grouping, id, window)?;
-            self.groups.assign(batch, row, slot);
-            return Ok(true);
-        };
-        window = union(window, session.window);
-        if time < session.window.start {
-            self.sessions.put(context, grouping, &session_key(session.window.start), None)?;
-            // Sessions are more than a gap apart, so a row connects at most two of them.
-            if let Some(earlier) = self.find_session(context, grouping, time, earliest_end)? {
-                window = union(window, earlier.window);
-                self.groups.accumulate(context, batch)?;
-                if self.groups.merge(context, earlier.slot, session.slot)? == earlier.slot {
-                    session = earlier;
-                }
-            }
-            self.sessions.put(context, grouping, &session_key(window.start), Some(&session.id))?;
+    fn add(&mut self, context: &mut dyn Context, row: InputRow<'_>, slot: usize) -> Result<()> {
+        if let Some(added) = &mut self.added_while_closing {
+            *added += 1;
         }
-        self.groups.set_window(session.slot, window);
-        self.groups.assign(batch, row, session.slot);
-        Ok(true)
+        self.groups.add(context, self.input, row.batch, row.index, slot)?;
+        // One row can belong to any number of hopping windows.
+        if self.groups.assigned() >= ROWS_MAX {
+            self.groups.accumulate(context, row.batch)?;
+            context.check_limits(self.memory_bytes())?;
+        }
+        Ok(())
     }
 
-    /// Returns the latest session whose bounds are within the given limits.
-    fn find_session(
-        &mut self,
-        state: &mut dyn State,
-        grouping: &[u8],
-        latest_start: i64,
-        earliest_end: i64,
-    ) -> Result<Option<Session>> {
-        let from = session_key(latest_start);
-        let Some((_, id)) = self.sessions.first(state, grouping, &from)? else {
-            return Ok(None);
+    fn report_late(&self, context: &mut dyn Context, row: InputRow<'_>) -> Result<()> {
+        let rows = match self.input {
+            InputKind::Rows => row.batch.weights[row.index],
+            InputKind::Partials => partial::read(&self.layout, row.batch, row.index)?.0,
         };
-        let id = WindowId::try_from(id).map_err(|_| malformed())?;
-        let slot = self.load(state, grouping, id)?;
-        let window = self.groups.window(slot).filter(|window| window.end >= earliest_end);
-        Ok(window.map(|window| Session { id, slot, window }))
+        if rows > 0 {
+            context.report_late(rows, row.time, self.position.watermark);
+        } else {
+            context.report(None, "Skipping late DISTINCT values for a result that is final");
+        }
+        Ok(())
     }
 
-    /// Handles the first timer if it is due. Returns the number of entries removed.
+    /// Handles a timer that is due. Returns the number of values or rows that were removed.
     fn fire_timer(
         &mut self,
         context: &mut dyn Context,
         output: &mut BatchBuilder,
+        time: i64,
+        key: &[u8],
     ) -> Result<usize> {
-        let Some((timer, _)) = self.timers.first(context, &[], &[])? else {
-            self.next_timer = i64::MAX;
-            return Ok(0);
-        };
-        let timer = timer.to_vec();
-        let (time, key) = timer.split_first_chunk().ok_or_else(malformed)?;
         let (grouping, id) = key.split_last_chunk().ok_or_else(malformed)?;
-        let time = i64::from_be_bytes(*time);
-        self.next_timer = time;
-        if time > self.position.watermark {
-            return Ok(0);
-        }
         self.groups.flush(context)?;
-        let slot = self.groups.load(context, key)?;
+        let slot = self.load(context, grouping, *id)?;
+        let mut removed_rows = 0;
         if let Some(window) = self.groups.window(slot) {
-            if self.close_time(window) > time {
-                self.timers.put(context, &[], &timer, None)?;
-                self.set_timer(context, grouping, *id, self.close_time(window))?;
-                return Ok(1);
+            let deadline = self.rules.deadline(window);
+            if deadline > time {
+                self.timers.push(context, deadline, key)?;
+                return Ok(0);
             }
-            if self.layout.is_final {
+            if let Some(rows) = &mut self.rows {
+                removed_rows = rows.emit(context, output, &self.rules, grouping, window)?;
+                if removed_rows >= STEP_ENTRIES {
+                    self.timers.put_back(key);
+                    return Ok(removed_rows);
+                }
+            } else if self.layout.is_final {
                 self.groups.push_result(context, output, slot)?;
             }
-            if matches!(self.kind, WindowKind::Session(_)) {
-                self.sessions.put(context, grouping, &session_key(window.start), None)?;
+            if matches!(self.rules.shape, Shape::Sessions { .. }) {
+                self.forget_session(context, grouping, *id, window)?;
             }
         }
         // The group is removed at once, but its timer fires until all its values are removed.
         let removed_values = self.groups.remove_values(context, slot)?;
         self.groups.remove(context, slot)?;
-        if removed_values == 0 {
-            self.timers.put(context, &[], &timer, None)?;
+        if removed_values >= PAGE_ENTRIES {
+            self.timers.put_back(key);
         }
-        Ok(1 + removed_values)
+        Ok(removed_rows + removed_values)
     }
 }
 
 impl Operator for WindowedAggregate {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
         self.restore(context)?;
+        let key_columns = self.input.key_columns(&self.layout);
+        let time_column = match self.input {
+            InputKind::Rows => self.rules.time_column().map(|time| time.column),
+            InputKind::Partials => Some(batch.columns.len() - 1),
+        };
         let mut grouping = Vec::new();
-        for row in 0..batch.len() {
+        for (index, timestamp) in batch.times.iter().enumerate() {
+            let time =
+                time_column.map_or(Some(*timestamp), |column| time_at(&batch, column, index));
+            let Some(time) = time else { continue };
             grouping.clear();
-            batch.write_key(row, &self.layout.groups, &mut grouping);
-            if !self.assign(context, &batch, row, &grouping)? {
-                let message = format!(
-                    "Skipping a late row for a closed window: its time is {} and the watermark is {}",
-                    batch.times[row], self.position.watermark
-                );
-                context.report(batch.origin(row), &message);
-            }
-            if self.groups.assigned() >= ROWS_MAX {
-                self.groups.accumulate(context, &batch)?;
+            batch.write_key(index, &key_columns, &mut grouping);
+            let row = InputRow { batch: &batch, index, grouping: &grouping, time };
+            let is_on_time = match self.rules.shape {
+                Shape::Fixed(windows) => self.assign_fixed(context, row, windows)?,
+                Shape::Sessions { gap_ms } => self.assign_session(context, row, gap_ms)?,
+            };
+            if !is_on_time {
+                self.report_late(context, row)?;
             }
         }
-        self.groups.accumulate(context, &batch)
+        self.groups.accumulate(context, &batch)?;
+        // Deferred changes would hold back the watermark, although they produce no rows.
+        if self.layout.is_final { self.groups.flush(context) } else { Ok(()) }
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
@@ -295,21 +271,21 @@ impl Operator for WindowedAggregate {
         }
         self.restore(context)?;
         self.position.watermark = self.position.watermark.max(inputs[0].watermark);
-        if self.next_timer > self.position.watermark {
-            return Ok(false);
-        }
+        let frontier = self.frontier();
+        let entries_max = STEP_ENTRIES + 2 * self.added_while_closing.unwrap_or(0);
         let mut output = BatchBuilder::new(&self.layout.output);
         let mut entries = 0;
-        while entries < STEP_ENTRIES {
-            match self.fire_timer(context, &mut output)? {
-                0 => break,
-                removed => entries += removed,
-            }
+        while entries < entries_max
+            && let Some((time, key)) = self.timers.pop_before(context, frontier)?
+        {
+            entries += 1 + self.fire_timer(context, &mut output, time, &key)?;
         }
         if !output.is_empty() {
             context.emit(output.finish())?;
         }
-        Ok(entries >= STEP_ENTRIES)
+        let has_more = entries >= entries_max;
+        self.added_while_closing = has_more.then_some(0);
+        Ok(has_more)
     }
 
     fn has_deferred(&self) -> bool {
@@ -322,9 +298,12 @@ impl Operator for WindowedAggregate {
 
     fn save(&mut self, state: &mut dyn State) -> Result<()> {
         if self.saved_position.is_some_and(|saved| saved != self.position) {
-            let numbers = [self.position.watermark, self.position.next_session];
+            let numbers = [self.position.watermark, self.position.highest_id];
             state.put(&[prefix::WATERMARK], Some(numbers.map(i64::to_be_bytes).as_flattened()))?;
             self.saved_position = Some(self.position);
+        }
+        if let Some(rows) = &mut self.rows {
+            rows.save(state)?;
         }
         self.groups.save(state)?;
         self.timers.save(state)?;
@@ -332,16 +311,19 @@ impl Operator for WindowedAggregate {
     }
 
     fn evict(&mut self) {
+        self.highest_uncached_id = self.position.highest_id;
+        if let Some(rows) = &mut self.rows {
+            rows.evict();
+        }
         self.groups.evict();
         self.timers.evict();
         self.sessions.evict();
     }
 
     fn memory_bytes(&self) -> usize {
-        self.groups.memory_bytes() + self.timers.memory_bytes() + self.sessions.memory_bytes()
+        self.groups.memory_bytes()
+            + self.timers.memory_bytes()
+            + self.sessions.memory_bytes()
+            + self.rows.as_ref().map_or(0, SessionRows::memory_bytes)
     }
-}
-
-fn session_key(start: i64) -> [u8; 8] {
-    (!start).to_be_bytes()
 }

@@ -66,7 +66,7 @@ pub(super) struct RoundChange {
     group_len: usize,
     weight: i64,
     time: i64,
-    /// The total weight of the matches found so far, if the input is an outer side.
+    /// The total weight of the matches found so far, if the input counts its matches.
     matches: i64,
 }
 

@@ -12,32 +12,54 @@ use crate::executor::entries::malformed_state;
 use crate::expression::{Scope, TypedExpr};
 use crate::row::RowRef;
 use crate::standard::plan::Scalar;
-use crate::stored::read_value;
+use crate::stored::{read_bytes, read_value, tag};
 
-pub(super) struct Condition {
+pub(crate) struct Condition {
     expression: Option<TypedExpr>,
     left_width: usize,
-    /// For each side, the number of leading columns that include all that the expression reads.
-    used_widths: [usize; 2],
+    /// For each side, whether the expression reads a column, up to the last column that it reads.
+    is_used: [Vec<bool>; 2],
 }
 
 impl Condition {
     pub fn new(condition: Option<&Scalar>, left_width: usize) -> Self {
-        let mut used_widths = [0; 2];
+        let mut is_used = [Vec::new(), Vec::new()];
         for &column in condition.iter().flat_map(|scalar| scalar.typed.used_columns.iter()) {
-            match column.checked_sub(left_width) {
-                None => used_widths[LEFT] = used_widths[LEFT].max(column + 1),
-                Some(column) => used_widths[RIGHT] = used_widths[RIGHT].max(column + 1),
-            }
+            let (side, column) = match column.checked_sub(left_width) {
+                None => (&mut is_used[LEFT], column),
+                Some(column) => (&mut is_used[RIGHT], column),
+            };
+            side.resize(side.len().max(column + 1), false);
+            side[column] = true;
         }
-        Self { expression: condition.map(|scalar| scalar.typed.clone()), left_width, used_widths }
+        Self { expression: condition.map(|scalar| scalar.typed.clone()), left_width, is_used }
+    }
+
+    /// Returns true if the condition reads any column of an input.
+    pub fn reads(&self, input: usize) -> bool {
+        !self.is_used[input].is_empty()
     }
 
     /// Decodes as much of an input's row as [`holds`](Self::holds) needs.
-    pub fn decode(&self, input: usize, mut row: &[u8]) -> Result<Row> {
-        (0..self.used_widths[input])
-            .map(|_| read_value(&mut row).ok_or_else(malformed_state))
-            .collect()
+    pub fn decode(&self, input: usize, row: &[u8]) -> Result<Row> {
+        let mut values = Row::with_capacity(self.is_used[input].len());
+        self.decode_into(input, row, &mut values)?;
+        Ok(values)
+    }
+
+    /// Like [`decode`](Self::decode), but reuses an allocation.
+    pub fn decode_into(&self, input: usize, mut row: &[u8], values: &mut Row) -> Result<()> {
+        values.clear();
+        for is_used in &self.is_used[input] {
+            let value = if !is_used && let [tag::STRING, rest @ ..] = row {
+                row = rest;
+                read_bytes(&mut row).map(|_| Datum::Null)
+            } else {
+                read_value(&mut row)
+            };
+            values.push(value.ok_or_else(malformed_state)?);
+        }
+        Ok(())
     }
 
     /// Returns true if a left row and a right row match. An error counts as NULL.

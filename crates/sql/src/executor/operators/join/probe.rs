@@ -10,6 +10,7 @@ use crate::executor::entries::read_integers;
 use crate::executor::operator::{Context, State};
 use crate::executor::operators::changes::{Change, Output};
 use crate::executor::sorted_maps::{Cursor, SortedMaps};
+use crate::standard::plan::JoinOutput;
 
 pub(super) struct Probe<'a> {
     /// The side that has changed.
@@ -17,6 +18,7 @@ pub(super) struct Probe<'a> {
     pub other: &'a mut Side,
     pub condition: &'a Condition,
     pub output: &'a mut Output,
+    pub output_kind: JoinOutput,
     pub context: &'a mut dyn Context,
     /// The [`cost`] after which the probe stops at the next candidate. At twice this cost, it also
     /// stops within a candidate.
@@ -26,11 +28,13 @@ pub(super) struct Probe<'a> {
 
 struct ChangedRow<'a> {
     change: Change<'a>,
+    /// The change in the matches of each row that this row matches.
+    effect: i64,
     /// The values that the condition reads.
     values: Row,
     /// The row's stored value before the change.
     stored: Stored,
-    /// The total weight of the matches found so far, if the side is outer.
+    /// The total weight of the matches found so far, if the side counts them.
     matches: &'a mut i64,
 }
 
@@ -47,15 +51,17 @@ impl Probe<'_> {
     pub fn run(mut self, round: &mut Round) -> Result<()> {
         let mut cursor = Cursor::default();
         while let Some(start) = round.last_group() {
-            if self.own.is_outer {
+            if self.own.counts_matches {
                 round.saved_len = round.saved_len.min(start);
             }
             let mut rows = Vec::new();
             for change in &mut round.changes[start..] {
                 rows.extend(self.prepare(change)?);
             }
+            rows.sort_by_key(|row| row.effect == 0);
+            let effective = rows.partition_point(|row| row.effect != 0);
             let from = std::mem::take(&mut round.position);
-            if let Some(position) = self.join_group(&mut rows, from, &mut cursor)? {
+            if let Some(position) = self.join_group(&mut rows[..effective], from, &mut cursor)? {
                 round.position = position;
                 return self.output.emit(self.context);
             }
@@ -82,7 +88,12 @@ impl Probe<'_> {
             return Ok(None);
         }
         let values = self.condition.decode(self.own.input, change.row)?;
-        Ok(Some(ChangedRow { change, values, stored, matches }))
+        let effect = if self.own.is_subquery {
+            stored.weight.saturating_add(change.weight).signum() - stored.weight.signum()
+        } else {
+            change.weight
+        };
+        Ok(Some(ChangedRow { change, effect, values, stored, matches }))
     }
 
     /// Joins the changes that have the same join key. Returns where to resume, if it stops early.
@@ -94,9 +105,14 @@ impl Probe<'_> {
     ) -> Result<Option<Position>> {
         let group = rows.first().map(|row| row.change.group);
         let Some(group) = group.filter(|group| *group != NULL_GROUP) else { return Ok(None) };
+        // The number of matches is needed only if some of them can still be retracted.
+        let needs_one_match = self.other.is_subquery && self.other.has_ended;
         cursor.seek(&from.candidate);
         while let Some(page) = cursor.next_page(&mut self.other.rows, self.context, group)? {
             for (candidate, value) in page.iter() {
+                if needs_one_match && rows.iter().all(|row| *row.matches > 0) {
+                    return Ok(None);
+                }
                 let mut row = std::mem::take(&mut from.row);
                 if self.spent < self.budget && row < rows.len() {
                     row +=
@@ -121,6 +137,7 @@ impl Probe<'_> {
         let mut matches = stored.matches;
         let mut latest_time = stored.time;
         let mut joined = 0;
+        let copies = if self.other.is_subquery { 1 } else { stored.weight };
         for row in rows.iter_mut() {
             if self.spent / 2 >= self.budget {
                 break;
@@ -131,20 +148,22 @@ impl Probe<'_> {
                 continue;
             }
             let Change { weight, time, .. } = row.change;
-            matches = matches.saturating_add(weight).max(0);
+            matches = matches.saturating_add(row.effect).max(0);
             latest_time = latest_time.max(time);
-            if self.own.is_outer {
-                *row.matches = row.matches.saturating_add(stored.weight);
+            if self.own.counts_matches {
+                *row.matches = row.matches.saturating_add(copies);
             }
-            let weight = weight.saturating_mul(stored.weight);
-            self.emit(Some(row.change.row), Some(candidate), weight, time.max(stored.time))?;
+            if self.output_kind == JoinOutput::Pairs {
+                let weight = weight.saturating_mul(stored.weight);
+                self.emit(Some(row.change.row), Some(candidate), weight, time.max(stored.time))?;
+            }
         }
 
-        if self.other.is_outer && matches != stored.matches {
-            if stored.matches == 0 {
-                self.emit(None, Some(candidate), -stored.weight, latest_time)?;
-            } else if matches == 0 {
-                self.emit(None, Some(candidate), stored.weight, latest_time)?;
+        if self.other.counts_matches && matches != stored.matches {
+            let sign =
+                i64::from(self.emits_alone(matches)) - i64::from(self.emits_alone(stored.matches));
+            if sign != 0 {
+                self.emit(None, Some(candidate), sign * stored.weight, latest_time)?;
             }
             let group = rows[0].change.group;
             let stored = Stored { matches, ..stored };
@@ -153,11 +172,11 @@ impl Probe<'_> {
         Ok(joined)
     }
 
-    /// Stores a change that has been joined with all candidates, and pads it if none matched.
+    /// Stores a change that has been joined with all candidates, and emits its own result.
     fn finish_row(&mut self, changed: &ChangedRow<'_>) -> Result<()> {
         let Change { group, row, weight, time } = changed.change;
         let matches = *changed.matches;
-        if self.own.is_outer && matches == 0 {
+        if self.own.counts_matches && self.emits_alone(matches) {
             self.emit(Some(row), None, weight, time)?;
         }
         if self.stores(group) {
@@ -165,6 +184,11 @@ impl Probe<'_> {
             Stored { weight, time, matches }.write(&mut self.own.rows, self.context, group, row)?;
         }
         Ok(())
+    }
+
+    /// Returns true if a row with this many matches is emitted without a partner.
+    fn emits_alone(&self, matches: i64) -> bool {
+        (matches > 0) == (self.output_kind == JoinOutput::Matched)
     }
 
     fn is_match(&mut self, row: &ChangedRow<'_>, candidate: &Row) -> bool {
@@ -188,6 +212,7 @@ impl Probe<'_> {
         for (row, side) in self.left_first((own, &*self.own), (other, &*self.other)) {
             match row {
                 Some(row) => self.output.rows.push_encoded(side.values(row))?,
+                None if side.is_subquery => {}
                 None => self.output.rows.push_nulls(side.width),
             }
         }
@@ -195,9 +220,10 @@ impl Probe<'_> {
         self.output.emit_if_full(self.context)
     }
 
-    /// Returns true if a later row of the other side could match the rows of this group.
+    /// Returns true if a later row of the other side could match the rows of this group, or if their
+    /// copies must be counted.
     fn stores(&self, group: &[u8]) -> bool {
-        !self.other.has_ended && group != NULL_GROUP
+        (!self.other.has_ended || self.own.is_subquery) && group != NULL_GROUP
     }
 
     fn left_first<T>(&self, own: T, other: T) -> [T; 2] {

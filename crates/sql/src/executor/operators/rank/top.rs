@@ -21,7 +21,7 @@ const ROWS_START: &[u8] = &[0];
 
 /// The counters of a partition, stored in this order.
 #[derive(Clone, Copy)]
-pub(super) struct Counts {
+pub(crate) struct Counts {
     /// The number of rows in the top.
     pub rows: i64,
     /// The next arrival number.
@@ -30,7 +30,7 @@ pub(super) struct Counts {
 
 /// A row of a partition, stored in this order.
 #[derive(Clone, Copy)]
-pub(super) struct RankedRow<'a> {
+pub(crate) struct RankedRow<'a> {
     pub time: i64,
     /// The row number that was last emitted for this row, or 0.
     pub number: i64,
@@ -61,8 +61,9 @@ pub(super) struct Move {
     pub removed: Option<Box<[u8]>>,
 }
 
-pub(super) struct Top {
+pub(crate) struct Top {
     rows: SortedMaps,
+    tracks_moves: bool,
     /// By partition and key. Two moves of the same row cancel out.
     moves: ByteMap<Move>,
     removed_bytes: usize,
@@ -79,12 +80,18 @@ impl Top {
     pub fn new(prefix: u8) -> Self {
         Self {
             rows: SortedMaps::new(prefix),
+            tracks_moves: true,
             moves: ByteMap::default(),
             removed_bytes: 0,
             first_arrival: 0,
             path: Vec::new(),
             value: Vec::new(),
         }
+    }
+
+    /// Creates a top for an operator that emits only final rows.
+    pub fn without_moves(prefix: u8) -> Self {
+        Self { tracks_moves: false, ..Self::new(prefix) }
     }
 
     pub fn counts(&mut self, state: &mut dyn State, partition: &[u8]) -> Result<Counts> {
@@ -133,7 +140,7 @@ impl Top {
         time: i64,
     ) -> Result<()> {
         self.set_path(partition, position);
-        if !self.cancel_move() {
+        if self.tracks_moves && !self.cancel_move() {
             self.moves
                 .insert(&self.path, Move { partition_len: partition.len(), time, removed: None });
         }
@@ -181,7 +188,7 @@ impl Top {
     }
 
     /// Returns the moves since the last call, and the rows for renumbering.
-    pub fn take_moves(&mut self) -> (ByteMap<Move>, &mut SortedMaps) {
+    pub(super) fn take_moves(&mut self) -> (ByteMap<Move>, &mut SortedMaps) {
         self.removed_bytes = 0;
         (std::mem::take(&mut self.moves), &mut self.rows)
     }
@@ -205,7 +212,7 @@ impl Top {
     }
 
     fn remove_current(&mut self, state: &mut dyn State, partition: &[u8], time: i64) -> Result<()> {
-        if !self.cancel_move() {
+        if self.tracks_moves && !self.cancel_move() {
             self.removed_bytes += allocated_bytes(self.value.len());
             let removed = Some(self.value.as_slice().into());
             self.moves.insert(&self.path, Move { partition_len: partition.len(), time, removed });

@@ -11,12 +11,27 @@ use crate::executor::operators::aggregate::accumulator::Assignment;
 use crate::executor::operators::aggregate::kernels::{Update, add_count};
 use crate::executor::operators::aggregate::layout::CallInput;
 use crate::executor::operators::aggregate::values::DistinctValue;
-use crate::executor::operators::aggregate::{malformed, partial};
-use crate::stored::{read_value, read_varint};
+use crate::executor::operators::aggregate::{InputKind, malformed, partial};
+use crate::stored::read_value;
 
 impl Groups {
-    /// Assigns a row to a group. [`accumulate`](Self::accumulate) must follow, with the same batch.
-    pub fn assign(&mut self, batch: &Batch, row: usize, slot: usize) {
+    /// Adds a row to a group. [`accumulate`](Self::accumulate) must follow, with the same batch.
+    pub fn add(
+        &mut self,
+        context: &mut dyn Context,
+        input: InputKind,
+        batch: &Batch,
+        row: usize,
+        slot: usize,
+    ) -> Result<()> {
+        match input {
+            InputKind::Rows => self.assign(batch, row, slot),
+            InputKind::Partials => self.merge_partial(context, batch, row, slot)?,
+        }
+        Ok(())
+    }
+
+    fn assign(&mut self, batch: &Batch, row: usize, slot: usize) {
         // A group cannot lose more rows than it has.
         let weight = batch.weights[row].max(-self.groups[slot].rows);
         self.count_rows(slot, weight, batch.times[row]);
@@ -70,16 +85,16 @@ impl Groups {
     }
 
     /// Adds a partial aggregate, whose encoding [`partial`] describes.
-    pub fn merge_partial(
+    fn merge_partial(
         &mut self,
         context: &mut dyn Context,
+        batch: &Batch,
+        row: usize,
         slot: usize,
-        mut bytes: &[u8],
-        time: i64,
     ) -> Result<()> {
-        let rows = read_varint(&mut bytes).ok_or_else(malformed)?;
+        let (rows, mut bytes) = partial::read(&self.layout, batch, row)?;
         // Only retractions need an exact count. Counting a continuation keeps its group alive.
-        self.count_rows(slot, rows.max(1), time);
+        self.count_rows(slot, rows.max(1), batch.times[row]);
         for (call, accumulator) in self.layout.calls.iter().zip(&mut self.accumulators) {
             if rows > 0 && call.input == CallInput::Rows {
                 accumulator.merge(context, slot, &mut bytes)?;

@@ -92,9 +92,9 @@ impl Groups {
         output: &mut BatchBuilder,
         slot: usize,
     ) -> Result<()> {
-        let mut results = Vec::new();
-        self.write_results(slot, &mut results, |error| context.report(None, error));
-        self.push_row(context, output, slot, &results, 1)
+        output.push_encoded(self.grouping(slot))?;
+        self.visit_results(slot, |value| output.push(value), |error| context.report(None, error));
+        self.end_row(context, output, slot, 1)
     }
 
     fn refresh_extremes(&mut self, context: &mut dyn Context, slot: usize) -> Result<()> {
@@ -108,15 +108,23 @@ impl Groups {
         Ok(())
     }
 
-    /// Encodes the columns after the grouping columns. A call that fails is NULL.
-    fn write_results(&self, slot: usize, out: &mut Vec<u8>, mut on_error: impl FnMut(&str)) {
+    fn write_results(&self, slot: usize, out: &mut Vec<u8>, on_error: impl FnMut(&str)) {
+        self.visit_results(slot, |value| stored::write(&value, out), on_error);
+    }
+
+    /// Computes the columns after the grouping columns. A call that fails is NULL.
+    fn visit_results(
+        &self,
+        slot: usize,
+        mut on_value: impl FnMut(Datum),
+        mut on_error: impl FnMut(&str),
+    ) {
         for accumulator in &self.accumulators {
             let result = accumulator.result(slot).inspect_err(|error| on_error(error));
-            stored::write(&result.unwrap_or_default(), out);
+            on_value(result.unwrap_or_default());
         }
-        if let Some(window) = self.groups[slot].window {
-            stored::write(&Datum::Bigint(window.start), out);
-            stored::write(&Datum::Bigint(window.end), out);
+        if let (Some(rules), Some(window)) = (&self.layout.windows, self.groups[slot].window) {
+            rules.bounds(window).for_each(on_value);
         }
     }
 
@@ -128,11 +136,30 @@ impl Groups {
         results: &[u8],
         weight: i64,
     ) -> Result<()> {
-        let key = self.keys.key(slot);
-        let id_bytes = if self.layout.has_windows { size_of::<WindowId>() } else { 0 };
-        output.push_encoded(&key[..key.len() - id_bytes])?;
+        output.push_encoded(self.grouping(slot))?;
         output.push_encoded(results)?;
-        output.end_row(weight, self.groups[slot].time);
+        self.end_row(context, output, slot, weight)
+    }
+
+    fn grouping(&self, slot: usize) -> &[u8] {
+        let key = self.keys.key(slot);
+        let id_bytes = if self.layout.windows.is_some() { size_of::<WindowId>() } else { 0 };
+        &key[..key.len() - id_bytes]
+    }
+
+    fn end_row(
+        &self,
+        context: &mut dyn Context,
+        output: &mut BatchBuilder,
+        slot: usize,
+        weight: i64,
+    ) -> Result<()> {
+        let group = &self.groups[slot];
+        let time = match (&self.layout.windows, group.window) {
+            (Some(rules), Some(window)) => rules.result_time(window, group.time),
+            _ => group.time,
+        };
+        output.end_row(weight, time);
         if output.is_full() { context.emit(output.finish()) } else { Ok(()) }
     }
 }

@@ -1,4 +1,4 @@
-//! Runs an aggregation and maintains the table that its output describes.
+//! Runs an aggregation and maintains the table or stream that its output describes.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -8,13 +8,13 @@ use ottla_sim_support::SimRng;
 use crate::batch::{Batch, BatchBuilder, ROWS_MAX};
 use crate::datum::{Datum, Row};
 use crate::executor::operator::{Operator, OperatorFactory};
-use crate::executor::operators::aggregate::single;
+use crate::executor::operators::aggregate::{single, two_phase};
 use crate::executor::progress::Progress;
 use crate::executor::testing::TestContext;
 use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::parser::syntax::SourceKind;
 use crate::plan::Columns;
-use crate::standard::plan::{Aggregate, AggregateCall, Node, Operation, QueryMode};
+use crate::standard::plan::{Aggregate, AggregateCall, Node, Operation, QueryMode, Windowing};
 use crate::types::SqlType;
 
 pub const KEY: usize = 0;
@@ -23,13 +23,16 @@ pub const DOUBLE: usize = 2;
 pub const DECIMAL: usize = 3;
 pub const TEXT: usize = 4;
 pub const FLAG: usize = 5;
+pub const TIME: usize = 6;
 
 static FUNCTIONS: LazyLock<FunctionRegistry> =
     LazyLock::new(|| FunctionRegistry::new(&FunctionContext::default()));
 
 fn input_columns() -> Columns {
-    use SqlType::{Bigint, Boolean, Decimal, Double, Integer, String};
-    [Bigint, Integer, Double, Decimal(4, 2), String, Boolean].map(|kind| ("C".into(), kind)).into()
+    use SqlType::{Bigint, Boolean, Decimal, Double, Integer, String, Timestamp};
+    [Bigint, Integer, Double, Decimal(4, 2), String, Boolean, Timestamp]
+        .map(|kind| ("C".into(), kind))
+        .into()
 }
 
 /// Builds a batch from rows with their weights and times. Missing columns are NULL.
@@ -54,13 +57,8 @@ impl Query {
     pub fn new(kind: SourceKind, groups: &[usize]) -> Self {
         let columns = input_columns();
         Self {
-            aggregate: Aggregate {
-                groups: groups.to_vec(),
-                calls: Vec::new(),
-                window: None,
-                is_final: false,
-            },
-            results: groups.iter().map(|column| columns[*column].clone()).collect(),
+            aggregate: Aggregate { groups: groups.to_vec(), calls: Vec::new(), window: None },
+            results: Columns::new(),
             input: Node {
                 operation: Operation::SingleRow,
                 inputs: Vec::new(),
@@ -89,13 +87,27 @@ impl Query {
     }
 
     pub fn output(&self) -> Node {
-        let mut columns = self.results.clone();
+        let groups = self.aggregate.groups.iter().map(|column| &self.input.columns[*column]);
+        let mut columns: Columns = groups.chain(&self.results).cloned().collect();
         let mut key: Vec<_> = (0..self.aggregate.groups.len()).collect();
-        if self.aggregate.window.is_some() {
+        let (kind, bound_type) = match self.aggregate.window {
+            None => (SourceKind::Table, None),
+            Some(Windowing::Clause { .. }) => (SourceKind::Table, Some(SqlType::Bigint)),
+            Some(Windowing::Function(_)) => (SourceKind::Stream, Some(SqlType::Timestamp)),
+            Some(Windowing::Bounds(_)) => (SourceKind::Stream, None),
+        };
+        if let Some(bound_type) = bound_type {
             key.extend([columns.len(), columns.len() + 1]);
-            columns.extend(["START", "END"].map(|name| (name.to_owned(), SqlType::Bigint)));
+            columns.extend(["START", "END"].map(|name| (name.to_owned(), bound_type.clone())));
         }
-        Node { columns, kind: SourceKind::Table, key: Some(key), ..self.input.clone() }
+        let key = (kind == SourceKind::Table).then_some(key);
+        Node { columns, kind, key, ..self.input.clone() }
+    }
+
+    /// Starts the operators before and after the shuffle.
+    pub fn start_phases(&self) -> (Harness, Harness) {
+        let phases = two_phase(&self.aggregate, &self.input, &self.output()).expect("phases");
+        (Harness::new(self, phases.partial), Harness::new(self, phases.merge))
     }
 
     pub fn start(&self, mode: QueryMode) -> Harness {
@@ -107,18 +119,20 @@ pub struct Harness {
     factory: OperatorFactory,
     pub operator: Box<dyn Operator>,
     pub context: TestContext,
-    key: Vec<usize>,
+    /// `None` for a stream.
+    key: Option<Vec<usize>>,
+    stream: Vec<Row>,
     table: BTreeMap<Row, Row>,
 }
 
 impl Harness {
     pub fn new(query: &Query, factory: OperatorFactory) -> Self {
-        let key = query.output().key.expect("a key");
         Self {
             operator: factory(),
             factory,
             context: TestContext::default(),
-            key,
+            key: query.output().key,
+            stream: Vec::new(),
             table: BTreeMap::new(),
         }
     }
@@ -141,11 +155,37 @@ impl Harness {
         std::mem::take(&mut self.context.emitted)
     }
 
-    /// Flushes, checks each change against the table, and returns the table's sorted rows.
+    /// Flushes, and returns the sorted rows. The rows of a stream end with their timestamps.
     pub fn rows(&mut self) -> Vec<Row> {
+        self.apply_output();
+        let mut rows: Vec<_> = self.table.values().chain(&self.stream).cloned().collect();
+        rows.sort();
+        rows
+    }
+
+    /// Returns the number of late rows in the processing log.
+    pub fn late_rows(&self) -> i64 {
+        let counts = self.context.reports.iter().filter_map(|report| {
+            let (count, _) = report.strip_prefix("Skipping ")?.split_once(" late row")?;
+            Some(if count == "a" { 1 } else { count.parse::<i64>().expect("a number") })
+        });
+        counts.sum()
+    }
+
+    /// Flushes, and checks each change against the table or stream.
+    fn apply_output(&mut self) {
         for batch in self.flush() {
             assert!((1..=ROWS_MAX).contains(&batch.len()));
-            let keys = batch.select(&self.key);
+            let Some(key) = &self.key else {
+                for (index, weight) in batch.weights.iter().enumerate() {
+                    let mut row = batch.row(index);
+                    row.push(Datum::Bigint(batch.times[index]));
+                    let copies = usize::try_from(*weight).expect("a stream has no retractions");
+                    self.stream.extend(std::iter::repeat_n(row, copies));
+                }
+                continue;
+            };
+            let keys = batch.select(key);
             for (index, weight) in batch.weights.iter().enumerate() {
                 match weight {
                     1 => assert_eq!(self.table.insert(keys.row(index), batch.row(index)), None),
@@ -154,13 +194,10 @@ impl Harness {
                 }
             }
         }
-        let mut rows: Vec<_> = self.table.values().cloned().collect();
-        rows.sort();
-        rows
     }
 
     pub fn save(&mut self) {
-        self.rows();
+        self.apply_output();
         self.operator.save(&mut self.context).expect("save");
     }
 

@@ -8,10 +8,10 @@ use ottla_sim_support::{SeedGuard, SimRng, seeds};
 use super::harness::{DECIMAL, DOUBLE, FLAG, Harness, KEY, NUMBER, Query, TEXT, batch};
 use crate::datum::{Datum, Row};
 use crate::executor::operators::aggregate::two_phase;
-use crate::parser::syntax::{SourceKind, WindowClause, WindowKind};
+use crate::parser::syntax::SourceKind;
 use crate::standard::plan::{AggregateCall, QueryMode};
 
-fn random_row(rng: &SimRng) -> Row {
+pub fn random_row(rng: &SimRng) -> Row {
     let number = || rng.below(80) as i32 - 40;
     let row = [
         Datum::Bigint(rng.below(2) as i64),
@@ -24,7 +24,7 @@ fn random_row(rng: &SimRng) -> Row {
     row.map(|value| if rng.below(6) == 0 { Datum::Null } else { value }).into()
 }
 
-fn random_query(rng: &SimRng, kind: SourceKind) -> Query {
+pub fn random_query(rng: &SimRng, kind: SourceKind) -> Query {
     let mut query = Query::new(kind, rng.pick(&[&[][..], &[KEY], &[TEXT, KEY], &[DECIMAL]]));
     for _ in 0..rng.below(9) {
         let any = rng.pick(&[NUMBER, DOUBLE, DECIMAL, TEXT]);
@@ -40,7 +40,7 @@ fn random_query(rng: &SimRng, kind: SourceKind) -> Query {
     query
 }
 
-fn select(row: &Row, columns: &[usize]) -> Row {
+pub fn select(row: &Row, columns: &[usize]) -> Row {
     columns.iter().map(|column| row[*column].clone()).collect()
 }
 
@@ -60,7 +60,7 @@ fn expected_result(call: &AggregateCall, rows: &[&Row]) -> Datum {
     call.fold.result(&state)
 }
 
-fn expected_row(query: &Query, mut key: Row, rows: &[&Row]) -> Row {
+pub fn expected_row(query: &Query, mut key: Row, rows: &[&Row]) -> Row {
     key.extend(query.aggregate.calls.iter().map(|call| expected_result(call, rows)));
     key
 }
@@ -143,118 +143,5 @@ fn two_phases_match_the_model() {
             }
             assert_eq!(merge.rows(), expected_table(&query, &rows));
         }
-    }
-}
-
-const GRACE: i64 = 20;
-
-/// Keeps every row and every window.
-struct WindowModel {
-    kind: WindowKind,
-    watermark: i64,
-    rows: Vec<Row>,
-    /// The indexes of the rows, by grouping values, start and end.
-    windows: BTreeMap<(Row, i64, i64), BTreeSet<usize>>,
-    late_rows: usize,
-}
-
-impl WindowModel {
-    fn is_closed(&self, end: i64) -> bool {
-        match self.kind {
-            WindowKind::Session(gap) => end + gap + GRACE < self.watermark,
-            _ => end + GRACE <= self.watermark,
-        }
-    }
-
-    fn add(&mut self, key: &Row, row: Row, time: i64) {
-        let mut members = BTreeSet::from([self.rows.len()]);
-        self.rows.push(row);
-        let fixed = |size: i64, advance: i64| {
-            let starts = (0..=time).filter(|start| start % advance == 0 && time < start + size);
-            starts.map(|start| (start, start + size)).collect()
-        };
-        let bounds = match self.kind {
-            WindowKind::Tumbling(size) => fixed(size, size),
-            WindowKind::Hopping(size, advance) => fixed(size, advance),
-            WindowKind::Session(gap) => {
-                let nearby = self.windows.keys().filter(|(other, start, end)| {
-                    (start - gap..=end + gap).contains(&time)
-                        && other == key
-                        && !self.is_closed(*end)
-                });
-                let mut bounds = (time, time);
-                for session in nearby.cloned().collect::<Vec<_>>() {
-                    bounds = (bounds.0.min(session.1), bounds.1.max(session.2));
-                    members.extend(self.windows.remove(&session).expect("a session"));
-                }
-                vec![bounds]
-            }
-        };
-        self.late_rows += usize::from(bounds.iter().any(|(_, end)| self.is_closed(*end)));
-        for (start, end) in bounds {
-            if !self.is_closed(end) {
-                self.windows.entry((key.clone(), start, end)).or_default().extend(&members);
-            }
-        }
-    }
-
-    fn table(&self, query: &Query) -> Vec<Row> {
-        let mut table = Vec::new();
-        for ((key, start, end), members) in &self.windows {
-            if !query.aggregate.is_final || self.is_closed(*end) {
-                let rows: Vec<_> = members.iter().map(|index| &self.rows[*index]).collect();
-                let mut row = expected_row(query, key.clone(), &rows);
-                row.extend([*start, *end].map(Datum::Bigint));
-                table.push(row);
-            }
-        }
-        table.sort();
-        table
-    }
-}
-
-#[test]
-fn windows_match_the_model() {
-    for seed in seeds(100) {
-        let _guard = SeedGuard(seed);
-        let rng = SimRng::new(seed);
-        let session = WindowKind::Session(rng.below(8) as i64);
-        let kind =
-            rng.pick(&[WindowKind::Tumbling(10), WindowKind::Hopping(10, 4), session, session]);
-        let mut query = random_query(&rng, SourceKind::Stream);
-        query.call(rng.pick(&["EARLIEST_BY_OFFSET", "LATEST_BY_OFFSET"]), &[NUMBER]);
-        query.aggregate.window = Some(WindowClause { kind, retention: None, grace: Some(GRACE) });
-        query.aggregate.is_final = rng.below(2) == 0;
-        let mut harness = query.start(QueryMode::Persistent);
-        let mut model = WindowModel {
-            kind,
-            watermark: 0,
-            rows: Vec::new(),
-            windows: BTreeMap::new(),
-            late_rows: 0,
-        };
-        for step in 0..40 {
-            let random_time = || step * 4 + rng.below(50) as i64;
-            harness.process(batch((0..=rng.below(6)).map(|_| {
-                let row = random_row(&rng);
-                let time = random_time();
-                model.add(&select(&row, &query.aggregate.groups), row.clone(), time);
-                (row, 1, time)
-            })));
-            let watermark = random_time();
-            model.watermark = model.watermark.max(watermark);
-            while harness.advance(watermark) {}
-            harness.interrupt(&rng);
-            if rng.below(6) == 0 {
-                assert_eq!(harness.rows(), model.table(&query));
-            }
-        }
-        model.watermark = i64::MAX;
-        while harness.advance(i64::MAX) {}
-        harness.save();
-        assert_eq!(harness.rows(), model.table(&query));
-        assert_eq!(harness.context.state.len(), 2, "only the watermark and the sequence remain");
-        let late = harness.context.reports.iter().filter(|report| report.contains("late row"));
-        assert_eq!(late.count(), model.late_rows);
     }
 }

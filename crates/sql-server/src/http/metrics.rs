@@ -1,0 +1,75 @@
+//! `GET /metrics`, in the Prometheus text format. Each server reports only its own tasks.
+
+use ottla_sql::executor::{HoldReason, Holder};
+
+use crate::persistent::StatefulTask;
+use crate::server::Server;
+
+pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+
+struct Metric {
+    name: &'static str,
+    kind: &'static str,
+    help: &'static str,
+    /// Returns a task's additional labels and its value.
+    sample: fn(&StatefulTask) -> Option<(String, i64)>,
+}
+
+const METRICS: [Metric; 4] = [
+    Metric {
+        name: "ottla_sql_watermark_ms",
+        kind: "gauge",
+        help: "The task's watermark, in milliseconds since the Unix epoch.",
+        sample: |task| Some((String::new(), task.status.as_ref()?.watermark?)),
+    },
+    Metric {
+        name: "ottla_sql_watermark_held_back",
+        kind: "gauge",
+        help: "The source partition that the task's watermark is waiting for.",
+        sample: |task| Some((holder_labels(task.status.as_ref()?.holder.as_ref()?), 1)),
+    },
+    Metric {
+        name: "ottla_sql_late_rows_total",
+        kind: "counter",
+        help: "Rows that arrived after their result was final.",
+        sample: |task| Some((String::new(), task.status.as_ref()?.late_rows)),
+    },
+    Metric {
+        name: "ottla_sql_state_bytes",
+        kind: "gauge",
+        help: "The approximate size of the task's stores.",
+        sample: |task| Some((String::new(), task.state_bytes.cast_signed())),
+    },
+];
+
+pub(super) fn render(server: &Server) -> String {
+    let mut tasks = Vec::new();
+    for running in server.queries() {
+        let query =
+            running.query.id.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        for task in running.stateful_tasks() {
+            tasks.push((format!("query=\"{query}\",task=\"{}\"", task.partition), task));
+        }
+    }
+    let mut lines = Vec::new();
+    for Metric { name, kind, help, sample } in METRICS {
+        lines.push(format!("# HELP {name} {help}\n# TYPE {name} {kind}\n"));
+        for (labels, task) in &tasks {
+            lines.extend(
+                sample(task).map(|(more, value)| format!("{name}{{{labels}{more}}} {value}\n")),
+            );
+        }
+    }
+    lines.concat()
+}
+
+fn holder_labels(holder: &Holder) -> String {
+    let reason = match holder.reason {
+        HoldReason::NotReported => "not_reported",
+        HoldReason::NoRecords => "no_records",
+        HoldReason::Lowest => "lowest",
+        HoldReason::Unconfirmed => "unconfirmed",
+        HoldReason::AllIdle => "all_idle",
+    };
+    format!(",topic=\"{}\",partition=\"{}\",reason=\"{reason}\"", holder.topic, holder.partition)
+}
