@@ -216,7 +216,7 @@ mod tests {
     fn a_large_partition_is_emitted_in_order_across_restarts() {
         let rank = lowest(usize::MAX);
         let mut driver = Driver::new(window_rank(&rank, time_column(0), &stream(WIDTH + 1)));
-        let row = |id| (vec![5, id / 17_000, -id, id], 1, 4);
+        let row = |id: i64| (vec![5, id / 17_000, -id, id], 1, 4);
         let rows: Vec<_> = (0..17_010).map(row).collect();
         driver.send(0, rows.clone());
         assert!(advance_with_restarts(&mut driver, 6) > 2);
