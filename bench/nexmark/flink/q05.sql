@@ -8,4 +8,6 @@ WITH counts AS (
 )
 SELECT c.auction, c.num
 FROM counts c JOIN maxima m
-  ON c.window_start = m.window_start AND c.window_end = m.window_end AND c.num >= m.num;
+  ON c.window_start = m.window_start AND c.window_end = m.window_end AND c.num >= m.num
+-- No event closes the later windows.
+WHERE EPOCH_MS(c.window_end) < $end_ms - 4000;

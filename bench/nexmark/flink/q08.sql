@@ -10,4 +10,6 @@ WITH people AS (
 )
 SELECT p.id, p.name, EPOCH_MS(p.window_start) AS start_time
 FROM people p JOIN sellers s
-  ON p.id = s.seller AND p.window_start = s.window_start AND p.window_end = s.window_end;
+  ON p.id = s.seller AND p.window_start = s.window_start AND p.window_end = s.window_end
+-- No event closes the last window.
+WHERE EPOCH_MS(p.window_end) < $end_ms;

@@ -1,8 +1,14 @@
 -- New users who opened an auction in the window in which they registered.
-CREATE TABLE results AS
-SELECT p.id AS id_key, AS_VALUE(p.id) AS id, LATEST_BY_OFFSET(p.name) AS name,
-  MIN(p.date_time) / 10000 * 10000 AS start_time
-FROM person p JOIN auction a WITHIN 10 SECONDS GRACE PERIOD 4 SECONDS ON p.id = a.seller
-WINDOW TUMBLING (SIZE 10 SECONDS, GRACE PERIOD 4 SECONDS)
-WHERE p.date_time / 10000 = a.date_time / 10000
-GROUP BY p.id;
+CREATE STREAM results AS
+WITH people AS (
+  SELECT id, name, window_start, window_end
+  FROM TABLE(TUMBLE(TABLE person, DESCRIPTOR(date_time), INTERVAL '10' SECOND))
+  GROUP BY id, name, window_start, window_end
+), sellers AS (
+  SELECT seller, window_start, window_end
+  FROM TABLE(TUMBLE(TABLE auction, DESCRIPTOR(date_time), INTERVAL '10' SECOND))
+  GROUP BY seller, window_start, window_end
+)
+SELECT p.id, p.name, UNIX_TIMESTAMP(p.window_start) AS start_time
+FROM people p JOIN sellers s
+  ON p.id = s.seller AND p.window_start = s.window_start AND p.window_end = s.window_end;

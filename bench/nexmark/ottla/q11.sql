@@ -1,8 +1,8 @@
 -- The number of bids in each user session.
--- WINDOWEND is the time of the last bid, whereas Nexmark's sessions include the gap after it.
-CREATE TABLE results AS
-SELECT bidder AS bidder_key, AS_VALUE(bidder) AS bidder, COUNT(*) AS bid_count,
-  WINDOWSTART AS start_time, WINDOWEND + 10000 AS end_time
-FROM bid
-WINDOW SESSION (10 SECONDS, GRACE PERIOD 4 SECONDS)
-GROUP BY bidder;
+CREATE STREAM results AS
+SELECT AS_VALUE(bidder) AS bidder, COUNT(*) AS bid_count,
+  UNIX_TIMESTAMP(window_start) AS start_time, UNIX_TIMESTAMP(window_end) AS end_time
+FROM TABLE(SESSION(TABLE bid PARTITION BY bidder, DESCRIPTOR(date_time), INTERVAL '10' SECOND))
+GROUP BY bidder, window_start, window_end
+-- Whether a later session closes depends on the last bid in each partition.
+HAVING UNIX_TIMESTAMP(window_end) < $end_ms - 5000;

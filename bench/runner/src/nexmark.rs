@@ -59,7 +59,7 @@ fn compare(suite: &mut Suite, broker: &Broker, flink: &mut Flink, query: &Query)
             Engine::Ottla => ottla::run(&suite.tools, broker, query, &run)?,
             Engine::Flink => flink.run(broker, query, &run)?,
         };
-        let rows = Rows::parse(&broker.consume(&run.results_topic())?, query.changelog(engine))?;
+        let rows = Rows::parse(&broker.consume(&run.results_topic())?, query.changelog())?;
         broker.delete_topics(&run)?;
         match &expected {
             Some(expected) => rows.ensure_equal(expected)?,

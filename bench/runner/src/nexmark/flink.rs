@@ -1,7 +1,7 @@
 //! Runs queries on `FlinkSession.java`, a local Flink cluster that lasts for the whole benchmark.
 
 use super::broker::{Broker, Run};
-use super::generator::{END_MS, Topic};
+use super::generator::Topic;
 use super::query::{Engine, Query};
 use super::{CpuSeconds, PRODUCER_SETTINGS};
 use crate::tools::Tools;
@@ -117,10 +117,7 @@ impl Drop for Flink {
 /// Returns the request that `SqlJob.java` describes.
 fn sql_job(broker: &Broker, query: &Query, run: &Run) -> Result<Value> {
     let bootstrap = broker.node.bootstrap();
-    let script = query
-        .script(Engine::Flink)?
-        .replace("$bootstrap", bootstrap)
-        .replace("$end_ms", &END_MS.to_string());
+    let script = query.script(Engine::Flink)?.replace("$bootstrap", bootstrap);
     let mut producer = BTreeMap::from(PRODUCER_SETTINGS);
     producer.insert("bootstrap.servers", bootstrap);
     Ok(json!({

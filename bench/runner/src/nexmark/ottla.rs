@@ -7,6 +7,7 @@ use crate::server::Process;
 use crate::tools::Tools;
 use anyhow::{Result, ensure};
 use harness::address::free_port;
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -19,14 +20,13 @@ const TIMEOUT: Duration = Duration::from_secs(1800);
 /// Returns the CPU time from the start of the process until all results are committed.
 pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<CpuSeconds> {
     let directory = tools.directory.join(&run.id);
-    let script = query.script(Engine::Ottla)?.replace("$run", &run.id);
+    let script = query.script(Engine::Ottla)?;
     fs::create_dir_all(&directory)?;
     fs::write(directory.join("queries.sql"), &script)?;
 
     let broker_before = broker.node.cpu_seconds()?;
     let server = start(tools, broker, run, &["--queries-file", "queries.sql"])?;
-    let queries = script.split(";\n").filter(|statement| statement.contains("SELECT")).count();
-    wait_until_drained(&server, broker, run, queries)?;
+    wait_until_drained(&server, broker, run)?;
     let cpu = CpuSeconds {
         engine: server.cpu_seconds()?,
         broker: broker.node.cpu_seconds()? - broker_before,
@@ -56,9 +56,7 @@ fn settings(broker: &Broker, run: &Run, address: &str, directory: &Path) -> Stri
         format!("ksql.output.topic.name.prefix={}.", run.id),
         format!("ksql.streams.state.dir={}", directory.join("state").display()),
         "ksql.streams.auto.offset.reset=earliest".to_owned(),
-        // By default, EMIT FINAL looks for closed windows at most once per second, and only when a
-        // record arrives. It would miss the windows that close in the last second of a run.
-        "ksql.streams.__emit.interval.ms.kstreams.windowed.aggregation__=0".to_owned(),
+        "ottla.sql.watermark.delay.ms=4000".to_owned(),
     ];
     settings.extend(
         PRODUCER_SETTINGS.map(|(name, value)| format!("ksql.streams.producer.{name}={value}")),
@@ -66,63 +64,61 @@ fn settings(broker: &Broker, run: &Run, address: &str, directory: &Path) -> Stri
     settings.join("\n")
 }
 
-/// Waits until no group has lag.
+/// The committed offset and the end offset of each topic and partition.
+type Offsets = BTreeMap<(String, String), (u64, u64)>;
+
+/// Waits until the query has processed its input.
 ///
-/// A query commits its input only after its output is stored, so unfinished work always appears as
-/// lag in some group. The offsets are not read atomically, so two consecutive readings must agree.
-/// The repartition topics of a standard stream-table join always have new heartbeats, so for them,
-/// the readings agree once the output stops growing. Stopping too early would fail the comparison.
-fn wait_until_drained(server: &Process, broker: &Broker, run: &Run, queries: usize) -> Result<()> {
+/// A query commits its input only after its output is stored. However, its repartition topics can
+/// always have new heartbeats. It is therefore finished when its sources have no lag, and it has then
+/// committed everything that was in its other topics without a new result. Stopping too early would
+/// fail the comparison.
+fn wait_until_drained(server: &Process, broker: &Broker, run: &Run) -> Result<()> {
     let deadline = Instant::now() + TIMEOUT;
-    let mut previous = None;
+    let mut target: Option<(Offsets, u64)> = None;
     loop {
         thread::sleep(POLL_INTERVAL);
         // This fails if the process has exited.
         server.resident_mb()?;
         ensure!(Instant::now() < deadline, "the query did not finish:\n{}", server.log());
-        let groups = broker.groups(run)?;
-        if groups.len() < queries {
+        let Some(group) = broker.groups(run)?.pop() else { continue };
+        let Some(offsets) = offsets_after_sources(&group, &broker.describe_group(&group)?) else {
             continue;
-        }
+        };
         let results = broker.record_count(&run.results_topic())?;
-        let current = total_if_drained(broker, &groups)?.map(|committed| (committed, results));
-        if current.is_some() && current == previous {
-            return Ok(());
+        match &target {
+            Some((earlier, earlier_results)) if *earlier_results == results => {
+                if has_reached(&offsets, earlier) {
+                    return Ok(());
+                }
+            }
+            _ => target = Some((offsets, results)),
         }
-        previous = current;
     }
 }
 
-/// Returns the sum of the groups' committed offsets, or `None` if a group has work left.
-fn total_if_drained(broker: &Broker, groups: &[String]) -> Result<Option<u64>> {
-    let mut total = 0;
-    for group in groups {
-        match committed_if_drained(group, &broker.describe_group(group)?) {
-            Some(committed) => total += committed,
-            None => return Ok(None),
-        }
-    }
-    Ok(Some(total))
-}
-
-/// Returns the sum of a group's committed offsets, or `None` if it has lag or no partitions yet.
-fn committed_if_drained(group: &str, description: &str) -> Option<u64> {
-    let mut total = None;
-    let has_heartbeats = description.contains("-Lookup-");
+/// Returns a group's offsets, or `None` if it has no partitions yet or lag in a source topic.
+fn offsets_after_sources(group: &str, description: &str) -> Option<Offsets> {
+    let mut offsets = Offsets::new();
     for line in description.lines().filter(|line| line.starts_with(group)) {
-        if has_heartbeats && line.contains("-repartition") {
-            continue;
-        }
-        let mut offsets = line.split_whitespace().skip(3);
+        let fields: Vec<_> = line.split_whitespace().collect();
+        let [_, topic, partition, committed, end, ..] = fields[..] else { return None };
         // The tool prints a dash if the partition has no committed offset.
-        let committed: u64 = offsets.next()?.parse().unwrap_or(0);
-        let end: u64 = offsets.next()?.parse().ok()?;
-        if committed != end {
+        let committed = committed.parse().unwrap_or(0);
+        let end = end.parse().ok()?;
+        if committed != end && !topic.ends_with("-repartition") {
             return None;
         }
-        *total.get_or_insert(0) += committed;
+        offsets.insert((topic.to_owned(), partition.to_owned()), (committed, end));
     }
-    total
+    (!offsets.is_empty()).then_some(offsets)
+}
+
+/// Returns true if the earlier end offsets have been committed.
+fn has_reached(current: &Offsets, earlier: &Offsets) -> bool {
+    earlier.iter().all(|(partition, (_, end))| {
+        current.get(partition).is_some_and(|(committed, _)| committed >= end)
+    })
 }
 
 #[cfg(test)]
@@ -132,12 +128,14 @@ mod tests {
     #[test]
     fn group_is_drained_only_if_it_has_partitions_and_no_lag() {
         let header = "GROUP TOPIC PARTITION CURRENT-OFFSET LOG-END-OFFSET LAG\n";
-        let committed = |rows| committed_if_drained("g", &format!("{header}{rows}"));
-        assert_eq!(committed("g bid 0 5 5 0\ng bid 1 2 2 0\ng bid 2 - 0 -"), Some(7));
-        assert_eq!(committed("g bid 0 5 5 0\ng bid 1 1 2 1"), None);
-        assert_eq!(committed("g bid 0 - 5 -"), None);
-        assert_eq!(committed("g - - - - -"), None);
-        assert_eq!(committed("g bid 0 5 5 0\ng g-Lookup-1-repartition 0 3 4 1"), Some(5));
-        assert_eq!(committed(""), None);
+        let offsets = |rows| offsets_after_sources("g", &format!("{header}{rows}"));
+        assert!(offsets("g bid 0 5 5 0\ng bid 1 2 2 0\ng bid 2 - 0 -").is_some());
+        for rows in ["g bid 0 5 5 0\ng bid 1 1 2 1", "g bid 0 - 5 -", "g - - - - -", ""] {
+            assert_eq!(offsets(rows), None, "{rows}");
+        }
+        let earlier = offsets("g bid 0 5 5 0\ng g-repartition 0 3 4 1").expect("no source lag");
+        let later = offsets("g bid 0 5 5 0\ng g-repartition 0 4 9 5").expect("no source lag");
+        assert!(!has_reached(&earlier, &earlier));
+        assert!(has_reached(&later, &earlier));
     }
 }

@@ -1,5 +1,6 @@
 //! The list of queries. Their SQL is in `bench/nexmark`.
 
+use super::generator::END_MS;
 use super::generator::Topic::{self, Auction, Bid, Person};
 use super::rows::Changelog;
 use anyhow::{Context, Result};
@@ -7,17 +8,18 @@ use std::fmt;
 use std::fs;
 use std::path::PathBuf;
 
-pub const QUERIES: [Query; 20] = [
+pub const QUERIES: [Query; 21] = [
     Query::new("q00", &[Bid], Output::Stream),
     Query::new("q01", &[Bid], Output::Stream),
     Query::new("q02", &[Bid], Output::Stream),
     Query::new("q03", &[Person, Auction], Output::Stream),
     Query::new("q04", &[Auction, Bid], Output::Table(&["CATEGORY"])),
-    Query::new("q05", &[Bid], Output::Windows),
+    Query::new("q05", &[Bid], Output::Stream),
+    Query::new("q06", &[Auction, Bid], Output::Table(&["SELLER"])),
     Query::new("q07", &[Bid], Output::Stream),
-    Query::new("q08", &[Person, Auction], Output::Windows),
+    Query::new("q08", &[Person, Auction], Output::Stream),
     Query::new("q09", &[Auction, Bid], Output::Table(&["ID"])),
-    Query::new("q11", &[Bid], Output::Windows),
+    Query::new("q11", &[Bid], Output::Stream),
     Query::new("q13", &[Bid], Output::Stream),
     Query::new("q14", &[Bid], Output::Stream),
     Query::new("q15", &[Bid], Output::Table(&["BID_DAY"])),
@@ -46,8 +48,6 @@ enum Output {
     Stream,
     /// Both engines update rows that have this primary key.
     Table(&'static [&'static str]),
-    /// Ottla updates the rows of an open window, and Flink appends them when the window closes.
-    Windows,
 }
 
 impl Query {
@@ -62,21 +62,21 @@ impl Query {
             let path = engine.directory().join(format!("{name}.sql"));
             script += &fs::read_to_string(&path).with_context(|| path.display().to_string())?;
         }
-        Ok(script)
+        Ok(script.replace("$end_ms", &END_MS.to_string()))
     }
 
     /// Returns the primary key of Flink's sink, which is empty if the sink only appends.
     pub fn flink_key(&self) -> &'static [&'static str] {
         match self.output {
             Output::Table(key) => key,
-            Output::Stream | Output::Windows => &[],
+            Output::Stream => &[],
         }
     }
 
-    pub fn changelog(&self, engine: Engine) -> Changelog {
-        match (self.output, engine) {
-            (Output::Stream, _) | (Output::Windows, Engine::Flink) => Changelog::Append,
-            (Output::Table(_), _) | (Output::Windows, Engine::Ottla) => Changelog::Upsert,
+    pub fn changelog(&self) -> Changelog {
+        match self.output {
+            Output::Stream => Changelog::Append,
+            Output::Table(_) => Changelog::Upsert,
         }
     }
 }
