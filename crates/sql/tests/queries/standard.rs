@@ -104,8 +104,16 @@ fn closed_windows_can_be_inserted_into_a_stream() {
     let statements = "CREATE STREAM r (page STRING KEY, n BIGINT) WITH (KAFKA_TOPIC='r', VALUE_FORMAT='JSON', PARTITIONS=1);
         INSERT INTO r SELECT COUNT(*) AS n, page FROM TABLE(TUMBLE(TABLE clicks, DESCRIPTOR(ROWTIME), INTERVAL '1' SECOND))
         GROUP BY window_start, page, window_end;";
-    let inputs = [1, 999, 2000].map(|time| ("clicks", &b"a"[..], "{}", time));
-    assert_eq!(results(statements, &inputs), [r#"999 a {"N":2}"#]);
+    let query = run(&mut engine(), statements).expect("a query");
+    let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+    for time in [1, 999, 2000] {
+        let record = (Some(Bytes::from("a")), Some(Bytes::from("{}")));
+        driver.pipe_input("clicks", record, time, Vec::new()).expect("a record");
+        driver.advance_wall_clock_time(1000_i64).expect("the watermark is sent");
+    }
+    let written: Vec<_> =
+        driver.read_output("r").into_iter().map(|record| (record.key, record.value)).collect();
+    assert_eq!(written, [(Some(Bytes::from("a")), Some(Bytes::from(r#"{"N":2}"#)))]);
 }
 
 #[test]
@@ -300,5 +308,21 @@ fn explain_names_the_kind_of_every_select() {
     ] {
         let plan = engine.explain(&engine.parse(select).expect(select)[0]).expect(select).plan;
         assert!(plan.starts_with(&format!("Kind: {kind} query\n")), "{plan}");
+    }
+}
+
+#[test]
+fn nexmark_queries_are_accepted() {
+    let directory =
+        std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../bench/nexmark/ottla");
+    let read = |name: &str| std::fs::read_to_string(directory.join(name)).expect(name);
+    let mut engine = engine();
+    for topic in ["person", "auction", "bid"] {
+        engine.topics.insert(topic.to_owned(), TopicSize { partitions: 2, replicas: 1 });
+    }
+    run(&mut engine, &read("sources.sql"));
+    for number in [3, 4, 5, 6, 7, 8, 9, 11, 20] {
+        let statement = read(&format!("q{number:02}.sql")).replace("$end_ms", "0");
+        assert!(run(&mut engine.clone(), &statement).is_some(), "{statement}");
     }
 }
