@@ -257,7 +257,7 @@ fn key_can_be_empty(plan: &Plan) -> bool {
             | Operation::Filter(_)
             | Operation::TableFunctions(_)
             | Operation::Join(_)
-            | Operation::Lookup(_)
+            | Operation::Lookup(..)
             | Operation::IntervalJoin(..)
             | Operation::AssignWindows { .. }
             | Operation::WindowRank(..)

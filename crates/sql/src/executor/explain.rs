@@ -81,7 +81,7 @@ pub(super) fn state_format(node: &Node) -> String {
         Operation::Join(join) => {
             format!("{}join {:?} {:?}", prefix(join), join.left_keys, join.right_keys)
         }
-        Operation::Lookup(join) => format!("{}lookup {:?}", prefix(join), join.right_keys),
+        Operation::Lookup(join, _) => format!("{}lookup {:?}", prefix(join), join.right_keys),
         Operation::IntervalJoin(join, TimeBounds { left, right, .. }) => {
             let times = [left.column, right.column];
             format!(
@@ -122,7 +122,7 @@ pub(super) fn describe(plan: &Plan, node: &Node) -> String {
         Operation::Union => "Union".to_owned(),
         Operation::Aggregate(aggregate) => describe_aggregate(aggregate, input(0)),
         Operation::Join(join) => describe_join(join, "join", input(0), input(1)),
-        Operation::Lookup(join) => describe_join(join, "lookup join", input(0), input(1)),
+        Operation::Lookup(join, _) => describe_join(join, "lookup join", input(0), input(1)),
         Operation::IntervalJoin(join, TimeBounds { left, right, lower_ms, upper_ms }) => format!(
             "{} AND {} - {} BETWEEN {lower_ms} ms AND {upper_ms} ms",
             describe_join(join, "interval join", input(0), input(1)),
@@ -164,7 +164,7 @@ pub(super) fn describe_state(plan: &Plan, node: &Node) -> &'static str {
         Operation::WindowRank(..) => "the candidates of open windows",
         Operation::FirstRow(..) => "one entry per partition, and rows that wait for the watermark",
         Operation::Over(_) => "each partition's frames, and rows that wait for the watermark",
-        Operation::Lookup(_) => {
+        Operation::Lookup(..) => {
             "the table's rows, with the versions that the stream may still need"
         }
         Operation::Rank(_) if !reads_table => "the top rows of each partition",

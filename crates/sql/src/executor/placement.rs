@@ -105,7 +105,7 @@ fn looked_up_nodes(plan: &Plan) -> Vec<bool> {
     let mut is_looked_up = vec![false; plan.nodes.len()];
     for (id, node) in plan.nodes.iter().enumerate().rev() {
         for (index, input) in node.inputs.iter().enumerate() {
-            let is_table = index == 1 && matches!(node.operation, Operation::Lookup(_));
+            let is_table = index == 1 && matches!(node.operation, Operation::Lookup(..));
             is_looked_up[*input] |= is_looked_up[id] || is_table;
         }
     }
@@ -135,7 +135,7 @@ impl<'a> Placement<'a> {
             Operation::Union => self.union(node),
             Operation::Aggregate(aggregate) => self.aggregate(node, aggregate),
             Operation::Join(join) => self.join(node, join),
-            Operation::Lookup(join) => self.lookup(node, join),
+            Operation::Lookup(join, lag_ms) => self.lookup(node, join, *lag_ms),
             Operation::IntervalJoin(join, bounds) => self.interval_join(node, join, *bounds),
             Operation::Rank(rank) => self.rank(node, rank),
             Operation::AssignWindows { windows, partition } => {
@@ -283,16 +283,17 @@ impl<'a> Placement<'a> {
         Placed { partitioning: join_partitioning(spec, left_node), ..placed }
     }
 
-    fn lookup(&mut self, node: &Node, spec: &Join) -> Placed {
+    fn lookup(&mut self, node: &Node, spec: &Join, lag_ms: i64) -> Placed {
         let (stream_node, stream) = self.input(node, 0);
         let (table_node, table) = self.input(node, 1);
+        let lag_ms = self.follows_watermark(stream.step).then_some(lag_ms);
         self.is_time_ordered = self.keeps_history;
         let (table, operator) = if spec.output == JoinOutput::Pairs {
             let table = self.unique_by(table_node, table, &spec.right_keys, Self::partition_by);
-            (table, lookup::lookup(spec, node, self.keeps_history))
+            (table, lookup::lookup(spec, node, self.keeps_history, lag_ms))
         } else {
             let table = self.partition_by(table, &spec.right_keys);
-            (table, lookup::exists(spec, stream_node, self.keeps_history))
+            (table, lookup::exists(spec, stream_node, self.keeps_history, lag_ms))
         };
         self.is_time_ordered = false;
         let stream = self.shuffle(&stream, Some(&spec.left_keys), Some(table.step));

@@ -153,8 +153,8 @@ pub(super) struct JoinStep {
 pub(super) enum JoinMethod {
     /// Follows the changes of both inputs.
     Changes,
-    /// Joins a stream with a table as of each row's time.
-    Lookup,
+    /// Joins a stream with a table as of each row's timestamp, which has this lag.
+    Lookup(i64),
     /// Joins a stream with a table's final rows in a one-time query, on any columns.
     FinalTable,
     Interval(TimeBounds),

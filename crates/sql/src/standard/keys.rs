@@ -128,7 +128,7 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
             Step::Over { over, .. } => input(0).with_alternatives(vec![over.partition.clone()]),
         };
         if let Step::Join(join) = &relation.step
-            && join.method == JoinMethod::Lookup
+            && matches!(join.method, JoinMethod::Lookup(_))
             && join.output == JoinOutput::Pairs
         {
             graph.relations[id].step =

@@ -228,7 +228,7 @@ impl PlanBuilder<'_> {
         let has_pairs = step.output == JoinOutput::Pairs;
         // The lookup may use a converted key column, or one that an earlier join has equated.
         if has_pairs
-            && step.method == JoinMethod::Lookup
+            && matches!(step.method, JoinMethod::Lookup(_))
             && self.nodes[right.node].key.as_ref() != Some(&right_keys)
         {
             right = self.project(&right, right.layout.clone())?;
@@ -244,11 +244,11 @@ impl PlanBuilder<'_> {
             left_keys,
             right_keys,
             condition: self.condition(&step.conditions, &both)?,
-            is_stream_table: matches!(step.method, JoinMethod::Lookup | JoinMethod::FinalTable),
+            is_stream_table: matches!(step.method, JoinMethod::Lookup(_) | JoinMethod::FinalTable),
         };
         let operation = match step.method {
             JoinMethod::Changes | JoinMethod::FinalTable => Operation::Join(join),
-            JoinMethod::Lookup => Operation::Lookup(join),
+            JoinMethod::Lookup(lag_ms) => Operation::Lookup(join, lag_ms),
             JoinMethod::Interval(mut bounds) => {
                 to_indexes([&mut bounds.left.column], &left.layout);
                 to_indexes([&mut bounds.right.column], &right.layout);

@@ -144,7 +144,7 @@ fn plans_filter_early_and_keep_only_the_needed_columns() {
             Operation::Project(_) | Operation::TableFunctions(_) => "map",
             Operation::Union => "union",
             Operation::Aggregate(_) => "group",
-            Operation::Join(_) | Operation::Lookup(_) => "join",
+            Operation::Join(_) | Operation::Lookup(..) => "join",
             Operation::Rank(_) => "rank",
             _ => "timed",
         };

@@ -8,7 +8,7 @@
 //! The state has three parts, by the first byte of the key:
 //! - 0: for each table key, a map from `i64::MAX - time`, or [`BASE`], to a row. A deletion is an
 //!   empty value, and a row is a byte 1 followed by its values.
-//! - 1 and 2: the [`History`], which describes a version by its position and its table key.
+//! - 1, 2 and 4: the [`History`], which describes a version by its table key.
 
 mod exists;
 mod history;
@@ -21,9 +21,8 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 
 pub(crate) use self::exists::exists;
-use self::history::History;
+use self::history::{History, Version};
 use crate::batch::{Batch, BatchBuilder, evaluate};
-use crate::executor::entries::malformed_state;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
@@ -36,8 +35,14 @@ const TABLE: usize = 1;
 /// The position of a key's base row, after all its versions.
 const BASE: [u8; 8] = [u8::MAX; 8];
 
-/// Without `keeps_history`, every row sees the latest table.
-pub(crate) fn lookup(join: &Join, output: &Node, keeps_history: bool) -> OperatorFactory {
+/// Without `keeps_history`, every row sees the latest table. `lag_ms` is the lag of the stream's
+/// timestamps, if an earlier operator holds its rows back for the watermark.
+pub(crate) fn lookup(
+    join: &Join,
+    output: &Node,
+    keeps_history: bool,
+    lag_ms: Option<i64>,
+) -> OperatorFactory {
     let join = join.clone();
     let columns = output.columns.clone();
     Arc::new(move || {
@@ -46,7 +51,7 @@ pub(crate) fn lookup(join: &Join, output: &Node, keeps_history: bool) -> Operato
             columns: columns.clone(),
             keeps_history,
             versions: SortedMaps::new(0),
-            history: History::new(),
+            history: History::new(lag_ms),
         })
     })
 }
@@ -112,7 +117,7 @@ impl Lookup {
             return self.versions.put(state, key, newest, Some(value));
         }
         self.versions.put(state, key, &position, Some(value))?;
-        self.history.push(state, &[&position, key].concat())?;
+        self.history.push(state, position, key)?;
         Ok(())
     }
 
@@ -190,11 +195,10 @@ impl Operator for Lookup {
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
-        self.history.advance(inputs, context, |state, _, version| {
-            let (position, key) =
-                version.split_at_checked(BASE.len()).ok_or_else(malformed_state)?;
-            let Some(value) = self.versions.get(state, key, position)? else { return Ok(()) };
-            self.versions.put(state, key, position, None)?;
+        self.history.advance(inputs, context, |state, version| {
+            let Version { position, description: key, .. } = version;
+            let Some(value) = self.versions.get(state, key, &position)? else { return Ok(()) };
+            self.versions.put(state, key, &position, None)?;
             set_base(&mut self.versions, key, &value, state)
         })
     }

@@ -54,6 +54,16 @@ impl<'a> Placement<'a> {
         is_shuffled && input.content == Content::Appends && !self.is_time_ordered
     }
 
+    /// Returns true if a stream's rows have passed an operator that uses the watermark.
+    pub(super) fn follows_watermark(&self, stream: StepId) -> bool {
+        let mut follows: Vec<bool> = Vec::new();
+        for step in &self.physical.steps[..=stream] {
+            let inherits = step.followed_inputs().iter().any(|input| follows[*input]);
+            follows.push(step.uses_watermark || inherits);
+        }
+        follows[stream]
+    }
+
     fn is_placed(&self, input: &Placed, has_partitioning: bool) -> bool {
         self.stage(input) == Stage::Main && (has_partitioning || self.physical.partitions == 1)
     }

@@ -30,12 +30,12 @@ pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) 
     let times = JoinTimes { left: &timings[inputs[0]], right: &timings[inputs[1]] };
     join.method = match (kinds, join.kind) {
         _ if let Some(bounds) = take_bounds(join, filters, times) => JoinMethod::Interval(bounds),
-        _ if is_continuous => continuous_method(join, kinds, *location)?,
+        _ if is_continuous => continuous_method(join, kinds, times.left, *location)?,
         ([Stream, Table], JoinType::Inner | JoinType::Left) => JoinMethod::FinalTable,
         ([Stream, Stream], _) if !has_pairs => JoinMethod::FinalTable,
         _ => JoinMethod::Changes,
     };
-    let needs_key = has_pairs && join.method == JoinMethod::Lookup;
+    let needs_key = has_pairs && matches!(join.method, JoinMethod::Lookup(_));
     join.equalities
         .retain(|equality| !equality.is_constant() || needs_key && equality.left.is_constant);
     Ok(joined_timing(join, times))
@@ -60,6 +60,7 @@ fn take_bounds(
 fn continuous_method(
     join: &JoinStep,
     kinds: [SourceKind; 2],
+    left: &Timing,
     location: Location,
 ) -> Result<JoinMethod> {
     let has_pairs = join.output == JoinOutput::Pairs;
@@ -80,7 +81,10 @@ fn continuous_method(
             unsupported(location, "WITHIN in a join with a table", "Remove the WITHIN clause.")
         }
         ([Table, right], _) if right == Table || !has_pairs => Ok(JoinMethod::Changes),
-        ([Stream, Table], JoinType::Inner | JoinType::Left) => Ok(JoinMethod::Lookup),
+        ([Stream, Table], JoinType::Inner | JoinType::Left) => {
+            let timestamp = left.times.get(&TIMESTAMP);
+            Ok(JoinMethod::Lookup(timestamp.map_or(i64::MAX, |time| time.at(TIMESTAMP).lag_ms)))
+        }
         ([left, right], kind) => {
             let construct =
                 format!("A {} of a {} with a {}", kind.keywords(), left.name(), right.name());
@@ -106,7 +110,7 @@ fn joined_timing(join: &JoinStep, inputs: JoinTimes<'_>) -> Timing {
         right.times.values_mut().for_each(|time| time.offset = Span::ALL);
     }
     if join.output != JoinOutput::Pairs
-        || matches!(join.method, JoinMethod::Lookup | JoinMethod::FinalTable)
+        || matches!(join.method, JoinMethod::Lookup(_) | JoinMethod::FinalTable)
     {
         return left;
     }

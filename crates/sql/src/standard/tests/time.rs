@@ -25,7 +25,7 @@ fn check_operations(mode: QueryMode, cases: &str) {
         Some(match &node.operation {
             Operation::Filter(_) => "filter".to_owned(),
             Operation::Join(_) => "join".to_owned(),
-            Operation::Lookup(_) => "lookup".to_owned(),
+            Operation::Lookup(..) => "lookup".to_owned(),
             Operation::Rank(_) => "rank".to_owned(),
             Operation::Aggregate(aggregate) => match aggregate.window {
                 None => "group".to_owned(),

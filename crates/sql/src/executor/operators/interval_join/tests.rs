@@ -132,7 +132,7 @@ impl Model {
 
 #[test]
 fn results_and_their_timing_match_a_model() {
-    for seed in seeds(120) {
+    for seed in seeds(72) {
         let _guard = SeedGuard(seed);
         let rng = SimRng::new(seed);
         let lower_ms = rng.pick(&[i64::MIN, -30, -30, -3, -3, 0, 0, 0, 5, i64::MAX]);

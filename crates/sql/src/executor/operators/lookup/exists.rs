@@ -14,13 +14,18 @@ use crate::executor::progress::Progress;
 use crate::standard::plan::{Join, JoinOutput, Node};
 
 /// Returns the operator for `IN` and `EXISTS`. The table's changes need no key and no time order.
-/// Without `keeps_history`, every row sees the latest table.
-pub(crate) fn exists(join: &Join, stream: &Node, keeps_history: bool) -> OperatorFactory {
+/// The history is kept as in [`lookup`](super::lookup).
+pub(crate) fn exists(
+    join: &Join,
+    stream: &Node,
+    keeps_history: bool,
+    lag_ms: Option<i64>,
+) -> OperatorFactory {
     let join = join.clone();
     let width = stream.columns.len();
     Arc::new(move || {
         let condition = Condition::new(join.condition.as_ref(), width);
-        let table = Lifetimes::new(keeps_history, condition.reads(TABLE));
+        let table = Lifetimes::new(keeps_history, lag_ms, condition.reads(TABLE));
         Box::new(Exists { join: join.clone(), condition, table })
     })
 }

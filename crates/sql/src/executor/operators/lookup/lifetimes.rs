@@ -44,13 +44,13 @@ pub(super) struct Lifetimes {
 }
 
 impl Lifetimes {
-    pub fn new(keeps_history: bool, has_values: bool) -> Self {
+    pub fn new(keeps_history: bool, lag_ms: Option<i64>, has_values: bool) -> Self {
         Self {
             keeps_history,
             has_values,
             current: SortedMaps::new(CURRENT),
             ended: SortedMaps::new(ENDED),
-            history: History::new(),
+            history: History::new(lag_ms),
             cursor: Cursor::default(),
         }
     }
@@ -66,7 +66,7 @@ impl Lifetimes {
         let start = if self.keeps_history { position(time) } else { BASE };
         let entry = [row, &start].concat();
         if add_weight(&mut self.current, state, key, &entry, copies)? == 0 && self.keeps_history {
-            self.history.push(state, &describe(CURRENT, key, &entry))?;
+            self.history.push(state, start, &describe(CURRENT, key, &entry))?;
         }
         Ok(())
     }
@@ -93,7 +93,7 @@ impl Lifetimes {
                 if self.keeps_history && start > end {
                     let class = (u64::from_be_bytes(start) - u64::from_be_bytes(end)).ilog2() as u8;
                     let ended = ended_key(class, time.cast_unsigned());
-                    let number = self.history.push(state, &describe(ENDED, key, &ended))?;
+                    let number = self.history.push(state, end, &describe(ENDED, key, &ended))?;
                     let ended = [&ended[..], &number].concat();
                     self.ended.put(state, key, &ended, Some(&[&start, row].concat()))?;
                 }
@@ -145,11 +145,12 @@ impl Lifetimes {
 
     /// Forgets the times that the stream has caught up with. Returns true if some may remain.
     pub fn advance(&mut self, inputs: &[Progress], state: &mut dyn State) -> Result<bool> {
-        self.history.advance(inputs, state, |state, number, version| {
-            let (prefix, mut entry) = version.split_first().ok_or_else(malformed_state)?;
+        self.history.advance(inputs, state, |state, version| {
+            let (prefix, mut entry) =
+                version.description.split_first().ok_or_else(malformed_state)?;
             let key = read_bytes(&mut entry).ok_or_else(malformed_state)?;
             if *prefix == ENDED {
-                return self.ended.put(state, key, &[entry, number].concat(), None);
+                return self.ended.put(state, key, &[entry, &version.number].concat(), None);
             }
             let weight = add_weight(&mut self.current, state, key, entry, i64::MIN)?;
             let base = [split_start(entry)?.0, &BASE].concat();

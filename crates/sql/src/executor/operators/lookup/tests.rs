@@ -1,7 +1,7 @@
 use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::*;
-use crate::executor::operators::join::testing::{MATCHED, UNMATCHED, is_match, plan};
+use crate::executor::operators::join::testing::{INNER, MATCHED, UNMATCHED, is_match, plan};
 use crate::executor::operators::table_testing::{Change, Driver, Multiset, add, nullable, table};
 
 /// The progress of both inputs when the stream has caught up with the table.
@@ -22,7 +22,8 @@ fn exists_sees_the_table_as_of_each_row() {
         let has_condition = rng.one_in(2);
         let keeps_history = !rng.one_in(4);
         let rows_max = rng.pick(&[4, 150]);
-        let mut driver = Driver::new(exists(&plan(kind, has_condition), &table(3), keeps_history));
+        let mut driver =
+            Driver::new(exists(&plan(kind, has_condition), &table(3), keeps_history, None));
         let mut live: Vec<Change> = Vec::new();
         let mut changes: Vec<Change> = Vec::new();
         let mut merged = 0;
@@ -68,7 +69,7 @@ fn exists_sees_the_table_as_of_each_row() {
 
 #[test]
 fn exists_does_not_read_the_whole_history_of_a_key() {
-    let mut driver = Driver::new(exists(&plan(MATCHED, true), &table(3), true));
+    let mut driver = Driver::new(exists(&plan(MATCHED, true), &table(3), true, None));
     for time in 0..5000 {
         driver.send(TABLE, [(vec![0, 7, time], 1, time), (vec![0, 7, time], -1, time + 1)]);
     }
@@ -77,4 +78,23 @@ fn exists_does_not_read_the_whole_history_of_a_key() {
     assert_eq!(driver.output(), [(vec![0, 7, 2500], 1, 2500)]);
     let cost = driver.restart();
     assert!(cost.bytes < 20_000, "{cost:?}");
+}
+
+#[test]
+fn versions_are_kept_for_rows_that_wait_for_the_watermark() {
+    let pairs = lookup(&plan(INNER, true), &table(6), true, Some(5));
+    let matched = exists(&plan(MATCHED, true), &table(3), true, Some(5));
+    for mut driver in [pairs, matched].map(Driver::new) {
+        // A version that is far ahead does not delay the others.
+        driver.send(TABLE, [(vec![0, 8, 1], 1, 900), (vec![0, 7, 1], 1, 10)]);
+        driver.send(TABLE, [(vec![0, 7, 1], -1, 20), (vec![0, 7, 2], 1, 20)]);
+        for (watermark, value) in [(i64::MIN, 1), (24, 1), (26, 2), (906, 2)] {
+            driver.advance(&[Progress { watermark, ..CAUGHT_UP[STREAM] }, CAUGHT_UP[TABLE]]);
+            driver.restart();
+            driver.send(STREAM, [(vec![0, 7, 1], 1, 19), (vec![0, 7, 2], 1, 19)]);
+            let values: Vec<_> = driver.output().iter().map(|(row, ..)| row[2]).collect();
+            assert_eq!(values, [value]);
+        }
+        assert_eq!(driver.stored_entries(), 3);
+    }
 }
