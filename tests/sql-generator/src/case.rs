@@ -14,6 +14,8 @@ use crate::source::{Kind, Record, START_MS};
 /// The number of times that shrinking may run a test.
 const SHRINK_ATTEMPTS_MAX: usize = 150;
 const VERSIONED_RECORDS_MAX: usize = 150;
+/// A stream with fewer rows says little about when they are emitted.
+const TIMED_ROWS_MIN: usize = 5;
 
 /// Whether sources may use formats that need a schema registry.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -32,20 +34,30 @@ pub struct Case {
     /// The name of the persistent query's result and of its topic.
     pub sink: String,
     /// The settings that the query must run with.
-    pub settings: Vec<(&'static str, &'static str)>,
+    pub settings: Vec<(&'static str, String)>,
     sink_properties: Vec<String>,
 }
 
 impl Case {
     /// Generates a case. Cases with different seeds have no names in common.
     pub fn new(seed: u64, registry: Registry) -> Self {
+        Self::generate(seed, &format!("G{seed}"), |rng, prefix| Query::new(rng, prefix, registry))
+    }
+
+    /// Generates a case whose query uses the watermark, `IN` or `EXISTS`.
+    pub fn timed(seed: u64, registry: Registry) -> Self {
+        Self::generate(seed, &format!("T{seed}"), |rng, prefix| Query::timed(rng, prefix, registry))
+    }
+
+    fn generate(seed: u64, prefix: &str, query: impl Fn(&SimRng, &str) -> Option<Query>) -> Self {
         let rng = SimRng::new(seed);
-        let prefix = format!("G{seed}");
         loop {
-            let Some(query) = Query::new(&rng, &prefix, registry) else { continue };
+            let Some(query) = query(&rng, prefix) else { continue };
             let records = records(&rng, &query);
             let Some(expected) = Expected::new(&query, &records) else { continue };
-            if expected.continuous.is_empty() && !rng.one_in(8) {
+            let rows_min =
+                if query.is_timed() && query.kind == Kind::Stream { TIMED_ROWS_MIN } else { 1 };
+            if expected.continuous.len() < rows_min && !rng.one_in(8) {
                 continue;
             }
             let sink = format!("{prefix}_RESULT");
@@ -140,6 +152,9 @@ fn records(rng: &SimRng, query: &Query) -> Vec<Record> {
     {
         turns.sort_by_key(|index| query.sources[*index].kind == Kind::Stream);
     }
+    if let Some(timing) = query.timing {
+        return timing.records(rng, query, turns);
+    }
     let is_ordered =
         query.constructs.iter().any(|construct| construct.needs_time_order()) || rng.one_in(2);
     let mut time = START_MS;
@@ -152,17 +167,21 @@ fn records(rng: &SimRng, query: &Query) -> Vec<Record> {
     turns.into_iter().map(record).collect()
 }
 
-fn settings(rng: &SimRng, query: &Query) -> Vec<(&'static str, &'static str)> {
-    let mut settings = vec![("auto.offset.reset", "earliest")];
+fn settings(rng: &SimRng, query: &Query) -> Vec<(&'static str, String)> {
+    let mut settings = vec![("auto.offset.reset", "earliest".to_owned())];
     if !rng.one_in(3) {
-        settings.push(("cache.max.bytes.buffering", rng.pick(&["0", "2000"])));
+        settings.push(("cache.max.bytes.buffering", rng.pick(&["0", "2000"]).to_owned()));
+    }
+    if let Some(timing) = query.timing {
+        settings.extend(timing.settings(query));
+        return settings;
     }
     if rng.one_in(3) {
-        settings.push(("ottla.sql.watermark.delay.ms", "0"));
+        settings.push(("ottla.sql.watermark.delay.ms", "0".to_owned()));
     }
     // The next row of an idle partition can be late.
     if query.constructs.contains(&Construct::ZeroGracePeriod) || rng.one_in(3) {
-        settings.push(("ottla.sql.watermark.idle.ms", "-1"));
+        settings.push(("ottla.sql.watermark.idle.ms", "-1".to_owned()));
     }
     settings
 }
@@ -183,6 +202,15 @@ mod tests {
         assert!(cases.len() >= 180, "{} results have rows", cases.len());
         let used: BTreeSet<_> = cases.iter().flat_map(|case| &case.query.constructs).collect();
         assert_eq!(used.len(), Construct::COUNT, "{used:?}");
+    }
+
+    #[test]
+    fn every_timed_construct_occurs_in_a_result_with_rows() {
+        let cases = (0..200).map(|seed| Case::timed(seed, Registry::Available));
+        let cases = cases.filter(|case| !case.expected.continuous.is_empty());
+        let mut used: BTreeSet<_> = cases.flat_map(|case| case.query.constructs).collect();
+        used.retain(|construct| *construct > Construct::Offset);
+        assert_eq!(used.len(), Construct::TIMED_COUNT, "{used:?}");
     }
 
     #[test]

@@ -17,11 +17,33 @@ pub struct Column {
     pub text: String,
     pub kind: Type,
     pub is_nullable: bool,
+    /// Only set in a query with event time.
+    pub time: Option<Time>,
+}
+
+/// How a stream's column is related to the watermark.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Time {
+    /// The time column of one source, each of whose rows occurs at most once.
+    Source,
+    /// A time column after a join of streams or a union.
+    Repeated,
+    WindowStart,
+    WindowEnd,
 }
 
 impl Column {
     pub fn new(text: impl Into<String>, kind: Type) -> Self {
-        Self { text: text.into(), kind, is_nullable: true }
+        Self { text: text.into(), kind, is_nullable: true, time: None }
+    }
+
+    pub fn is_event_time(&self) -> bool {
+        matches!(self.time, Some(Time::Source | Time::Repeated))
+    }
+
+    /// Returns true if the column is neither a time column nor a window's bound.
+    pub fn is_plain(&self) -> bool {
+        self.time.is_none() && self.kind != Type::Timestamp
     }
 }
 
@@ -99,6 +121,7 @@ impl<'a> Expressions<'a> {
         match kind {
             Type::Boolean => self.rng.pick(&["TRUE", "FALSE"]).to_owned(),
             Type::Integer | Type::String => value.to_string(),
+            Type::Timestamp => format!("{}({value})", either("FROM_UNIXTIME", "")),
             _ => format!("CAST({value} AS {})", kind.name()),
         }
     }

@@ -14,6 +14,7 @@ mod oracle;
 mod query;
 mod random;
 mod source;
+mod timeline;
 mod value;
 
 pub use case::{Case, Registry};

@@ -13,9 +13,12 @@ use crate::construct::Construct;
 use crate::dialect::{Dialect, list, render};
 use crate::query::Query;
 use crate::source::{Kind, Record, Source};
+use crate::timeline::END_MS;
 use crate::value::{Row, Value};
 
-const FOREVER: i64 = i64::MAX;
+pub const FOREVER: i64 = i64::MAX;
+/// No chain of joins holds a row back for longer than this.
+const LAG_MAX_MS: i64 = 1_000_000;
 
 /// The correct results of a query.
 #[derive(Clone)]
@@ -27,13 +30,37 @@ pub struct Expected {
 }
 
 impl Expected {
+    /// Returns `None` if the records do not determine the results.
+    pub(crate) fn new(query: &Query, records: &[Record]) -> Option<Self> {
+        let oracle = Oracle::new(query, records)?;
+        let watermark = query.timing.map_or(FOREVER, |timing| END_MS - timing.delay_ms);
+        let continuous = oracle.continuous(watermark);
+        if let Some(timing) = query.timing {
+            let is_closed = timing.watermarks(query, records) == (watermark..=watermark);
+            if !is_closed
+                || query.has_lag() && continuous != oracle.continuous(watermark - LAG_MAX_MS)
+            {
+                return None;
+            }
+        }
+        Some(Self { continuous, one_time: oracle.one_time() })
+    }
+}
+
+/// A database with a query's input.
+pub struct Oracle<'q> {
+    query: &'q Query,
+    database: Connection,
+}
+
+impl<'q> Oracle<'q> {
     /// Returns `None` if an aggregate without `GROUP BY` may never have had input. Unlike in
     /// SQLite, it then has no row.
-    pub(crate) fn new(query: &Query, records: &[Record]) -> Option<Self> {
+    pub fn new(query: &'q Query, records: &[Record]) -> Option<Self> {
         let database = Connection::open_in_memory().expect("SQLite opens a database in memory");
         let execute = |statements: &str| database.execute_batch(statements).expect(statements);
         execute("PRAGMA case_sensitive_like = ON");
-        execute(&format!("CREATE TABLE CLOCK AS SELECT {FOREVER} AS NOW"));
+        execute(&format!("CREATE TABLE CLOCK AS SELECT {FOREVER} AS NOW, 0 AS WATERMARK"));
         for (index, source) in query.sources.iter().enumerate() {
             execute(&load(source, records.iter().filter(|record| record.source == index)));
         }
@@ -50,18 +77,31 @@ impl Expected {
         {
             return None;
         }
-        let width = query.columns.len();
-        let mut continuous = select(&database, &query.template, width);
-        if let (Kind::Table, [key]) = (query.kind, &query.key[..]) {
-            continuous.retain(|row| row[*key] != Value::Null);
-        }
+        Some(Self { query, database })
+    }
+
+    /// Returns the rows of a continuous query whose operators all have this watermark.
+    pub fn continuous(&self, watermark: i64) -> Vec<Row> {
+        let mut rows = self.rows_at(&self.query.template, watermark);
+        rows.retain(|row| !self.query.is_skipped(row));
+        rows
+    }
+
+    fn one_time(self) -> Vec<Row> {
+        let query = self.query;
         // In a one-time query, a stream is joined with a table's latest rows.
         let sources = query.sources.iter().map(|source| &source.name);
         for name in sources.chain(query.looked_up.iter().map(|(name, _)| name)) {
-            execute(&format!("UPDATE {name}_VERSIONS SET SINCE = IIF(UNTIL = {FOREVER}, 0, NULL)"));
+            let update =
+                format!("UPDATE {name}_VERSIONS SET SINCE = IIF(UNTIL = {FOREVER}, 0, NULL)");
+            self.database.execute_batch(&update).expect(&update);
         }
-        let ordered = format!("SELECT * FROM ({}){}", query.template, query.order_by);
-        Some(Self { continuous, one_time: select(&database, &ordered, width) })
+        self.rows_at(&format!("SELECT * FROM ({}){}", query.template, query.order_by), FOREVER)
+    }
+
+    fn rows_at(&self, template: &str, watermark: i64) -> Vec<Row> {
+        self.database.execute("UPDATE CLOCK SET WATERMARK = ?", [watermark]).expect("CLOCK exists");
+        select(&self.database, template, self.query.columns.len())
     }
 }
 
@@ -96,10 +136,13 @@ fn load<'r>(source: &Source, records: impl DoubleEndedIterator<Item = &'r Record
     statements
 }
 
-/// Returns the first and last timestamp of each run of stream records, and then the end of time.
+/// Returns the lowest and highest time of each run of stream records, and then the end of time.
 fn periods(query: &Query, records: &[Record]) -> Vec<(i64, i64)> {
     let runs = records.split(|record| query.sources[record.source].kind == Kind::Table);
-    let periods = runs.filter_map(|run| Some((run.first()?.timestamp, run.last()?.timestamp)));
+    let periods = runs.filter_map(|run| {
+        let times = run.iter().map(|record| record.timestamp);
+        times.clone().min().zip(times.max())
+    });
     periods.chain([(FOREVER, FOREVER)]).collect()
 }
 

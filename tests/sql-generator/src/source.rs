@@ -9,6 +9,7 @@ use crate::value::{Row, Type, Value};
 
 /// The lowest timestamp. It is small enough for sums of timestamps to be exact as doubles.
 pub(crate) const START_MS: i64 = 3_600_000;
+pub(crate) const TIME_COLUMN: &str = "T";
 const WINDOW_MS: i64 = 1000;
 /// The number of different values in a column of a small source.
 pub(crate) const COMMON_VALUES: u64 = 5;
@@ -45,6 +46,8 @@ pub struct Source {
     pub kind: Kind,
     pub partitions: i32,
     pub window: Option<Window>,
+    /// Whether the last value column, instead of the record's timestamp, has a row's time.
+    pub has_time_column: bool,
     pub(crate) key: Vec<(&'static str, Type)>,
     pub(crate) values: Vec<(&'static str, Type)>,
     pub(crate) record_count: usize,
@@ -52,6 +55,8 @@ pub struct Source {
     key_format: &'static str,
     value_format: &'static str,
     has_java_partitioner: bool,
+    /// The number of partitions that get no random records.
+    empty_partitions: i32,
     /// The value column that has the same value in most rows.
     hot_column: Option<usize>,
 }
@@ -63,6 +68,7 @@ pub struct Record {
     pub source: usize,
     /// `None` if Java's default partitioner places the record.
     pub partition: Option<i32>,
+    /// The row's time.
     pub timestamp: i64,
     pub key: Row,
     /// The start and end of the key's window.
@@ -100,8 +106,24 @@ impl Source {
             value_format: format(),
             has_java_partitioner: rng.one_in(2),
             hot_column: (is_large || rng.one_in(4)).then(|| rng.index(values.len())),
+            has_time_column: false,
+            empty_partitions: 0,
             key,
             values,
+        }
+    }
+
+    /// Adapts a stream to a query with event time.
+    pub(crate) fn add_event_time(&mut self, rng: &SimRng) {
+        // The watermark can only be predicted if each record's partition is known.
+        self.has_java_partitioner = false;
+        self.has_time_column = !rng.one_in(3);
+        if self.has_time_column {
+            self.values.push((TIME_COLUMN, rng.pick(&[Type::Bigint, Type::Timestamp])));
+        }
+        self.empty_partitions = i32::from(self.partitions > 1 && rng.one_in(6));
+        if rng.one_in(25) {
+            self.record_count = 0;
         }
     }
 
@@ -111,7 +133,8 @@ impl Source {
         let role = if self.kind == Kind::Table { "PRIMARY KEY" } else { "KEY" };
         let key = self.key.iter().map(|(name, kind)| format!("{name} {} {role}", kind.name()));
         let values = self.values.iter().map(|(name, kind)| format!("{name} {}", kind.name()));
-        let window = match self.window {
+        let time = match self.window {
+            None if self.has_time_column => format!(", TIMESTAMP='{TIME_COLUMN}'"),
             None => String::new(),
             Some(Window::Session) => ", WINDOW_TYPE='SESSION'".to_owned(),
             Some(Window::Time) => {
@@ -120,7 +143,7 @@ impl Source {
         };
         format!(
             "CREATE {} {name} ({}) WITH (KAFKA_TOPIC='{name}', PARTITIONS={partitions}, \
-             KEY_FORMAT='{key_format}', VALUE_FORMAT='{value_format}'{window});",
+             KEY_FORMAT='{key_format}', VALUE_FORMAT='{value_format}'{time});",
             self.kind.name(),
             list(key.chain(values)),
         )
@@ -159,13 +182,15 @@ impl Source {
             (start, start + length)
         });
         let is_tombstone = rng.one_in(if self.kind == Kind::Table { 5 } else { 30 });
-        let value = (!is_tombstone).then(|| self.value(rng));
+        let value = (!is_tombstone).then(|| self.value(rng, timestamp));
         Record { source, partition: self.partition(rng, &key), timestamp, key, window, value }
     }
 
-    fn value(&self, rng: &SimRng) -> Row {
-        let draw = |(index, (_, kind)): (usize, &(&str, Type))| {
-            if self.hot_column == Some(index) && !rng.one_in(5) {
+    fn value(&self, rng: &SimRng, time: i64) -> Row {
+        let draw = |(index, (name, kind)): (usize, &(&str, Type))| {
+            if *name == TIME_COLUMN {
+                time.into()
+            } else if self.hot_column == Some(index) && !rng.one_in(5) {
                 kind.draw(rng, 1)
             } else if rng.one_in(8) {
                 Value::Null
@@ -186,6 +211,6 @@ impl Source {
             Kind::Table => format!("{key:?}").bytes().map(i32::from).sum(),
             Kind::Stream => rng.below(12) as i32,
         };
-        Some(hash % self.partitions)
+        Some(hash % (self.partitions - self.empty_partitions))
     }
 }

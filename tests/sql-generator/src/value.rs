@@ -4,6 +4,8 @@ use std::fmt;
 
 use ottla_sim_support::SimRng;
 
+use crate::source::START_MS;
+
 const MILLION: i128 = 1_000_000;
 
 /// A column's type. The first three types widen in this order.
@@ -18,6 +20,8 @@ pub enum Type {
     Decimal,
     String,
     Boolean,
+    /// A number of milliseconds in SQLite.
+    Timestamp,
 }
 
 impl Type {
@@ -30,6 +34,7 @@ impl Type {
             Self::Decimal => "DECIMAL(12, 2)",
             Self::String => "STRING",
             Self::Boolean => "BOOLEAN",
+            Self::Timestamp => "TIMESTAMP",
         }
     }
 
@@ -53,6 +58,7 @@ impl Type {
             Self::Integer | Self::Bigint => number.into(),
             Self::Double | Self::Mean | Self::Decimal => (number as f64 * 0.75).into(),
             Self::Boolean => (index % 2).into(),
+            Self::Timestamp => (START_MS + 2000 * index).into(),
             Self::String => Value::Text(match ["a", "ab", "B", "b c"].get(index as usize) {
                 Some(text) => (*text).to_owned(),
                 None => format!("{}{index}", "z".repeat(index as usize % 40)),

@@ -4,7 +4,7 @@
 //! processing, and one `SIGKILL` while its input is being produced. `OTTLA_TEST_ROUNDS=300` runs more
 //! queries, and `OTTLA_TEST_SEED` reruns a single query.
 
-#[expect(dead_code, reason = "only the simulated tasks use at-least-once processing")]
+#[expect(dead_code, reason = "only the simulated tasks use at-least-once and late records")]
 #[path = "../../../crates/sql/tests/generated/deployment.rs"]
 mod deployment;
 mod results;
@@ -21,6 +21,7 @@ use results::ResultTopic;
 use servers::Servers;
 
 const DEFAULT_SEEDS: u64 = 12;
+const DEFAULT_TIMED_SEEDS: u64 = 4;
 /// More queries at once would overload an unoptimized node on two cores.
 const GROUP_QUERIES: usize = 4;
 /// Up to this many of a query's records arrive while it runs. The others are its backlog.
@@ -28,30 +29,38 @@ const STEPS: usize = 40;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
 async fn generated_queries_equal_sqlite_after_a_kill() {
-    let cases: Vec<_> = seeds(DEFAULT_SEEDS).map(generate).collect();
+    run_all(seeds(DEFAULT_SEEDS).map(|seed| Case::new(seed, Registry::Absent)), &[1, 2]).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn timed_queries_equal_sqlite_after_a_kill() {
+    run_all(seeds(DEFAULT_TIMED_SEEDS).map(|seed| Case::timed(seed, Registry::Absent)), &[2]).await;
+}
+
+async fn run_all(cases: impl Iterator<Item = Case>, server_counts: &[u16]) {
+    let cases: Vec<_> = cases.map(without_null_table_keys).collect();
     for group in cases.chunks(GROUP_QUERIES) {
         println!("running OTTLA_TEST_SEED={} OTTLA_TEST_ROUNDS={}", group[0].seed, group.len());
         let deploy = |case| {
             Deployment::new(case, Guarantee::ExactlyOnce)
                 .unwrap_or_else(|error| panic!("{case}error: {error}"))
         };
-        run_group(&group.iter().map(deploy).collect::<Vec<_>>()).await;
+        run_group(&group.iter().map(deploy).collect::<Vec<_>>(), server_counts).await;
     }
     println!("{} queries passed", cases.len());
 }
 
-fn generate(seed: u64) -> Case {
-    let mut case = Case::new(seed, Registry::Absent);
-    // A compacted topic rejects records without a key. They have no effect on a table.
+/// A compacted topic rejects records without a key. They have no effect on a table.
+fn without_null_table_keys(mut case: Case) -> Case {
     case.records.retain(|record| {
         case.query.sources[record.source].kind == Kind::Stream || !record.key.contains(&Value::Null)
     });
     case
 }
 
-async fn run_group(group: &[Deployment<'_>]) {
+async fn run_group(group: &[Deployment<'_>], server_counts: &[u16]) {
     let rng = SimRng::new(group[0].case.seed);
-    let mut servers = Servers::start(rng.pick(&[1, 2]), rng.pick(&[1, 2, 2])).await;
+    let mut servers = Servers::start(rng.pick(server_counts), rng.pick(&[1, 2, 2])).await;
     for deployment in group {
         require(deployment, "sources", servers.create_sources(deployment.case).await);
         let (backlog, _) = split_input(deployment);
@@ -104,7 +113,9 @@ async fn produce(servers: &Servers, group: &[Deployment<'_>], steps: Range<usize
 /// Returns the backlog and the remaining records.
 fn split_input<'d>(deployment: &'d Deployment<'_>) -> (&'d [Message], &'d [Message]) {
     let count = deployment.input.len();
-    deployment.input.split_at(count - STEPS.min(count * 2 / 3))
+    // Whether a partition becomes idle between two records would depend on the machine's speed.
+    let live = if deployment.case.query.needs_idleness() { 0 } else { STEPS.min(count * 2 / 3) };
+    deployment.input.split_at(count - live)
 }
 
 fn record(message: &Message) -> ProducerRecord {

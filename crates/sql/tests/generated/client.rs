@@ -6,10 +6,10 @@ use ottla_sim_support::SimRng;
 use ottla_sql::Engine;
 use ottla_sql::engine::{ResultRow, StandardClientQuery};
 use ottla_sql::parser::syntax::{Query, Statement};
-use ottla_sql_generator::{Changes, compare_rows};
+use ottla_sql_generator::{Changes, Row, compare_rows};
 
-use crate::deployment::{Deployment, Outcome, to_row};
-use crate::simulation::{QUIET_ROUNDS, ROUND_MS, START_MS, bursts};
+use crate::deployment::{Deployment, Message, Outcome, to_row};
+use crate::simulation::{QUIET_ROUNDS, ROUND_MS, START_MS, bursts, phases};
 use crate::topics::{Partition, Topics};
 
 /// The next offset to read from each partition.
@@ -42,6 +42,7 @@ pub fn check_one_time(deployment: &Deployment<'_>) -> Outcome<()> {
         query.end_topic(&topic, &mut output)?;
     }
     query.finish(&mut output)?;
+    deployment.check_nothing_was_late()?;
     Ok(case.check_one_time(&rows)?)
 }
 
@@ -50,36 +51,54 @@ pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
     let rng = SimRng::new(case.seed);
     let (mut query, mut positions) = start(deployment, &case.push_statement())?;
     let mut changes = Changes::default();
-    let mut output = |results: Vec<ResultRow>| {
-        for result in results {
-            changes.apply(&case.query, to_row(&result.columns), result.is_tombstone);
-        }
-        Ok(())
-    };
     let mut topics = Topics::default();
     let mut now = START_MS;
-    let mut poll = |topics: &Topics, limits: &[usize]| {
-        now += ROUND_MS;
-        for (partition, position) in &mut positions {
-            if !query.is_blocked(&partition.0) {
-                let (records, lag) = topics.fetch(partition, position, rng.pick(limits));
-                query.process(records, Some(lag), now, &mut output)?;
+    let mut run = |input: &[Message]| -> Outcome<Vec<Row>> {
+        let mut output = |results: Vec<ResultRow>| {
+            for result in results {
+                changes.apply(&case.query, to_row(&result.columns), result.is_tombstone);
             }
-        }
-        let backlog = |topic: &str, index: i32| {
-            let partition = (topic.into(), index);
-            Some((topics.log(&partition).len() - positions[&partition]) as i64)
+            Ok(())
         };
-        query.tick(&backlog, now, &mut output)
+        let mut poll = |topics: &Topics, limits: &[usize]| {
+            now += ROUND_MS;
+            for (partition, position) in &mut positions {
+                if !query.is_blocked(&partition.0) {
+                    let (records, lag) = topics.fetch(partition, position, rng.pick(limits));
+                    query.process(records, Some(lag), now, &mut output)?;
+                }
+            }
+            let backlog = |topic: &str, index: i32| {
+                let partition = (topic.into(), index);
+                Some((topics.log(&partition).len() - positions[&partition]) as i64)
+            };
+            query.tick(&backlog, now, &mut output)
+        };
+        for burst in bursts(&rng, input) {
+            burst.iter().for_each(|message| topics.produce(message));
+            poll(&topics, &[0, 1, 5, usize::MAX])?;
+        }
+        for _ in 0..QUIET_ROUNDS {
+            poll(&topics, &[usize::MAX])?;
+        }
+        Ok(changes.rows())
     };
-    for burst in bursts(&rng, &deployment.input) {
-        burst.iter().for_each(|message| topics.produce(message));
-        poll(&topics, &[0, 1, 5, usize::MAX])?;
+    for phase in phases(&rng, case) {
+        let rows = run(&deployment.input[phase.clone()])?;
+        deployment.check_nothing_was_late()?;
+        if phase.end < case.records.len() {
+            case.check_paused(phase.end, &rows)?;
+        } else {
+            compare_rows(&rows, &case.expected.continuous)?;
+        }
     }
-    for _ in 0..QUIET_ROUNDS {
-        poll(&topics, &[usize::MAX])?;
+    let late = deployment.late_input();
+    if !late.is_empty() {
+        compare_rows(&run(&late)?, &case.expected.continuous)
+            .map_err(|error| format!("after late rows: {error}"))?;
+        deployment.check_late_records_were_logged()?;
     }
-    Ok(compare_rows(&changes.rows(), &case.expected.continuous)?)
+    Ok(())
 }
 
 fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuery, Positions)> {

@@ -3,7 +3,7 @@
 //! The system tests also include this file.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
@@ -43,6 +43,8 @@ pub struct Deployment<'c> {
     pub engine: Engine,
     pub query: PersistentQuery,
     pub input: Vec<Message>,
+    /// The processing log of all queries with event time that the engine runs.
+    log: mpsc::Receiver<String>,
 }
 
 impl<'c> Deployment<'c> {
@@ -54,8 +56,14 @@ impl<'c> Deployment<'c> {
             Guarantee::ExactlyOnce => "exactly_once_v2",
             Guarantee::AtLeastOnce => "at_least_once",
         };
-        for (name, value) in case.settings.iter().chain(&[("processing.guarantee", name)]) {
-            engine.settings.insert((*name).to_owned(), (*value).to_owned());
+        for (name, value) in
+            case.settings.iter().chain(&[("processing.guarantee", name.to_owned())])
+        {
+            engine.settings.insert((*name).to_owned(), value.clone());
+        }
+        let (sender, log) = mpsc::channel();
+        if case.query.is_timed() {
+            engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
         }
         for source in &case.query.sources {
             engine.execute(&engine.parse(&source.create_statement())?[0])?;
@@ -64,7 +72,7 @@ impl<'c> Deployment<'c> {
         let StatementOutcome::Query(query) = outcome else { return Err("no query started".into()) };
         engine.check_partitions(&query)?;
         let input = serialize_input(&engine, case)?;
-        let deployment = Self { case, guarantee, engine, query: *query, input };
+        let deployment = Self { case, guarantee, engine, query: *query, input, log };
         deployment.check_columns()?;
         Ok(deployment)
     }
@@ -75,6 +83,29 @@ impl<'c> Deployment<'c> {
 
     pub fn sink(&self) -> &Source {
         &self.engine.catalog.sources[&self.case.sink]
+    }
+
+    /// Empties the processing log, and returns its last message about late rows.
+    pub fn take_late_message(&self) -> Option<String> {
+        self.log.try_iter().filter(|message| message.contains(" late row")).last()
+    }
+
+    pub fn check_nothing_was_late(&self) -> Outcome<()> {
+        self.take_late_message().map_or(Ok(()), |message| {
+            Err(format!("no row is late, but the log has: {message}").into())
+        })
+    }
+
+    pub fn check_late_records_were_logged(&self) -> Outcome<()> {
+        if self.take_late_message().is_none() && self.case.must_log_late_records() {
+            return Err("the late rows were not logged".into());
+        }
+        Ok(())
+    }
+
+    /// Returns records that must not change the result once the query has settled after its input.
+    pub fn late_input(&self) -> Vec<Message> {
+        self.case.late_records().map(|index| self.input[index].clone()).collect()
     }
 
     fn check_columns(&self) -> Outcome<()> {
@@ -171,7 +202,8 @@ fn serialize_input(engine: &Engine, case: &Case) -> Outcome<Vec<Message>> {
         messages.push(Message {
             topic: source.name.as_str().into(),
             partition: record.partition.or_else(by_key).expect("a record has a key or a partition"),
-            timestamp: record.timestamp,
+            // A time column must override the record's timestamp.
+            timestamp: record.timestamp * if source.has_time_column { 3 } else { 1 },
             key,
             value: record.value.as_ref().map(|row| value_part.write(row)).transpose()?,
         });
@@ -233,6 +265,7 @@ fn to_datum(value: &Value, kind: &SqlType) -> Outcome<Datum> {
         (_, SqlType::Boolean) => Datum::Boolean(literal == "1"),
         (_, SqlType::Integer) => Datum::Integer(literal.parse()?),
         (_, SqlType::Bigint) => Datum::Bigint(literal.parse()?),
+        (_, SqlType::Timestamp) => Datum::Timestamp(literal.parse()?),
         (_, SqlType::Double) => Datum::Double(literal.parse()?),
         _ => Datum::Decimal(Datum::Double(literal.parse()?).as_decimal().ok_or(literal)?),
     })
@@ -243,6 +276,7 @@ pub fn to_row(data: &[Datum]) -> Row {
         Datum::Null => Value::Null,
         Datum::String(text) => Value::Text(text.to_string()),
         Datum::Boolean(value) => i64::from(*value).into(),
+        Datum::Timestamp(time) => (*time).into(),
         number => number.as_f64().expect("all other generated types are numeric").into(),
     };
     data.iter().map(value).collect()

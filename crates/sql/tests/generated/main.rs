@@ -2,9 +2,11 @@
 //!
 //! Each query runs as a persistent query in simulated tasks, as a push query and as a one-time query.
 //! `OTTLA_TEST_ROUNDS=5000` runs more seeds, and `OTTLA_TEST_SEED` reruns a single seed.
+//! The test filter `timed` selects the queries with event time.
 
 mod client;
 mod deployment;
+mod persistent;
 mod pull;
 mod simulation;
 mod topics;
@@ -13,13 +15,14 @@ mod worker;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use ottla_sim_support::{SimRng, seeds};
-use ottla_sql_generator::{Case, Kind, Registry, compare_rows};
+use ottla_sql_generator::{Case, Registry};
 
 use deployment::{Deployment, Guarantee, Outcome};
-use simulation::Simulation;
+use persistent::check_persistent;
 use worker::Crashes;
 
 const DEFAULT_SEEDS: u64 = 80;
+const DEFAULT_TIMED_SEEDS: u64 = 60;
 /// One seed in this many is also run once for each point at which it can crash.
 const EXHAUSTIVE_INTERVAL: usize = 100;
 /// The number of records in those runs.
@@ -29,35 +32,57 @@ const FAILURES_MAX: usize = 10;
 
 #[test]
 fn generated_queries_equal_sqlite() {
-    let cases = seeds(DEFAULT_SEEDS).map(|seed| Case::new(seed, Registry::Available));
-    check_all(cases, |case| {
-        let exactly_once = Deployment::new(case, Guarantee::ExactlyOnce)?;
-        client::check_one_time(&exactly_once).map_err(|error| format!("one-time: {error}"))?;
-        client::check_push(&exactly_once).map_err(|error| format!("push: {error}"))?;
-        let rng = SimRng::new(!case.seed);
-        check_persistent(&exactly_once, Crashes::OneIn(rng.pick(&[6, 20, 60])))?;
-        let crashes = rng.pick(&[Crashes::Never, Crashes::OneIn(8), Crashes::OneIn(30)]);
-        check_persistent(&Deployment::new(case, Guarantee::AtLeastOnce)?, crashes)?;
-        Ok(())
-    });
+    check_all(seeds(DEFAULT_SEEDS).map(|seed| Case::new(seed, Registry::Available)), check_modes);
+}
+
+#[test]
+fn timed_queries_equal_sqlite() {
+    check_all(
+        seeds(DEFAULT_TIMED_SEEDS).map(|seed| Case::timed(seed, Registry::Available)),
+        check_modes,
+    );
 }
 
 #[test]
 fn a_crash_at_any_flush_boundary_keeps_the_guarantee() {
-    let cases = seeds(DEFAULT_SEEDS).step_by(EXHAUSTIVE_INTERVAL).map(|seed| {
-        Case::new(seed, Registry::Available).shrink(|smaller| {
+    check_all(small_cases(DEFAULT_SEEDS, Case::new), check_boundaries);
+}
+
+#[test]
+fn timed_queries_survive_a_crash_at_any_flush_boundary() {
+    check_all(small_cases(DEFAULT_TIMED_SEEDS, Case::timed), check_boundaries);
+}
+
+fn small_cases(
+    default_seeds: u64,
+    generate: fn(u64, Registry) -> Case,
+) -> impl Iterator<Item = Case> {
+    seeds(default_seeds).step_by(EXHAUSTIVE_INTERVAL).map(move |seed| {
+        generate(seed, Registry::Available).shrink(|smaller| {
             smaller.records.len() >= EXHAUSTIVE_RECORDS && !smaller.expected.continuous.is_empty()
         })
-    });
-    check_all(cases, |case| {
-        for guarantee in [Guarantee::ExactlyOnce, Guarantee::AtLeastOnce] {
-            let deployment = Deployment::new(case, guarantee)?;
-            for boundary in 0..check_persistent(&deployment, Crashes::Never)? {
-                check_persistent(&deployment, Crashes::At(boundary))?;
-            }
+    })
+}
+
+fn check_modes(case: &Case) -> Outcome<()> {
+    let exactly_once = Deployment::new(case, Guarantee::ExactlyOnce)?;
+    client::check_one_time(&exactly_once).map_err(|error| format!("one-time: {error}"))?;
+    client::check_push(&exactly_once).map_err(|error| format!("push: {error}"))?;
+    let rng = SimRng::new(!case.seed);
+    check_persistent(&exactly_once, Crashes::OneIn(rng.pick(&[6, 20, 60])))?;
+    let crashes = rng.pick(&[Crashes::Never, Crashes::OneIn(8), Crashes::OneIn(30)]);
+    check_persistent(&Deployment::new(case, Guarantee::AtLeastOnce)?, crashes)?;
+    Ok(())
+}
+
+fn check_boundaries(case: &Case) -> Outcome<()> {
+    for guarantee in [Guarantee::ExactlyOnce, Guarantee::AtLeastOnce] {
+        let deployment = Deployment::new(case, guarantee)?;
+        for boundary in 0..check_persistent(&deployment, Crashes::Never)? {
+            check_persistent(&deployment, Crashes::At(boundary))?;
         }
-        Ok(())
-    });
+    }
+    Ok(())
 }
 
 /// Checks the cases, and prints each failure with as few records as possible.
@@ -84,26 +109,4 @@ fn check_all(cases: impl Iterator<Item = Case>, check: impl Fn(&Case) -> Outcome
     }
     println!("{passed} queries passed, {} failed", failed.len());
     assert!(failed.is_empty(), "the queries for these seeds failed: {failed:?}");
-}
-
-/// Runs the persistent query. Returns the number of points at which it could have crashed.
-fn check_persistent(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
-    let Deployment { case, guarantee, .. } = deployment;
-    let check = || -> Outcome<u64> {
-        let mut simulation = Simulation::new(deployment, crashes)?;
-        simulation.run()?;
-        let cluster = &simulation.cluster;
-        let rows = deployment.read_result(cluster.topics.records(&case.sink))?;
-        if *guarantee == Guarantee::AtLeastOnce && cluster.has_crashed {
-            case.check_at_least_once(&rows)?;
-        } else {
-            compare_rows(&rows, &case.expected.continuous)?;
-        }
-        if case.query.kind == Kind::Table {
-            let stored = pull::stored_rows(deployment, &mut simulation.workers)?;
-            compare_rows(&stored, &rows).map_err(|error| format!("pull query: {error}"))?;
-        }
-        Ok(cluster.boundaries)
-    };
-    check().map_err(|error| format!("{guarantee:?} with crashes {crashes:?}: {error}").into())
 }

@@ -1,18 +1,20 @@
 //! Schedules the tasks of a persistent query at random, while its input arrives.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_sim_support::SimRng;
+use ottla_sql_generator::{Case, Row};
 use ottla_streams_core::topology::{PartitionCounts, TaskPlan};
 
-use crate::deployment::{Deployment, Message, Outcome};
+use crate::deployment::{Deployment, Guarantee, Message, Outcome};
 use crate::topics::Topics;
 use crate::worker::{Cluster, Crashes, Pace, Worker};
 
 pub const START_MS: i64 = 1_700_000_000_000;
 pub const ROUND_MS: i64 = 250;
 /// Heartbeats never stop, so a query is considered finished after this many rounds without a result.
-/// They are enough for a row to pass every shuffle, but too few for a partition to become idle.
+/// They are enough for a row to pass every shuffle, but take less than the default idle time.
 pub const QUIET_ROUNDS: usize = 20;
 const ROUNDS_MAX: usize = 1000;
 
@@ -51,9 +53,9 @@ impl<'d> Simulation<'d> {
         Ok(Self { cluster, workers, deployment })
     }
 
-    /// Produces the input, and runs the tasks until the result no longer changes.
-    pub fn run(&mut self) -> Outcome<()> {
-        for burst in bursts(&self.cluster.rng, &self.deployment.input) {
+    /// Produces records, and runs the tasks until the result no longer changes.
+    pub fn run(&mut self, input: &[Message]) -> Outcome<()> {
+        for burst in bursts(&self.cluster.rng, input) {
             burst.iter().for_each(|message| self.cluster.topics.produce(message));
             self.random_turns(self.cluster.rng.pick(&[0, 1, 1, 3]))?;
         }
@@ -61,8 +63,27 @@ impl<'d> Simulation<'d> {
         for _ in 0..3 {
             self.round()?;
         }
-        self.cluster.crashes = None;
-        self.settle()
+        let crashes = self.cluster.crashes.take();
+        self.settle()?;
+        self.cluster.crashes = crashes;
+        Ok(())
+    }
+
+    /// Restarts about half of the tasks. After [`run`](Self::run), they have committed all their work.
+    pub fn restart_some(&mut self) -> Outcome<()> {
+        for worker in self.workers.iter_mut().filter(|_| self.cluster.rng.one_in(2)) {
+            worker.restart(&self.cluster)?;
+        }
+        Ok(())
+    }
+
+    pub fn rows(&self) -> Outcome<Vec<Row>> {
+        self.deployment.read_result(self.cluster.topics.records(&self.deployment.case.sink))
+    }
+
+    /// Returns true if a stream's rows may have been processed several times.
+    pub fn has_repeats(&self) -> bool {
+        self.cluster.guarantee == Guarantee::AtLeastOnce && self.cluster.has_crashed
     }
 
     /// Gives each task `average` turns on average.
@@ -97,6 +118,16 @@ impl<'d> Simulation<'d> {
         }
         Err(format!("the result still changes after {ROUNDS_MAX} rounds").into())
     }
+}
+
+/// Splits the input at the points where a query with event time settles and is checked.
+pub fn phases(rng: &SimRng, case: &Case) -> Vec<Range<usize>> {
+    let count = case.records.len();
+    let pauses = if case.query.is_timed() { rng.below(3) } else { 0 };
+    let mut bounds = vec![0, count];
+    bounds.extend((0..pauses).map(|_| rng.below(count as u64) as usize));
+    bounds.sort_unstable();
+    bounds.windows(2).map(|pair| pair[0]..pair[1]).collect()
 }
 
 /// Splits the input into groups of records that arrive together.

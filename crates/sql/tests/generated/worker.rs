@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
 use ottla_sim_support::SimRng;
 use ottla_streams_core::task::{InputRecord, ProducerRecord, PunctuationType, Task, TaskId};
@@ -186,7 +187,15 @@ impl Worker {
         });
     }
 
-    fn restart(&mut self, cluster: &Cluster) -> Result<()> {
+    /// Returns the keys and values that remain in the task's changelogs.
+    pub fn state<'t>(&self, topics: &'t Topics) -> Vec<(&'t Bytes, &'t Bytes)> {
+        let logs =
+            self.partitions.changelogs.iter().flat_map(|(_, changelog)| topics.log(changelog));
+        let latest: BTreeMap<_, _> = logs.map(|record| (&record.key, &record.value)).collect();
+        latest.into_iter().filter_map(|(key, value)| key.as_ref().zip(value.as_ref())).collect()
+    }
+
+    pub fn restart(&mut self, cluster: &Cluster) -> Result<()> {
         self.unacknowledged.clear();
         self.positions.clear();
         self.task = new_task(self.id, &self.topology, cluster)?;

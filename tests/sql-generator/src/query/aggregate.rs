@@ -9,11 +9,36 @@ use crate::random::Choices;
 use crate::source::{Kind, Window};
 use crate::value::Type;
 
+/// A call to an aggregate function.
+pub(super) struct Call {
+    pub name: &'static str,
+    pub argument: String,
+    pub is_distinct: bool,
+    /// The `FILTER` clause, or nothing.
+    pub filter: String,
+    pub kind: Type,
+}
+
+impl Call {
+    pub fn is_extreme(&self) -> bool {
+        matches!(self.name, "MIN" | "MAX")
+    }
+
+    pub fn column(&self) -> Column {
+        let Self { name, argument, filter, .. } = self;
+        let distinct = if self.is_distinct { "DISTINCT " } else { "" };
+        Column::new(format!("{name}({distinct}{argument}){filter}"), self.kind)
+    }
+}
+
 impl Generator<'_> {
     pub(super) fn aggregate(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
         let input = self.joined_inputs(depth, self.any_shape())?;
-        let mut input = self.filter(input);
+        let mut input = self.filter_or_test(depth, input)?;
         let groups = self.different_expressions(&input.columns, self.rng.pick(&[0, 1, 1, 1, 2, 2]));
+        if !input.gives_table(&groups) {
+            return None;
+        }
         if groups.is_empty() {
             self.uses(Construct::GlobalAggregate);
             input.estimated_rows = 1;
@@ -42,7 +67,10 @@ impl Generator<'_> {
             self.uses(Construct::HoppingWindow);
             format!("HOPPING (SIZE {size} MILLISECONDS, ADVANCE BY {advance} MILLISECONDS")
         };
-        let grace = if self.sometimes_uses(3, Construct::ZeroGracePeriod) {
+        let grace = if self.timing.is_some() {
+            // A grace period would replace the watermark delay.
+            ""
+        } else if self.sometimes_uses(3, Construct::ZeroGracePeriod) {
             ", RETENTION 1 DAY, GRACE PERIOD 0 SECONDS"
         } else {
             self.rng.pick(&["", ", GRACE PERIOD 1 HOUR"])
@@ -84,7 +112,7 @@ impl Generator<'_> {
     }
 
     /// Chooses the select list and appends `GROUP BY` and `HAVING`. SQLite also groups by `window`.
-    fn group(
+    pub(super) fn group(
         &mut self,
         input: Relation,
         groups: &[Column],
@@ -93,7 +121,7 @@ impl Generator<'_> {
     ) -> Relation {
         let mut scope = groups.to_vec();
         for _ in 0..=self.rng.below(4) {
-            scope.push(self.call(&input.columns));
+            scope.push(self.call(&input.columns).column());
         }
         let grouped = Relation {
             kind: Kind::Table,
@@ -130,7 +158,7 @@ impl Generator<'_> {
         output
     }
 
-    fn call(&self, scope: &[Column]) -> Column {
+    pub(super) fn call(&mut self, scope: &[Column]) -> Call {
         let expressions = Expressions::new(self.rng, scope);
         let argument = expressions.any();
         let is_summable = argument.kind.has_arithmetic() || argument.kind == Type::Decimal;
@@ -142,17 +170,24 @@ impl Generator<'_> {
             }
             _ => ("COUNT", Type::Bigint),
         };
-        let mut text = if self.rng.one_in(4) {
-            format!("{name}(DISTINCT {})", argument.text)
-        } else if name == "COUNT" && self.rng.one_in(2) {
-            "COUNT(*)".to_owned()
-        } else {
-            format!("{name}({})", argument.text)
+        let mut call = Call {
+            name,
+            argument: argument.text,
+            is_distinct: self.rng.one_in(4),
+            filter: String::new(),
+            kind,
         };
-        if self.rng.one_in(5) {
-            text += &format!(" FILTER (WHERE {})", expressions.condition());
+        call.is_distinct |= !self.may_count_rows() && !call.is_extreme();
+        if !call.is_distinct && name == "COUNT" && self.rng.one_in(2) {
+            "*".clone_into(&mut call.argument);
         }
-        Column::new(text, kind)
+        if self.rng.one_in(5) {
+            call.filter = format!(" FILTER (WHERE {})", expressions.condition());
+        }
+        if self.timing.is_some() && !call.is_distinct && !call.is_extreme() {
+            self.uses(Construct::CountedRows);
+        }
+        call
     }
 }
 

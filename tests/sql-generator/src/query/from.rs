@@ -5,25 +5,30 @@ use std::mem;
 use super::{Generator, Relation, Shape, column_name, with_clause};
 use crate::construct::Construct;
 use crate::dialect::either;
-use crate::expression::{Column, Expressions};
+use crate::expression::{Column, Expressions, Time};
+use crate::oracle::FOREVER;
 use crate::random::Choices;
-use crate::source::{Kind, Source};
+use crate::source::{Kind, Source, TIME_COLUMN};
 use crate::value::Type;
 
 /// Limits the cost of a query.
-const JOINED_ROWS_MAX: usize = 1500;
+pub(super) const JOINED_ROWS_MAX: usize = 1500;
 
 /// The columns that a join equates, pair by pair.
 #[derive(Default)]
-struct Equalities {
-    left: Vec<usize>,
-    right: Vec<usize>,
+pub(super) struct Equalities {
+    pub left: Vec<usize>,
+    pub right: Vec<usize>,
 }
 
 impl Generator<'_> {
     /// Generates one input, or a join of several.
     pub(super) fn joined_inputs(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
+        if shape == Shape::Stream && self.is_timed_one_in(12) {
+            return self.window_join(depth);
+        }
         let joins = self.rng.pick(&[0, 0, 0, 0, 0, 1, 1, 1, 2]);
+        let joins = if shape == Shape::Stream && self.is_timed_one_in(5) { 1 } else { joins };
         if joins == 0 {
             return self.single_input(depth, shape);
         }
@@ -31,6 +36,9 @@ impl Generator<'_> {
         let mut left = self.input(depth, shape)?;
         for _ in 0..joins {
             left = match left.kind {
+                Kind::Stream if self.timing.is_some() && !self.rng.one_in(3) => {
+                    self.interval_join(depth, left)?
+                }
                 Kind::Stream => self.lookup(depth, left)?,
                 Kind::Table => self.table_join(depth, left)?,
             };
@@ -42,15 +50,12 @@ impl Generator<'_> {
     pub(super) fn single_input(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
         let mut input = self.input(depth, shape)?;
         if self.rng.one_in(2) {
-            let qualifier = format!("{}.", input.alias);
-            for column in &mut input.columns {
-                column.text = column.text.replace(&qualifier, &either("", &qualifier));
-            }
+            input.omit_qualifiers();
         }
         Some(input)
     }
 
-    fn input(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
+    pub(super) fn input(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
         let usable = self.named.iter().filter(|(_, query)| {
             query.has_shape(shape) && (self.allows_streams || !query.reads_streams)
         });
@@ -62,7 +67,11 @@ impl Generator<'_> {
         if depth > 0 && !self.rng.one_in(3) {
             return self.subquery(depth - 1, shape);
         }
-        Some(self.source(if shape == Shape::Stream { Kind::Stream } else { Kind::Table }))
+        let source = self.source(if shape == Shape::Stream { Kind::Stream } else { Kind::Table });
+        if shape == Shape::Stream && self.constructs.contains(&Construct::FilteredClosingRecords) {
+            return Some(self.without_closing_records(source));
+        }
+        Some(source)
     }
 
     pub(super) fn subquery(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
@@ -71,12 +80,16 @@ impl Generator<'_> {
         if self.rng.one_in(3) {
             query.text.insert_str(0, &with_clause(&self.named.split_off(outer_names)));
         }
+        Some(self.subquery_or_name(query))
+    }
+
+    pub(super) fn subquery_or_name(&mut self, query: Relation) -> Relation {
         if self.sometimes_uses(3, Construct::With) {
             let name = self.new_name("W");
             self.named.push((name.clone(), query.clone()));
-            return Some(self.with_alias(&name, query));
+            return self.with_alias(&name, query);
         }
-        Some(self.parenthesized(query))
+        self.parenthesized(query)
     }
 
     pub(super) fn parenthesized(&mut self, query: Relation) -> Relation {
@@ -94,13 +107,18 @@ impl Generator<'_> {
     }
 
     fn source(&mut self, kind: Kind) -> Relation {
+        let is_timed = kind == Kind::Stream && self.timing.is_some();
         let existing = (0..self.sources.len()).filter(|index| self.sources[*index].kind == kind);
         let odds = if self.sources.len() < 3 { 3 } else { 1 };
         let index = match self.rng.choose(existing) {
             Some(index) if self.sometimes_uses(odds, Construct::RepeatedSource) => index,
             _ => {
                 let name = format!("{}_{}{}", self.prefix, kind.name(), self.sources.len());
-                self.sources.push(Source::new(self.rng, name, kind, self.registry));
+                let mut source = Source::new(self.rng, name, kind, self.registry);
+                if is_timed {
+                    source.add_event_time(self.rng);
+                }
+                self.sources.push(source);
                 self.sources.len() - 1
             }
         };
@@ -110,14 +128,18 @@ impl Generator<'_> {
         let alias = self.new_name("R");
         let source = &self.sources[index];
         let mut columns = source.columns();
-        if kind == Kind::Stream && self.rng.one_in(3) {
+        if kind == Kind::Stream && self.rng.one_in(3) || is_timed && !source.has_time_column {
             columns.push(("ROWTIME", Type::Bigint));
         }
         let key_width = source.key_width();
-        let columns = columns.into_iter().enumerate().map(|(index, (name, column_type))| Column {
-            text: format!("{alias}.{name}"),
-            kind: column_type,
-            is_nullable: kind == Kind::Stream || index >= key_width,
+        let columns = columns.into_iter().enumerate().map(|(index, (name, column_type))| {
+            let is_time = is_timed && ["ROWTIME", TIME_COLUMN].contains(&name);
+            Column {
+                text: format!("{alias}.{name}"),
+                kind: column_type,
+                is_nullable: !is_time && (kind == Kind::Stream || index >= key_width),
+                time: is_time.then_some(Time::Source),
+            }
         });
         Relation {
             text: format!("{} {alias}", source.name),
@@ -128,17 +150,35 @@ impl Generator<'_> {
             source: Some(index),
             estimated_rows: source.record_count,
             reads_streams: kind == Kind::Stream,
+            passes_late_rows: kind == Kind::Stream,
             keeps_keys: false,
         }
     }
 
-    /// Joins a stream with a table. SQLite reads the table's version at the row's time.
-    fn lookup(&mut self, depth: u32, left: Relation) -> Option<Relation> {
+    /// Joins a stream with a table.
+    pub(super) fn lookup(&mut self, depth: u32, left: Relation) -> Option<Relation> {
+        let (right, as_of) = self.table_as_of(depth, &left)?;
+        let right_key = right.key.clone().filter(|key| !key.is_empty())?;
+        let key = self.counterparts(&right, &right_key, &left)?;
+        let equalities = Equalities { left: key.clone(), right: right_key };
+        let kind = self.rng.pick(&[Construct::InnerJoin, Construct::LeftJoin]);
+        let mut joined = self.join(kind, left, right, &equalities);
+        joined.text += &as_of;
+        Some(Relation { key: Some(key), ..joined })
+    }
+
+    /// Generates a table, and the term with which SQLite reads its version at a stream row's time.
+    pub(super) fn table_as_of(
+        &mut self,
+        depth: u32,
+        stream: &Relation,
+    ) -> Option<(Relation, String)> {
         let allowed_streams = mem::replace(&mut self.allows_streams, false);
         let mut right = self.input(self.rng.pick(&[0, depth]), Shape::KeyedTable)?;
         self.allows_streams = allowed_streams;
-        let right_key = right.key.clone().filter(|key| !key.is_empty())?;
-        let key = self.counterparts(&right, &right_key, &left)?;
+        if !self.keeps_timestamps() {
+            self.uses(Construct::UntimedLookup);
+        }
         let name = if let Some(index) = right.source {
             self.uses(Construct::SourceLookup);
             self.sources[index].name.clone()
@@ -150,12 +190,10 @@ impl Generator<'_> {
         };
         let alias = &right.alias;
         right.text = either(&right.text, &format!("{name}_VERSIONS {alias}"));
-        let as_of = format!(" AND {}.ROWTIME BETWEEN {alias}.SINCE AND {alias}.UNTIL", left.alias);
-        let equalities = Equalities { left: key.clone(), right: right_key };
-        let kind = self.rng.pick(&[Construct::InnerJoin, Construct::LeftJoin]);
-        let mut joined = self.join(kind, left, right, &equalities);
-        joined.text += &either("", &as_of);
-        Some(Relation { key: Some(key), ..joined })
+        // An outer join of streams can pad the time. The table then has only one version.
+        let time = format!("IFNULL({}.ROWTIME, {FOREVER})", stream.alias);
+        let as_of = either("", &format!(" AND {time} BETWEEN {alias}.SINCE AND {alias}.UNTIL"));
+        Some((right, as_of))
     }
 
     fn table_join(&mut self, depth: u32, left: Relation) -> Option<Relation> {
@@ -210,7 +248,7 @@ impl Generator<'_> {
     }
 
     /// Chooses a different column of `other` for each of the `columns` of `side`.
-    fn counterparts(
+    pub(super) fn counterparts(
         &self,
         side: &Relation,
         columns: &[usize],
@@ -228,7 +266,7 @@ impl Generator<'_> {
     }
 
     /// Writes a join. The caller sets its key.
-    fn join(
+    pub(super) fn join(
         &mut self,
         kind: Construct,
         left: Relation,
@@ -236,19 +274,9 @@ impl Generator<'_> {
         equalities: &Equalities,
     ) -> Relation {
         self.uses(kind);
-        let mut terms = Vec::new();
-        for (left_index, right_index) in equalities.left.iter().zip(&equalities.right) {
-            let sides = [&*left.columns[*left_index].text, &*right.columns[*right_index].text];
-            terms.push(self.rng.sample(sides, 2).join(" = "));
-        }
-        if terms.len() > 1 {
-            self.uses(Construct::SeveralEqualities);
-        }
+        let condition = self.join_condition(&left, &right, equalities);
         let left_width = left.columns.len();
         let mut columns = [left.columns, right.columns].concat();
-        if self.sometimes_uses(3, Construct::ResidualCondition) {
-            terms.push(Expressions::new(self.rng, &columns).without_equality().condition());
-        }
         let (keywords, padded) = match kind {
             Construct::LeftJoin => (["LEFT JOIN", "LEFT OUTER JOIN"], left_width..columns.len()),
             Construct::RightJoin => (["RIGHT JOIN", "RIGHT OUTER JOIN"], 0..left_width),
@@ -260,11 +288,35 @@ impl Generator<'_> {
         }
         let keyword = self.rng.pick(&keywords);
         Relation {
-            text: format!("{} {keyword} {} ON {}", left.text, right.text, terms.join(" AND ")),
+            text: format!("{} {keyword} {} ON {condition}", left.text, right.text),
             columns,
             source: None,
             reads_streams: left.reads_streams || right.reads_streams,
+            passes_late_rows: left.passes_late_rows || right.passes_late_rows,
             ..left
         }
+    }
+
+    pub(super) fn join_condition(
+        &mut self,
+        left: &Relation,
+        right: &Relation,
+        equalities: &Equalities,
+    ) -> String {
+        let mut terms = Vec::new();
+        for (left_index, right_index) in equalities.left.iter().zip(&equalities.right) {
+            let sides = [&*left.columns[*left_index].text, &*right.columns[*right_index].text];
+            terms.push(self.rng.sample(sides, 2).join(" = "));
+        }
+        if terms.len() > 1 {
+            self.uses(Construct::SeveralEqualities);
+        }
+        let mut columns = [&left.columns[..], &right.columns].concat();
+        // A comparison of two streams' times would be a further time bound.
+        columns.retain(|column| right.kind == Kind::Table || column.is_plain());
+        if !columns.is_empty() && self.sometimes_uses(3, Construct::ResidualCondition) {
+            terms.push(Expressions::new(self.rng, &columns).without_equality().condition());
+        }
+        terms.join(" AND ")
     }
 }

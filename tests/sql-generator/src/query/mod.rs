@@ -8,8 +8,13 @@
 
 mod aggregate;
 mod from;
+mod over;
 mod rank;
 mod select;
+mod semi_join;
+mod stream_join;
+mod timed;
+mod windows;
 
 use std::collections::BTreeSet;
 
@@ -17,11 +22,12 @@ use ottla_sim_support::SimRng;
 
 use crate::case::Registry;
 use crate::construct::Construct;
-use crate::dialect::{clause, list};
+use crate::dialect::{clause, either, list};
 use crate::expression::Column;
 use crate::random::Choices;
 use crate::source::{Kind, Source, Window};
-use crate::value::{Row, Type};
+use crate::timeline::Timing;
+use crate::value::{Row, Type, Value};
 
 /// A query and the shape of its result.
 #[derive(Clone)]
@@ -43,24 +49,16 @@ pub struct Query {
     /// If repeated stream rows cannot remove a key from this table, the columns that are counts.
     pub(crate) counts: Option<Vec<usize>>,
     pub(crate) constructs: BTreeSet<Construct>,
+    /// `None` unless this is a query with event time.
+    pub(crate) timing: Option<Timing>,
 }
 
 impl Query {
     pub(crate) fn new(rng: &SimRng, prefix: &str, registry: Registry) -> Option<Self> {
-        let mut generator = Generator {
-            rng,
-            prefix,
-            registry,
-            allows_streams: !rng.one_in(4),
-            sources: Vec::new(),
-            named: Vec::new(),
-            name_count: 0,
-            looked_up: Vec::new(),
-            constructs: BTreeSet::new(),
-        };
+        let mut generator = Generator::new(rng, prefix, registry);
         let depth = rng.pick(&[0, 1, 1, 2, 2, 3]);
         let mut window = None;
-        let mut select = match rng.below(8) {
+        let select = match rng.below(8) {
             0..3 if generator.allows_streams => generator.select(depth, Shape::Stream)?,
             3 if generator.allows_streams => {
                 let kind = *window.insert(rng.pick(&[Window::Time, Window::Time, Window::Session]));
@@ -68,29 +66,26 @@ impl Query {
             }
             _ => generator.select(depth, Shape::KeyedTable)?,
         };
-        if !generator.constructs.iter().any(|construct| construct.is_only_standard()) {
-            return None;
-        }
-        let partition_by = generator.partition_by(&mut select);
-        let order_by = generator.order_by(select.columns.len());
-        let mut key = select.key.clone().unwrap_or_default();
-        key.sort_unstable();
-        let is_count = |index: &usize| select.columns[*index].text.starts_with("COUNT(");
-        let counts = (0..select.columns.len()).filter(is_count).collect();
-        let columns = select.columns.iter().enumerate();
-        Some(Self {
-            kind: select.kind,
-            columns: columns.map(|(index, column)| (column_name(index), column.kind)).collect(),
-            key,
-            window,
-            template: with_clause(&generator.named) + &select.text,
-            partition_by,
-            order_by,
-            counts: select.keeps_keys.then_some(counts),
-            sources: generator.sources,
-            looked_up: generator.looked_up,
-            constructs: generator.constructs,
-        })
+        generator.finish(select, window)
+    }
+
+    /// Returns true if the query has any of these constructs.
+    pub(crate) fn uses(&self, constructs: &[Construct]) -> bool {
+        constructs.iter().any(|construct| self.constructs.contains(construct))
+    }
+
+    /// Returns the indexes of the sources that are streams.
+    pub(crate) fn streams(&self) -> impl Iterator<Item = usize> {
+        (0..self.sources.len()).filter(|index| self.sources[*index].kind == Kind::Stream)
+    }
+
+    pub(crate) fn reads_tables(&self) -> bool {
+        self.sources.iter().any(|source| source.kind == Kind::Table)
+    }
+
+    /// Returns true for a table's row whose only key column is NULL.
+    pub(crate) fn is_skipped(&self, row: &Row) -> bool {
+        self.kind == Kind::Table && matches!(self.key[..], [key] if row[key] == Value::Null)
     }
 
     /// Returns the values that identify a table's row: the key and any window bounds.
@@ -126,11 +121,31 @@ struct Relation {
     source: Option<usize>,
     estimated_rows: usize,
     reads_streams: bool,
+    /// Whether a stream's row can affect the relation however late it is.
+    passes_late_rows: bool,
     /// Whether this is a table from which further stream rows never remove a key.
     keeps_keys: bool,
 }
 
 impl Relation {
+    fn plain_columns(&self) -> Vec<usize> {
+        (0..self.columns.len()).filter(|index| self.columns[*index].is_plain()).collect()
+    }
+
+    /// Refers to the columns of a single input by their names alone.
+    fn omit_qualifiers(&mut self) {
+        let qualifier = format!("{}.", self.alias);
+        for column in &mut self.columns {
+            column.text = column.text.replace(&qualifier, &either("", &qualifier));
+        }
+    }
+
+    /// Returns false if grouping or partitioning by `columns` may give a stream of closed windows.
+    fn gives_table<'c>(&self, columns: impl IntoIterator<Item = &'c Column>) -> bool {
+        let times = columns.into_iter().filter(|column| column.kind == Type::Timestamp);
+        self.kind == Kind::Table || times.count() < 2
+    }
+
     fn has_shape(&self, shape: Shape) -> bool {
         match shape {
             Shape::Stream => self.kind == Kind::Stream,
@@ -152,9 +167,56 @@ struct Generator<'a> {
     name_count: usize,
     looked_up: Vec<(String, String)>,
     constructs: BTreeSet<Construct>,
+    timing: Option<Timing>,
+    /// The windows of the last window function.
+    windows: Option<windows::Windows>,
 }
 
-impl Generator<'_> {
+impl<'a> Generator<'a> {
+    fn new(rng: &'a SimRng, prefix: &'a str, registry: Registry) -> Self {
+        Self {
+            rng,
+            prefix,
+            registry,
+            allows_streams: !rng.one_in(4),
+            sources: Vec::new(),
+            named: Vec::new(),
+            name_count: 0,
+            looked_up: Vec::new(),
+            constructs: BTreeSet::new(),
+            timing: None,
+            windows: None,
+        }
+    }
+
+    /// Completes the outermost `SELECT`.
+    fn finish(mut self, mut select: Relation, window: Option<Window>) -> Option<Query> {
+        if !self.constructs.iter().any(|construct| construct.is_only_standard()) {
+            return None;
+        }
+        let partition_by = self.partition_by(&mut select);
+        let order_by = self.order_by(select.columns.len());
+        let mut key = select.key.clone().unwrap_or_default();
+        key.sort_unstable();
+        let is_count = |index: &usize| select.columns[*index].text.starts_with("COUNT(");
+        let counts = (0..select.columns.len()).filter(is_count).collect();
+        let columns = select.columns.iter().enumerate();
+        Some(Query {
+            kind: select.kind,
+            columns: columns.map(|(index, column)| (column_name(index), column.kind)).collect(),
+            key,
+            window,
+            template: with_clause(&self.named) + &select.text,
+            partition_by,
+            order_by,
+            counts: select.keeps_keys.then_some(counts),
+            sources: self.sources,
+            looked_up: self.looked_up,
+            constructs: self.constructs,
+            timing: self.timing,
+        })
+    }
+
     fn uses(&mut self, construct: Construct) {
         self.constructs.insert(construct);
     }
@@ -180,6 +242,8 @@ impl Generator<'_> {
     fn partition_by(&mut self, select: &mut Relation) -> String {
         if select.kind == Kind::Table
             || self.constructs.contains(&Construct::StreamUnion)
+            || self.has_operators()
+                && [" GROUP BY ", " OVER ("].iter().any(|text| select.text.contains(text))
             || !self.sometimes_uses(4, Construct::PartitionBy)
         {
             return String::new();

@@ -12,32 +12,18 @@ use crate::value::Type;
 impl Generator<'_> {
     pub(super) fn rank(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
         let input = self.joined_inputs(depth, self.any_shape())?;
-        let input = self.filter(input);
-        let mut input = self.choose_columns(input, Shape::KeyedTable);
+        let input = self.filter_or_test(depth, input)?;
+        let input = self.choose_columns(input, Shape::KeyedTable);
         let table_key = input.key.clone().filter(|_| input.kind == Kind::Table);
         let width = input.columns.len();
         let partition = self.rng.sample(0..width, self.rng.pick(&[0, 1, 1, 1, 2]));
-        let partition_by = clause(
-            "PARTITION BY",
-            partition.iter().map(|index| input.columns[*index].text.clone()),
-        );
-        let over = partition_by + &self.rank_order(&input, table_key.clone());
-        let number = format!("ROW_NUMBER() OVER ({})", over.trim_start());
-        input.columns.push(Column { text: number, kind: Type::Bigint, is_nullable: false });
-        input.kind = Kind::Table;
-
-        let mut ranked = self.parenthesized(into_query("SELECT", input));
-        let limit = self.rng.pick(&[1, 1, 1, 2, 2, 3, 5, 40]);
-        let number = &ranked.columns[width].text;
-        let mut terms = vec![match self.rng.below(4) {
-            0 | 1 if limit == 1 => format!("{number} = 1"),
-            2 => format!("{number} < {}", limit + 1),
-            _ => format!("{number} <= {limit}"),
-        }];
-        if self.rng.one_in(4) {
-            terms.push(Expressions::new(self.rng, &ranked.columns[..width]).condition());
+        if !input.gives_table(partition.iter().map(|index| &input.columns[*index])) {
+            return None;
         }
-        ranked.text += &format!(" WHERE {}", self.rng.sample(terms, 2).join(" AND "));
+        let order = self.rank_order(&input, table_key.clone());
+        let ranked = self.numbered(Relation { kind: Kind::Table, ..input }, &partition, &order);
+        let limit = self.rng.pick(&[1, 1, 1, 2, 2, 3, 5, 40]);
+        let mut ranked = self.keep_first(ranked, limit);
         ranked.key = if limit == 1 {
             self.uses(Construct::TopOne);
             Some(partition)
@@ -51,8 +37,38 @@ impl Generator<'_> {
         Some(into_query("SELECT", self.choose_columns(ranked, shape)))
     }
 
+    /// Returns a subquery with the row number as a further column.
+    pub(super) fn numbered(
+        &mut self,
+        mut input: Relation,
+        partition: &[usize],
+        order: &str,
+    ) -> Relation {
+        let partition = partition.iter().map(|index| input.columns[*index].text.clone());
+        let over = clause("PARTITION BY", partition) + order;
+        let number = format!("ROW_NUMBER() OVER ({})", over.trim_start());
+        input.columns.push(Column { is_nullable: false, ..Column::new(number, Type::Bigint) });
+        self.parenthesized(into_query("SELECT", input))
+    }
+
+    /// Appends a `WHERE` clause that limits the row number.
+    pub(super) fn keep_first(&self, mut ranked: Relation, limit: usize) -> Relation {
+        let width = ranked.columns.len() - 1;
+        let number = &ranked.columns[width].text;
+        let mut terms = vec![match self.rng.below(4) {
+            0 | 1 if limit == 1 => format!("{number} = 1"),
+            2 => format!("{number} < {}", limit + 1),
+            _ => format!("{number} <= {limit}"),
+        }];
+        if self.rng.one_in(4) {
+            terms.push(Expressions::new(self.rng, &ranked.columns[..width]).condition());
+        }
+        ranked.text += &format!(" WHERE {}", self.rng.sample(terms, 2).join(" AND "));
+        ranked
+    }
+
     /// Returns an `ORDER BY` clause for which the first rows are well defined.
-    fn rank_order(&mut self, input: &Relation, table_key: Option<Vec<usize>>) -> String {
+    pub(super) fn rank_order(&mut self, input: &Relation, table_key: Option<Vec<usize>>) -> String {
         let width = input.columns.len();
         let mut order = self.rng.sample(0..width, 1 + self.rng.index(2));
         let mut tie_breaker = String::new();
@@ -69,7 +85,8 @@ impl Generator<'_> {
         let items = order.iter().map(|index| {
             let Column { text, kind, .. } = &input.columns[*index];
             // Keeping a stream's first row by time is a different construct.
-            let may_be_time = input.kind == Kind::Stream && *kind == Type::Bigint;
+            let may_be_time =
+                input.kind == Kind::Stream && matches!(kind, Type::Bigint | Type::Timestamp);
             let is_descending = may_be_time && order.len() == 1 || self.rng.one_in(2);
             format!("{text}{}", if is_descending { " DESC" } else { self.rng.pick(&["", " ASC"]) })
         });

@@ -3,7 +3,7 @@
 use super::{Generator, Relation, Shape, column_name};
 use crate::construct::Construct;
 use crate::dialect::{either, list};
-use crate::expression::{Column, Expressions};
+use crate::expression::{Column, Expressions, Time};
 use crate::random::Choices;
 use crate::source::Kind;
 use crate::value::Type;
@@ -11,6 +11,9 @@ use crate::value::Type;
 impl Generator<'_> {
     /// Generates a query with up to `depth` levels of subqueries.
     pub(super) fn select(&mut self, depth: u32, shape: Shape) -> Option<Relation> {
+        if shape == Shape::Stream && self.is_timed_one_in(2) {
+            return self.timed_select(depth);
+        }
         match self.rng.below(12) {
             0..3 if shape != Shape::KeyedTable => self.union(depth, shape),
             3..7 if shape != Shape::Stream => self.aggregate(depth, shape),
@@ -24,19 +27,22 @@ impl Generator<'_> {
         let input_shape = if shape == Shape::Table { Shape::KeyedTable } else { shape };
         if depth > 0 && self.rng.one_in(10) {
             let input = self.subquery(depth - 1, input_shape)?;
-            let input = self.filter(input);
+            let input = self.filter_or_test(depth, input)?;
             return Some(Relation { text: format!("SELECT * FROM {}", input.text), ..input });
         }
         let input = self.joined_inputs(depth, input_shape)?;
-        let input = self.filter(input);
+        let input = self.filter_or_test(depth, input)?;
         Some(into_query("SELECT", self.choose_columns(input, shape)))
     }
 
     fn distinct(&mut self, depth: u32) -> Option<Relation> {
         self.uses(Construct::SelectDistinct);
         let input = self.joined_inputs(depth, self.any_shape())?;
-        let input = self.filter(input);
+        let input = self.filter_or_test(depth, input)?;
         let columns = self.different_expressions(&input.columns, 1 + self.rng.index(3));
+        if !input.gives_table(&columns) {
+            return None;
+        }
         let key = Some((0..columns.len()).collect());
         let keeps_keys = input.kind == Kind::Stream;
         let output = Relation { kind: Kind::Table, columns, key, keeps_keys, ..input };
@@ -50,11 +56,19 @@ impl Generator<'_> {
         let has_stream = is_stream || self.any_shape() == Shape::Stream;
         let shape = if has_stream { Shape::Stream } else { Shape::KeyedTable };
         let input = self.joined_inputs(depth, shape)?;
-        let input = self.filter(input);
+        let input = self.filter_or_test(depth, input)?;
         let expressions = Expressions::new(self.rng, &input.columns);
         let mut columns = Vec::new();
         for column in &mut union.columns {
             let mut kind = column.kind;
+            if column.is_event_time()
+                && let Some(time) = self.time_column(&input).filter(|time| time.kind == kind)
+            {
+                columns.push(time);
+                column.time = Some(Time::Repeated);
+                continue;
+            }
+            column.time = None;
             if kind.has_arithmetic() && self.rng.one_in(4) {
                 kind = self.rng.pick(&[Type::Integer, Type::Bigint, Type::Double]);
             }
@@ -69,6 +83,7 @@ impl Generator<'_> {
             key: None,
             estimated_rows: union.estimated_rows + branch.estimated_rows,
             reads_streams: union.reads_streams || branch.reads_streams,
+            passes_late_rows: union.passes_late_rows || branch.passes_late_rows,
             ..union
         })
     }
@@ -99,16 +114,32 @@ impl Generator<'_> {
                 push_if_new(&mut columns, input.columns[*index].clone());
             }
         }
+        if self.timing.is_some() && !self.rng.one_in(8) {
+            for column in input.columns.iter().filter(|column| column.time.is_some()) {
+                push_if_new(&mut columns, column.clone());
+            }
+        }
         let columns = self.rng.sample(columns, usize::MAX);
-        let position = |index: &usize| {
-            columns.iter().position(|column| column.text == input.columns[*index].text)
-        };
-        let key = input.key.as_ref().and_then(|key| key.iter().map(position).collect());
+        let key = input
+            .key
+            .as_ref()
+            .and_then(|key| positions(key.iter().map(|index| &input.columns[*index]), &columns));
         Relation { columns, key, ..input }
     }
 }
 
-fn push_if_new(columns: &mut Vec<Column>, column: Column) {
+/// Returns the index of each of the `columns` in a select list, if all of them are selected.
+pub(super) fn positions<'c>(
+    columns: impl IntoIterator<Item = &'c Column>,
+    selected: &[Column],
+) -> Option<Vec<usize>> {
+    columns
+        .into_iter()
+        .map(|column| selected.iter().position(|other| other.text == column.text))
+        .collect()
+}
+
+pub(super) fn push_if_new(columns: &mut Vec<Column>, column: Column) {
     if columns.iter().all(|other| other.text != column.text) {
         columns.push(column);
     }

@@ -95,6 +95,7 @@ fn key_condition(case: &Case, row: &Row) -> Option<String> {
             ((name, Type::Boolean), value) => {
                 Some(format!("{name} = {}", *value == Value::from(1)))
             }
+            ((name, Type::Timestamp), value) => Some(format!("{name} = FROM_UNIXTIME({value})")),
             ((name, _), value) => Some(format!("{name} = {value}")),
         });
     Some(terms.collect::<Option<Vec<_>>>()?.join(" AND "))
@@ -129,10 +130,19 @@ fn to_row(columns: &[Json]) -> Row {
     let value = |json: &Json| match json {
         Json::Null => Value::Null,
         Json::Bool(value) => i64::from(*value).into(),
-        Json::String(text) => Value::Text(text.clone()),
+        Json::String(text) => {
+            parse_timestamp(text).map_or_else(|| Value::Text(text.clone()), Value::from)
+        }
         number => number.as_f64().expect("all other generated types are numeric").into(),
     };
     columns.iter().map(value).collect()
+}
+
+/// Returns the milliseconds of a `TIMESTAMP`. All generated times are on the first day of the epoch.
+fn parse_timestamp(text: &str) -> Option<i64> {
+    let fields = text.strip_prefix("1970-01-01T")?.split([':', '.']);
+    let fields = fields.zip([3_600_000, 60_000, 1000, 1]);
+    fields.map(|(field, unit_ms)| Some(field.parse::<i64>().ok()? * unit_ms)).sum()
 }
 
 /// Repeats a check until it passes, or returns its last error after the timeout.
