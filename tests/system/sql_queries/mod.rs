@@ -10,3 +10,4 @@ mod restarts;
 mod server;
 mod shared_topics;
 mod standard;
+mod watermarks;

@@ -46,6 +46,8 @@ pub(super) struct Dataflow {
     streams: StreamGroups,
     /// The latest [`Progress::known_at`] of any input.
     known_at: i64,
+    /// Whether a watermark has released rows since the owner last cleared this.
+    pub has_released_rows: bool,
 }
 
 impl Dataflow {
@@ -60,6 +62,7 @@ impl Dataflow {
             progress: vec![Progress::START; plan.steps.len()],
             streams: StreamGroups::new(&plan, stage),
             known_at: i64::MIN,
+            has_released_rows: false,
             plan,
         }
     }
@@ -144,6 +147,7 @@ impl Dataflow {
     fn visit_steps(&mut self, flushes: bool, host: &mut dyn Host) -> Result<bool> {
         let plan = Arc::clone(&self.plan);
         let mut has_more = false;
+        let mut has_released_rows = false;
         let mut inputs = Vec::new();
         self.streams.raise_idle(&mut self.progress);
         for (id, step) in plan.steps.iter().enumerate() {
@@ -161,6 +165,7 @@ impl Dataflow {
                 && inputs[0].watermark > self.progress[id].watermark;
             if let (Some(operator), mut context) = self.step(id, host) {
                 let is_unfinished = operator.advance(&inputs, &mut context)?;
+                has_released_rows |= step.uses_watermark && context.has_emitted;
                 if flushes || is_end || holds_watermark {
                     operator.flush(&mut context)?;
                 }
@@ -183,6 +188,7 @@ impl Dataflow {
             );
             self.progress[id] = progress;
         }
+        self.has_released_rows |= has_released_rows;
         Ok(has_more)
     }
 
@@ -192,7 +198,8 @@ impl Dataflow {
         host: &'a mut dyn Host,
     ) -> (&'a mut Option<Box<dyn Operator>>, StepContext<'a>) {
         let (own, later) = self.operators[id..].split_first_mut().expect("the step exists");
-        (own, StepContext { plan: &self.plan, id, later, known_at: self.known_at, host })
+        let known_at = self.known_at;
+        (own, StepContext { plan: &self.plan, id, later, known_at, host, has_emitted: false })
     }
 }
 
@@ -204,6 +211,7 @@ struct StepContext<'a> {
     later: &'a mut [Option<Box<dyn Operator>>],
     known_at: i64,
     host: &'a mut dyn Host,
+    has_emitted: bool,
 }
 
 impl StepContext<'_> {
@@ -211,7 +219,8 @@ impl StepContext<'_> {
         let Self { plan, known_at, .. } = *self;
         let (operator, later) =
             self.later[reader - self.id - 1..].split_first_mut().expect("the reader exists");
-        let mut context = StepContext { plan, id: reader, later, known_at, host: self.host };
+        let mut context =
+            StepContext { plan, id: reader, later, known_at, host: self.host, has_emitted: false };
         match &plan.steps[reader].action {
             Action::Run(_) => {
                 let operator = operator.as_mut().expect("no rows follow the end of the input");
@@ -274,6 +283,7 @@ impl Context for StepContext<'_> {
         if self.plan.limits_rows && batch.memory_bytes() > BATCH_BYTES_MAX {
             return self.emit_halves(batch);
         }
+        self.has_emitted = true;
         let readers = &self.plan.steps[self.id].readers;
         for ((reader, input), batch) in
             readers.iter().zip(std::iter::repeat_n(batch, readers.len()))

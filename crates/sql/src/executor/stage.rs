@@ -17,6 +17,8 @@ use crate::processing_errors::ErrorReporter;
 /// How long the input must be silent before a task commits early. A table's changes leave a task
 /// with its commit, so without this, each shuffle would delay them by a commit interval.
 const SILENCE_MS: i64 = 50;
+/// A task also commits early when a watermark has changed a table, but at most this often.
+const RELEASE_INTERVAL_MS: i64 = 500;
 
 /// Where a stage's rows come from.
 pub(super) enum StageInput {
@@ -42,6 +44,8 @@ pub(super) struct StageProcessor {
     output: StageOutput,
     /// When to commit early, unless more rows arrive. `None` while the input has a backlog.
     early_commit_at: Option<i64>,
+    /// The earliest time to commit for rows that a watermark has released.
+    next_release_at: i64,
     /// Set in the main stage of a query that has a watermark.
     status: Option<StatusTracker>,
     /// Whether such a stage has results left to emit. It takes no input until then, or its state
@@ -61,6 +65,7 @@ impl StageProcessor {
             dataflow,
             output,
             early_commit_at: Some(i64::MIN),
+            next_release_at: i64::MIN,
             status,
             is_emitting: false,
         }
@@ -152,9 +157,12 @@ impl BatchProcessor for StageProcessor {
         };
         self.end_turn(context)?;
         self.output.outbox.send_heartbeats(&self.dataflow, context)?;
+        let has_release = self.dataflow.has_released_rows
+            && self.next_release_at <= now
+            && self.dataflow.has_deferred();
         // Without a cache, the user expects changes not to be held back.
-        let is_due =
-            self.early_commit_at.is_some_and(|time| time <= now || context.cache_bytes() == 0);
+        let is_urgent = has_release || context.cache_bytes() == 0;
+        let is_due = self.early_commit_at.is_some_and(|time| time <= now || is_urgent);
         if is_due && !has_more && self.gains_from_commit(context) {
             context.request_commit();
         }
@@ -174,6 +182,9 @@ impl BatchProcessor for StageProcessor {
         if let Some(status) = &mut self.status {
             let late_rows = std::mem::take(&mut self.output.late_rows);
             status.save(self.dataflow.watermark(), late_rows, context)?;
+        }
+        if std::mem::take(&mut self.dataflow.has_released_rows) {
+            self.next_release_at = context.now() + RELEASE_INTERVAL_MS;
         }
         self.output.has_uncommitted = false;
         self.early_commit_at = Some(context.now() + SILENCE_MS);
