@@ -5,8 +5,12 @@
 //! outer row that expires without a match is emitted then, so no result is ever retracted. For `IN`
 //! and `EXISTS`, the first match decides a left row, and removes it.
 //!
-//! A late row may have missed partners that have expired. It is reported, and is never emitted as
-//! unmatched. Unless it has expired itself, it still joins the rows that have not.
+//! A row below its frontier is late, because it may have missed partners that have expired. It is
+//! reported and is never emitted as unmatched, but it still joins the remaining rows.
+//!
+//! The result for an outer row, or for a row that `IN` or `EXISTS` tests, is final only when the row
+//! expires. Its possible partners are therefore kept until then, and it is not late before. That does
+//! not work in a full join, where the partners must be emitted as unmatched in time.
 //!
 //! A task can commit, send output and evict caches only between calls, so a persistent query limits
 //! the work of each call. The unfinished row and all later rows then wait in a queue. The watermark
@@ -43,7 +47,7 @@ use crate::executor::entries::malformed_state;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::state::Counter;
-use crate::standard::plan::{Join, Node, QueryMode, TimeBounds, TimeColumn};
+use crate::standard::plan::{Join, JoinOutput, Node, QueryMode, TimeBounds, TimeColumn};
 
 /// The size of the rows that one call may read and emit, in addition to twice its input.
 const BUDGET_BYTES: usize = 8 << 20;
@@ -113,6 +117,8 @@ struct Side {
     upper_ms: i128,
     /// Whether a row without matches is emitted.
     is_outer: bool,
+    /// Whether the result depends on whether a row has any match.
+    is_tested: bool,
     /// Whether the input is finished, which expires all rows of the other side.
     has_ended: bool,
     rows: Rows,
@@ -129,6 +135,7 @@ impl Side {
             lower_ms: if is_left { lower_ms } else { -upper_ms },
             upper_ms: if is_left { upper_ms } else { -lower_ms },
             is_outer: is_outer(join.kind, input),
+            is_tested: is_outer(join.kind, input) || is_left && join.output != JoinOutput::Pairs,
             has_ended: false,
             rows: Rows::new(if is_left { 16 } else { 32 }),
         }
@@ -168,10 +175,12 @@ impl Operator for IntervalJoin {
                 }
                 continue;
             };
-            let is_late = time < side.time.frontier(watermark);
+            let has_expired = i128::from(time) < horizons[input];
+            let is_late = time < side.time.frontier(watermark)
+                && (has_expired || !self.keeps_partners(input));
             if is_late {
                 context.report_late(weight, time, watermark);
-                if i128::from(time) < horizons[input] {
+                if has_expired && side.is_tested {
                     continue;
                 }
             }
@@ -263,7 +272,18 @@ impl IntervalJoin {
             if other.has_ended || watermark == i64::MAX {
                 return i128::MAX;
             }
-            i128::from(other.time.frontier(watermark)) - self.sides[input].upper_ms
+            let side = &self.sides[input];
+            let mut earliest_partner = i128::from(other.time.frontier(watermark));
+            if self.keeps_partners(1 - input) {
+                let other_horizon = i128::from(side.time.frontier(watermark)) - other.upper_ms;
+                earliest_partner = earliest_partner.min(other_horizon);
+            }
+            earliest_partner - side.upper_ms
         })
+    }
+
+    /// Returns true if every row of this input that has not expired finds all its partners.
+    fn keeps_partners(&self, input: usize) -> bool {
+        self.sides[input].is_tested && !self.sides[1 - input].is_tested
     }
 }

@@ -7,7 +7,6 @@ use crate::executor::operators::join::testing::{
     FULL_OUTER, INNER, KINDS, Kind, LEFT_OUTER, MATCHED, UNMATCHED, is_match, plan, result_node,
 };
 use crate::executor::operators::table_testing::{Change, Driver, NULL, nullable, table};
-use crate::standard::plan::JoinOutput;
 
 /// The state keys that remain without rows: the watermark, the last number and the highest times.
 const COUNTERS: [&[u8]; 4] = [&[0], &[1], &[20], &[36]];
@@ -63,19 +62,30 @@ impl Model {
         [self.bounds.left, self.bounds.right][input].frontier(self.watermark)
     }
 
+    fn is_tested(&self, input: usize) -> bool {
+        is_outer(self.kind.0, input) || self.kind == MATCHED && input == LEFT
+    }
+
+    fn is_exact(&self, input: usize) -> bool {
+        self.is_tested(input) && self.kind != FULL_OUTER
+    }
+
+    /// The partners of an exact side never expire here, which must not change the result.
     fn has_expired(&self, input: usize, time: i64) -> bool {
         let reach = [i128::from(self.bounds.upper_ms), -i128::from(self.bounds.lower_ms)][input];
         time == NULL
             || self.watermark == i64::MAX
-            || i128::from(time) + reach < self.frontier(1 - input).into()
+            || !self.is_exact(1 - input)
+                && i128::from(time) + reach < self.frontier(1 - input).into()
     }
 
     fn add(&mut self, input: usize, row: &Change) {
         let time = row.0[0];
-        let is_late = time != NULL && time < self.frontier(input);
-        self.late_rows += usize::from(is_late);
         let has_expired = self.has_expired(input, time);
-        let can_match = time != NULL && !(is_late && has_expired);
+        let is_late =
+            time != NULL && time < self.frontier(input) && (has_expired || !self.is_exact(input));
+        self.late_rows += usize::from(is_late);
+        let can_match = time != NULL && !(is_late && has_expired && self.is_tested(input));
         let mut has_matched = false;
         for (other, _, other_has_matched) in self.rows[1 - input].iter_mut().filter(|_| can_match) {
             let [left, right] = if input == LEFT { [row, &*other] } else { [&*other, row] };
