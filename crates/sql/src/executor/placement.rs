@@ -62,11 +62,7 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
         topics: Vec::new(),
         partitions,
         idle_ms: number_setting(settings, WATERMARK_IDLE, DEFAULT_IDLE_MS)?,
-        delay_ms: match (plan.join_grace_ms, plan.window.and_then(|window| window.grace)) {
-            (Some(grace_ms), _) => grace_ms,
-            (None, Some(_)) => 0,
-            (None, None) => number_setting(settings, WATERMARK_DELAY, DEFAULT_DELAY_MS)?,
-        },
+        delay_ms: delay_ms(plan, settings)?,
         limits_rows: true,
         result_partitioner: ResultPartitioner {
             partitions,
@@ -98,6 +94,17 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
         step.needs_progress = needs_progress;
     }
     Ok(physical)
+}
+
+/// Returns the watermark delay. A window applies its `GRACE PERIOD` itself, so it needs no delay, but
+/// the operations before it do.
+fn delay_ms(plan: &Plan, settings: &Settings) -> Result<i64> {
+    let timed_nodes = plan.nodes.iter().filter(|node| node.operation.uses_watermark()).count();
+    match (plan.join_grace_ms, plan.window.and_then(|window| window.grace)) {
+        (Some(grace_ms), _) => Ok(grace_ms),
+        (None, Some(_)) if timed_nodes == 1 => Ok(0),
+        _ => number_setting(settings, WATERMARK_DELAY, DEFAULT_DELAY_MS),
+    }
 }
 
 /// Returns, for each node, whether it leads to the table of a lookup join.

@@ -109,6 +109,24 @@ fn rows_that_wait_for_the_watermark_survive_a_move_with_their_settings() {
 }
 
 #[test]
+fn grace_period_of_a_window_leaves_earlier_steps_their_delay() {
+    let cluster = Cluster::start();
+    let mut sql = server(&cluster, "first", &[("ottla.sql.watermark.delay.ms", "500")]);
+    sql.run(
+        "CREATE STREAM s (k INT KEY, t BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1, TIMESTAMP='t');
+         CREATE TABLE counts AS SELECT t / 1000 AS g, COUNT(*) AS n
+             FROM (SELECT *, LAG(k) OVER (ORDER BY t) AS previous FROM s)
+             WINDOW TUMBLING (SIZE 1 SECOND, GRACE PERIOD 1 MINUTE) GROUP BY 1;
+         INSERT INTO s VALUES (1, 100); INSERT INTO s VALUES (2, 1600);",
+    );
+    wait_for_rows(&sql, "SELECT n FROM counts;", "[1]");
+    sql.run("INSERT INTO s VALUES (3, 1400); INSERT INTO s VALUES (4, 3000);");
+    wait_for_rows(&sql, "SELECT n FROM counts;", "[1] [2]");
+    sql.stop();
+    cluster.stop();
+}
+
+#[test]
 fn a_deleted_repartition_topic_is_reported_as_a_gap() {
     let cluster = Cluster::start();
     let mut sql = server(&cluster, "first", &[]);
