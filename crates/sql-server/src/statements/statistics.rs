@@ -111,7 +111,7 @@ fn task_json(server: &Server, task: &StatefulTask) -> Json {
 fn describe_holder(holder: &Holder, now: i64) -> String {
     let reason = match holder.reason {
         HoldReason::NotReported => "has not reported its progress yet",
-        HoldReason::NoRecords => "has had no record yet and is not idle",
+        HoldReason::NoRecords => "has had no record yet",
         HoldReason::Lowest => "is furthest behind in event time",
         HoldReason::Unconfirmed => "was idle, but is unavailable or has an open transaction",
         HoldReason::AllIdle => {

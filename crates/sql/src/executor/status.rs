@@ -59,7 +59,7 @@ pub struct Holder {
 pub enum HoldReason {
     /// No heartbeat has arrived since the task started.
     NotReported,
-    /// The query has read no record from the partition, and the partition is not idle.
+    /// The query has read no record from the partition, which is not idle, or from any other.
     NoRecords,
     /// The partition has the lowest watermark of those that are not idle.
     Lowest,
@@ -128,16 +128,19 @@ impl Holder {
             now = now.max(sent_at);
             parts.push((source, progress));
         }
+        let is_empty = |part: &Progress| part.watermark.saturating_add(delay_ms) < 0;
         let required_at = known_at.min(now.saturating_sub(CONFIRMATION_TIMEOUT_MS));
         let awaited =
             parts.iter().filter(|(_, part)| !part.is_idle || part.complete_at < required_at);
         let Some((source, lowest)) = awaited.min_by_key(|(_, part)| part.watermark) else {
-            let (source, _) = parts.iter().max_by_key(|(_, part)| part.watermark)?;
-            return Some(holder(source, HoldReason::AllIdle));
+            let (source, highest) = parts.iter().max_by_key(|(_, part)| part.watermark)?;
+            let reason =
+                if is_empty(highest) { HoldReason::NoRecords } else { HoldReason::AllIdle };
+            return Some(holder(source, reason));
         };
         let reason = if lowest.is_idle {
             HoldReason::Unconfirmed
-        } else if lowest.watermark.saturating_add(delay_ms) < 0 {
+        } else if is_empty(lowest) {
             HoldReason::NoRecords
         } else {
             HoldReason::Lowest
@@ -232,6 +235,8 @@ mod tests {
         }
         let all_idle = [Some(Progress { is_idle: true, ..high }), Some(idle)];
         assert_eq!(holder(all_idle), (0, HoldReason::AllIdle));
+        let empty = Some(Progress { watermark: -1001, ..idle });
+        assert_eq!(holder([empty; 2]).1, HoldReason::NoRecords);
     }
 
     #[test]
