@@ -126,6 +126,22 @@ fn standard_examples_run_as_written() {
     server.run(&blocks(&read("docs/sql-queries.md"), "sql"));
 }
 
+#[test]
+fn event_time_tutorial_prints_its_results() {
+    let node = Node::start_with(&["transaction.state.log.num.partitions=2"]);
+    let state = TempDir::new().expect("temp dir is created");
+    let settings = [
+        "ksql.streams.processing.guarantee=at_least_once",
+        "ksql.streams.session.timeout.ms=45000",
+    ];
+    let server = Server::start_with(&node, &state, &free_address().to_string(), &settings);
+    let page = read("docs/sql-time.md");
+    let output = server.run(&blocks(&page, "sql"));
+    let expected = blocks(&page, "csv");
+    let expected: Vec<_> = expected.split_whitespace().collect();
+    assert!(output.split_whitespace().collect::<Vec<_>>().ends_with(&expected), "{output}");
+}
+
 /// The Java client uses HTTP/2 with prior knowledge.
 #[test]
 fn configured_node_serves_sql_over_http_2() {
