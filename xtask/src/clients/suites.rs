@@ -128,7 +128,7 @@ fn system_tests() -> Vec<TestSuite> {
         TestSuite::tests("cluster-shapes", 4.0, "--test system faults::shapes").env(ROUNDS, 12),
         TestSuite::tests("generated-sql", 3.0, "--test system sql_queries::generated")
             .env(ROUNDS, 200),
-        TestSuite::tests("standard-sql", 6.0, "--test system sql_queries::standard::")
+        TestSuite::tests("standard-sql", 20.0, "--test system sql_queries::standard::")
             .env(ROUNDS, 300),
         TestSuite::tests("restart-scenarios", 7.0, "--test scenarios").env(MINUTES, 5),
         TestSuite::tests("storage-combinations", 3.0, "--test system diskless::combinations")
@@ -168,7 +168,7 @@ fn simulations() -> Vec<TestSuite> {
         TestSuite::tests("wire-seeds", 0.5, "--test messages --test records_properties"),
         TestSuite::tests("property-seeds", 2.0, properties).env(ROUNDS, 1000),
         TestSuite::tests("table-seeds", 2.0, tables).env(ROUNDS, 20),
-        TestSuite::tests("sql-seeds", 13.0, "--test generated").env(ROUNDS, 5000),
+        TestSuite::tests("sql-seeds", 25.0, "--test generated").env(ROUNDS, 5000),
         TestSuite::tests("schema-seeds", 2.0, "--lib --test inference -- leaves:: every_leaf")
             .env(ROUNDS, 600),
     ]

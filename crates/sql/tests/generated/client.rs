@@ -83,7 +83,7 @@ pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
         }
         Ok(changes.rows())
     };
-    for phase in phases(&rng, case) {
+    for phase in phases(&rng, case.records.len(), case.query.is_timed()) {
         let rows = run(&deployment.input[phase.clone()])?;
         deployment.check_nothing_was_late()?;
         if phase.end < case.records.len() {

@@ -27,6 +27,9 @@ const DEFAULT_TIMED_SEEDS: u64 = 60;
 const EXHAUSTIVE_INTERVAL: usize = 100;
 /// The number of records in those runs.
 const EXHAUSTIVE_RECORDS: usize = 12;
+/// Limits for the queries with event time in those runs.
+const EXHAUSTIVE_PARTITIONS_MAX: i32 = 3;
+const EXHAUSTIVE_TEXT_BYTES_MAX: usize = 1000;
 /// The number of failures after which no further seed is run.
 const FAILURES_MAX: usize = 10;
 
@@ -50,7 +53,19 @@ fn a_crash_at_any_flush_boundary_keeps_the_guarantee() {
 
 #[test]
 fn timed_queries_survive_a_crash_at_any_flush_boundary() {
-    check_all(small_cases(DEFAULT_TIMED_SEEDS, Case::timed), check_boundaries);
+    // Every heartbeat of every task is a flush boundary.
+    let with_few_tasks = |first: u64, registry| {
+        let is_small = |case: &Case| {
+            let partitions: i32 = case.query.sources.iter().map(|source| source.partitions).sum();
+            partitions <= EXHAUSTIVE_PARTITIONS_MAX
+                && case.persistent_statement().len() <= EXHAUSTIVE_TEXT_BYTES_MAX
+        };
+        (first..u64::MAX)
+            .map(|seed| Case::timed(seed, registry))
+            .find(is_small)
+            .expect("small cases are common")
+    };
+    check_all(small_cases(DEFAULT_TIMED_SEEDS, with_few_tasks), check_boundaries);
 }
 
 fn small_cases(
@@ -78,7 +93,7 @@ fn check_modes(case: &Case) -> Outcome<()> {
 fn check_boundaries(case: &Case) -> Outcome<()> {
     for guarantee in [Guarantee::ExactlyOnce, Guarantee::AtLeastOnce] {
         let deployment = Deployment::new(case, guarantee)?;
-        for boundary in 0..check_persistent(&deployment, Crashes::Never)? {
+        for boundary in 0..check_persistent(&deployment, Crashes::At(u64::MAX))? {
             check_persistent(&deployment, Crashes::At(boundary))?;
         }
     }

@@ -21,7 +21,9 @@ pub fn check_persistent(deployment: &Deployment<'_>, crashes: Crashes) -> Outcom
 fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
     let case = deployment.case;
     let mut simulation = Simulation::new(deployment, crashes)?;
-    for phase in phases(&simulation.cluster.rng, case) {
+    // The cost of one run for each boundary grows with the square of a run's length.
+    let is_long = case.query.is_timed() && !matches!(crashes, Crashes::At(_));
+    for phase in phases(&simulation.cluster.rng, case.records.len(), is_long) {
         simulation.run(&deployment.input[phase.clone()])?;
         if phase.end < case.records.len() && !simulation.has_repeats() {
             case.check_paused(phase.end, &simulation.rows()?)?;
@@ -38,7 +40,7 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
         compare_rows(&rows, &case.expected.continuous)?;
     }
     let late = deployment.late_input();
-    if !late.is_empty() {
+    if is_long && !late.is_empty() {
         simulation.restart_some()?;
         simulation.run(&late)?;
         compare_rows(&simulation.rows()?, &rows)

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_sim_support::SimRng;
-use ottla_sql_generator::{Case, Row};
+use ottla_sql_generator::Row;
 use ottla_streams_core::topology::{PartitionCounts, TaskPlan};
 
 use crate::deployment::{Deployment, Guarantee, Message, Outcome};
@@ -120,10 +120,9 @@ impl<'d> Simulation<'d> {
     }
 }
 
-/// Splits the input at the points where a query with event time settles and is checked.
-pub fn phases(rng: &SimRng, case: &Case) -> Vec<Range<usize>> {
-    let count = case.records.len();
-    let pauses = if case.query.is_timed() { rng.below(3) } else { 0 };
+/// Splits `count` records at the points where the query settles and is checked.
+pub fn phases(rng: &SimRng, count: usize, may_pause: bool) -> Vec<Range<usize>> {
+    let pauses = if may_pause { rng.below(3) } else { 0 };
     let mut bounds = vec![0, count];
     bounds.extend((0..pauses).map(|_| rng.below(count as u64) as usize));
     bounds.sort_unstable();
