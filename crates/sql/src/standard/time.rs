@@ -62,7 +62,7 @@ impl Sub for Span {
     }
 }
 
-/// What is known about the values of a time column.
+/// The known limits for the values of a time column.
 #[derive(Clone, Copy)]
 pub(super) struct Time {
     pub lag_ms: i128,

@@ -51,7 +51,7 @@ use crate::standard::plan::{Join, JoinOutput, Node, QueryMode, TimeBounds, TimeC
 
 /// The size of the rows that one call may read and emit, in addition to twice its input.
 const BUDGET_BYTES: usize = 8 << 20;
-/// What each row costs in addition to its values.
+/// The cost of each row in addition to its values.
 const ROW_OVERHEAD_BYTES: usize = 32;
 
 /// Returns the operator for an interval join. A pair has the later timestamp of its two rows.

@@ -1,4 +1,4 @@
-//! What the operators that wait for the watermark share.
+//! Shared parts of the operators that wait for the watermark.
 
 mod queue;
 #[cfg(test)]

@@ -80,7 +80,7 @@ fn split_row<'a>(bytes: &mut &'a [u8]) -> Option<(bool, i64, &'a [u8])> {
     Some((bytes.try_get_u8().ok()? == 1, bytes.try_get_i64().ok()?, read_bytes(bytes)?))
 }
 
-/// What to do with a visited row.
+/// The action for a visited row.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Visit {
     Keep,

@@ -47,5 +47,5 @@ fn condition() -> Scalar {
         Expr::Compare(Comparison::Equal, quotient, Box::new(Expr::Literal(Datum::Bigint(1))));
     let functions = FunctionRegistry::new(&FunctionContext::default());
     let typed = Compiler::new(&table(6).columns, &functions, &Settings::new()).compile(&expression);
-    Scalar { typed: typed.unwrap(), text: "C2 / C5 = 1".to_owned() }
+    Scalar { typed: typed.expect("the types match"), text: "C2 / C5 = 1".to_owned() }
 }

@@ -2,7 +2,7 @@
 
 use crate::stored::{read_bytes, read_varint, write_bytes, write_varint};
 
-/// What happens when the frontier passes an event.
+/// The action to take when the frontier passes an event.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Step {
     /// The row enters the `RANGE` frames.
