@@ -5,6 +5,7 @@ mod aggregates;
 mod joins;
 mod node;
 mod queue;
+mod standard;
 mod storage;
 
 use std::fs;
@@ -17,6 +18,7 @@ use crate::restore::identity::confirmed_id;
 
 const ARCHIVE: &str = "depot.tar.gz";
 const AGGREGATES_ARCHIVE: &str = "aggregates.tar.gz";
+const STANDARD_ARCHIVE: &str = "standard.tar.gz";
 const INVENTORY: &str = "depot-inventory.txt";
 
 /// Checks that the depot has all its state and picks up where it left off.
@@ -108,4 +110,28 @@ fn write_the_aggregates() {
     aggregates::begin(&mut depot);
     depot.node.stop();
     pack(&depot.setup, &golden().join(AGGREGATES_ARCHIVE));
+}
+
+#[test]
+fn standard_query_continues_from_its_stores_or_its_changelogs() {
+    for keeps_stores in [true, false] {
+        let setup = unpack(&golden().join(STANDARD_ARCHIVE));
+        if !keeps_stores {
+            fs::remove_dir_all(setup.directory().join("sql/state")).expect("the removal succeeds");
+        }
+        standard::continue_query(&mut Depot::start(setup));
+    }
+}
+
+/// Writes the archive using the program in `OTTLA_TEST_PROGRAM`. See `tests/golden/state`.
+#[test]
+fn write_the_standard_query() {
+    if std::env::var_os("OTTLA_TEST_WRITE_STATE").is_none() {
+        println!("skipped: OTTLA_TEST_WRITE_STATE is not set");
+        return;
+    }
+    let mut depot = Depot::start(setup());
+    standard::begin(&mut depot);
+    depot.node.stop();
+    pack(&depot.setup, &golden().join(STANDARD_ARCHIVE));
 }
