@@ -189,8 +189,7 @@ impl Worker {
 
     /// Returns the keys and values that remain in the task's changelogs.
     pub fn state<'t>(&self, topics: &'t Topics) -> Vec<(&'t Bytes, &'t Bytes)> {
-        let logs =
-            self.partitions.changelogs.iter().flat_map(|(_, changelog)| topics.log(changelog));
+        let logs = self.partitions.changelogs.values().flat_map(|changelog| topics.log(changelog));
         let latest: BTreeMap<_, _> = logs.map(|record| (&record.key, &record.value)).collect();
         latest.into_iter().filter_map(|(key, value)| key.as_ref().zip(value.as_ref())).collect()
     }
