@@ -37,7 +37,7 @@ async fn each_source_has_its_own_columns() {
 }
 
 #[tokio::test]
-async fn different_keys_or_timestamps_are_rejected() {
+async fn different_keys_or_timestamps_need_a_standard_query() {
     let sql = SqlNode::start().await;
     let statements = format!(
         "CREATE STREAM plain (k STRING KEY, v BIGINT) WITH ({TOPIC}); \
@@ -47,9 +47,21 @@ async fn different_keys_or_timestamps_are_rejected() {
     sql.execute(&statements).await.expect("creation succeeds");
     for (other, difference) in [("numbered", "keys"), ("timed", "TIMESTAMP columns")] {
         let query = format!(
-            "CREATE STREAM pairs AS SELECT * FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v;"
+            "SET 'ottla.sql.standard'='false'; \
+             CREATE STREAM pairs AS SELECT * FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v;"
         );
         let error = sql.execute(&query).await.expect_err(&query);
         assert!(error.contains(&format!("with different {difference}")), "{error}");
+    }
+
+    // The first record is within a minute of itself only if both sides use the same timestamp.
+    let records = [("aaaa", START_MS - 90_000), ("bbbb", START_MS)]
+        .map(|(key, v)| record("events", 0, START_MS, key, json!({ "v": v }).to_string()));
+    sql.produce(records.into()).await.expect("the write succeeds");
+    for (other, key) in [("numbered", json!(0x6161_6161)), ("timed", json!("bbbb"))] {
+        let query = format!(
+            "SELECT o.k FROM plain p JOIN {other} o {WITHIN} ON p.v = o.v EMIT CHANGES LIMIT 1;"
+        );
+        assert_eq!(sql.rows(&query).await, Ok(vec![vec![key]]), "{query}");
     }
 }
