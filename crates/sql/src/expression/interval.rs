@@ -1,4 +1,4 @@
-//! Adds intervals to times, and subtracts them. An interval is not a value of its own.
+//! Adds intervals to times, and subtracts them. An interval is not a standalone value.
 
 use std::sync::Arc;
 

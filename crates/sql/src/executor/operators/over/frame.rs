@@ -1,7 +1,7 @@
 //! Stores the values in the frame of one function and partition, as a double-ended queue.
 //!
 //! The newest chunk of values is part of the partition's entry, so a small frame needs no other
-//! state. Each older chunk is an entry of its own, so a row changes only the ends of a large frame.
+//! state. Each older chunk is a separate entry, so a row changes only the ends of a large frame.
 //!
 //! # Stored encoding
 //!
