@@ -281,11 +281,10 @@ impl<'a> Placement<'a> {
 
     fn interval_join(&mut self, node: &Node, spec: &Join, bounds: TimeBounds) -> Placed {
         let (left_node, left) = self.input(node, 0);
-        let (right_node, right) = self.input(node, 1);
+        let (_, right) = self.input(node, 1);
         let left = self.partition_by(left, &spec.left_keys);
         let right = self.partition_by(right, &spec.right_keys);
-        let operator =
-            interval_join::interval_join(spec, bounds, left_node, right_node, node, self.plan.mode);
+        let operator = interval_join::interval_join(spec, bounds, node, self.plan);
         let placed = self.add_stateful(node, operator, &[left.step, right.step]);
         Placed { partitioning: join_partitioning(spec, left_node), ..placed }
     }

@@ -24,9 +24,11 @@
 //! | 1 | the number of the last row |
 //! | 2 | a [`TimeQueue`] of the waiting rows, all with time 0 (see [`Arrival::encode`]) |
 //! | 16 to 20 | the left [`rows`] |
-//! | 32 to 36 | the right rows |
+//! | 21 | 1 if the left [`Layout`] is scanned, and absent if it is indexed |
+//! | 32 to 37 | the same for the right rows |
 
 mod chunk;
+mod layout;
 mod probe;
 mod rows;
 #[cfg(test)]
@@ -37,6 +39,7 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 
 use self::chunk::{Position, TimedRow};
+use self::layout::Layout;
 use self::probe::{Arrival, Results};
 use self::rows::Rows;
 use super::join::{Condition, LEFT, RIGHT, is_outer};
@@ -47,7 +50,7 @@ use crate::executor::entries::malformed_state;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::state::Counter;
-use crate::standard::plan::{Join, JoinOutput, Node, QueryMode, TimeBounds, TimeColumn};
+use crate::standard::plan::{Join, JoinOutput, Node, Plan, QueryMode, TimeBounds, TimeColumn};
 
 /// The size of the rows that one call may read and emit, in addition to twice its input.
 const BUDGET_BYTES: usize = 8 << 20;
@@ -58,18 +61,19 @@ const ROW_OVERHEAD_BYTES: usize = 32;
 pub(crate) fn interval_join(
     join: &Join,
     bounds: TimeBounds,
-    left: &Node,
-    right: &Node,
-    output: &Node,
-    mode: QueryMode,
+    node: &Node,
+    plan: &Plan,
 ) -> OperatorFactory {
-    with_budget(join, bounds, [left, right], output, mode, BUDGET_BYTES)
+    let inputs = [LEFT, RIGHT].map(|input| &plan.nodes[node.inputs[input]]);
+    let layouts = [RIGHT, LEFT].map(|other| Layout::choose(plan, node.inputs[other], bounds));
+    with_budget(join, bounds, inputs, layouts, node, plan.mode, BUDGET_BYTES)
 }
 
 fn with_budget(
     join: &Join,
     bounds: TimeBounds,
     inputs: [&Node; 2],
+    layouts: [Layout; 2],
     output: &Node,
     mode: QueryMode,
     budget_bytes: usize,
@@ -79,9 +83,10 @@ fn with_budget(
     let columns = output.columns.clone();
     Arc::new(move || {
         Box::new(IntervalJoin {
-            sides: [LEFT, RIGHT].map(|input| Side::new(&join, bounds, input)),
+            sides: [LEFT, RIGHT].map(|input| Side::new(&join, bounds, input, layouts[input])),
             condition: Condition::new(join.condition.as_ref(), widths[LEFT]),
             decoded: Default::default(),
+            packed: Vec::new(),
             results: Results::new(join.output, widths, &columns),
             watermark: Watermark::new(0),
             last_number: Counter::new(&[1]),
@@ -98,6 +103,8 @@ struct IntervalJoin {
     condition: Condition,
     /// The values that the condition reads from each side.
     decoded: [Row; 2],
+    /// A buffer for [`Layout::pack`].
+    packed: Vec<u8>,
     results: Results,
     watermark: Watermark,
     last_number: Counter,
@@ -122,13 +129,17 @@ struct Side {
     /// Whether the input is finished, which expires all rows of the other side.
     has_ended: bool,
     rows: Rows,
+    layout: Layout,
+    /// The stored layout, which takes precedence over the planned one once a row has arrived.
+    is_scanned: Counter,
 }
 
 impl Side {
-    fn new(join: &Join, bounds: TimeBounds, input: usize) -> Self {
+    fn new(join: &Join, bounds: TimeBounds, input: usize, layout: Layout) -> Self {
         let lower_ms = i128::from(bounds.lower_ms);
         let upper_ms = i128::from(bounds.upper_ms);
         let is_left = input == LEFT;
+        let prefix = if is_left { 16 } else { 32 };
         Self {
             key: if is_left { join.left_keys.clone() } else { join.right_keys.clone() },
             time: if is_left { bounds.left } else { bounds.right },
@@ -137,7 +148,9 @@ impl Side {
             is_outer: is_outer(join.kind, input),
             is_tested: is_outer(join.kind, input) || is_left && join.output != JoinOutput::Pairs,
             has_ended: false,
-            rows: Rows::new(if is_left { 16 } else { 32 }),
+            rows: Rows::new(prefix),
+            layout,
+            is_scanned: Counter::new(&[prefix + 5]),
         }
     }
 }
@@ -218,7 +231,11 @@ impl Operator for IntervalJoin {
         self.watermark.save(state)?;
         self.last_number.save(state)?;
         self.waiting.save(state)?;
-        self.sides.iter_mut().try_for_each(|side| side.rows.save(state))
+        for side in &mut self.sides {
+            side.is_scanned.save(state)?;
+            side.rows.save(state)?;
+        }
+        Ok(())
     }
 
     fn evict(&mut self) {
@@ -235,8 +252,20 @@ impl Operator for IntervalJoin {
 }
 
 impl IntervalJoin {
+    /// Stores the planned layouts of a new join, and adopts the stored ones.
+    fn settle_layouts(&mut self, state: &mut dyn State) -> Result<()> {
+        let is_new = self.last_number.get(state)? == 0;
+        for side in &mut self.sides {
+            let starts_scanned = is_new && side.layout == Layout::Scanned;
+            let is_scanned = side.is_scanned.raise(state, starts_scanned.into())? == 1;
+            side.layout = if is_scanned { Layout::Scanned } else { Layout::Indexed };
+        }
+        Ok(())
+    }
+
     /// Joins waiting rows until none is left or the budget is spent.
     fn resume(&mut self, context: &mut dyn Context) -> Result<()> {
+        self.settle_layouts(context)?;
         let watermark = self.watermark.get(context)?;
         let horizons = self.horizons(watermark);
         while !self.budget.is_spent()
@@ -258,8 +287,10 @@ impl IntervalJoin {
             side.has_ended = progress.is_end();
         }
         for (input, horizon) in self.horizons(watermark).into_iter().enumerate() {
-            self.sides[input].rows.expire(context, horizon, &mut self.budget, |context, row| {
-                self.results.push_single(context, input, row)
+            let Side { rows, layout, .. } = &mut self.sides[input];
+            rows.expire(context, horizon, &mut self.budget, |context, row| {
+                let (_, row) = layout.unpack(*row)?;
+                self.results.push_single(context, input, &row)
             })?;
         }
         Ok(())

@@ -3,8 +3,8 @@
 use bytes::{Buf, BufMut};
 use ottla_streams_core::Result;
 
-use super::IntervalJoin;
 use super::chunk::{Position, TimedRow, Visit};
+use super::{IntervalJoin, Side};
 use crate::executor::operator::Context;
 use crate::executor::operators::changes::Output;
 use crate::executor::operators::join::{LEFT, RIGHT};
@@ -72,7 +72,9 @@ impl IntervalJoin {
                 self.results.push_single(context, input, &row)?;
             }
         } else if row.is_unmatched || !key.is_empty() {
-            self.sides[input].rows.insert(context, key, &row)?;
+            let Side { rows, layout, .. } = &mut self.sides[input];
+            let packed = layout.pack(key, row, &mut self.packed);
+            rows.insert(context, layout.stored_key(key), &packed)?;
         }
         Ok(true)
     }
@@ -96,7 +98,8 @@ impl IntervalJoin {
         let from = arrival.from.max(Position { time: earliest, ..Position::MIN });
         let mut outcome = Outcome::Complete;
         let mut is_decoded = false;
-        sides[other].rows.visit(context, key, from, |context, candidate| {
+        let Side { rows, layout, .. } = &mut sides[other];
+        rows.visit(context, layout.stored_key(key), from, |context, candidate| {
             if i128::from(candidate.position.time) > latest {
                 return Ok(Visit::Stop);
             }
@@ -106,6 +109,10 @@ impl IntervalJoin {
                 return Ok(Visit::Stop);
             }
             budget.spend(candidate.values);
+            let (candidate_key, candidate) = layout.unpack(*candidate)?;
+            if candidate_key.is_some_and(|candidate_key| candidate_key != key) {
+                return Ok(Visit::Keep);
+            }
             if !std::mem::replace(&mut is_decoded, true) {
                 condition.decode_into(input, row.values, &mut decoded[input])?;
             }
@@ -124,7 +131,8 @@ impl IntervalJoin {
                 return Ok(if candidate.is_unmatched { Visit::MarkMatched } else { Visit::Keep });
             }
             if results.kind == JoinOutput::Matched {
-                results.push_single(context, LEFT, if input == LEFT { &row } else { candidate })?;
+                let left = if input == LEFT { row } else { candidate };
+                results.push_single(context, LEFT, &left)?;
             }
             if input == RIGHT {
                 return Ok(Visit::Remove);

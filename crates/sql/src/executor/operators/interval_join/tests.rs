@@ -8,8 +8,9 @@ use crate::executor::operators::join::testing::{
 };
 use crate::executor::operators::table_testing::{Change, Driver, NULL, nullable, table};
 
-/// The state keys that remain without rows: the watermark, the last number and the highest times.
-const COUNTERS: [&[u8]; 4] = [&[0], &[1], &[20], &[36]];
+/// The state keys that remain without rows: the watermark, the last number, the highest times and
+/// the layouts.
+const COUNTERS: [&[u8]; 6] = [&[0], &[1], &[20], &[21], &[36], &[37]];
 
 fn bounds(lower_ms: i64, upper_ms: i64) -> TimeBounds {
     let time = TimeColumn { column: 0, lag_ms: 0 };
@@ -31,6 +32,7 @@ struct Model {
     kind: Kind,
     has_condition: bool,
     bounds: TimeBounds,
+    layouts: [Layout; 2],
     watermark: i64,
     /// The rows that have not expired, each with whether it is late and whether it has matched.
     rows: [Vec<(Change, bool, bool)>; 2],
@@ -45,6 +47,7 @@ impl Model {
             kind,
             has_condition,
             bounds,
+            layouts: [Layout::Indexed; 2],
             watermark: i64::MIN,
             rows,
             output: Vec::new(),
@@ -55,7 +58,9 @@ impl Model {
     fn driver(&self, mode: QueryMode, budget_bytes: usize) -> Driver {
         let join = plan(self.kind, self.has_condition);
         let output = result_node(self.kind);
-        Driver::new(with_budget(&join, self.bounds, [&table(3); 2], &output, mode, budget_bytes))
+        let Self { bounds, layouts, .. } = *self;
+        let input = table(3);
+        Driver::new(with_budget(&join, bounds, [&input; 2], layouts, &output, mode, budget_bytes))
     }
 
     fn frontier(&self, input: usize) -> i64 {
@@ -151,6 +156,7 @@ fn results_and_their_timing_match_a_model() {
         bounds.left.lag_ms = rng.pick(&[-1, 0, 9]);
         bounds.right.lag_ms = rng.pick(&[-1, 0, 9]);
         let mut model = Model::new(KINDS[seed as usize % KINDS.len()], rng.one_in(2), bounds);
+        model.layouts.fill_with(|| rng.pick(&[Layout::Indexed, Layout::Indexed, Layout::Scanned]));
         let mode = rng.pick(&[QueryMode::Persistent, QueryMode::Persistent, QueryMode::Push]);
         let mut driver = model.driver(mode, rng.pick(&[1, 1000, BUDGET_BYTES]));
         let keys = rng.pick(&[1, 1, 8]);
@@ -213,6 +219,27 @@ fn hot_key_is_stored_in_chunks_and_probed_by_time() {
     assert!(driver.stored_entries() < 20);
     driver.advance(&at(20_001));
     assert_no_rows(&mut driver);
+}
+
+#[test]
+fn scanned_rows_share_entries_and_stored_rows_keep_their_layout() {
+    let cases = [
+        (Layout::Indexed, Layout::Scanned, 2000..2100),
+        (Layout::Scanned, Layout::Indexed, 1..100),
+    ];
+    for (stored, planned, entries) in cases {
+        let mut model = Model::new(INNER, false, bounds(0, 5000));
+        model.layouts[LEFT] = stored;
+        let mut earlier = model.driver(QueryMode::Persistent, BUDGET_BYTES);
+        earlier.send(LEFT, (0..2000).map(|key| (vec![key, key, 0], 1, 0)));
+        assert!(entries.contains(&earlier.stored_entries()));
+
+        model.layouts[LEFT] = planned;
+        let mut driver = model.driver(QueryMode::Persistent, BUDGET_BYTES);
+        driver.context = earlier.context;
+        driver.send(RIGHT, [(vec![3000, 700, 1], 1, 0)]);
+        assert_eq!(driver.output(), [(vec![700, 700, 0, 3000, 700, 1], 1, 0)]);
+    }
 }
 
 #[test]
