@@ -6,7 +6,7 @@
 use ottla_streams_core::task::batch::{MESSAGE_BYTES_SETTING, RECORDS_MAX, message_bytes_max};
 use ottla_streams_core::{Result, StreamsConfig, Topology};
 
-use crate::state_dir::MemoryLimits;
+use crate::state_dir::EngineOptions;
 
 const MIB: usize = 1024 * 1024;
 /// Restored rows that a thread buffers before writing them to disk.
@@ -20,7 +20,6 @@ const MEMTABLE_BYTES: usize = 8 * MIB;
 const ENGINE_BYTES_MIN: usize = 256 * 1024;
 /// With decoded records and the allocator's free lists, fetching takes about six times this size.
 const FETCH_BYTES: usize = MIB;
-const PRODUCER_BATCH_BYTES: usize = 64 * 1024;
 /// A resumed input is not fetched until the pending fetch for the other inputs returns.
 const FETCH_WAIT_MS: usize = 100;
 /// Windows and joins wait for a new source partition, which the group leader has to notice first.
@@ -48,7 +47,6 @@ pub(crate) fn apply(topology: &Topology, config: &mut StreamsConfig) -> Result<(
     let mut defaults = vec![
         ("max.poll.records", RECORDS_MAX),
         ("fetch.max.bytes", FETCH_BYTES),
-        ("batch.size", PRODUCER_BATCH_BYTES),
         ("statestore.uncommitted.max.bytes", (UNWRITTEN_BYTES + cache_bytes / 8) / threads),
     ];
     if has_state(topology) {
@@ -70,13 +68,20 @@ pub(crate) fn has_state(topology: &Topology) -> bool {
     topology.batch_stages().any(|stage| stage.state.is_some())
 }
 
-/// Returns the storage engine's limits for one of a stage's `tasks`, each of which has `stores`.
-pub(crate) fn memory_limits(cache_bytes: usize, tasks: usize, stores: usize) -> MemoryLimits {
+/// Returns the storage engine's options for one of a stage's `tasks`, each of which has `stores`.
+pub(crate) fn engine_options(
+    topology: &Topology,
+    cache_bytes: usize,
+    tasks: usize,
+    stores: usize,
+) -> EngineOptions {
     let share = |bytes: usize, parts: usize| (bytes / parts.max(1)).max(ENGINE_BYTES_MIN) as u64;
-    MemoryLimits {
+    EngineOptions {
         cache_bytes: share(BLOCK_CACHE_BYTES + cache_bytes / 8, tasks),
         memtable_bytes: share(MEMTABLE_BYTES, tasks * stores),
-        partitions_indexes: true,
+        stage_states: Some(
+            topology.batch_stages().filter_map(|stage| stage.state.clone()).collect(),
+        ),
     }
 }
 

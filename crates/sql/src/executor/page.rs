@@ -39,7 +39,7 @@ impl Page {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        self.iter().find(|pair| pair.0 == key).map(|pair| pair.1)
+        self.iter().find(|pair| compare(pair.0, key).is_eq()).map(|pair| pair.1)
     }
 
     pub fn get_mut(&mut self, key: &[u8]) -> Option<&mut [u8]> {
@@ -64,6 +64,10 @@ impl Page {
         if size != old.len() {
             let old_total = self.bytes.len();
             let new_total = old_total - old.len() + size;
+            if new_total > self.bytes.capacity() {
+                // Sorted pages fill the cache, and doubling would leave much of it unused.
+                self.bytes.reserve_exact(new_total - old_total + old_total / 2);
+            }
             self.bytes.resize(old_total.max(new_total), 0);
             self.bytes.copy_within(old.end..old_total, old.start + size);
             self.bytes.truncate(new_total);
@@ -89,7 +93,8 @@ impl Page {
 
     /// Returns the bytes of a key's pair.
     fn find(&self, key: &[u8]) -> Option<Range<usize>> {
-        let start = self.iter().take_while(|pair| pair.0 != key).map(encoded_len).sum();
+        let start =
+            self.iter().take_while(|pair| compare(pair.0, key).is_ne()).map(encoded_len).sum();
         read_pair(&mut &self.bytes[start..]).map(|pair| start..start + encoded_len(pair))
     }
 
@@ -97,7 +102,7 @@ impl Page {
     fn search(&self, key: &[u8]) -> Range<usize> {
         let mut start = 0;
         for pair in self.iter() {
-            match pair.0.cmp(key) {
+            match compare(pair.0, key) {
                 Ordering::Less => start += encoded_len(pair),
                 Ordering::Equal => return start..start + encoded_len(pair),
                 Ordering::Greater => break,
@@ -115,7 +120,10 @@ impl Entry for Page {
             read_pair(&mut rest)?;
             len += 1;
         }
-        Some(Self { bytes: bytes.to_vec(), len })
+        // A page is often read in order to add a pair.
+        let mut buffer = Vec::with_capacity(bytes.len() + bytes.len() / len.max(4));
+        buffer.extend_from_slice(bytes);
+        Some(Self { bytes: buffer, len })
     }
 
     fn save(&mut self, state: &mut dyn State, key: &[u8]) -> Result<()> {
@@ -136,6 +144,21 @@ pub(crate) fn encoded_len((key, value): Pair<'_>) -> usize {
     HEADER_BYTES + key.len() + value.len()
 }
 
+/// Compares two keys. For short keys, this is faster than a call of `memcmp`.
+#[inline]
+fn compare(mut left: &[u8], mut right: &[u8]) -> Ordering {
+    while let Some((left_word, left_rest)) = left.split_first_chunk()
+        && let Some((right_word, right_rest)) = right.split_first_chunk()
+    {
+        if left_word != right_word {
+            return u64::from_be_bytes(*left_word).cmp(&u64::from_be_bytes(*right_word));
+        }
+        left = left_rest;
+        right = right_rest;
+    }
+    left.iter().cmp(right)
+}
+
 fn header(key: &[u8], value: &[u8]) -> [u8; HEADER_BYTES] {
     (((key.len() as u64) << 32) | value.len() as u64).to_be_bytes()
 }
@@ -144,4 +167,20 @@ fn read_pair<'a>(bytes: &mut &'a [u8]) -> Option<Pair<'a>> {
     let key_len = bytes.try_get_u32().ok()? as usize;
     let value_len = bytes.try_get_u32().ok()? as usize;
     Some((bytes.split_off(..key_len)?, bytes.split_off(..value_len)?))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_compare_like_slices() {
+        let ends: [&[u8]; 5] = [&[], &[0], &[0, 255], &[255, 0], &[255; 9]];
+        let keys = (0..18).flat_map(|length| ends.map(|end| [&vec![7; length], end].concat()));
+        for left in keys.clone() {
+            for right in keys.clone() {
+                assert_eq!(compare(&left, &right), left.cmp(&right), "{left:?}, {right:?}");
+            }
+        }
+    }
 }

@@ -172,9 +172,7 @@ impl ProcessorContext<'_> {
             // In-memory rows are long-lived, so each gets its own allocation.
             return slot.value_bytes(&value, timestamp);
         }
-        let written = slot.write_value(&value, timestamp, self.state.flush_arena.buffer());
-        let bytes = self.state.flush_arena.take();
-        written.map(|()| bytes)
+        self.arena_bytes(store, &value, timestamp)
     }
 
     /// Writes a row to the underlying store and the changelog.

@@ -41,8 +41,8 @@ impl KeyValueStore<'_, '_> {
     pub fn put(&mut self, key: &Value, value: Option<&Value>, timestamp: i64) -> Result<()> {
         self.check_writable()?;
         let store_key = self.encode_key(key)?;
-        let slot = self.context.slot(self.id);
-        let value = value.map(|value| slot.row_value(value, timestamp)).transpose()?;
+        let value =
+            value.map(|value| self.context.row_value(self.id, value, timestamp)).transpose()?;
         self.context.write(self.id, &store_key, value)?;
         self.context.state.key_buffer = store_key;
         Ok(())

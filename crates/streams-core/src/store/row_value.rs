@@ -5,6 +5,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 use super::instance::StoreInstance;
 use crate::error::Result;
 use crate::serde::Serde;
+use crate::task::ProcessorContext;
 use crate::value::Value;
 
 /// A value, and its timestamp if the store keeps one.
@@ -33,7 +34,46 @@ impl RowValue {
     }
 }
 
+impl ProcessorContext<'_> {
+    /// Prepares a value for writing to a store.
+    pub(super) fn row_value(
+        &mut self,
+        store: usize,
+        value: &Value,
+        timestamp: i64,
+    ) -> Result<RowValue> {
+        let slot = &self.state.stores[store];
+        if slot.can_use_arena() {
+            self.arena_bytes(store, value, timestamp).map(RowValue::Bytes)
+        } else {
+            slot.row_value(value, timestamp)
+        }
+    }
+
+    /// Serializes a value that stays in memory only until the next write to disk.
+    pub(super) fn arena_bytes(
+        &mut self,
+        store: usize,
+        value: &Value,
+        timestamp: i64,
+    ) -> Result<Bytes> {
+        let slot = &self.state.stores[store];
+        let written = slot.write_value(value, timestamp, self.state.flush_arena.buffer());
+        let bytes = self.state.flush_arena.take();
+        written.map(|()| bytes)
+    }
+}
+
 impl StoreInstance {
+    /// Returns true if all written values can share allocations. An overwritten value then occupies
+    /// memory until the commit. That memory is bounded because the journal counts every write.
+    pub fn can_use_arena(&self) -> bool {
+        self.is_journaled
+            && self.changelog.is_some()
+            && self.cache.is_none()
+            && self.rows.unwritten().is_some()
+    }
+
     /// Prepares a value for writing, deferring serialization if possible.
     pub fn row_value(&self, value: &Value, timestamp: i64) -> Result<RowValue> {
         match self.value.exact_size(value).filter(|_| self.cache.is_some()) {

@@ -191,6 +191,9 @@ impl Rows {
         let expired_max = expired_min.max(self.changed.len().saturating_mul(2));
         let mut changes = self.take_expired(expired_max)?;
         self.changed_bytes = 0;
+        if changes.is_empty() {
+            return Ok(self.changed.take());
+        }
         changes.append(&mut self.changed.take());
         Ok(changes)
     }

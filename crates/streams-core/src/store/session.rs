@@ -38,8 +38,7 @@ impl SessionStore<'_, '_> {
     pub fn put(&mut self, key: &Value, window: Window, aggregate: Option<&Value>) -> Result<()> {
         check_writable(self.is_read_only)?;
         let entry = self.entry(key, window.validate_session()?)?;
-        let slot = self.context.slot(self.id);
-        let value = aggregate.map(|value| slot.row_value(value, 0)).transpose()?;
+        let value = aggregate.map(|value| self.context.row_value(self.id, value, 0)).transpose()?;
         self.context.write(self.id, &entry, value)
     }
 

@@ -80,9 +80,10 @@ impl WindowStore<'_, '_> {
         timestamp: i64,
     ) -> Result<()> {
         let shape = self.shape()?;
-        let slot = self.context.slot(self.id);
-        let value = value.map(|value| slot.row_value(value, timestamp)).transpose()?;
+        let value =
+            value.map(|value| self.context.row_value(self.id, value, timestamp)).transpose()?;
         if shape.duplicates {
+            let slot = self.context.slot(self.id);
             // Each entry's store key ends with a unique sequence number.
             slot.rows.sequence = (slot.rows.sequence + 1) & 0x7FFF_FFFF;
             let end = store_key.len() - size_of::<i64>();

@@ -2,8 +2,10 @@
 //! task.
 
 mod directory;
+mod options;
 mod store_rows;
 mod task_state;
 
 pub(crate) use directory::StateDirectory;
-pub(crate) use task_state::{MemoryLimits, OpenError, Positions, TaskState, TopicIds};
+pub(crate) use options::EngineOptions;
+pub(crate) use task_state::{OpenError, Positions, TaskState, TopicIds};

@@ -11,12 +11,14 @@ use std::ops::{Bound, RangeBounds as _};
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
+use byteview::ByteView;
 use fjall::{Database, Keyspace, OwnedWriteBatch};
-use ottla_streams_core::store::{Bounds, StoredRange, StoredRows};
+use ottla_streams_core::store::{Bounds, RowChange, StoredRange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use sha2::{Digest as _, Sha256};
 
-use super::task_state::{MemoryLimits, open_keyspace, store_error};
+use super::options::EngineOptions;
+use super::task_state::store_error;
 
 /// Name of the overflow keyspace. It is not a valid store name, so it cannot collide with a store.
 pub(super) const OVERFLOW: &str = "#overflow";
@@ -25,6 +27,8 @@ const KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// Length of the start of a long key. This leaves room for a store name and a hash.
 const KEY_START_BYTES: usize = 65_000;
 const HASH_BYTES: usize = 32;
+/// The size of an allocation that several rows share.
+const SHARED_BYTES: usize = 16 * 1024;
 
 /// A task's overflow keyspace, if it exists.
 pub(super) type Overflow = Arc<OnceLock<Keyspace>>;
@@ -50,29 +54,63 @@ impl StoreRows {
         self.rows.disk_space()
     }
 
-    /// Adds a change to a batch. A value of `None` deletes the row.
+    /// Adds changes to a batch, in order. Consecutive rows share an allocation, because they enter
+    /// the same memtable and are freed together.
     pub fn write(
         &self,
         database: &Database,
-        limits: MemoryLimits,
+        options: &EngineOptions,
         batch: &mut OwnedWriteBatch,
-        key: &[u8],
-        value: Option<&[u8]>,
+        changes: Vec<RowChange>,
+    ) -> Result<()> {
+        let mut content = Vec::new();
+        let mut lengths = Vec::new();
+        let mut changes = changes.into_iter().peekable();
+        while let Some((key, value)) = changes.next() {
+            content.extend_from_slice(&key);
+            content.extend_from_slice(value.as_deref().unwrap_or_default());
+            lengths.push((key.len(), value.map(|value| value.len())));
+            if content.len() < SHARED_BYTES && changes.peek().is_some() {
+                continue;
+            }
+            let shared = ByteView::new(&content);
+            content.clear();
+            let mut end = 0;
+            let mut take = |length: usize| {
+                end += length;
+                shared.slice(end - length..end)
+            };
+            for (key_len, value_len) in lengths.drain(..) {
+                self.write_row(database, options, batch, take(key_len), value_len.map(&mut take))?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds a change to a batch. A value of `None` deletes the row.
+    fn write_row(
+        &self,
+        database: &Database,
+        options: &EngineOptions,
+        batch: &mut OwnedWriteBatch,
+        key: ByteView,
+        value: Option<ByteView>,
     ) -> Result<()> {
         match value {
-            Some(value) if fits(key) => batch.insert(&self.rows, key, value),
-            None if fits(key) => batch.remove(&self.rows, key),
+            Some(value) if fits(&key) => batch.insert(&self.rows, key, value),
+            None if fits(&key) => batch.remove(&self.rows, key),
             Some(value) => {
-                let overflow = open_keyspace(database, OVERFLOW, limits)
+                let overflow = database
+                    .keyspace(OVERFLOW, || options.keyspace(OVERFLOW))
                     .map_err(|error| store_error(&error))?;
                 let overflow = self.overflow.get_or_init(|| overflow);
-                let rest = split(key).1;
-                let entry = [&(rest.len() as u64).to_be_bytes()[..], rest, value].concat();
-                batch.insert(overflow, self.entry_key(key), entry);
+                let rest = split(&key).1;
+                let entry = [&(rest.len() as u64).to_be_bytes()[..], rest, &value].concat();
+                batch.insert(overflow, self.entry_key(&key), entry);
             }
             None => {
                 if let Some(overflow) = self.overflow.get() {
-                    batch.remove(overflow, self.entry_key(key));
+                    batch.remove(overflow, self.entry_key(&key));
                 }
             }
         }
@@ -210,6 +248,31 @@ mod tests {
 
     fn key(byte: u8, length: usize, end: &str) -> Bytes {
         [&vec![byte; length][..], end.as_bytes()].concat().into()
+    }
+
+    #[test]
+    fn rows_of_a_large_write_keep_their_own_values() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let stores: [Arc<str>; 2] = ["state".into(), "result".into()];
+        let stage_states = Some(vec!["state".to_owned()]);
+        let options = EngineOptions { stage_states, ..EngineOptions::default() };
+        let state = TaskState::open_with(directory.path(), &stores, options).expect("opened");
+        let change = |number: u8| {
+            let length = usize::from(number);
+            (key(number, length, ""), (number % 3 != 1).then(|| key(!number, 2 * length, "")))
+        };
+        let changes: Vec<_> = (0..=u8::MAX).map(change).collect();
+        let writes = stores.iter().map(|store| (store.clone(), changes.clone())).collect();
+        state.write(writes, &Positions::new()).expect("written");
+        drop(state);
+
+        let state = TaskState::open(directory.path(), &stores).expect("opened");
+        for store in &stores {
+            let rows = state.rows(store).expect("a store");
+            for (key, value) in &changes {
+                assert_eq!(rows.get(key).expect("readable"), *value);
+            }
+        }
     }
 
     #[test]

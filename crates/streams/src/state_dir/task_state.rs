@@ -15,13 +15,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use fjall::config::PartitioningPolicy;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use ottla_client::{TopicPartition, Uuid};
 use ottla_streams_core::store::{RowChange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 
+use super::options::EngineOptions;
 use super::store_rows::{OVERFLOW, Overflow, StoreRows};
 
 /// Subdirectory of the task directory, which may also contain state from Kafka Streams for the JVM.
@@ -31,8 +31,6 @@ const POSITIONS: &str = "#positions";
 /// File containing the sum of the positions. It can be read while the database is closed.
 const OFFSET_SUM: &str = "offset-sum";
 const OFFSET_SUM_INTERVAL: Duration = Duration::from_secs(10);
-const CACHE_BYTES: u64 = 4 * 1024 * 1024;
-const MEMTABLE_BYTES: u64 = 4 * 1024 * 1024;
 /// Every commit adds to the positions' memtable, although only the last entries are live.
 const POSITIONS_MEMTABLE_BYTES: u64 = 256 * 1024;
 const JOURNAL_BYTES: u64 = 64 * 1024 * 1024;
@@ -46,26 +44,8 @@ pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 /// Sentinel partition number under which a topic's ID is stored in the positions keyspace.
 const TOPIC_ID_PARTITION: i32 = -1;
 
-/// The memory that the storage engine may use for one task. A store keeps the memtable size and the
-/// index layout that it was created with.
-#[derive(Clone, Copy)]
-pub(crate) struct MemoryLimits {
-    pub cache_bytes: u64,
-    /// The size of each store's memtable.
-    pub memtable_bytes: u64,
-    /// True to split each file's index and filter into small blocks that share the cache. Whole
-    /// blocks either stay in memory, or are read for every lookup if they do not fit in the cache.
-    pub partitions_indexes: bool,
-}
-
-impl Default for MemoryLimits {
-    fn default() -> Self {
-        Self { cache_bytes: CACHE_BYTES, memtable_bytes: MEMTABLE_BYTES, partitions_indexes: false }
-    }
-}
-
 pub(crate) struct TaskState {
-    limits: MemoryLimits,
+    options: EngineOptions,
     directory: PathBuf,
     /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
     offset_sum: Mutex<(i64, Instant)>,
@@ -90,27 +70,28 @@ pub(crate) enum OpenError {
 impl TaskState {
     /// Opens the state in a task directory, creating the directory if needed.
     pub fn open(directory: &Path, stores: &[Arc<str>]) -> std::result::Result<Self, OpenError> {
-        Self::open_with(directory, stores, MemoryLimits::default())
+        Self::open_with(directory, stores, EngineOptions::default())
     }
 
-    /// Like [`open`](Self::open), with explicit limits.
+    /// Like [`open`](Self::open), with explicit options.
     pub fn open_with(
         directory: &Path,
         stores: &[Arc<str>],
-        limits: MemoryLimits,
+        options: EngineOptions,
     ) -> std::result::Result<Self, OpenError> {
         let open = || -> fjall::Result<Self> {
             std::fs::create_dir_all(directory)?;
             let builder = Database::builder(directory.join(DIRECTORY));
-            let builder = builder.worker_threads(1).cache_size(limits.cache_bytes);
+            let builder = builder.worker_threads(1).cache_size(options.cache_bytes);
             let database = builder.max_journaling_size(JOURNAL_BYTES).open()?;
-            let keyspace = |name: &str| open_keyspace(&database, name, limits);
+            let keyspace = |name: &str| database.keyspace(name, || options.keyspace(name));
             let overflow = Overflow::default();
             if database.keyspace_exists(OVERFLOW) {
                 let _ = overflow.set(keyspace(OVERFLOW)?);
             }
-            let small = MemoryLimits { memtable_bytes: POSITIONS_MEMTABLE_BYTES, ..limits };
-            let positions = open_keyspace(&database, POSITIONS, small)?;
+            let positions = database.keyspace(POSITIONS, || {
+                KeyspaceCreateOptions::default().max_memtable_size(POSITIONS_MEMTABLE_BYTES)
+            })?;
             let is_new = |store: &&Arc<str>| !database.keyspace_exists(store);
             let new_stores = stores.iter().filter(is_new).cloned().collect();
             let stores = stores
@@ -121,7 +102,7 @@ impl TaskState {
                 .collect::<fjall::Result<_>>()?;
             let directory = directory.to_owned();
             let offset_sum = Mutex::new((0, Instant::now()));
-            Ok(Self { limits, directory, offset_sum, database, stores, new_stores, positions })
+            Ok(Self { options, directory, offset_sum, database, stores, new_stores, positions })
         };
         open().map_err(|error| match error {
             fjall::Error::Locked => OpenError::Locked,
@@ -221,9 +202,7 @@ impl TaskState {
         let mut batch = self.database.batch();
         for (store, changes) in changes {
             let Some(rows) = self.stores.get(&store) else { continue };
-            for (key, value) in changes {
-                rows.write(&self.database, self.limits, &mut batch, &key, value.as_deref())?;
-            }
+            rows.write(&self.database, &self.options, &mut batch, changes)?;
         }
         for (partition, offset) in positions {
             batch.insert(&self.positions, position_key(partition), &offset.to_be_bytes()[..]);
@@ -275,22 +254,6 @@ fn topic_key(topic: &Arc<str>) -> Vec<u8> {
 fn decode_position_key(key: &[u8]) -> Option<TopicPartition> {
     let (index, topic) = key.split_first_chunk()?;
     Some(TopicPartition::new(std::str::from_utf8(topic).ok()?, i32::from_be_bytes(*index)))
-}
-
-pub(super) fn open_keyspace(
-    database: &Database,
-    name: &str,
-    limits: MemoryLimits,
-) -> fjall::Result<Keyspace> {
-    database.keyspace(name, || {
-        let options = KeyspaceCreateOptions::default().max_memtable_size(limits.memtable_bytes);
-        if !limits.partitions_indexes {
-            return options;
-        }
-        options
-            .index_block_partitioning_policy(PartitioningPolicy::all(true))
-            .filter_block_partitioning_policy(PartitioningPolicy::all(true))
-    })
 }
 
 /// Returns true if the error indicates corrupt files rather than a disk or permission problem.

@@ -18,7 +18,7 @@ use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::progress::{self, Start};
 use crate::state::ThreadState;
-use crate::state_dir::{MemoryLimits, OpenError, Positions, TaskState, TopicIds};
+use crate::state_dir::{EngineOptions, OpenError, Positions, TaskState, TopicIds};
 use crate::task_assignor::ReceivedAssignment;
 use crate::{batch_settings, topics};
 
@@ -283,7 +283,7 @@ impl Worker<'_> {
         let can_be_restored = stores.iter().all(|store| changelogs.contains_key(store));
         let topics = self.topic_ids(changelogs, &stores).await?;
         loop {
-            let state = match TaskState::open_with(&dir, &stores, self.memory_limits(id, task)) {
+            let state = match TaskState::open_with(&dir, &stores, self.engine_options(id, task)) {
                 Ok(state) => state,
                 Err(OpenError::Locked) => return Ok(None),
                 Err(OpenError::Corrupt(error)) if can_be_restored => {
@@ -316,15 +316,16 @@ impl Worker<'_> {
         }
     }
 
-    fn memory_limits(&self, id: TaskId, task: &Task) -> MemoryLimits {
+    fn engine_options(&self, id: TaskId, task: &Task) -> EngineOptions {
         if !task.has_batch_stages() {
-            return MemoryLimits::default();
+            return EngineOptions::default();
         }
         let own = self.subtopologies.iter().filter(|subtopology| subtopology.id == id.subtopology);
         let partitions = own.flat_map(|subtopology| subtopology.repartitions.values().flatten());
         let tasks = partitions.max().map_or(1, |count| count.unsigned_abs() as usize);
         let cache_bytes = self.application.settings.cache_bytes;
-        batch_settings::memory_limits(cache_bytes, tasks, task.stores_on_disk().len())
+        let topology = &self.application.topology;
+        batch_settings::engine_options(topology, cache_bytes, tasks, task.stores_on_disk().len())
     }
 
     /// Returns the topic IDs of the stores' changelogs, omitting topics for which the brokers

@@ -123,12 +123,25 @@ impl BatchContext<'_> {
     /// key starts with the reserved byte 0xFF.
     pub fn put(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<()> {
         let store = self.store_for(key)?;
-        let TaskState { stores, journal, produced, output_arena, settings, wall_clock, .. } =
-            &mut *self.state;
+        let TaskState {
+            stores,
+            journal,
+            produced,
+            output_arena,
+            flush_arena,
+            settings,
+            wall_clock,
+            ..
+        } = &mut *self.state;
         let store = &mut stores[store];
         let topic = store.changelog.as_ref().expect("a stage's state store is logged");
         self.layout.check_size(topic, key.len() + value.map_or(0, <[u8]>::len))?;
-        store.rows.set(key, value.map(Bytes::copy_from_slice));
+        let stored = if store.can_use_arena() {
+            value.map(|value| flush_arena.copy(value))
+        } else {
+            value.map(Bytes::copy_from_slice)
+        };
+        store.rows.set(key, stored);
         let partition = Some(settings.partition);
         let timestamp = Some(*wall_clock);
         match journal.as_mut().filter(|_| store.is_journaled) {
