@@ -14,6 +14,10 @@ const CLIENT_LOAD: &str = "ottla-client-load";
 /// The minimal server for P7.
 const BASELINE: &str = "ottla-baseline";
 
+/// The workspace's default members and the load generator. Cargo derives the features from the
+/// selected packages, so a different selection would compile the release build again.
+const PACKAGES: [&str; 4] = ["ottla-cli", "ottla-streams", "shared-features", "ottla-load"];
+
 /// The JVM options from `kafka-server-start.sh` and `kafka-run-class.sh`.
 const SERVER_OPTIONS: [&str; 8] = [
     "-Xmx1G",
@@ -47,9 +51,9 @@ impl Tools {
         needs_load: bool,
     ) -> Result<Tools> {
         let loads: &[&str] = if needs_load { &[LOAD, CLIENT_LOAD, BASELINE] } else { &[] };
-        let mut targets: Vec<_> = loads.iter().map(|name| ("ottla-load", "--bin", *name)).collect();
+        let mut targets: Vec<_> = loads.iter().map(|name| ("--bin", *name)).collect();
         if binary.is_none() {
-            targets.push(("ottla-cli", "--bin", "ottla"));
+            targets.push(("--bin", "ottla"));
         }
         let built = build(root, is_smoke, &targets)?;
         let directory = std::env::temp_dir().join(format!("ottla-bench-{}", std::process::id()));
@@ -160,7 +164,7 @@ impl Tools {
         let name = "streams-instance";
         let instance = self.directory.join(name);
         if !instance.exists() {
-            let built = build(&self.root, self.is_smoke, &[("ottla-streams", "--example", name)])?;
+            let built = build(&self.root, self.is_smoke, &[("--example", name)])?;
             let built = built.join("examples").join(name);
             fs::copy(&built, &instance).with_context(|| built.display().to_string())?;
         }
@@ -177,17 +181,15 @@ impl Tools {
     }
 }
 
-/// Builds the programs given by package, kind and name, and returns their directory. A smoke test
+/// Builds the programs given by kind and name, and returns their directory. A smoke test
 /// does not measure performance, so it uses the development build.
-fn build(root: &Path, is_smoke: bool, targets: &[(&str, &str, &str)]) -> Result<PathBuf> {
+fn build(root: &Path, is_smoke: bool, targets: &[(&str, &str)]) -> Result<PathBuf> {
     let mut cargo = harness::cargo(root, &["build"]);
     cargo.arg(if is_smoke { "--workspace" } else { "--release" });
-    // Selecting a package changes the features, which would compile the release build again.
-    let selects_packages = !is_smoke && targets.iter().any(|(package, ..)| *package != "ottla-cli");
-    for (package, kind, name) in targets {
-        if selects_packages {
-            cargo.args(["--package", package]);
-        }
+    if !is_smoke {
+        cargo.args(PACKAGES.iter().flat_map(|package| ["--package", package]));
+    }
+    for (kind, name) in targets {
         cargo.args([kind, name]);
     }
     ensure!(targets.is_empty() || cargo.status()?.success(), "the build failed");
