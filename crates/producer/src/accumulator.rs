@@ -5,6 +5,7 @@
 //! must be retried returns to its original position in the partition's queue, so no later batch
 //! overtakes it.
 
+mod fill;
 mod queue;
 
 use std::collections::{BTreeMap, HashMap};
@@ -128,10 +129,7 @@ impl Accumulator {
         memory: &mut Option<OwnedSemaphorePermit>,
         now: Millis,
     ) -> Result<Option<AppendResult>, BuildError> {
-        let ratio = match self.config.compression.kind() {
-            CompressionType::None => 1.0,
-            _ => self.ratio(&partition.topic),
-        };
+        let ratio = self.effective_ratio(&partition.topic);
         let added = match self.queues.get_mut(partition) {
             Some(queue) => queue.add(&self.config, ratio, partition, content, memory, now),
             None => {
@@ -146,6 +144,14 @@ impl Accumulator {
             self.partitioner.produced(&partition.topic, partition.partition, bytes, is_complete);
         }
         Ok(added)
+    }
+
+    /// Returns the compression ratio by which a topic's batches are filled.
+    fn effective_ratio(&self, topic: &Arc<str>) -> f32 {
+        match self.config.compression.kind() {
+            CompressionType::None => 1.0,
+            _ => self.ratio(topic),
+        }
     }
 
     /// Returns the partitions with queued or in-flight batches.

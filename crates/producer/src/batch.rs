@@ -10,7 +10,7 @@ use ottla_wire::records::{
 };
 use tokio::sync::OwnedSemaphorePermit;
 
-use super::delivery::{BatchCompletion, BatchResult};
+use super::delivery::{BatchCompletion, BatchResult, BatchedRecord};
 use super::sequences::ProducerIdentity;
 
 /// Maximum initial capacity of a batch. Few batches grow larger, and some stay small.
@@ -91,6 +91,7 @@ impl OpenBatch {
     }
 
     /// Returns whether the record fits. Any record fits in an empty batch.
+    #[inline]
     pub(super) fn has_room(
         &self,
         content: &RecordContent<'_>,
@@ -106,14 +107,20 @@ impl OpenBatch {
         self.builder.is_empty() || self.builder.estimated_bytes(ratio) + next <= batch_size
     }
 
-    /// Adds a record; returns its index and the batch's outcome.
+    /// Adds a record.
+    #[inline]
     pub(super) fn append(
         &mut self,
         content: &RecordContent<'_>,
-    ) -> Result<(u32, Arc<BatchCompletion>), BuildError> {
+    ) -> Result<BatchedRecord, BuildError> {
         let index = self.builder.count().unsigned_abs();
         self.builder.append(content.timestamp, content.key, content.value, content.headers)?;
-        Ok((index, Arc::clone(&self.completion)))
+        Ok(BatchedRecord {
+            index,
+            timestamp: content.timestamp,
+            key_size: length(content.key),
+            value_size: length(content.value),
+        })
     }
 
     pub(super) fn is_full(&self, ratio: f32, batch_size: usize) -> bool {
@@ -252,6 +259,11 @@ pub(super) enum SplitError {
     Batch(#[from] BatchError),
     #[error(transparent)]
     Build(#[from] BuildError),
+}
+
+#[inline]
+fn length(bytes: Option<&[u8]>) -> i32 {
+    bytes.map_or(-1, |bytes| i32::try_from(bytes.len()).unwrap_or(i32::MAX))
 }
 
 #[cfg(test)]

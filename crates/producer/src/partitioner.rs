@@ -95,6 +95,11 @@ impl Partitioner {
         }
     }
 
+    /// Returns the partition that records without a key currently stick to, if there is one.
+    pub(super) fn sticky_partition(&self, topic: &str) -> Option<i32> {
+        self.topics.get(topic)?.partition
+    }
+
     /// Counts `bytes` toward the sticky partition. The partition may change once `batch_complete`
     /// is true.
     pub(super) fn produced(

@@ -200,6 +200,53 @@ impl Producer {
         }
     }
 
+    /// Sends the leading records that have one topic and a timestamp and that fit in open batches,
+    /// at a lower cost per record than [`send_ref`](Self::send_ref). Returns their number, and one
+    /// [merged](Delivery::absorb) delivery for each batch. The caller must pass the next record to
+    /// `send_ref`, which waits or reports an error as necessary.
+    ///
+    /// The iterator runs under the producer's lock, so it must not use the producer.
+    #[doc(hidden)]
+    pub fn fill_open_batches<'r>(
+        &self,
+        records: impl Iterator<Item = RecordRef<'r>>,
+    ) -> (usize, Vec<Delivery>) {
+        let mut records = records.peekable();
+        let Some(name) = records.peek().map(|first| first.topic) else { return (0, Vec::new()) };
+        let image = self.shared.cluster.metadata();
+        let Some(topic) = image.topic(name) else { return (0, Vec::new()) };
+        let contents = records.map_while(|record| {
+            let RecordRef { key, value, headers, .. } = record;
+            let timestamp = record.timestamp.filter(|timestamp| *timestamp >= 0)?;
+            self.check_size(record_bytes_max(key, value, headers)).ok()?;
+            let has_same_topic = std::ptr::eq(record.topic, name) || record.topic == name;
+            has_same_topic
+                .then_some((record.partition, RecordContent { timestamp, key, value, headers }))
+        });
+        let mut accumulator = self.shared.accumulator.lock();
+        let mut transactions = self.shared.transactions.as_ref().map(Mutex::lock);
+        // The partition appears only in the error message.
+        let partition = TopicPartition::new(Arc::clone(&topic.name), 0);
+        if self.check_open().is_err()
+            || transactions.as_ref().is_some_and(|manager| manager.check_send(&partition).is_err())
+        {
+            return (0, Vec::new());
+        }
+        let (sent, batches) = accumulator.fill(&topic.name, count(topic), contents);
+        let mut wake = false;
+        for added in &batches {
+            wake |= added.wake;
+            if let Some(transactions) = &mut transactions {
+                wake |= transactions.add_partition(&added.delivery.completion.partition);
+            }
+        }
+        drop((transactions, accumulator));
+        if wake {
+            self.shared.wake.notify_one();
+        }
+        (sent, batches.into_iter().map(|added| added.delivery.into()).collect())
+    }
+
     /// Returns a topic's partition count, waiting up to `max.block.ms` for metadata.
     pub async fn partitions_of(&self, topic: &str) -> Result<i32, Error> {
         let deadline = Instant::now() + self.shared.config.max_block;

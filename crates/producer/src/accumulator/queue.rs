@@ -21,7 +21,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use super::{AppendResult, BatchConfig};
 use crate::batch::{BatchOrder, Millis, OpenBatch, RecordContent, SealedBatch};
 use crate::config::IDEMPOTENT_IN_FLIGHT_MAX;
-use crate::delivery::{BatchCompletion, BatchedRecord, PendingDelivery};
+use crate::delivery::{BatchCompletion, PendingDelivery};
 use crate::sequences::{ProducerIdentity, Sequences};
 
 /// A partition's batches.
@@ -85,7 +85,7 @@ impl PartitionQueue {
         let waiting = self.open.len();
         let Some(last) = self.open.back_mut() else { return Ok(None) };
         let bytes_before = last.size();
-        let (index, completion) = match last.append(content) {
+        let record = match last.append(content) {
             Ok(added) => added,
             Err(error) => {
                 if needs_new_batch {
@@ -95,14 +95,9 @@ impl PartitionQueue {
             }
         };
         let batch_complete = last.is_full(ratio, size);
-        let record = BatchedRecord {
-            index,
-            timestamp: content.timestamp,
-            key_size: length(content.key),
-            value_size: length(content.value),
-        };
+        let completion = Arc::clone(last.completion());
         Ok(Some(AppendResult {
-            delivery: PendingDelivery { completion, first: index, record },
+            delivery: PendingDelivery { completion, first: record.index, record },
             // If an earlier complete batch is queued, the sender has already been woken and is
             // waiting for the broker.
             wake: if needs_new_batch { waiting <= 2 } else { batch_complete && waiting == 1 },
@@ -270,8 +265,4 @@ impl PartitionQueue {
     pub(super) fn remove_in_flight(&mut self, order: &BatchOrder) {
         self.in_flight.retain(|batch| batch.order != *order);
     }
-}
-
-fn length(bytes: Option<&[u8]>) -> i32 {
-    bytes.map_or(-1, |bytes| i32::try_from(bytes.len()).unwrap_or(i32::MAX))
 }

@@ -455,3 +455,50 @@ fn pipelining_resumes_after_an_idle_period_once_a_batch_is_acknowledged() {
     add(&mut accumulator, 0, 9000);
     only(drain(&mut accumulator, 9000, Some(IDENTITY)));
 }
+
+#[test]
+fn filling_builds_the_same_batches_as_adding_each_record() {
+    let topic: Arc<str> = "t".into();
+    let keys: Vec<u8> = (0..=u8::MAX).collect();
+    let record = |index: usize| {
+        let key = index.is_multiple_of(3).then(|| &keys[index..=index]);
+        let content =
+            RecordContent { timestamp: 1, key, value: Some(&keys[..index % 40]), headers: &[] };
+        (index.is_multiple_of(7).then_some(2), content)
+    };
+    let batches = |fills: bool| {
+        let mut accumulator = Accumulator::new(config());
+        let mut next = 0;
+        let mut filled = 0;
+        while next < keys.len() {
+            let (partition, content) = record(next);
+            let available = &|| vec![0, 1, 2];
+            let input =
+                PartitionerInput { topic: &topic, key: content.key, partition_count: 3, available };
+            // Like the producer, reserve memory only after the last batch has declined the record.
+            for mut memory in [None, Arc::new(Semaphore::new(1)).try_acquire_owned().ok()] {
+                let partition = partition
+                    .unwrap_or_else(|| accumulator.choose_partition(&input, || next as u64));
+                let key = TopicPartition::new("t", partition);
+                if accumulator.add(&key, &content, &mut memory, 0).expect("valid").is_some() {
+                    break;
+                }
+            }
+            next += 1;
+            if fills {
+                let (count, results) = accumulator.fill(&topic, 3, (next..keys.len()).map(record));
+                let covered = results
+                    .iter()
+                    .flat_map(|added| added.delivery.first..=added.delivery.record.index);
+                assert_eq!(covered.count(), count, "every record has a delivery");
+                next += count;
+                filled += count;
+            }
+        }
+        assert_eq!(filled > keys.len() / 2, fills);
+        let open = accumulator.queues.into_values().flat_map(|queue| queue.open);
+        open.map(|batch| (batch.completion().partition.partition, batch.count(), batch.size()))
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(batches(true), batches(false));
+}

@@ -33,6 +33,10 @@ pub(super) type CommitOffsets = Vec<TopicOffset>;
 /// partitions.
 const OPEN_BATCHES: usize = 16;
 
+/// Number of records sent one by one between attempts to fill the open batches. An attempt gains
+/// nothing if the records alternate among topics.
+const FILL_INTERVAL: usize = 8;
+
 /// A pending send of one record, or of several records in the same batch.
 struct PendingSend {
     delivery: Delivery,
@@ -137,9 +141,14 @@ impl RecordCollector {
     ) -> Result<()> {
         self.begin()?;
         let mut remaining = records.drain(..);
-        while deadline.is_none_or(|deadline| Instant::now() < deadline)
-            && let Some(record) = remaining.next()
-        {
+        let mut sent_singly: usize = 0;
+        while deadline.is_none_or(|deadline| Instant::now() < deadline) {
+            if sent_singly.is_multiple_of(FILL_INTERVAL) {
+                let sent = self.fill_open_batches(remaining.as_slice());
+                remaining.by_ref().take(sent).for_each(drop);
+            }
+            let Some(record) = remaining.next() else { break };
+            sent_singly += 1;
             if let Err(error) = self.send_record(&record, false).await {
                 self.handle_send_error(&error, Some(&record), false)?;
             }
@@ -148,6 +157,25 @@ impl RecordCollector {
         records.extend(unsent);
         self.send_dead_letters().await?;
         self.check_deliveries().await
+    }
+
+    /// Sends the leading records that need no individual treatment, and returns their number.
+    fn fill_open_batches(&mut self, records: &[task::ProducerRecord]) -> usize {
+        let [first, second, ..] = records else { return 0 };
+        if self.handler.is_some() || first.topic != second.topic {
+            return 0;
+        }
+        let has_explicit_partition = first.partition.is_some();
+        let plain = records.iter().take_while(|record| {
+            record.headers.is_empty()
+                && record.partition_by.is_none()
+                && record.partition.is_some() == has_explicit_partition
+        });
+        let (sent, deliveries) = self.producer.fill_open_batches(plain.map(without_headers));
+        for delivery in deliveries {
+            self.track(delivery, has_explicit_partition);
+        }
+        sent
     }
 
     async fn send_dead_letters(&mut self) -> Result<()> {
@@ -184,14 +212,7 @@ impl RecordCollector {
             .iter()
             .map(|(key, value)| HeaderView { key: key.as_bytes(), value: value.as_deref() })
             .collect();
-        let sent = RecordRef {
-            topic: &record.topic,
-            partition,
-            timestamp: record.timestamp,
-            key: record.key.as_deref(),
-            value: record.value.as_deref(),
-            headers: &headers,
-        };
+        let sent = RecordRef { partition, headers: &headers, ..without_headers(record) };
         let delivery = self.producer.send_ref(&sent).await?;
         let has_explicit_partition = record.partition.is_some();
         if self.handler.is_some() {
@@ -386,6 +407,17 @@ impl RecordCollector {
         if let Err(error) = self.producer.close(timeout).await {
             tracing::warn!(%error, "the producer of a stream thread did not close in time");
         }
+    }
+}
+
+fn without_headers(record: &task::ProducerRecord) -> RecordRef<'_> {
+    RecordRef {
+        topic: &record.topic,
+        partition: record.partition,
+        timestamp: record.timestamp,
+        key: record.key.as_deref(),
+        value: record.value.as_deref(),
+        headers: &[],
     }
 }
 
