@@ -292,7 +292,8 @@ fn producer(
     warnings: &mut ClientWarnings,
 ) -> Result<ProducerConfig> {
     let unlimited = i32::MAX.to_string();
-    let mut defaults = vec![("linger.ms", "100")];
+    // With Kafka's 16 KiB batches, requests take a quarter of a stateless application's CPU time.
+    let mut defaults = vec![("linger.ms", "100"), ("batch.size", "65536")];
     if exactly_once {
         defaults
             .extend([("delivery.timeout.ms", &unlimited[..]), ("transaction.timeout.ms", "10000")]);
@@ -331,6 +332,7 @@ mod tests {
         assert_eq!(settings.consumer.offset_reset, OffsetReset::Earliest);
         assert_eq!(settings.consumer.auto_commit, None);
         assert_eq!(settings.producer.linger, Duration::from_millis(100));
+        assert_eq!(settings.producer.batch_size, 64 * 1024);
         let settings = read(&[("processing.guarantee", "exactly_once_v2")]).expect("valid");
         assert_eq!(settings.commit_interval, Duration::from_millis(100));
         assert_eq!(settings.consumer.isolation, IsolationLevel::ReadCommitted);
