@@ -1,6 +1,6 @@
 //! Records, with their headers and context, as they flow through a topology.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering, fence};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
@@ -180,6 +180,25 @@ impl RecordContext {
         Self { timestamp, headers: Headers::default(), metadata, raw: None }
     }
 
+    /// Turns this into the context of another record. Allocations that nothing else refers to are
+    /// reused.
+    #[inline]
+    pub fn replace_content(&mut self, headers: Vec<Header>, raw: RawRecord) {
+        // Without weak references, only this owner could raise a count of 1.
+        let is_blank = Arc::strong_count(&self.headers.0) == 1 && {
+            // See the changes of a thread that has just dropped its clone.
+            fence(Ordering::Acquire);
+            self.headers.is_empty()
+        };
+        if !is_blank || !headers.is_empty() {
+            self.headers = Headers::new(headers);
+        }
+        match self.raw.as_mut().and_then(Arc::get_mut) {
+            Some(unshared) => *unshared = raw,
+            None => self.raw = Some(Arc::new(raw)),
+        }
+    }
+
     /// Copies the raw record out of its fetch buffer, so that a long-lived cache entry does not
     /// keep the whole buffer alive.
     pub fn for_cache(mut self) -> Self {
@@ -205,5 +224,28 @@ impl RecordContext {
     pub fn size(&self) -> usize {
         let topic = self.metadata.topic.as_ref().map_or(0, |topic| topic.len());
         8 + 8 + 4 + topic + self.headers.size()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reused_context_shares_nothing_with_the_previous_record() {
+        let raw = |key: &'static str| RawRecord { key: Some(key.into()), value: None };
+        let mut context = RecordContext::for_punctuation(0);
+        context.replace_content(Vec::new(), raw("first"));
+        let cached = context.clone();
+        context.replace_content(Vec::new(), raw("second"));
+        context.headers.add("added", None);
+        assert_eq!(cached.headers.to_vec(), []);
+        assert_eq!(cached.raw.expect("a source record").key, raw("first").key);
+
+        context.replace_content(Vec::new(), raw("third"));
+        assert_eq!(context.headers.to_vec(), []);
+        context.replace_content(vec![("read".to_owned(), None)], raw("fourth"));
+        assert_eq!(context.headers.to_vec().len(), 1);
+        assert_eq!(context.raw.expect("a source record").key, raw("fourth").key);
     }
 }

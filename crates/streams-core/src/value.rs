@@ -13,22 +13,12 @@ use crate::error::{Error, ErrorKind, Result};
 pub struct Value(Arc<dyn Content>);
 
 trait Content: Any + Send + Sync {
-    fn as_any(&self) -> &dyn Any;
-    fn as_any_mut(&mut self) -> &mut dyn Any;
     fn name(&self) -> &'static str;
     fn equals(&self, other: &dyn Any) -> bool;
     fn into_any(self: Arc<Self>) -> Arc<dyn Any + Send + Sync>;
 }
 
 impl<T: Any + Send + Sync + PartialEq> Content for T {
-    fn as_any(&self) -> &dyn Any {
-        self
-    }
-
-    fn as_any_mut(&mut self) -> &mut dyn Any {
-        self
-    }
-
     fn name(&self) -> &'static str {
         type_name::<T>()
     }
@@ -44,7 +34,7 @@ impl<T: Any + Send + Sync + PartialEq> Content for T {
 
 impl PartialEq for Value {
     fn eq(&self, other: &Self) -> bool {
-        (*self.0).equals((*other.0).as_any())
+        (*self.0).equals(&*other.0)
     }
 }
 
@@ -59,21 +49,23 @@ impl Value {
     #[inline]
     pub fn get<T: Any>(&self) -> Option<&T> {
         // Dereference first, because the `Arc` also implements `Content`.
-        (*self.0).as_any().downcast_ref()
+        (&*self.0 as &dyn Any).downcast_ref()
     }
 
     /// Returns a mutable reference to the content, or `None` if it is shared or is not a `T`.
     pub fn get_mut<T: Any>(&mut self) -> Option<&mut T> {
-        Arc::get_mut(&mut self.0)?.as_any_mut().downcast_mut()
+        (Arc::get_mut(&mut self.0)? as &mut dyn Any).downcast_mut()
     }
 
     /// Returns the content, or a `ClassCast` error if it is not a `T`.
     #[inline]
     pub fn cast<T: Any>(&self) -> Result<&T> {
-        self.get().ok_or_else(|| {
-            let message = format!("{} cannot be cast to {}", self.type_name(), type_name::<T>());
-            Error::new(ErrorKind::ClassCast, message)
-        })
+        self.get().ok_or_else(|| self.cast_error(type_name::<T>()))
+    }
+
+    #[cold]
+    fn cast_error(&self, target: &str) -> Error {
+        Error::new(ErrorKind::ClassCast, format!("{} cannot be cast to {target}", self.type_name()))
     }
 
     /// Takes the content, cloning it only if it is shared. Returns a `ClassCast` error if it is not

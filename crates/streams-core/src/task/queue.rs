@@ -72,6 +72,8 @@ pub(super) struct RecordQueue {
     pub buffered: VecDeque<InputRecord>,
     /// Always `None` if the queue feeds a batch stage.
     pub head: Option<Head>,
+    /// The context of a processed record, which the next buffered record reuses.
+    pub spare: Option<RecordContext>,
     pub input: InputState,
     pub partition_time: i64,
     /// Number of records not fetched yet, or `None` if unknown.
@@ -91,6 +93,7 @@ impl RecordQueue {
             partition: None,
             buffered: VecDeque::new(),
             head: None,
+            spare: None,
             input: InputState::default(),
             partition_time: -1,
             lag: Some(0),
@@ -118,7 +121,7 @@ impl RecordQueue {
         let mut unreadable = None;
         while self.head.is_none() {
             let Some(input) = self.buffered.pop_front() else { break };
-            match read(context, source, input, self.partition_time)? {
+            match read(context, source, input, self.partition_time, self.spare.take())? {
                 ReadOutcome::Read(read) => self.head = Some(Head::Readable(read)),
                 ReadOutcome::Unreadable(metadata) => unreadable = Some(Head::Unreadable(metadata)),
                 ReadOutcome::InvalidTimestamp => {}
@@ -139,12 +142,14 @@ pub(super) enum ReadOutcome {
     InvalidTimestamp,
 }
 
-/// Deserializes a record and extracts its timestamp.
+/// Deserializes a record and extracts its timestamp. `spare` is a context to reuse.
+#[inline(always)]
 pub(super) fn read(
     context: &mut ProcessorContext<'_>,
     source: &SourceNode,
     input: InputRecord,
     partition_time: i64,
+    spare: Option<RecordContext>,
 ) -> Result<ReadOutcome> {
     let InputRecord { topic, partition, offset, timestamp, key, value, headers } = input;
     let content = |serde: &SerdeRef, bytes: &Option<Bytes>| {
@@ -153,11 +158,24 @@ pub(super) fn read(
     };
     let pair = content(&source.key, &key)
         .and_then(|key| content(&source.value, &value).map(|value| (key, value)));
-    let record = RecordContext {
-        timestamp,
-        metadata: RecordMetadata { topic: Some(topic.clone()), partition, offset },
-        headers: Headers::new(headers),
-        raw: Some(Arc::new(RawRecord { key, value })),
+    let raw = RawRecord { key, value };
+    let record = match spare {
+        Some(mut record) => {
+            record.timestamp = timestamp;
+            if record.metadata.topic.as_ref().is_none_or(|last| !Arc::ptr_eq(last, &topic)) {
+                record.metadata.topic = Some(topic.clone());
+            }
+            record.metadata.partition = partition;
+            record.metadata.offset = offset;
+            record.replace_content(headers, raw);
+            record
+        }
+        None => RecordContext {
+            timestamp,
+            metadata: RecordMetadata { topic: Some(topic.clone()), partition, offset },
+            headers: Headers::new(headers),
+            raw: Some(Arc::new(raw)),
+        },
     };
     let (key, value) = match pair {
         Ok(pair) => pair,

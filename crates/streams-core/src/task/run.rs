@@ -444,18 +444,21 @@ impl Task {
         }
         let stream_time = self.state.stream_time.max(head.timestamp());
         self.state.stream_time = stream_time;
-        let metadata = match head {
-            Head::Unreadable(metadata) => metadata,
+        let (partition, offset) = match head {
+            Head::Unreadable(metadata) => (metadata.partition, metadata.offset),
             Head::Readable(read) => {
-                let metadata = read.context.metadata.clone();
+                let RecordMetadata { partition, offset, .. } = read.context.metadata;
                 self.state.meters.record_consumed(node, &read.context, stream_time, now);
-                self.process_record(node, read)?;
-                metadata
+                let context = self.process_record(node, read)?;
+                let queue = &mut self.queues[id];
+                // In an idle queue, the context would keep a fetch buffer alive.
+                if !queue.buffered.is_empty() {
+                    queue.spare = context;
+                }
+                (partition, offset)
             }
         };
-        if let Some(topic) = metadata.topic {
-            self.mark_processed(topic, metadata.partition, metadata.offset + 1);
-        }
+        self.mark_processed(id, partition, offset + 1);
         if let (Some(started_at), Some(ended_at)) = (started_at, self.context().start_timer()) {
             let elapsed = (ended_at - started_at).as_secs_f64() * 1000.0;
             self.state.meters.process.record(elapsed, now);
@@ -465,15 +468,16 @@ impl Task {
 
     /// Records a partition's next offset, with a fast path for consecutive records from the same
     /// partition.
-    pub(super) fn mark_processed(&mut self, topic: Arc<str>, partition: i32, next: i64) {
+    pub(super) fn mark_processed(&mut self, queue: usize, partition: i32, next: i64) {
+        let topic = &self.queues[queue].topic;
         match &mut self.last_offset {
             Some((last, last_partition, offset))
-                if Arc::ptr_eq(last, &topic) && *last_partition == partition =>
+                if Arc::ptr_eq(last, topic) && *last_partition == partition =>
             {
                 *offset = next;
             }
             last => {
-                let last = last.replace((topic, partition, next));
+                let last = last.replace((Arc::clone(topic), partition, next));
                 self.offsets.extend(
                     last.map(|(topic, last_partition, offset)| ((topic, last_partition), offset)),
                 );
@@ -481,7 +485,13 @@ impl Task {
         }
     }
 
-    fn process_record(&mut self, node: usize, read: DecodedRecord) -> Result<()> {
+    /// Sends a record through the topology, and returns its context for reuse.
+    #[inline]
+    fn process_record(
+        &mut self,
+        node: usize,
+        read: DecodedRecord,
+    ) -> Result<Option<RecordContext>> {
         self.state.record = Some(read.context);
         let mut context = self.context();
         context.node = node;
@@ -492,8 +502,8 @@ impl Task {
                 final_error(error, context.failure_location())
             }
         });
-        self.state.record = None;
-        outcome
+        let context = self.state.record.take();
+        outcome.map(|()| context)
     }
 
     /// Calls the punctuations that are due.
@@ -617,7 +627,7 @@ impl Task {
         };
         let mut context = ProcessorContext { nodes: &self.nodes, state: &mut self.state, node };
         let NodeRole::Source(source) = &self.nodes[node].role else { return Ok(()) };
-        if let ReadOutcome::Read(read) = queue::read(&mut context, source, record, -1)? {
+        if let ReadOutcome::Read(read) = queue::read(&mut context, source, record, -1, None)? {
             self.process_record(node, read)?;
         }
         let mut context = self.context();

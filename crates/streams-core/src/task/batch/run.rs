@@ -66,7 +66,11 @@ impl Task {
         let queue = self.queue_for(&first)?;
         let mut records = std::iter::once(first).chain(records);
         if self.batch_input(queue).is_none() {
-            return records.try_for_each(|record| self.enqueue(queue, record));
+            while self.queues[queue].head.is_none()
+                && let Some(record) = records.next()
+            {
+                self.enqueue(queue, record)?;
+            }
         }
         self.queues[queue].buffered.extend(records);
         Ok(())
@@ -220,7 +224,7 @@ impl Task {
             "a batch processor consumes only the records that it received"
         );
         if let Some(last) = records[..consumed].last() {
-            self.mark_processed(Arc::clone(&last.topic), last.partition, last.offset + 1);
+            self.mark_processed(id, last.partition, last.offset + 1);
             let now = self.state.wall_clock;
             self.state.meters.record_batch(node, &records[..consumed], started_at, now);
             self.queues.iter_mut().for_each(|queue| queue.input.flow = Flow::Open);
