@@ -289,7 +289,9 @@ impl ColumnWriter {
         let values = self.columns.iter().map(|column| batch.columns[*column].value(row));
         if let Some(json) = self.codec.as_json() {
             json.write_values(values, &mut self.buffer);
-        } else {
+        } else if !matches!(self.columns[..], [only]
+            if self.codec.write_single_column(batch.columns[only].value(row), &mut self.buffer))
+        {
             self.scratch.clear();
             self.scratch.extend(values.map(|value| value.to_datum()));
             let to_error = |error: String| serialization_error(&self.topic, &error);

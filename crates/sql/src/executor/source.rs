@@ -11,7 +11,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::batch::{Batch, ValueRef, Vector};
 use crate::datum::Datum;
-use crate::environment::serdes::{CodecSerde, split_key};
+use crate::environment::serdes::{CodecSerde, split_key, windowed};
 use crate::environment::{
     DefaultTime, ExtraColumn, QueryEnvironment, RecordParts, TimestampReader,
 };
@@ -37,6 +37,8 @@ pub(crate) struct SourceReader {
     reads_null_values: bool,
     /// `None` if the source has no key column.
     keys: Option<SerdeRef>,
+    /// `None` if the source has no key column, or if its keys have windows.
+    plain_key_codec: Option<CodecRef>,
     values: SerdeRef,
     value_codec: CodecRef,
     timestamps: TimestampReader,
@@ -59,13 +61,16 @@ impl SourceReader {
         let extra_columns = (value_count..).zip(ExtraColumn::all(source));
         let value_codec = environment.value_codec(source)?;
         let used_values = (0..value_count).map(is_needed).collect();
+        let key_codec = source.has_key().then(|| environment.key_codec(source)).transpose()?;
+        let window = source.format.window;
         Ok(Self {
             scan: scan.clone(),
             reads_null_values: source.kind == SourceKind::Table || is_needed(types.len()),
             types,
             value_count,
             extra_columns: extra_columns.filter(|(index, _)| is_needed(*index)).collect(),
-            keys: source.has_key().then(|| environment.key_serde(source)).transpose()?,
+            keys: key_codec.clone().map(|codec| windowed(CodecSerde::for_keys(codec), window)),
+            plain_key_codec: key_codec.filter(|_| window.is_none()),
             values: CodecSerde::for_used_columns(Arc::clone(&value_codec), used_values),
             value_codec,
             timestamps,
@@ -116,14 +121,23 @@ impl SourceReader {
         now: i64,
     ) -> Result<Option<i64>> {
         let values = &mut vectors[..self.value_count];
-        let key = match self.deserialize(record, values, row) {
+        let borrowed_key = match (&self.plain_key_codec, &record.key) {
+            (Some(codec), Some(bytes)) => codec.borrow_single_column(bytes),
+            _ => None,
+        };
+        let keys = self.keys.as_ref().filter(|_| borrowed_key.is_none());
+        let key = match self.deserialize(record, keys, values, row) {
             Ok(key) => key,
             Err(error) => return self.skip_unreadable(record, error).map(|()| None),
         };
         let (key, window) = split_key(key.as_ref());
+        let key_column = |index: usize| match borrowed_key {
+            Some(value) if index == 0 => Some(value),
+            _ => key.get(index).map(ValueRef::from),
+        };
         let time_column = self.timestamps.index.filter(|_| record.value.is_some()).map(|index| {
             let value = match index.checked_sub(self.value_count) {
-                Some(index) => key.get(index).map(ValueRef::from),
+                Some(index) => key_column(index),
                 None => values[index].as_ref().map(|vector| vector.value(row)),
             };
             value.unwrap_or(ValueRef::Null)
@@ -132,7 +146,10 @@ impl SourceReader {
         if record.value.is_none() && !self.reads_null_values {
             return Ok(None);
         }
-        if self.scan.source.kind == SourceKind::Table && matches!(key, [] | [Datum::Null]) {
+        if self.scan.source.kind == SourceKind::Table
+            && borrowed_key.is_none()
+            && matches!(key, [] | [Datum::Null])
+        {
             let location = locate(record);
             let message = format!("Skipped the table row{}: the key is null", location.describe());
             self.environment.report(message, Some(location));
@@ -142,23 +159,29 @@ impl SourceReader {
         let parts = RecordParts { key, window, timestamp, partition, offset, headers };
         for (index, column) in &self.extra_columns {
             if let Some(vector) = &mut vectors[*index] {
-                vector.push(column.read(&parts));
+                match column {
+                    ExtraColumn::Key(index) => {
+                        vector.push_value(key_column(*index).unwrap_or(ValueRef::Null))
+                    }
+                    _ => vector.push(column.read(&parts)),
+                }
             }
         }
         Ok(Some(timestamp))
     }
 
-    /// Appends a record's value columns to their vectors, and returns its key.
+    /// Appends a record's value columns to their vectors, and returns its key as read by `keys`.
     fn deserialize(
         &self,
         record: &InputRecord,
+        keys: Option<&SerdeRef>,
         vectors: &mut [Option<Vector>],
         row: usize,
     ) -> Result<Option<Value>> {
         let read = |serde: &SerdeRef, bytes: &Bytes| {
             serde.deserialize_with_headers(&record.topic, &record.headers, bytes)
         };
-        let key = match (&self.keys, &record.key) {
+        let key = match (keys, &record.key) {
             (Some(serde), Some(bytes)) => Some(read(serde, bytes)?),
             _ => None,
         };
@@ -166,7 +189,17 @@ impl SourceReader {
             resize(vectors, row + 1);
             return Ok(key);
         };
-        if !self.value_codec.as_json().is_some_and(|json| json.read_into(bytes, vectors, row)) {
+        if let [vector] = vectors
+            && let Some(value) = self.value_codec.borrow_single_column(bytes)
+        {
+            if let Some(vector) = vector {
+                vector.push_value(value);
+            }
+        } else if !self
+            .value_codec
+            .as_json()
+            .is_some_and(|json| json.read_into(bytes, vectors, row))
+        {
             let value = read(&self.values, bytes)?;
             let columns = value.cast::<RowValue>()?;
             for (index, vector) in vectors.iter_mut().enumerate() {

@@ -24,6 +24,8 @@ impl Segment {
     /// Returns the rest of `text` if it starts with this piece.
     fn strip_prefix<'t>(&self, text: &'t str) -> Option<&'t str> {
         match self {
+            // With AVX-512, `memcmp` is very slow for an empty string's dangling pointer.
+            Self::Literal(segment) if segment.is_empty() => Some(text),
             Self::Literal(segment) => text.strip_prefix(&segment[..]),
             Self::Characters(expected) => {
                 let mut rest = text.chars();
@@ -35,7 +37,7 @@ impl Segment {
 
     fn is_suffix_of(&self, text: &str) -> bool {
         match self {
-            Self::Literal(segment) => text.ends_with(&segment[..]),
+            Self::Literal(segment) => segment.is_empty() || text.ends_with(&segment[..]),
             Self::Characters(expected) => {
                 let mut rest = text.chars().rev();
                 expected.iter().rev().all(|expected| matches_character(rest.next(), *expected))

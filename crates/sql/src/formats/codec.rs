@@ -6,6 +6,7 @@ use bytes::{Bytes, BytesMut};
 use ottla_registry::framing::Framed;
 
 use super::{Format, FormatKind, avro, delimited, json_schema, json_text, plain, protobuf};
+use crate::batch::ValueRef;
 use crate::datum::{Datum, Row};
 use crate::error::Result;
 use crate::schemas::Schemas;
@@ -26,6 +27,12 @@ pub trait Codec: Send + Sync {
         Ok(false)
     }
 
+    /// Appends a single-column row to a buffer. Returns false if the caller must use
+    /// [`write`](Self::write) instead.
+    fn write_single_column(&self, _value: ValueRef<'_>, _out: &mut BytesMut) -> bool {
+        false
+    }
+
     /// Returns false if the writer schema has no field for this column, so that
     /// [`write`](Self::write) fails unless the column is null.
     fn has_field(&self, _column: &str) -> bool {
@@ -40,6 +47,12 @@ pub trait Codec: Send + Sync {
 
     /// Returns the codec if it is the plain `JSON` codec, which also reads and writes vectors.
     fn as_json(&self) -> Option<&json_text::JsonCodec> {
+        None
+    }
+
+    /// Borrows the value of a single-column row, which is never null. Returns `None` if the caller
+    /// must use [`read`](Self::read) instead, which also reports any error.
+    fn borrow_single_column<'a>(&self, _bytes: &'a [u8]) -> Option<ValueRef<'a>> {
         None
     }
 

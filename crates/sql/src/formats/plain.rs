@@ -4,6 +4,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::codec::{ADDED_COLUMNS, Codec};
 use super::exact;
+use crate::batch::{IntegerKind, ValueRef};
 use crate::datum::{Datum, Row};
 use crate::types::SqlType;
 
@@ -44,12 +45,30 @@ impl Codec for KafkaCodec {
     }
 
     fn write_into(&self, row: &[Datum], out: &mut BytesMut) -> Result<bool, String> {
-        match row.first() {
-            Some(Datum::String(text)) => out.put_slice(text.as_bytes()),
-            Some(Datum::Bigint(number)) => out.put_i64(*number),
-            _ => return Ok(false),
+        Ok(row.first().is_some_and(|value| self.write_single_column(value.into(), out)))
+    }
+
+    fn write_single_column(&self, value: ValueRef<'_>, out: &mut BytesMut) -> bool {
+        match value {
+            ValueRef::String(text) => out.extend_from_slice(text.as_bytes()),
+            ValueRef::Integer(IntegerKind::Bigint, number) => out.put_i64(number),
+            _ => return false,
         }
-        Ok(true)
+        true
+    }
+
+    fn borrow_single_column<'a>(&self, bytes: &'a [u8]) -> Option<ValueRef<'a>> {
+        Some(match self.kind.as_ref()? {
+            SqlType::String => ValueRef::String(str::from_utf8(bytes).ok()?),
+            SqlType::Integer => ValueRef::Integer(
+                IntegerKind::Integer,
+                i32::from_be_bytes(bytes.try_into().ok()?).into(),
+            ),
+            SqlType::Bigint => {
+                ValueRef::Integer(IntegerKind::Bigint, i64::from_be_bytes(bytes.try_into().ok()?))
+            }
+            _ => return None,
+        })
     }
 
     fn read_single_column(&self, bytes: &Bytes) -> Option<Result<Datum, String>> {
@@ -88,4 +107,20 @@ fn column(kind: &SqlType, bytes: &Bytes) -> Result<Datum, String> {
         SqlType::Bytes => Datum::Bytes(bytes.clone()),
         _ => Datum::string(exact::text(bytes)?),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn borrowed_values_equal_deserialized_values() {
+        for kind in [SqlType::String, SqlType::Integer, SqlType::Bigint] {
+            let codec = KafkaCodec::new(vec![("A".to_owned(), kind.clone())]);
+            for bytes in [&b""[..], b"four", b"\xff\0\0\x01", b"\xff1234567", b"123456789"] {
+                let borrowed = codec.borrow_single_column(bytes).map(ValueRef::to_datum);
+                assert_eq!(borrowed, column(&kind, &bytes.into()).ok(), "{kind} {bytes:?}");
+            }
+        }
+    }
 }

@@ -12,7 +12,7 @@ pub(super) enum Token<'a> {
     String(&'a str),
     /// A number without an exponent whose digits fit in 64 bits, other than a negative zero, and
     /// its source text.
-    Number(SmallDecimal, &'a str),
+    Number(SmallDecimal, &'a [u8]),
     Boolean(bool),
     Null,
     /// The source text of any other scalar. It has not been validated.
@@ -95,7 +95,8 @@ impl<'a> Scanner<'a> {
         match self.peek()? {
             b'"' => self.string(),
             b'[' | b'{' => None,
-            _ => self.number().or_else(|| self.literal()),
+            _ if let Some(number) = self.number() => Some(number),
+            _ => self.literal(),
         }
     }
 
@@ -120,7 +121,7 @@ impl<'a> Scanner<'a> {
         if has_escapes {
             self.text.get(start..=end).map(Token::Other)
         } else {
-            self.text.get(start + 1..end).map(Token::String)
+            Some(Token::String(&self.text[start + 1..end]))
         }
     }
 
@@ -146,12 +147,13 @@ impl<'a> Scanner<'a> {
         {
             return None;
         }
-        let source = self.text.get(self.position..end)?;
+        let source = bytes.get(self.position..end)?;
         self.position = end;
         let unscaled = if is_negative { -magnitude } else { magnitude };
         Some(Token::Number(SmallDecimal { unscaled, scale: scale as u8 }, source))
     }
 
+    #[inline(always)]
     fn literal(&mut self) -> Option<Token<'a>> {
         let rest = self.text.get(self.position..)?;
         let length = rest.bytes().position(|byte| matches!(byte, b',' | b'}'))?;
@@ -165,7 +167,7 @@ impl<'a> Scanner<'a> {
             [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]
                 if let Ok(integer) = literal.parse::<i64>() =>
             {
-                Token::Number(integer.into(), literal)
+                Token::Number(integer.into(), literal.as_bytes())
             }
             _ => Token::Other(literal),
         })
@@ -200,8 +202,8 @@ fn unescaped_len(bytes: &[u8]) -> usize {
     let (words, rest) = bytes.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {
         let word = u64::from_le_bytes(*word);
-        let marks =
-            below(word, b' ') | below(word ^ repeated(b'"'), 1) | below(word ^ repeated(b'\\'), 1);
+        // Flipping bit 1 moves the quote directly above the control characters.
+        let marks = below(word ^ repeated(2), b' ' + 1) | below(word ^ repeated(b'\\'), 1);
         if marks != 0 {
             return 8 * index + marks.trailing_zeros() as usize / 8;
         }
