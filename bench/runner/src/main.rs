@@ -15,6 +15,7 @@ mod durable;
 mod fetch;
 mod groups;
 mod http;
+mod live;
 mod many;
 mod nexmark;
 mod produce;
@@ -141,6 +142,8 @@ enum Workload {
     X2,
     /// The Nexmark queries in SQL, compared with Apache Flink
     X3,
+    /// Windows in SQL on live input: latency, and memory and disk use over 30 minutes
+    X4,
     /// Schema registry with 10,000 schemas: start, lookups, memory
     R1,
     /// The web console's list of 5,000 topics
@@ -165,7 +168,7 @@ impl Workload {
 
     /// Returns whether the workload needs the programs in `bench/load`.
     fn needs_load(self) -> bool {
-        !matches!(self, Workload::K1 | Workload::K2 | Workload::X3)
+        !matches!(self, Workload::K1 | Workload::K2 | Workload::X3 | Workload::X4)
     }
 }
 
@@ -243,6 +246,7 @@ fn measure(suite: &mut Suite, workload: Workload) -> Result<()> {
         Workload::X1 => streams::applications(suite),
         Workload::X2 => sql::queries(suite),
         Workload::X3 => nexmark::queries(suite),
+        Workload::X4 => live::queries(suite),
         Workload::R1 => registry::ten_thousand_schemas(suite),
         Workload::W1 => console::topic_list(suite),
         Workload::L1 => clients::libraries(suite),

@@ -1,11 +1,11 @@
 //! X3: runs the Nexmark queries on the SQL server and on Apache Flink, and checks that the results
 //! are equal. `bench/nexmark/README.md` describes the method.
 
-mod broker;
+pub mod broker;
 mod flink;
 mod generator;
 mod one_time;
-mod ottla;
+pub mod ottla;
 mod query;
 mod random;
 mod rows;

@@ -46,8 +46,13 @@ pub struct Broker {
 
 impl Broker {
     pub fn start(tools: &Tools) -> Result<Broker> {
+        Broker::start_with(tools, "")
+    }
+
+    /// Like `start`, with settings that take precedence.
+    pub fn start_with(tools: &Tools, settings: &str) -> Result<Broker> {
         let mut server_dir =
-            ServerDirectory::prepare_with(tools, Side::Ottla, |_| SETTINGS.to_owned())?;
+            ServerDirectory::prepare_with(tools, Side::Ottla, |_| format!("{SETTINGS}{settings}"))?;
         Ok(Broker {
             node: server_dir.start()?,
             _server_dir: server_dir,
@@ -152,7 +157,7 @@ impl Broker {
         Ok(())
     }
 
-    fn create_topic(&self, topic: &str) -> Result<()> {
+    pub fn create_topic(&self, topic: &str) -> Result<()> {
         output(self.tool("topics").args([
             "--create",
             "--topic",
@@ -163,7 +168,8 @@ impl Broker {
         Ok(())
     }
 
-    fn tool(&self, name: &str) -> Command {
+    /// Returns a command that runs one of Ottla's tools against this broker.
+    pub fn tool(&self, name: &str) -> Command {
         let mut command = Command::new(&self.binary);
         command.args([name, "--bootstrap-server", self.node.bootstrap()]);
         command

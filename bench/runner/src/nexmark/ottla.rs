@@ -18,7 +18,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const TIMEOUT: Duration = Duration::from_secs(1800);
 
 /// Returns the CPU time from the start of the process until all results are committed.
-pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<CpuSeconds> {
+pub(super) fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<CpuSeconds> {
     let directory = tools.directory.join(&run.id);
     let script = query.script(Engine::Ottla)?;
     fs::create_dir_all(&directory)?;
@@ -37,30 +37,44 @@ pub fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> Result<C
     Ok(cpu)
 }
 
-/// Starts a server in the run's directory.
+/// Starts a server in the run's directory, with the settings that match Flink's.
 pub fn start(tools: &Tools, broker: &Broker, run: &Run, options: &[&str]) -> Result<Process> {
+    let producer =
+        PRODUCER_SETTINGS.map(|(name, value)| format!("ksql.streams.producer.{name}={value}"));
+    let extra = format!("ottla.sql.watermark.delay.ms=4000\n{}", producer.join("\n"));
+    start_with(tools, broker, run, options, &extra)
+}
+
+/// Starts a server in the run's directory, with `extra` settings.
+pub fn start_with(
+    tools: &Tools,
+    broker: &Broker,
+    run: &Run,
+    options: &[&str],
+    extra: &str,
+) -> Result<Process> {
     let directory = tools.directory.join(&run.id);
     let address = format!("127.0.0.1:{}", free_port());
     fs::create_dir_all(&directory)?;
-    fs::write(directory.join("sql.properties"), settings(broker, run, &address, &directory))?;
+    fs::write(
+        directory.join("sql.properties"),
+        settings(broker, run, &address, &directory, extra),
+    )?;
     let mut command = Command::new(&tools.binary);
     command.args(["sql-server", "sql.properties"]).args(options).current_dir(&directory);
     Process::spawn(&mut command, &directory, &address)
 }
 
-fn settings(broker: &Broker, run: &Run, address: &str, directory: &Path) -> String {
-    let mut settings = vec![
+fn settings(broker: &Broker, run: &Run, address: &str, directory: &Path, extra: &str) -> String {
+    let settings = [
         format!("bootstrap.servers={}", broker.node.bootstrap()),
         format!("listeners=http://{address}"),
         format!("ksql.service.id={}", run.id),
         format!("ksql.output.topic.name.prefix={}.", run.id),
         format!("ksql.streams.state.dir={}", directory.join("state").display()),
         "ksql.streams.auto.offset.reset=earliest".to_owned(),
-        "ottla.sql.watermark.delay.ms=4000".to_owned(),
+        extra.to_owned(),
     ];
-    settings.extend(
-        PRODUCER_SETTINGS.map(|(name, value)| format!("ksql.streams.producer.{name}={value}")),
-    );
     settings.join("\n")
 }
 
