@@ -11,7 +11,7 @@ use std::time::Duration;
 use ottla_client::wire::Message as _;
 use ottla_client::wire::messages::HeartbeatRequest;
 use ottla_client::{ApiError, Cluster, Consumer, ErrorCode, GroupMetadata, ProducerConfig, Target};
-use ottla_streams_core::Result;
+use ottla_streams_core::{Result, StreamsConfig};
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -112,10 +112,32 @@ pub(super) fn current_group(
 }
 
 /// Makes a producer discard the records that it has not sent when the session may have expired.
-pub(super) fn limit_delivery(config: &mut ProducerConfig, session_timeout: Duration) {
+/// Returns a warning for each of the user's `settings` that this overrides.
+pub(super) fn limit_delivery(
+    config: &mut ProducerConfig,
+    session_timeout: Duration,
+    settings: &StreamsConfig,
+) -> Vec<String> {
     let lease = lease(session_timeout);
-    config.delivery_timeout = config.delivery_timeout.min(session_timeout.saturating_sub(lease));
-    config.linger = config.linger.min(lease);
+    let delivery_max = session_timeout.saturating_sub(lease);
+    let mut warnings = Vec::new();
+    for (name, value, limit) in [
+        ("delivery.timeout.ms", &mut config.delivery_timeout, delivery_max),
+        ("linger.ms", &mut config.linger, lease),
+    ] {
+        let is_set =
+            settings.settings().any(|(key, _)| key.trim_start_matches("producer.") == name);
+        if is_set && *value > limit {
+            warnings.push(format!(
+                "{name} is lowered from {} to {}, because at-least-once state must be written \
+                 before the group session expires. Raise session.timeout.ms, or use exactly_once_v2.",
+                value.as_millis(),
+                limit.as_millis()
+            ));
+        }
+        *value = limit.min(*value);
+    }
+    warnings
 }
 
 fn lease(session_timeout: Duration) -> Duration {
@@ -135,7 +157,6 @@ mod tests {
     use std::net::TcpListener;
     use std::sync::Arc;
 
-    use ottla_streams_core::StreamsConfig;
     use ottla_streams_core::task::ProducerRecord;
 
     use super::*;
@@ -146,7 +167,15 @@ mod tests {
         let broker = TcpListener::bind("127.0.0.1:0").expect("a free port");
         let mut config = ProducerConfig::new(&broker.local_addr().expect("bound").to_string());
         let session_timeout = Duration::from_secs(45);
-        limit_delivery(&mut config, session_timeout);
+        config.linger = session_timeout;
+        let settings = StreamsConfig::new([("producer.delivery.timeout.ms", "120000")]);
+        let warnings = limit_delivery(&mut config, session_timeout, &settings);
+        assert!(
+            matches!(&warnings[..], [only] if only.contains("120000 to 30000")),
+            "{warnings:?}"
+        );
+        assert!(limit_delivery(&mut config, session_timeout, &settings).is_empty());
+        config.linger = Duration::ZERO;
         assert!(lease(session_timeout) + config.delivery_timeout <= session_timeout);
 
         let thread = Arc::new(ThreadHandle::new("thread".to_owned(), 1, 0));

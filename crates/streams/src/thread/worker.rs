@@ -737,7 +737,10 @@ fn create_record_collector(
         let application = &settings.application_id;
         config.transactional_id = Some(format!("{application}-{process}-{}", handle.index));
     } else if batch_settings::has_state(&application.topology) {
-        membership::limit_delivery(&mut config, settings.consumer.session_timeout);
+        let timeout = settings.consumer.session_timeout;
+        for warning in membership::limit_delivery(&mut config, timeout, &application.config) {
+            tracing::warn!(thread = %handle.name, "{warning}");
+        }
     }
     let mut collector = RecordCollector::new(config, &application.config, Arc::clone(handle))?;
     if batch_settings::has_state(&application.topology) {
