@@ -311,7 +311,10 @@ impl Parser<'_> {
                 let value = match word {
                     "DATE" => time::parse_date(&text).map(Datum::Date),
                     "TIME" => time::parse_time(&text).map(Datum::Time),
-                    _ => time::parse_timestamp(&text).map(Datum::Timestamp),
+                    // Standard SQL separates the date and the time with a space.
+                    _ => time::parse_timestamp(&text)
+                        .or_else(|| time::parse_timestamp(&text.replacen(' ', "T", 1)))
+                        .map(Datum::Timestamp),
                 };
                 value.map(Expr::Literal).ok_or_else(|| {
                     self.error_at(

@@ -6,6 +6,7 @@ use super::expressions::integer;
 use super::graph::ColumnId;
 use super::plan::TimeBounds;
 use super::time::{Span, Timing};
+use crate::parser::query::unit_milliseconds;
 use crate::parser::syntax::{Arithmetic, Comparison, Expr};
 
 /// Maximum number of column pairs that are tried as the times of a join.
@@ -119,6 +120,12 @@ pub(super) fn difference(first: &Expr, second: &Expr) -> Option<([ColumnId; 2], 
             }
             Expr::Call(name, arguments) if name == "UNIX_TIMESTAMP" || name == "FROM_UNIXTIME" => {
                 pending.push((arguments.first()?, sign));
+            }
+            Expr::Call(name, arguments) if name == "TIMESTAMPADD" || name == "TIMESTAMPSUB" => {
+                let [Expr::Unit(unit), count, time] = &arguments[..] else { return None };
+                let length_ms = i128::from(integer(count)?) * i128::from(unit_milliseconds(unit)?);
+                constant += sign * if name == "TIMESTAMPADD" { length_ms } else { -length_ms };
+                pending.push((time, sign));
             }
             _ => constant += sign * i128::from(integer(part)?),
         }

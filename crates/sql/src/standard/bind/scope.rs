@@ -107,6 +107,10 @@ impl Scope<'_> {
             Some(source) if !self.fields.iter().any(|field| field.source == source) => {
                 format!("\n'{source}' is not a valid stream/table name or alias.")
             }
+            _ if name == "WINDOW_TIME" => {
+                "\nUse window_end, which is a time column and 1 ms later than Flink's window_time."
+                    .to_owned()
+            }
             _ => nearest(name, names)
                 .map(|name| format!("\nDid you mean {name}?"))
                 .unwrap_or_default(),

@@ -60,6 +60,7 @@ fn time_bounds_are_found_in_any_form() {
          SELECT v FROM s JOIN e ON s.k = e.k AND s.ROWTIME < t WHERE e.ROWTIME - $SECOND < s.ROWTIME => [1,999]@0,0
          SELECT v FROM s LEFT JOIN e ON $NEAR WHERE t > s.ROWTIME => [0,1000]@0,0 filter
          SELECT v FROM s JOIN e ON $NEAR AND t < s.ROWTIME => [0,0]@0,0+condition
+         SELECT e.x FROM e JOIN e z ON e.k = z.k AND z.t BETWEEN TIMESTAMPADD(SECOND, -2, e.t) AND TIMESTAMPSUB(MILLISECONDS, 5, e.t) => [-2000,-5]@0,0
          SELECT v FROM s JOIN e ON t = s.ROWTIME => [0,0]@0,0
          SELECT v FROM s JOIN e WITHIN (1 SECOND, 2 SECONDS) ON s.k = e.k => [-1000,2000]@0,0
          SELECT v FROM s WHERE NOT EXISTS (SELECT 1 FROM e WHERE $NEAR AND x > v) => [0,1000]@0,0+condition
@@ -154,6 +155,8 @@ fn errors_name_the_construct_and_its_location() {
          SELECT x + $SECOND FROM e => 1:12: This use of INTERVAL
          SELECT * FROM TABLE(CUMULATE(TABLE e)) => 1:15: TABLE(CUMULATE
          SELECT * FROM $TUMBLE => 1:15: TUMBLE without GROUP BY
+         SELECT window_time FROM $TUMBLE $GROUP => Use window_end
+         SELECT COUNT(*) FROM $SESSION WINDOW TUMBLING (SIZE 1 DAY) => on the rows of SESSION
          SELECT 1 FROM $SESSION GROUP BY window_end => SESSION without GROUP BY
          SELECT * FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(v), $SECOND)) => V, which is not a time column
          SELECT * FROM TABLE(TUMBLE(TABLE a, DESCRIPTOR(ROWTIME), $SECOND)) => TUMBLE on a table
