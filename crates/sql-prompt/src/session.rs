@@ -192,6 +192,8 @@ impl Session {
                     None => print(&entities::format_entity(response)),
                 },
             };
+            let warnings = response.get("warnings").map_or(&[][..], Json::elements);
+            warnings.iter().filter_map(|warning| warning.get("message")?.as_str()).for_each(warn);
         }
         Ok(())
     }
@@ -227,8 +229,7 @@ impl Session {
 
     fn print_warning(&mut self) {
         if let Some(warning) = self.warning.take() {
-            // Standard error may be closed.
-            let _ = writeln!(std::io::stderr(), "warning: {warning}");
+            warn(&warning);
         }
     }
 
@@ -237,6 +238,7 @@ impl Session {
         let mut printer: Option<RowPrinter> = None;
         let mut first: Option<Vec<Vec<Json>>> = Some(Vec::new());
         let mut progress = ProgressLine::default();
+        let mut has_late_rows = false;
         loop {
             let line = match &first {
                 // The header of a finite result waits for the rows that determine the column widths.
@@ -284,6 +286,11 @@ impl Session {
                 progress.show(report.get("message").and_then(Json::as_str).unwrap_or_default());
             } else if let Some(warning) = json.get("warning") {
                 self.warning = warning.get("message").and_then(Json::as_str).map(str::to_owned);
+                // A push query whose rows are all late would otherwise look idle.
+                if !has_late_rows && warning.get("lateRows").and_then(Json::as_i64) > Some(0) {
+                    has_late_rows = true;
+                    self.print_warning();
+                }
             } else if let Some(error) = json.get("errorMessage") {
                 finish(&mut printer, &mut first);
                 return Err(error_from_response(error));
@@ -297,6 +304,11 @@ impl Session {
         finish(&mut printer, &mut first);
         Ok(())
     }
+}
+
+fn warn(message: &str) {
+    // Standard error may be closed.
+    let _ = writeln!(std::io::stderr(), "warning: {message}");
 }
 
 /// Returns the file name in `RUN SCRIPT 'file';`, skipping leading comments. This statement is

@@ -312,7 +312,9 @@ fn with_statement(entity: Json, statement: &str) -> Json {
     let Json::Object(mut members) = entity else { return entity };
     let at = members.len().min(1);
     members.insert(at, ("statementText".to_owned(), text(format!("{statement};"))));
-    members.push(("warnings".to_owned(), Json::Array(Vec::new())));
+    if members.iter().all(|(name, _)| name != "warnings") {
+        members.push(("warnings".to_owned(), Json::Array(Vec::new())));
+    }
     Json::Object(members)
 }
 

@@ -18,6 +18,7 @@ mod select;
 mod sink;
 mod standard;
 mod statement_plan;
+mod time_order;
 mod topic_filter;
 mod values;
 mod versions;
@@ -135,6 +136,10 @@ pub struct RunningQuery {
     pub standard: Option<StandardLayout>,
     /// Everything that determines a standard query's rows, to recognize an unchanged replacement.
     definition: String,
+    /// Warnings for the user who creates the query.
+    pub warnings: Vec<String>,
+    /// Whether the query is known to write each partition of a stream in time order.
+    is_ordered: bool,
 }
 
 /// A session's streams, tables and queries.

@@ -2,6 +2,8 @@
 
 #[path = "queries/batches.rs"]
 mod batches;
+#[path = "queries/event_time.rs"]
+mod event_time;
 #[path = "queries/ksqldb.rs"]
 mod ksqldb;
 #[path = "queries/one_time.rs"]

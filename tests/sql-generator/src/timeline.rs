@@ -10,7 +10,10 @@ use std::ops::RangeInclusive;
 
 use ottla_sim_support::SimRng;
 
+use crate::case::Case;
+use crate::compare::compare_rows;
 use crate::construct::Construct;
+use crate::oracle::Oracle;
 use crate::query::Query;
 use crate::random::Choices;
 use crate::source::{Kind, Record, START_MS};
@@ -19,6 +22,8 @@ use crate::source::{Kind, Record, START_MS};
 pub const END_MS: i64 = 2 * START_MS;
 /// Most times are multiples of this, so that they often fall exactly on a bound.
 const STEP_MS: i64 = 250;
+/// The number of steps in the longest gap of a session.
+const GAP_STEPS_MAX: i64 = 16;
 
 /// How a query depends on the watermark.
 #[derive(Clone, Copy)]
@@ -127,6 +132,34 @@ impl Timing {
             }
         }
         records
+    }
+}
+
+impl Case {
+    /// Generates records that are just behind the watermark after the first `count` records. Each
+    /// would change a closed session, so the query must drop it.
+    pub fn late_session_records(&self, rng: &SimRng, count: usize) -> Vec<Record> {
+        let query = &self.query;
+        // Each record must reach the sessions only once.
+        let is_suitable = query.uses(&[Construct::Session])
+            && !query.uses(&[Construct::StreamUnion, Construct::ReusedName]);
+        let timing = query.timing.filter(|timing| is_suitable && timing.has_one_watermark());
+        let Some((timing, source)) = timing.zip(query.streams().next()) else { return Vec::new() };
+        let records = &self.records[..count];
+        let watermark = *timing.watermarks(query, records).start();
+        let result = |records: &[Record]| Some(Oracle::new(query, records)?.continuous(watermark));
+        let Some(closed) =
+            result(records).filter(|_| watermark > START_MS && !query.reads_tables())
+        else {
+            return Vec::new();
+        };
+        (1..=GAP_STEPS_MAX)
+            .map(|steps| query.sources[source].record(rng, source, watermark - steps * STEP_MS))
+            .filter(|record| {
+                let rows = result(&[records, std::slice::from_ref(record)].concat());
+                rows.is_some_and(|rows| compare_rows(&rows, &closed).is_err())
+            })
+            .collect()
     }
 }
 

@@ -202,6 +202,10 @@ pub(super) async fn run(
         }
         None => (QUEUED, "Statement written to command topic".to_owned(), None),
     };
+    let after = server.metastore();
+    let started = query.as_ref().and_then(|id| after.engine.running.get(id));
+    let warnings = started.into_iter().flat_map(|query| &query.warnings);
+    let warnings = warnings.map(|message| object([("message", text(message))])).collect();
     let status = object([
         ("status", text(status)),
         ("message", text(message)),
@@ -212,6 +216,7 @@ pub(super) async fn run(
         ("commandId", text(written.id)),
         ("commandStatus", status),
         ("commandSequenceNumber", number(offset)),
+        ("warnings", Json::Array(warnings)),
     ]))
 }
 

@@ -341,6 +341,8 @@ impl Engine {
             materialization: None,
             standard: plan.standard.clone(),
             definition: String::new(),
+            warnings: Vec::new(),
+            is_ordered: false,
         };
         self.running.insert(plan.id.clone(), running);
         self.next_query_number += 1;

@@ -156,6 +156,8 @@ impl Engine {
             materialization: Some(Materialization::for_source(source)),
             standard: None,
             definition: String::new(),
+            warnings: Vec::new(),
+            is_ordered: false,
         };
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;

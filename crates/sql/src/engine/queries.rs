@@ -212,6 +212,8 @@ impl Engine {
             materialization,
             standard: None,
             definition: String::new(),
+            warnings: Vec::new(),
+            is_ordered: self.is_ksqldb_ordered(query, sink),
         };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);

@@ -187,6 +187,12 @@ impl Engine {
                 column_list(&sink.columns)
             ),
             materialization,
+            warnings: if physical.uses_watermark() {
+                self.disorder_warnings(&plan)
+            } else {
+                Vec::new()
+            },
+            is_ordered: self.is_standard_ordered(query, &plan, layout.tasks, sink),
             standard: Some(layout),
             definition,
         };

@@ -83,7 +83,8 @@ impl Dataflow {
     pub fn set_progress(&mut self, step: StepId, progress: Progress) {
         self.known_at = self.known_at.max(progress.known_at);
         let watermark = progress.watermark.max(self.progress[step].watermark);
-        self.progress[step] = Progress { watermark, ..progress };
+        let session_lag_ms = progress.session_lag_ms.max(self.progress[step].session_lag_ms);
+        self.progress[step] = Progress { watermark, session_lag_ms, ..progress };
     }
 
     pub fn progress(&self, step: StepId) -> Progress {
@@ -176,6 +177,8 @@ impl Dataflow {
                 }
                 for input in &mut inputs {
                     input.complete_at = input.complete_at.min(operator.complete_at());
+                    input.session_lag_ms =
+                        input.session_lag_ms.saturating_add(operator.session_lag_ms());
                 }
             }
             if is_end {

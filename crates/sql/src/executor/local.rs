@@ -12,7 +12,7 @@ use super::physical::{Action, PhysicalPlan, Stage};
 use super::progress::Progress;
 use super::state::MemoryState;
 use super::topic_input::{TopicInput, report_row};
-use super::{MEMORY_LIMIT, number_setting};
+use super::{MEMORY_LIMIT, number_setting, reported_late_rows};
 use crate::batch::{Batch, BatchBuilder};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::environment::QueryEnvironment;
@@ -24,6 +24,10 @@ use crate::standard::plan::{Operation, Plan, QueryMode};
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
 /// Streams are paused when the rows that wait for a table take this fraction of the memory limit.
 const WAITING_DIVISOR: usize = 32;
+/// The default of `message.timestamp.after.max.ms`, beyond which a persistent query skips a record.
+const FUTURE_MS: i64 = 3_600_000;
+const FUTURE_HINT: &str = "The watermark is more than an hour in the future. Check the input for a \
+    record with a wrong timestamp, and start the query after that record.";
 
 /// Receives the rows of the result.
 type Output<'a> = &'a mut dyn FnMut(Batch) -> Result<()>;
@@ -48,6 +52,7 @@ struct Storage {
     memory_limit: usize,
     /// The result's key column, if the result is a push query's table with exactly one.
     only_key: Option<usize>,
+    has_future_watermark: bool,
     is_interrupted: Box<dyn Fn() -> bool + Send>,
     reporting: Option<(String, ErrorReporter)>,
 }
@@ -83,6 +88,7 @@ impl LocalQuery {
             waiting_bytes: 0,
             memory_limit: number_setting(settings, MEMORY_LIMIT, DEFAULT_MEMORY_LIMIT)?,
             only_key: only_key(logical),
+            has_future_watermark: false,
             is_interrupted: Box::new(|| false),
             reporting: environment.reporting.clone(),
         };
@@ -135,6 +141,7 @@ impl LocalQuery {
         output: Output<'_>,
     ) -> Result<()> {
         let Some(first) = records.first() else { return Ok(()) };
+        self.storage.has_future_watermark = self.dataflow.watermark() > now + FUTURE_MS;
         let input = self.inputs.get_mut(&*first.topic).expect("the query reads the topic");
         let mut host = LocalHost { storage: &mut self.storage, records, output };
         input.read(records, backlog, now, &mut self.dataflow, &mut host)?;
@@ -294,6 +301,9 @@ impl Host for LocalHost<'_, '_> {
     }
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
+        let has_hint = self.storage.has_future_watermark && reported_late_rows(message).is_some();
+        let with_hint = has_hint.then(|| format!("{message}. {FUTURE_HINT}"));
+        let message = with_hint.as_deref().unwrap_or(message);
         report_row(self.storage.reporting.as_ref(), self.records, origin, message);
     }
 

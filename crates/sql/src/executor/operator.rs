@@ -39,6 +39,11 @@ pub(crate) trait Operator: Send {
         i64::MAX
     }
 
+    /// Returns the duration that the operator adds to [`Progress::session_lag_ms`].
+    fn session_lag_ms(&self) -> i64 {
+        0
+    }
+
     /// Emits the deferred rows. The cost must not depend on the size of the unchanged state.
     /// An operator may leave rows for [`advance`](Self::advance), if it saves that remaining work.
     fn flush(&mut self, _context: &mut dyn Context) -> Result<()> {

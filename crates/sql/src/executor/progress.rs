@@ -24,12 +24,20 @@ pub(crate) struct Progress {
     pub complete_at: i64,
     /// Every source record that has been delivered existed at this wall-clock time.
     pub known_at: i64,
+    /// How much further than their planned lag the rows' timestamps can be behind the watermark,
+    /// because sessions hold them. This duration never decreases.
+    pub session_lag_ms: i64,
 }
 
 impl Progress {
     /// The progress of an input about which nothing is known.
-    pub const START: Self =
-        Self { watermark: i64::MIN, is_idle: false, complete_at: i64::MIN, known_at: i64::MIN };
+    pub const START: Self = Self {
+        watermark: i64::MIN,
+        is_idle: false,
+        complete_at: i64::MIN,
+        known_at: i64::MIN,
+        session_lag_ms: 0,
+    };
     /// The progress of an input that will have no more rows.
     pub const END: Self = Self { watermark: i64::MAX, complete_at: i64::MAX, ..Self::START };
 
@@ -44,6 +52,7 @@ impl Progress {
             is_idle: all.is_idle && part.is_idle,
             complete_at: all.complete_at.min(part.complete_at),
             known_at: all.known_at.max(part.known_at),
+            session_lag_ms: all.session_lag_ms.max(part.session_lag_ms),
         });
         lowest.unwrap_or(Self::START)
     }
@@ -150,8 +159,9 @@ mod tests {
 
     #[test]
     fn an_idle_partition_is_left_behind_only_after_it_confirms_its_silence() {
-        let active = Progress { watermark: 900, is_idle: false, complete_at: 0, known_at: 70 };
-        let idle = Progress { watermark: 100, is_idle: true, complete_at: 60, known_at: 10 };
+        let active = Progress { watermark: 900, complete_at: 0, known_at: 70, ..Progress::START };
+        let idle =
+            Progress { watermark: 100, is_idle: true, complete_at: 60, known_at: 10, ..active };
         let mut frontier = Frontier::default();
         assert_eq!(frontier.combine(&[active, idle]).watermark, 100);
         assert_eq!(frontier.combine(&[active, idle]).watermark, 100);

@@ -48,7 +48,8 @@ pub(crate) fn result_sink(
         SinkEncoder::new(sink, full_key.clone(), values.clone(), environment)?.with_read_back(sink);
     let topic = sink.format.topic.clone();
     if sink.kind == SourceKind::Stream {
-        return Ok(stream_sink(sink, encoder));
+        let routing = if sink.has_key() { Routing::Producer } else { Routing::Undecided };
+        return Ok(StreamWriter { encoder, routing }.into_sink(sink));
     }
     let key_columns = key.iter().map(|index| result.columns[*index].clone()).collect();
     let store = Some(store_builder(plan.window, key_columns)?);
@@ -59,11 +60,9 @@ pub(crate) fn result_sink(
     Ok(ResultSink { topic, store, writer: Arc::new(move || Box::new(writer.clone())) })
 }
 
-/// Returns the output that writes rows to a stream.
+/// Returns the output that writes a ksqlDB query's rows to a stream.
 pub(super) fn stream_sink(sink: &Source, encoder: SinkEncoder) -> ResultSink {
-    let writer = StreamWriter { encoder };
-    let topic = sink.format.topic.clone();
-    ResultSink { topic, store: None, writer: Arc::new(move || Box::new(writer.clone())) }
+    StreamWriter { encoder, routing: Routing::Producer }.into_sink(sink)
 }
 
 fn store_builder(window: Option<WindowClause>, key_columns: Columns) -> Result<StoreBuilder> {
@@ -106,6 +105,25 @@ fn retention_ms(window: WindowClause, size_ms: i64) -> Result<i64> {
 #[derive(Clone)]
 struct StreamWriter {
     encoder: SinkEncoder,
+    routing: Routing,
+}
+
+/// Decides the partitions of a stream's records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Routing {
+    Producer,
+    /// Each task has its own partition. Tasks can be at different event times, so sharing partitions
+    /// would make their rows late for the stream's readers.
+    Task,
+    /// The rows have no key, and the partition counts have not been compared yet.
+    Undecided,
+}
+
+impl StreamWriter {
+    fn into_sink(self, sink: &Source) -> ResultSink {
+        let topic = sink.format.topic.clone();
+        ResultSink { topic, store: None, writer: Arc::new(move || Box::new(self.clone())) }
+    }
 }
 
 impl ResultWriter for StreamWriter {
@@ -116,7 +134,17 @@ impl ResultWriter for StreamWriter {
         output: usize,
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
-        self.encoder.encode(batch, records, &mut |row, record| {
+        if self.routing == Routing::Undecided {
+            let tasks = context.partition_count(0)?;
+            // The producer creates or reports a missing topic.
+            let is_equal = context.output_partition_count(output).is_ok_and(|count| count == tasks);
+            // Cached metadata may not have the partition of a new task yet.
+            let is_equal = is_equal && context.partition() < tasks;
+            self.routing = if is_equal { Routing::Task } else { Routing::Producer };
+        }
+        let partition = (self.routing == Routing::Task).then(|| context.partition());
+        self.encoder.encode(batch, records, &mut |row, mut record| {
+            record.partition = partition;
             let source = batch.origin(row).and_then(|origin| records.get(origin as usize));
             context.send(output, record, source).map(drop)
         })

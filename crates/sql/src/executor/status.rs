@@ -221,7 +221,7 @@ mod tests {
     #[test]
     fn the_holder_is_the_lowest_partition_that_is_awaited() {
         let high =
-            Progress { watermark: 900, is_idle: false, complete_at: NOW - 50, known_at: NOW };
+            Progress { watermark: 900, complete_at: NOW - 50, known_at: NOW, ..Progress::START };
         let low = Progress { watermark: -1000, ..high };
         let idle = Progress { is_idle: true, ..low };
         for (other, expected) in [

@@ -111,7 +111,7 @@ fn check_input(graph: &Graph<'_>, relation: &Relation, input: &Timing) -> Result
         _ => return Ok(()),
     };
     let (detail, hint) = match input.times.get(&column) {
-        Some(time) if !time.is_nullable => return Ok(()),
+        Some(time) if !time.is_nullable && !time.is_in_session => return Ok(()),
         _ if is_table => ("on a table".to_owned(), "Apply it to a stream."),
         _ if column == TIMESTAMP => {
             ("on the rows of SESSION".to_owned(), "Group the rows by both bounds first.")

@@ -94,7 +94,8 @@ pub enum Operation {
     Join(Join),
     /// An inner or left join of a stream with a table as of each row's time. For
     /// [`JoinOutput::Pairs`], the right columns of the equalities are exactly the table's key.
-    /// The number is the [`TimeColumn::lag_ms`] of the stream's timestamps.
+    /// The number is the [`TimeColumn::lag_ms`] of the stream's timestamps, apart from the length of
+    /// any sessions that hold its rows.
     Lookup(Join, i64),
     /// A join of two streams whose rows match only within time bounds.
     IntervalJoin(Join, TimeBounds),

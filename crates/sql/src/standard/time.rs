@@ -68,6 +68,8 @@ pub(super) struct Time {
     pub lag_ms: i128,
     /// Whether an outer join can have padded the column.
     pub is_nullable: bool,
+    /// Whether the value can also be earlier by a session's length, which only the executor knows.
+    pub is_in_session: bool,
     /// Columns with the same origin are NULL together, and differ exactly by their shifts.
     pub origin: ColumnId,
     shift_ms: i128,
@@ -78,13 +80,21 @@ pub(super) struct Time {
 impl Time {
     /// Describes a column that is its row's reference time.
     pub fn new(origin: ColumnId, lag_ms: i128) -> Self {
-        Self { lag_ms, is_nullable: false, origin, shift_ms: 0, offset: Span::exactly(0) }
+        Self {
+            lag_ms,
+            is_nullable: false,
+            is_in_session: false,
+            origin,
+            shift_ms: 0,
+            offset: Span::exactly(0),
+        }
     }
 
     /// Describes a new column whose value is that of any of `times`.
     pub fn any_of(origin: ColumnId, times: &[Self]) -> Option<Self> {
         Some(Self {
             is_nullable: times.iter().any(|time| time.is_nullable),
+            is_in_session: times.iter().any(|time| time.is_in_session),
             offset: times.iter().map(|time| time.offset).reduce(Span::hull)?,
             ..Self::new(origin, times.iter().map(|time| time.lag_ms).max()?)
         })
@@ -178,7 +188,13 @@ impl Timing {
                 self.times.extend([(start, end_time.shifted((-size).into())), (end, end_time)]);
             }
             // A session has no maximum length, so only its end follows the watermark.
-            WindowKind::Session(_) => self.times = [(end, Time::new(end, time.lag_ms))].into(),
+            WindowKind::Session(_) => {
+                self.hold(time, time.lag_ms);
+                let timestamp = self.times[&TIMESTAMP];
+                let timestamp =
+                    Time { is_in_session: true, offset: timestamp.minus(time), ..timestamp };
+                self.times = [(end, Time::new(end, time.lag_ms)), (TIMESTAMP, timestamp)].into();
+            }
         }
         self.windows.push([start, end]);
     }

@@ -7,6 +7,7 @@ use std::sync::{Arc, mpsc};
 
 use bytes::Bytes;
 use ottla_client::wire::murmur2::partition_for_key;
+use ottla_sim_support::SimRng;
 use ottla_sql::catalog::Source;
 use ottla_sql::datum::Datum;
 use ottla_sql::engine::PersistentQuery;
@@ -106,6 +107,13 @@ impl<'c> Deployment<'c> {
     /// Returns records that must not change the result once the query has settled after its input.
     pub fn late_input(&self) -> Vec<Message> {
         self.case.late_records().map(|index| self.input[index].clone()).collect()
+    }
+
+    /// Returns records for the sessions that the first `count` records close.
+    pub fn late_session_input(&self, count: usize) -> Outcome<Vec<Message>> {
+        let mut case = self.case.clone();
+        case.records = case.late_session_records(&SimRng::new(case.seed), count);
+        serialize_input(&self.engine, &case)
     }
 
     fn check_columns(&self) -> Outcome<()> {

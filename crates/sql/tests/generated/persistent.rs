@@ -28,6 +28,12 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
         if phase.end < case.records.len() && !simulation.has_repeats() {
             case.check_paused(phase.end, &simulation.rows()?)?;
             simulation.restart_some()?;
+            let late = deployment.late_session_input(phase.end)?;
+            if !late.is_empty() {
+                deployment.check_nothing_was_late()?;
+                simulation.run(&late)?;
+                deployment.take_late_message().ok_or("rows of closed sessions were not logged")?;
+            }
         }
     }
     let rows = simulation.rows()?;

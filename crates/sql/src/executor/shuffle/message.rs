@@ -5,6 +5,7 @@
 //! rows      = sequence:i64  known_at:i64  has_backlog:u8  row*
 //! row       = weight:varint  time:varint  length:u32  values, as Batch::write_row encodes them
 //! heartbeat = senders:i32  watermark:i64  is_idle:u8  complete_at:i64  known_at:i64
+//!             session_lag_ms:i64, unless it is zero
 //! ```
 //!
 //! Numbers of a fixed size are big-endian.
@@ -67,6 +68,9 @@ impl<'a> Message<'a> {
                 out.put_u8(progress.is_idle.into());
                 out.put_i64(progress.complete_at);
                 out.put_i64(progress.known_at);
+                if progress.session_lag_ms != 0 {
+                    out.put_i64(progress.session_lag_ms);
+                }
             }
         }
         out.into()
@@ -92,6 +96,7 @@ impl<'a> Message<'a> {
                     is_idle: bytes.try_get_u8().ok()? != 0,
                     complete_at: bytes.try_get_i64().ok()?,
                     known_at: bytes.try_get_i64().ok()?,
+                    session_lag_ms: if bytes.is_empty() { 0 } else { bytes.try_get_i64().ok()? },
                 },
             },
             _ => return None,
@@ -136,7 +141,13 @@ mod tests {
         let rows = Message { shuffle: 2, sender: 3, body };
         let expected = b"\x01\0\x02\0\0\0\x03\0\0\0\0\0\0\0\0\x04\0\0\0\0\0\0\0\x05\x01";
         assert_eq!(rows.encode(), &expected[..]);
-        let progress = Progress { watermark: 6, is_idle: true, complete_at: 7, known_at: 8 };
+        let progress = Progress {
+            watermark: 6,
+            is_idle: true,
+            complete_at: 7,
+            known_at: 8,
+            session_lag_ms: 0,
+        };
         let heartbeat = Message { body: Body::Heartbeat { senders: 9, progress }, ..rows };
         for message in [rows, heartbeat] {
             let bytes = message.encode();

@@ -82,8 +82,7 @@ fn continuous_method(
         }
         ([Table, right], _) if right == Table || !has_pairs => Ok(JoinMethod::Changes),
         ([Stream, Table], JoinType::Inner | JoinType::Left) => {
-            let timestamp = left.times.get(&TIMESTAMP);
-            Ok(JoinMethod::Lookup(timestamp.map_or(i64::MAX, |time| time.at(TIMESTAMP).lag_ms)))
+            Ok(JoinMethod::Lookup(left.times[&TIMESTAMP].at(TIMESTAMP).lag_ms))
         }
         ([left, right], kind) => {
             let construct =

@@ -84,6 +84,11 @@ impl BatchContext<'_> {
         (self.state.settings.partition_count)(&self.layout.inputs[input].1)
     }
 
+    /// Returns the number of partitions of an output topic. This can wait for a broker.
+    pub fn output_partition_count(&self, output: usize) -> Result<i32> {
+        (self.state.settings.partition_count)(&self.layout.outputs[output].topic)
+    }
+
     /// Returns the number of buffered and unfetched records after those being processed, or `None`
     /// if it is unknown.
     pub fn backlog(&self, input: usize) -> Option<i64> {

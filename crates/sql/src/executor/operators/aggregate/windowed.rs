@@ -10,7 +10,8 @@
 //! - The watermark entry, which holds the watermark and the highest ID so far, as big-endian 64-bit
 //!   integers.
 //! - A queue of timers, each of which holds a group's key. Each group has one timer, no later than
-//!   its deadline. If a session has grown when its timer fires, the timer is set again.
+//!   its deadline. If a session has grown when its timer fires, the timer is set again. A timer
+//!   whose key ends with [`sessions::FLOOR_ID`] removes the floor of closed sessions instead.
 
 mod rows;
 mod sessions;
@@ -101,6 +102,9 @@ impl WindowedAggregate {
 
     fn restore(&mut self, state: &mut dyn State) -> Result<()> {
         if self.saved_position.is_none() {
+            if let Some(rows) = &mut self.rows {
+                rows.restore(state)?;
+            }
             if let Some(stored) = state.get(&[prefix::WATERMARK])? {
                 let ([watermark, highest_id], _) = read_integers(&stored)?;
                 self.position = Position { watermark, highest_id };
@@ -203,6 +207,13 @@ impl WindowedAggregate {
         key: &[u8],
     ) -> Result<usize> {
         let (grouping, id) = key.split_last_chunk().ok_or_else(malformed)?;
+        if let Shape::Sessions { gap_ms } = self.rules.shape
+            && *id == sessions::FLOOR_ID
+        {
+            // A floor that has been raised since has another timer.
+            self.expire_floor(context, grouping, gap_ms)?;
+            return Ok(0);
+        }
         self.groups.flush(context)?;
         let slot = self.load(context, grouping, *id)?;
         let mut removed_rows = 0;
@@ -221,8 +232,8 @@ impl WindowedAggregate {
             } else if self.layout.is_final {
                 self.groups.push_result(context, output, slot)?;
             }
-            if matches!(self.rules.shape, Shape::Sessions { .. }) {
-                self.forget_session(context, grouping, *id, window)?;
+            if let Shape::Sessions { gap_ms } = self.rules.shape {
+                self.forget_session(context, grouping, *id, window, gap_ms)?;
             }
         }
         // The group is removed at once, but its timer fires until all its values are removed.
@@ -290,6 +301,10 @@ impl Operator for WindowedAggregate {
 
     fn has_deferred(&self) -> bool {
         self.groups.has_changes()
+    }
+
+    fn session_lag_ms(&self) -> i64 {
+        self.rows.as_ref().map_or(0, |rows| rows.longest_ms)
     }
 
     fn flush(&mut self, context: &mut dyn Context) -> Result<()> {

@@ -89,6 +89,7 @@ impl History {
         }
         let has_more = entries.len() == ROWS_MAX;
         let Some(lag_ms) = self.lag_ms else { return Ok(has_more) };
+        let lag_ms = lag_ms.saturating_add(inputs[STREAM].session_lag_ms);
         let frontier = inputs[STREAM].watermark.saturating_sub(lag_ms);
         for _ in 0..ROWS_MAX {
             let Some((_, entry)) = self.held.pop_before(state, frontier)? else {

@@ -28,6 +28,8 @@ struct Model<'a> {
     rows: Vec<(Row, i64)>,
     /// The indexes of the rows, by grouping values, start and exclusive end.
     windows: BTreeMap<(Row, i64, i64), BTreeSet<usize>>,
+    /// For each group, the latest end of a closed session that the operator may have forgotten.
+    forgotten_ends: BTreeMap<Row, i64>,
     late_rows: i64,
 }
 
@@ -39,6 +41,7 @@ impl<'a> Model<'a> {
             watermark: i64::MIN,
             rows: Vec::new(),
             windows: BTreeMap::new(),
+            forgotten_ends: BTreeMap::new(),
             late_rows: 0,
         }
     }
@@ -55,14 +58,17 @@ impl<'a> Model<'a> {
         matches!(self.windowing, Windowing::Clause { .. })
     }
 
-    fn is_closed(&self, end: i64) -> bool {
-        let delay = match self.windowing {
+    fn frontier(&self) -> i64 {
+        self.watermark.saturating_sub(match self.windowing {
             Windowing::Clause { lag_ms, .. } => lag_ms + GRACE,
             Windowing::Function(Windows { time, .. }) | Windowing::Bounds(time) => time.lag_ms,
-        };
+        })
+    }
+
+    fn is_closed(&self, end: i64) -> bool {
         match self.kind() {
-            None | Some(Session(_)) => end + delay < self.watermark,
-            Some(_) => end + delay <= self.watermark,
+            None | Some(Session(_)) => end < self.frontier(),
+            Some(_) => end <= self.frontier(),
         }
     }
 
@@ -101,6 +107,17 @@ impl<'a> Model<'a> {
             Some(Tumbling(size)) => fixed(size, size),
             Some(Hopping(size, slide)) => fixed(size, slide),
             Some(Session(gap)) => {
+                let ends = self.windows.keys().filter(|(other, ..)| *other == key);
+                let (closed, open): (Vec<_>, Vec<_>) =
+                    ends.map(|(.., end)| *end).partition(|end| self.is_closed(*end));
+                if open.is_empty() {
+                    let end = self.frontier().saturating_sub(2 * gap + 1);
+                    self.forgotten_ends.insert(key.clone(), end);
+                }
+                if closed.iter().chain(self.forgotten_ends.get(&key)).any(|end| time <= *end) {
+                    self.late_rows += 1;
+                    return;
+                }
                 let nearby = self.windows.keys().filter(|(other, start, end)| {
                     (start - gap..=*end).contains(&time) && *other == key && !self.is_closed(*end)
                 });
@@ -196,7 +213,11 @@ impl<'a> Model<'a> {
         assert_eq!(harness.late_rows(), self.late_rows);
         let counters = [prefix::SEQUENCE, prefix::WATERMARK, prefix::ROW_NUMBER];
         for key in harness.context.state.entries.keys() {
-            assert!(key.len() == 1 && counters.contains(&key[0]), "{key:?} was not removed");
+            let is_longest = key[..] == [prefix::ROW_NUMBER, 0];
+            assert!(
+                is_longest || key.len() == 1 && counters.contains(&key[0]),
+                "{key:?} was not removed"
+            );
         }
     }
 
@@ -317,20 +338,20 @@ fn sessions_and_window_clauses_have_one_phase() {
 }
 
 #[test]
-fn open_session_grows_across_closed_sessions_that_wait_for_their_timers() {
-    for earliest in [98, 100] {
+fn row_that_touches_a_closed_session_is_late() {
+    for has_timer_fired in [false, true] {
         let mut harness = count_query(Session(5)).start(QueryMode::Persistent);
         harness.process(rows_at([0, 10, 20, 100]));
-        assert!(harness.advance(110));
-        harness.process(rows_at([101, 108, 103, earliest, 112]));
-        while harness.advance(110) {}
-        harness.process(rows_at([113]));
+        while harness.advance(110) && has_timer_fired {}
+        harness.process(rows_at([105, 108, 103, 106, 112, 117, 122]));
+        while harness.advance(125) {}
+        harness.process(rows_at([104, 107]));
         while harness.advance(200) {}
         let rows = harness.rows();
         let sessions: Vec<Vec<_>> =
             rows[3..].iter().map(|row| row.iter().filter_map(Datum::as_i64).collect()).collect();
-        assert_eq!(sessions, [[1, 100, 105, 104], [5, earliest, 118, 117]]);
-        assert_eq!(harness.late_rows(), 1);
+        assert_eq!(sessions, [[1, 100, 105, 104], [6, 106, 127, 126]]);
+        assert_eq!(harness.late_rows(), 3);
     }
 }
 

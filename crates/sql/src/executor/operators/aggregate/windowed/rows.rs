@@ -1,13 +1,12 @@
 //! Keeps the rows of sessions until their bounds are final.
 //!
-//! Rows do not refer to their session, so merging sessions moves nothing. A row's *position* is its
-//! time, raised to the earliest end that an open session can have when the row arrives. That is
-//! within the row's session and after all earlier sessions, even if a closed session overlaps the
-//! row. Sessions close in order, so each takes all remaining rows up to its end.
+//! Rows do not refer to their session, so merging sessions moves nothing. Sessions close in order and
+//! never overlap, so each takes all remaining rows up to its end.
 //!
-//! The rows with the same grouping values are a sorted map. A key is the position with its sign bit
+//! The rows with the same grouping values are a sorted map. A key is the time with its sign bit
 //! inverted and a serial number, as big-endian 64-bit integers. A value is the weight and the
-//! timestamp as varints, followed by the row. Another entry holds the last serial number.
+//! timestamp as varints, followed by the row. Another entry holds the last serial number, and
+//! its key followed by a zero byte holds the length of the longest session so far.
 
 use ottla_streams_core::Result;
 use ottla_streams_core::windows::Window;
@@ -24,6 +23,9 @@ use crate::stored::{read_varint, write_varint};
 pub(super) struct SessionRows {
     maps: SortedMaps,
     last_number: Counter,
+    stored_longest_ms: Counter,
+    /// The length of the longest session so far, including its last gap.
+    pub longest_ms: i64,
     value: Vec<u8>,
 }
 
@@ -32,17 +34,19 @@ impl SessionRows {
         Self {
             maps: SortedMaps::new(prefix::ROWS),
             last_number: Counter::new(&[prefix::ROW_NUMBER]),
+            stored_longest_ms: Counter::new(&[prefix::ROW_NUMBER, 0]),
+            longest_ms: 0,
             value: Vec::new(),
         }
     }
 
-    pub fn add(
-        &mut self,
-        state: &mut dyn State,
-        row: InputRow<'_>,
-        earliest_open_end: i64,
-    ) -> Result<()> {
-        let key = row_key(row.time.max(earliest_open_end), self.last_number.increment(state)?);
+    pub fn restore(&mut self, state: &mut dyn State) -> Result<()> {
+        self.longest_ms = self.stored_longest_ms.get(state)?;
+        Ok(())
+    }
+
+    pub fn add(&mut self, state: &mut dyn State, row: InputRow<'_>) -> Result<()> {
+        let key = row_key(row.time, self.last_number.increment(state)?);
         self.value.clear();
         write_varint(row.batch.weights[row.index], &mut self.value);
         write_varint(row.batch.times[row.index], &mut self.value);
@@ -83,6 +87,8 @@ impl SessionRows {
     }
 
     pub fn save(&mut self, state: &mut dyn State) -> Result<()> {
+        self.stored_longest_ms.raise(state, self.longest_ms)?;
+        self.stored_longest_ms.save(state)?;
         self.last_number.save(state)?;
         self.maps.save(state)
     }
@@ -96,6 +102,6 @@ impl SessionRows {
     }
 }
 
-fn row_key(position: i64, number: i64) -> [[u8; 8]; 2] {
-    [position ^ i64::MIN, number].map(i64::to_be_bytes)
+fn row_key(time: i64, number: i64) -> [[u8; 8]; 2] {
+    [time ^ i64::MIN, number].map(i64::to_be_bytes)
 }

@@ -1,0 +1,108 @@
+//! Late rows across queries, and the state that sessions keep alive.
+
+use std::collections::BTreeMap;
+
+use ottla_sql::parser::syntax::Statement;
+use ottla_streams_core::task::InputRecord;
+
+use super::*;
+
+#[test]
+fn query_with_a_watermark_warns_about_a_disordered_input() {
+    for (statements, warnings) in [
+        ("r AS SELECT * FROM s", 0),
+        ("r AS SELECT * FROM s PARTITION BY v", 1),
+        ("r AS SELECT * FROM clicks PARTITION BY user_id", 0),
+        ("r AS SELECT * FROM s; INSERT INTO r SELECT * FROM s", 1),
+        ("q AS SELECT * FROM s PARTITION BY v; CREATE STREAM r AS SELECT * FROM q", 1),
+        ("r AS SELECT * FROM s UNION ALL SELECT * FROM s", 1),
+        ("r AS SELECT $LAG FROM s", 0),
+        ("r AS SELECT k, $LAG FROM s", 1),
+        ("r WITH (PARTITIONS=2) AS SELECT $LAG FROM s", 1),
+    ] {
+        let mut engine = engine();
+        let first = statements.replace("$LAG", "LAG(v) OVER (PARTITION BY k ORDER BY ROWTIME) p");
+        let source = "s (k INT KEY, v INT) WITH (KAFKA_TOPIC='s', FORMAT='JSON', PARTITIONS=3)";
+        run(&mut engine, &format!("CREATE STREAM {source}; CREATE STREAM {first};"));
+        let counts = [
+            "CREATE STREAM timed AS SELECT COUNT(*) OVER (ORDER BY ROWTIME) n FROM r;",
+            "CREATE TABLE untimed AS SELECT COUNT(*) n FROM r;",
+        ]
+        .map(|second| {
+            let id = run(&mut engine, second).expect("a query").id;
+            engine.running[&id].warnings.len()
+        });
+        assert_eq!(counts, [warnings, 0], "{statements}");
+    }
+}
+
+#[test]
+fn push_query_reads_future_rows_and_explains_the_late_rows_that_follow() {
+    for (now, has_hint) in [(0, true), (9_000_000, false)] {
+        let (engine, reported) = limited_engine(i64::MAX, 3_600_000);
+        let select = "SELECT COUNT(*) OVER (ORDER BY ROWTIME) FROM clicks EMIT CHANGES;";
+        let parsed = engine.parse(select).expect(select).remove(0);
+        let Statement::Select(query) = parsed.statement else { panic!("not a SELECT") };
+        let mut query = engine.standard_query(&query).expect(select).expect("a standard query");
+        query.set_partitions("clicks", 1);
+        for (offset, timestamp) in [(0, 9_000_000), (1, 5)] {
+            let record = InputRecord {
+                topic: "clicks".into(),
+                partition: 0,
+                offset,
+                timestamp,
+                key: None,
+                value: Some("{}".into()),
+                headers: Vec::new(),
+            };
+            query.process(&[record], Some(0), now, &mut |_| Ok(())).expect("a record");
+            query.tick(&|_, _| Some(0), now, &mut |_| Ok(())).expect("a tick");
+        }
+        let reported = reported.lock().expect("not poisoned");
+        assert!(matches!(&reported[..], [only] if only.contains("a late row")), "{reported:?}");
+        assert_eq!(reported[0].contains("in the future"), has_hint);
+    }
+}
+
+#[test]
+fn table_history_outlives_a_long_session_and_then_expires() {
+    let statement = "CREATE STREAM r AS SELECT COUNT(DISTINCT name) n
+        FROM TABLE(SESSION(TABLE clicks PARTITION BY page, DESCRIPTOR(ROWTIME), INTERVAL '2' SECOND)) c
+        JOIN users ON user_id = id GROUP BY window_start, window_end;";
+    let query = run(&mut engine(), statement).expect("a query");
+    let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+    for second in (1..=10).chain([100]) {
+        let user = format!(r#"{{"name":"<{second}>"}}"#);
+        for (topic, value) in [("users", user), ("clicks", r#"{"user_id":0}"#.to_owned())] {
+            let record = (Some(Bytes::from_static(&[0; 4])), Some(Bytes::from(value)));
+            driver.pipe_input(topic, record, second * 1000, Vec::new()).expect("a record");
+        }
+        for _ in 0..8 {
+            driver.advance_wall_clock_time(1000_i64).expect("the watermark is sent");
+        }
+    }
+    assert_eq!(driver.read_output("R")[0].value, Some(Bytes::from(r#"{"N":10}"#)));
+    let changelog =
+        driver.read_output(&format!("{}-State-changelog", query.config.application_id()));
+    let state: BTreeMap<_, _> =
+        changelog.into_iter().map(|record| (record.key, record.value)).collect();
+    let state = format!("{state:?}");
+    assert!(state.contains("<100>") && !state.contains("<9>"), "{state}");
+}
+
+#[test]
+fn only_standard_rows_without_a_key_stay_in_the_partition_of_their_task() {
+    for (select, partition) in [
+        ("(SELECT * FROM clicks) PARTITION BY NULL", Some(0)),
+        ("(SELECT * FROM clicks)", None),
+        ("clicks PARTITION BY NULL", None),
+    ] {
+        let statement = format!("CREATE STREAM r AS SELECT * FROM {select};");
+        let query = run(&mut engine(), &statement).expect("a query");
+        let mut driver =
+            TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+        let record = (Some(Bytes::from("a")), Some(Bytes::from("{}")));
+        driver.pipe_input("clicks", record, 0, Vec::new()).expect("a record");
+        assert_eq!(driver.read_output("R")[0].partition, partition, "{select}");
+    }
+}
