@@ -1,33 +1,55 @@
-//! SQL text for both engines.
+//! SQL text for each engine.
 //!
 //! A query is generated once, as a template. Where the dialects differ, the template contains
-//! `{text for Ottla|text for SQLite}`. Alternatives can be nested.
+//! `{text for Ottla|text for SQLite}`. Alternatives can be nested. Flink gets Ottla's text, unless
+//! there is a third alternative.
+
+use std::mem;
+use std::str::Chars;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     Ottla,
     Sqlite,
+    #[cfg(all(test, unix))]
+    Flink,
 }
 
-/// Returns a template with a different text for each dialect.
+/// Returns a template with a different text for SQLite.
 pub fn either(ottla: &str, sqlite: &str) -> String {
     format!("{{{ottla}|{sqlite}}}")
 }
 
+/// Returns a template with a different text for each dialect.
+pub fn each(ottla: &str, sqlite: &str, flink: &str) -> String {
+    format!("{{{ottla}|{sqlite}|{flink}}}")
+}
+
+/// Returns a template in which only Flink has `before` and `after` around the text.
+pub fn wrap_for_flink(before: &str, text: &str, after: &str) -> String {
+    format!("{}{text}{}", each("", "", before), each("", "", after))
+}
+
 /// Returns a template's text in one dialect.
 pub fn render(template: &str, dialect: Dialect) -> String {
+    choose_alternative(&mut template.chars(), dialect)
+}
+
+/// Reads alternatives up to their closing brace or the end of the template.
+fn choose_alternative(characters: &mut Chars<'_>, dialect: Dialect) -> String {
+    let mut alternatives = Vec::new();
     let mut text = String::new();
-    let mut enclosing = Vec::new();
-    for character in template.chars() {
-        match character {
-            '{' => enclosing.push(Dialect::Ottla),
-            '|' => *enclosing.last_mut().expect("an alternative is open") = Dialect::Sqlite,
-            '}' => drop(enclosing.pop()),
-            _ if enclosing.iter().all(|branch| *branch == dialect) => text.push(character),
-            _ => {}
+    loop {
+        match characters.next() {
+            Some('{') => text += &choose_alternative(characters, dialect),
+            Some('|') => alternatives.push(mem::take(&mut text)),
+            Some('}') | None => break,
+            Some(character) => text.push(character),
         }
     }
-    text
+    alternatives.push(text);
+    let index = dialect as usize;
+    alternatives.swap_remove(if index < alternatives.len() { index } else { 0 })
 }
 
 /// Returns a clause with a list of items, or nothing if the list is empty.

@@ -1,12 +1,12 @@
 //! Scalar expressions.
 //!
-//! Expressions have ksqlDB's semantics, which the text for SQLite spells out. A comparison with
+//! Expressions have ksqlDB's semantics, which the other dialects spell out. A comparison with
 //! NULL is false. Arithmetic or `LIKE` on NULL and division by zero fail the whole expression, which
 //! is then NULL. `AND`, `OR` and `CASE` do not fail because of an operand that they skip.
 
 use ottla_sim_support::SimRng;
 
-use crate::dialect::either;
+use crate::dialect::{each, either, wrap_for_flink};
 use crate::random::Choices;
 use crate::source::COMMON_VALUES;
 use crate::value::Type;
@@ -50,7 +50,7 @@ impl Column {
 /// A part of an expression.
 struct Term {
     text: String,
-    /// Conditions for SQLite. The term fails if any of them is true.
+    /// Conditions for SQLite and Flink. The term fails if any of them is true.
     failures: Vec<String>,
 }
 
@@ -69,7 +69,7 @@ impl Term {
             return self.text;
         }
         let guard = format!("CASE WHEN {} THEN NULL ELSE ", self.failures.join(" OR "));
-        format!("{}{}{}", either("", &guard), self.text, either("", " END"))
+        format!("{}{}{}", each("", &guard, &guard), self.text, each("", " END", " END"))
     }
 }
 
@@ -121,7 +121,11 @@ impl<'a> Expressions<'a> {
         match kind {
             Type::Boolean => self.rng.pick(&["TRUE", "FALSE"]).to_owned(),
             Type::Integer | Type::String => value.to_string(),
-            Type::Timestamp => format!("{}({value})", either("FROM_UNIXTIME", "")),
+            Type::Timestamp => each(
+                &format!("FROM_UNIXTIME({value})"),
+                &format!("({value})"),
+                &format!("CAST(TO_TIMESTAMP_LTZ({value}, 3) AS TIMESTAMP(3))"),
+            ),
             _ => format!("CAST({value} AS {})", kind.name()),
         }
     }
@@ -169,10 +173,13 @@ impl<'a> Expressions<'a> {
         let operator = self.rng.pick(operators);
         let left = self.term(column, depth);
         // A product of columns could overflow.
-        let right = match operator {
+        let mut right = match operator {
             "*" | "%" => Term::infallible(self.rng.pick(&["2", "3", "-2"]).to_owned()),
             _ => self.operand(column.kind, depth),
         };
+        if operator == "/" {
+            right.text = wrap_for_flink("NULLIF(", &right.text, ", 0)");
+        }
         let text = format!("({} {operator} {})", left.text, right.text);
         let failures = [left.failures, right.failures, vec![format!("{text} IS NULL")]].concat();
         Term { text, failures }
@@ -220,6 +227,6 @@ impl<'a> Expressions<'a> {
             }
         };
         let text = format!("{}({left} {test}{})", either("", "IFNULL"), either("", ", 0"));
-        Term { text, failures }
+        Term { text: wrap_for_flink("(", &text, " IS TRUE)"), failures }
     }
 }

@@ -10,6 +10,8 @@ mod compare;
 mod construct;
 mod dialect;
 mod expression;
+#[cfg(all(test, unix))]
+mod flink;
 mod oracle;
 mod query;
 mod random;

@@ -3,7 +3,7 @@
 use super::select::into_query;
 use super::{Generator, Relation, Shape};
 use crate::construct::Construct;
-use crate::dialect::{clause, either, list};
+use crate::dialect::{clause, each, either, list, wrap_for_flink};
 use crate::expression::{Column, Expressions};
 use crate::random::Choices;
 use crate::source::{Kind, Window};
@@ -27,6 +27,11 @@ impl Call {
     pub fn column(&self) -> Column {
         let Self { name, argument, filter, .. } = self;
         let distinct = if self.is_distinct { "DISTINCT " } else { "" };
+        // In Flink, an average has the type of its argument.
+        let argument = match self.name {
+            "AVG" => wrap_for_flink("CAST(", argument, " AS DOUBLE)"),
+            _ => argument.clone(),
+        };
         Column::new(format!("{name}({distinct}{argument}){filter}"), self.kind)
     }
 }
@@ -134,7 +139,10 @@ impl Generator<'_> {
         let items = groups.iter().map(|group| {
             self.uses(Construct::GroupBy);
             match output.columns.iter().position(|column| column.text == group.text) {
-                Some(index) if self.rng.one_in(4) => (index + 1).to_string(),
+                Some(index) if self.rng.one_in(4) => {
+                    let position = (index + 1).to_string();
+                    each(&position, &position, &group.text)
+                }
                 _ => group.text.clone(),
             }
         });

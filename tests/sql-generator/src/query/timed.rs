@@ -9,7 +9,7 @@ use super::select::into_query;
 use super::{Generator, Query, Relation, Shape};
 use crate::case::Registry;
 use crate::construct::Construct;
-use crate::dialect::either;
+use crate::dialect::{each, either};
 use crate::expression::{Column, Time};
 use crate::random::Choices;
 use crate::source::{Kind, Window};
@@ -147,7 +147,8 @@ impl Generator<'_> {
 
     /// Filters a source, so that its closing records advance the watermark but leave no state.
     pub(super) fn without_closing_records(&mut self, mut source: Relation) -> Relation {
-        source.text += &format!(" WHERE {}.ROWTIME < {END_MS}", source.alias);
+        let time = each("ROWTIME", "ROWTIME", "ROWTIME_MS");
+        source.text += &format!(" WHERE {}.{time} < {END_MS}", source.alias);
         self.parenthesized(into_query("SELECT", source))
     }
 
