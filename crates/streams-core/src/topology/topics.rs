@@ -15,6 +15,9 @@ use crate::store::{StoreShape, StoreSpec};
 use crate::task::Destination;
 
 const DAY_MS: i64 = 24 * 60 * 60 * 1000;
+/// Most of a batch stage's changelog is obsolete within seconds, but the active segment is never
+/// compacted. With the broker's default, each partition would keep and restore up to 1 GiB of it.
+const STAGE_SEGMENT_BYTES: &str = "52428800";
 
 /// A subtopology's topics, by full name.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -97,7 +100,7 @@ impl Topology {
             found.insert(self.full_topic_name(topic, config), configs);
         }
         for store in self.stores.iter().filter(|store| !store.is_global) {
-            let Some(Changelog { topic, configs, .. }) = changelog(store, config)? else {
+            let Some(Changelog { topic, configs, .. }) = self.changelog(store, config)? else {
                 continue;
             };
             let configs = configs.map_or_else(|| default_configs(&store.spec, config), Ok)?;
@@ -164,7 +167,7 @@ impl Topology {
         }
         let used = self.stores.iter().filter(|store| stores.contains(&store.spec.name));
         for store in used.filter(|store| !store.is_global) {
-            found.changelogs.extend(changelog(store, config)?);
+            found.changelogs.extend(self.changelog(store, config)?);
         }
         for group in &self.copartitioned {
             // After `suppress`, a group names a processor instead of its sources, as it does in Kafka Streams.
@@ -214,25 +217,30 @@ impl Topology {
             found.sources.insert(name);
         }
     }
-}
 
-/// Returns a store's changelog with Kafka's topic configuration, or `None` if it has no changelog.
-fn changelog(store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Changelog>> {
-    let spec = &store.spec;
-    let name: Arc<str> = spec.name[..].into();
-    if let Some(topic) = &store.source_topic {
-        return Ok(Some(Changelog { store: name, topic: topic[..].into(), configs: None }));
+    /// Returns a store's changelog and its topic configuration, or `None` if it has no changelog.
+    fn changelog(&self, store: &StoreEntry, config: &StreamsConfig) -> Result<Option<Changelog>> {
+        let spec = &store.spec;
+        let name: Arc<str> = spec.name[..].into();
+        if let Some(topic) = &store.source_topic {
+            return Ok(Some(Changelog { store: name, topic: topic[..].into(), configs: None }));
+        }
+        if !spec.is_logged {
+            return Ok(None);
+        }
+        let mut configs = default_configs(spec, config)?;
+        configs.extend(spec.changelog_configs.clone());
+        if spec.is_uncompacted && !spec.is_timestamped {
+            configs.insert("cleanup.policy".to_owned(), "delete".to_owned());
+        }
+        if self.batch_stages().any(|stage| stage.state.as_ref() == Some(&spec.name)) {
+            configs
+                .entry("segment.bytes".to_owned())
+                .or_insert_with(|| STAGE_SEGMENT_BYTES.to_owned());
+        }
+        let topic = format!("{}-{}-changelog", config.application_id(), spec.name).into();
+        Ok(Some(Changelog { store: name, topic, configs: Some(configs) }))
     }
-    if !spec.is_logged {
-        return Ok(None);
-    }
-    let mut configs = default_configs(spec, config)?;
-    configs.extend(spec.changelog_configs.clone());
-    if spec.is_uncompacted && !spec.is_timestamped {
-        configs.insert("cleanup.policy".to_owned(), "delete".to_owned());
-    }
-    let topic = format!("{}-{}-changelog", config.application_id(), spec.name).into();
-    Ok(Some(Changelog { store: name, topic, configs: Some(configs) }))
 }
 
 /// Returns the `topic.` settings with the prefix removed.

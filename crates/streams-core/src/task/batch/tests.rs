@@ -268,3 +268,17 @@ fn test_driver_runs_several_stages() {
         assert_eq!(driver.read_output("out")[0].value, Some(count.write()));
     }
 }
+
+#[test]
+fn state_changelog_has_small_segments_by_default() {
+    let mut topology = Topology::new();
+    topology.add_batch_stage(counter("in")).expect("valid");
+    let segment_bytes = |config: &StreamsConfig| {
+        let topics = topology.internal_topic_configs(config).expect("valid");
+        topics["app-state-changelog"]["segment.bytes"].clone()
+    };
+    let mut config = config(AT_LEAST_ONCE);
+    assert_eq!(segment_bytes(&config), "52428800");
+    config.set("topic.segment.bytes", "2000000");
+    assert_eq!(segment_bytes(&config), "2000000");
+}
