@@ -136,10 +136,8 @@ pub struct RunningQuery {
     pub standard: Option<StandardLayout>,
     /// Everything that determines a standard query's rows, to recognize an unchanged replacement.
     definition: String,
-    /// Warnings for the user who creates the query.
-    pub warnings: Vec<String>,
-    /// Whether the query is known to write each partition of a stream in time order.
-    is_ordered: bool,
+    /// Whether the query drops rows that are too far behind its watermark.
+    uses_watermark: bool,
 }
 
 /// A session's streams, tables and queries.

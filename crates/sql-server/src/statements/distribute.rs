@@ -202,9 +202,7 @@ pub(super) async fn run(
         }
         None => (QUEUED, "Statement written to command topic".to_owned(), None),
     };
-    let after = server.metastore();
-    let started = query.as_ref().and_then(|id| after.engine.running.get(id));
-    let warnings = started.into_iter().flat_map(|query| &query.warnings);
+    let warnings = query.iter().flat_map(|id| server.metastore().engine.query_warnings(id));
     let warnings = warnings.map(|message| object([("message", text(message))])).collect();
     let status = object([
         ("status", text(status)),

@@ -341,8 +341,7 @@ impl Engine {
             materialization: None,
             standard: plan.standard.clone(),
             definition: String::new(),
-            warnings: Vec::new(),
-            is_ordered: false,
+            uses_watermark: false,
         };
         self.running.insert(plan.id.clone(), running);
         self.next_query_number += 1;

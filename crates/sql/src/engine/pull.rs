@@ -156,8 +156,7 @@ impl Engine {
             materialization: Some(Materialization::for_source(source)),
             standard: None,
             definition: String::new(),
-            warnings: Vec::new(),
-            is_ordered: false,
+            uses_watermark: false,
         };
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;

@@ -212,8 +212,7 @@ impl Engine {
             materialization,
             standard: None,
             definition: String::new(),
-            warnings: Vec::new(),
-            is_ordered: self.is_ksqldb_ordered(query, sink),
+            uses_watermark: false,
         };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);

@@ -187,12 +187,7 @@ impl Engine {
                 column_list(&sink.columns)
             ),
             materialization,
-            warnings: if physical.uses_watermark() {
-                self.disorder_warnings(&plan)
-            } else {
-                Vec::new()
-            },
-            is_ordered: self.is_standard_ordered(query, &plan, layout.tasks, sink),
+            uses_watermark: physical.uses_watermark(),
             standard: Some(layout),
             definition,
         };

@@ -8,31 +8,18 @@ use ottla_streams_core::task::InputRecord;
 use super::*;
 
 #[test]
-fn query_with_a_watermark_warns_about_a_disordered_input() {
-    for (statements, warnings) in [
-        ("r AS SELECT * FROM s", 0),
-        ("r AS SELECT * FROM s PARTITION BY v", 1),
-        ("r AS SELECT * FROM clicks PARTITION BY user_id", 0),
-        ("r AS SELECT * FROM s; INSERT INTO r SELECT * FROM s", 1),
-        ("q AS SELECT * FROM s PARTITION BY v; CREATE STREAM r AS SELECT * FROM q", 1),
-        ("r AS SELECT * FROM s UNION ALL SELECT * FROM s", 1),
-        ("r AS SELECT $LAG FROM s", 0),
-        ("r AS SELECT k, $LAG FROM s", 1),
-        ("r WITH (PARTITIONS=2) AS SELECT $LAG FROM s", 1),
+fn a_watermark_over_the_output_of_a_query_draws_a_warning() {
+    let mut engine = engine();
+    for (statement, warnings) in [
+        ("CREATE STREAM direct AS SELECT COUNT(*) OVER (ORDER BY ROWTIME) n FROM clicks;", 0),
+        ("CREATE STREAM r AS SELECT * FROM clicks;", 0),
+        ("CREATE STREAM timed AS SELECT COUNT(*) OVER (ORDER BY ROWTIME) n FROM r;", 1),
+        ("CREATE TABLE untimed AS SELECT COUNT(*) n FROM r;", 0),
+        ("INSERT INTO r SELECT * FROM clicks;", 1),
+        ("TERMINATE ALL; CREATE STREAM t AS SELECT COUNT(*) OVER (ORDER BY ROWTIME) n FROM r;", 1),
     ] {
-        let mut engine = engine();
-        let first = statements.replace("$LAG", "LAG(v) OVER (PARTITION BY k ORDER BY ROWTIME) p");
-        let source = "s (k INT KEY, v INT) WITH (KAFKA_TOPIC='s', FORMAT='JSON', PARTITIONS=3)";
-        run(&mut engine, &format!("CREATE STREAM {source}; CREATE STREAM {first};"));
-        let counts = [
-            "CREATE STREAM timed AS SELECT COUNT(*) OVER (ORDER BY ROWTIME) n FROM r;",
-            "CREATE TABLE untimed AS SELECT COUNT(*) n FROM r;",
-        ]
-        .map(|second| {
-            let id = run(&mut engine, second).expect("a query").id;
-            engine.running[&id].warnings.len()
-        });
-        assert_eq!(counts, [warnings, 0], "{statements}");
+        let id = run(&mut engine, statement).expect("a query").id;
+        assert_eq!(engine.query_warnings(&id).len(), warnings, "{statement}");
     }
 }
 
@@ -88,6 +75,30 @@ fn table_history_outlives_a_long_session_and_then_expires() {
         changelog.into_iter().map(|record| (record.key, record.value)).collect();
     let state = format!("{state:?}");
     assert!(state.contains("<100>") && !state.contains("<9>"), "{state}");
+}
+
+#[test]
+fn a_session_that_grows_backward_joins_the_table_as_of_each_row() {
+    let statement = "CREATE STREAM r AS SELECT COUNT(DISTINCT name) n
+        FROM TABLE(SESSION(TABLE clicks PARTITION BY user_id, DESCRIPTOR(ROWTIME), INTERVAL '10' SECOND)) c
+        JOIN users ON user_id = id GROUP BY window_start, window_end;";
+    let query = run(&mut engine(), statement).expect("a query");
+    let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+    for (topic, value, second) in [
+        ("users", r#"{"name":"old"}"#, 0),
+        ("users", r#"{"name":"new"}"#, 87),
+        ("clicks", r#"{"user_id":1}"#, 101),
+        ("clicks", r#"{"user_id":0}"#, 93),
+        ("clicks", r#"{"user_id":0}"#, 85),
+        ("clicks", r#"{"user_id":1}"#, 300),
+    ] {
+        let record = (Some(Bytes::from_static(&[0; 4])), Some(Bytes::from(value)));
+        driver.pipe_input(topic, record, second * 1000, Vec::new()).expect("a record");
+        for _ in 0..8 {
+            driver.advance_wall_clock_time(1000_i64).expect("the watermark is sent");
+        }
+    }
+    assert_eq!(driver.read_output("R")[0].value, Some(Bytes::from(r#"{"N":2}"#)));
 }
 
 #[test]

@@ -304,7 +304,13 @@ impl Operator for WindowedAggregate {
     }
 
     fn session_lag_ms(&self) -> i64 {
-        self.rows.as_ref().map_or(0, |rows| rows.longest_ms)
+        match (&self.rows, self.rules.shape) {
+            // Rows behind the watermark can extend a session back to its floor.
+            (Some(rows), Shape::Sessions { gap_ms }) => {
+                rows.longest_ms.saturating_add(sessions::floor_retention_ms(gap_ms))
+            }
+            _ => 0,
+        }
     }
 
     fn flush(&mut self, context: &mut dyn Context) -> Result<()> {

@@ -42,6 +42,10 @@ impl SessionRows {
 
     pub fn restore(&mut self, state: &mut dyn State) -> Result<()> {
         self.longest_ms = self.stored_longest_ms.get(state)?;
+        if self.longest_ms == 0 && self.last_number.get(state)? > 0 {
+            // State without this entry can have sessions of any length.
+            self.longest_ms = i64::MAX;
+        }
         Ok(())
     }
 

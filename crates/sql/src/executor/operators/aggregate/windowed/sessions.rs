@@ -184,7 +184,7 @@ impl WindowedAggregate {
     }
 }
 
-fn floor_retention_ms(gap_ms: i64) -> i64 {
+pub(super) fn floor_retention_ms(gap_ms: i64) -> i64 {
     gap_ms.saturating_mul(2)
 }
 
