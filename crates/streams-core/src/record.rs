@@ -180,6 +180,12 @@ impl RecordContext {
         Self { timestamp, headers: Headers::default(), metadata, raw: None }
     }
 
+    /// Returns true if the context has the record's timestamp and shares its headers.
+    #[inline]
+    pub fn matches(&self, record: &Record) -> bool {
+        self.timestamp == record.timestamp && self.headers.is_same(&record.headers)
+    }
+
     /// Turns this into the context of another record. Allocations that nothing else refers to are
     /// reused.
     #[inline]

@@ -79,6 +79,7 @@ impl Basic for String {
         Some(self.len())
     }
 
+    #[inline]
     fn read(bytes: &Bytes) -> std::result::Result<Self, String> {
         Ok(match std::str::from_utf8(bytes) {
             Ok(text) => text.to_owned(),

@@ -22,6 +22,7 @@ pub struct ProcessorContext<'a> {
 
 impl ProcessorContext<'_> {
     /// Sends a record to all children.
+    #[inline]
     pub fn forward(&mut self, record: Record) -> Result<()> {
         self.check_key(&record)?;
         self.send(record, None)
@@ -42,7 +43,22 @@ impl ProcessorContext<'_> {
         }
     }
 
+    #[inline(always)]
     pub(crate) fn send(&mut self, record: Record, child: Option<&str>) -> Result<()> {
+        // Most nodes have one child, and change neither the timestamp nor the headers.
+        if child.is_none()
+            && record.timestamp >= 0
+            && self.state.captured.is_none()
+            && let Some(node) = self.nodes.get(self.node)
+            && let [only] = node.children[..]
+            && self.state.record.as_ref().is_some_and(|context| context.matches(&record))
+        {
+            return self.visit(only, record);
+        }
+        self.send_in_own_context(record, child)
+    }
+
+    fn send_in_own_context(&mut self, record: Record, child: Option<&str>) -> Result<()> {
         if record.timestamp < 0 {
             let message = format!("Timestamp may not be negative. Got: {}", record.timestamp);
             return Err(Error::streams("Malformed Record").caused_by(Error::argument(message)));
@@ -81,7 +97,7 @@ impl ProcessorContext<'_> {
     /// if it changed.
     fn enter(&mut self, record: &Record) -> Option<RecordContext> {
         let context = self.state.record.as_mut()?;
-        if context.timestamp == record.timestamp && context.headers.is_same(&record.headers) {
+        if context.matches(record) {
             return None;
         }
         let last = context.clone();
@@ -127,6 +143,7 @@ impl ProcessorContext<'_> {
     }
 
     /// Passes an error from the current node to the processing exception handler.
+    #[cold]
     fn handle_error(&mut self, error: Error) -> Result<()> {
         match error.kind() {
             // These errors bypass the handler. The record will be reprocessed.
@@ -173,6 +190,7 @@ impl ProcessorContext<'_> {
 
     /// Calls an exception handler and queues its dead-letter records. Returns true to resume. Fails
     /// if a dead-letter record has an invalid timestamp.
+    #[cold]
     pub(crate) fn call_handler(
         &mut self,
         handler: &dyn ErrorHandler,

@@ -163,6 +163,7 @@ impl SinkNode {
     }
 
     /// Serializes a key or value. Returns `None` if that failed and the record is to be dropped.
+    #[inline(always)]
     fn write(
         &self,
         context: &mut ProcessorContext<'_>,
@@ -173,10 +174,25 @@ impl SinkNode {
         serde: &SerdeRef,
     ) -> Result<Option<Option<Bytes>>> {
         let Some(content) = content else { return Ok(Some(None)) };
-        let error = match context.state.output_arena.write(topic, content, &**serde) {
-            Ok(bytes) => return Ok(Some(Some(bytes))),
-            Err(error) => error,
-        };
+        match context.state.output_arena.write(topic, content, &**serde) {
+            Ok(bytes) => Ok(Some(Some(bytes))),
+            Err(error) => {
+                self.write_failed(context, topic, record, part, content, error).map(|()| None)
+            }
+        }
+    }
+
+    /// Handles a serialization error. Succeeds if the record is to be dropped.
+    #[cold]
+    fn write_failed(
+        &self,
+        context: &mut ProcessorContext<'_>,
+        topic: &str,
+        record: &Record,
+        part: RecordPart,
+        content: &Value,
+        error: Error,
+    ) -> Result<()> {
         if error.kind() == ErrorKind::ClassCast {
             let part = part.name();
             let message = format!(
@@ -191,7 +207,7 @@ impl SinkNode {
         let handler = context.state.settings.production.clone();
         if is_dropped || context.call_handler(&*handler, &error)? {
             context.state.dropped += 1;
-            return Ok(None);
+            return Ok(());
         }
         let message = format!(
             "Unable to serialize record. ProducerRecord(topic=[{topic}], partition=[null], timestamp=[{}]",
@@ -214,6 +230,7 @@ impl Arena {
     /// allocation.
     const FREE_BYTES_MIN: usize = 1024;
 
+    #[inline(always)]
     fn write(&mut self, topic: &str, content: &Value, serde: &dyn Serde) -> Result<Bytes> {
         let is_written = serde.serialize_into(topic, content, self.buffer());
         let bytes = self.take();
@@ -235,6 +252,7 @@ impl Arena {
     }
 
     /// Takes the bytes written since the last call.
+    #[inline(always)]
     pub fn take(&mut self) -> Bytes {
         self.0.split().freeze()
     }

@@ -115,6 +115,7 @@ impl<T: Serializable> Data for T {
         Arc::new(SerializableSerde(PhantomData::<fn() -> T>))
     }
 
+    #[inline]
     fn view(value: Option<&Value>) -> Result<&T> {
         content(value)
     }
@@ -143,6 +144,7 @@ pub(super) fn take_content<T: Any + Clone + Send + Sync>(value: Option<Value>) -
     value.ok_or_else(null::<T>)?.take()
 }
 
+#[cold]
 fn null<T>() -> Error {
     let name = type_name::<T>().rsplit("::").next().unwrap_or_default();
     let message = format!(
@@ -164,6 +166,7 @@ macro_rules! copied {
                 <Self as Basic>::serde()
             }
 
+            #[inline]
             fn view(value: Option<&Value>) -> Result<Self> {
                 content(value).copied()
             }
@@ -200,6 +203,7 @@ macro_rules! borrowed {
                 $serde
             }
 
+            #[inline]
             fn view(value: Option<&Value>) -> Result<&$view> {
                 content::<Self>(value).map(|content| &**content)
             }
@@ -233,6 +237,7 @@ impl Data for Bytes {
         <Self as Basic>::serde()
     }
 
+    #[inline]
     fn view(value: Option<&Value>) -> Result<&Self> {
         content(value)
     }
@@ -257,6 +262,7 @@ impl<T: Data> Data for Option<T> {
         T::serde()
     }
 
+    #[inline]
     fn view(value: Option<&Value>) -> Result<Self::Ref<'_>> {
         value.map(|value| T::view(Some(value))).transpose()
     }
@@ -284,6 +290,7 @@ impl Data for () {
         Arc::new(Void)
     }
 
+    #[inline]
     fn view(value: Option<&Value>) -> Result<()> {
         match value {
             Some(value) => value.cast::<()>().copied(),

@@ -675,8 +675,8 @@ impl TaskManager {
 }
 
 /// Converts a consumer record to a task's input record.
+#[inline]
 pub fn to_input_record(record: ConsumerRecord) -> InputRecord {
-    let headers = record.headers.into_iter();
     InputRecord {
         topic: record.topic,
         partition: record.partition,
@@ -686,11 +686,17 @@ pub fn to_input_record(record: ConsumerRecord) -> InputRecord {
         value: record.value,
         // Copy the values. Cache entries retain headers, and a slice would keep the whole fetch
         // buffer alive.
-        headers: headers
-            .map(|header| {
-                let value = header.value.as_deref().map(Bytes::copy_from_slice);
-                (header.key_text().into_owned(), value)
-            })
-            .collect(),
+        headers: if record.headers.is_empty() {
+            Vec::new()
+        } else {
+            record
+                .headers
+                .into_iter()
+                .map(|header| {
+                    let value = header.value.as_deref().map(Bytes::copy_from_slice);
+                    (header.key_text().into_owned(), value)
+                })
+                .collect()
+        },
     }
 }
