@@ -174,7 +174,7 @@ fn convert(token: Token<'_>, kind: &SqlType) -> Option<Datum> {
         Token::Null => Json::Null,
         Token::Boolean(value) => Json::Boolean(value),
         Token::String(text) => Json::from(text),
-        Token::Number(_, source) => Json::Number(str::from_utf8(source).ok()?.to_owned()),
+        Token::Number(_, source) => Json::Number(source.to_owned()),
         Token::Other(source) => Json::parse_exact(source).ok()?,
     };
     Reader::new(&Scales::new(), Budget::unlimited(), false).read(&value, kind).ok()

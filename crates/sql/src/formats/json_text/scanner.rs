@@ -12,7 +12,7 @@ pub(super) enum Token<'a> {
     String(&'a str),
     /// A number without an exponent whose digits fit in 64 bits, other than a negative zero, and
     /// its source text.
-    Number(SmallDecimal, &'a [u8]),
+    Number(SmallDecimal, &'a str),
     Boolean(bool),
     Null,
     /// The source text of any other scalar. It has not been validated.
@@ -95,8 +95,7 @@ impl<'a> Scanner<'a> {
         match self.peek()? {
             b'"' => self.string(),
             b'[' | b'{' => None,
-            _ if let Some(number) = self.number() => Some(number),
-            _ => self.literal(),
+            _ => self.number().or_else(|| self.literal()),
         }
     }
 
@@ -121,7 +120,7 @@ impl<'a> Scanner<'a> {
         if has_escapes {
             self.text.get(start..=end).map(Token::Other)
         } else {
-            Some(Token::String(&self.text[start + 1..end]))
+            self.text.get(start + 1..end).map(Token::String)
         }
     }
 
@@ -147,13 +146,12 @@ impl<'a> Scanner<'a> {
         {
             return None;
         }
-        let source = bytes.get(self.position..end)?;
+        let source = self.text.get(self.position..end)?;
         self.position = end;
         let unscaled = if is_negative { -magnitude } else { magnitude };
         Some(Token::Number(SmallDecimal { unscaled, scale: scale as u8 }, source))
     }
 
-    #[inline(always)]
     fn literal(&mut self) -> Option<Token<'a>> {
         let rest = self.text.get(self.position..)?;
         let length = rest.bytes().position(|byte| matches!(byte, b',' | b'}'))?;
@@ -167,7 +165,7 @@ impl<'a> Scanner<'a> {
             [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]
                 if let Ok(integer) = literal.parse::<i64>() =>
             {
-                Token::Number(integer.into(), literal.as_bytes())
+                Token::Number(integer.into(), literal)
             }
             _ => Token::Other(literal),
         })
@@ -202,8 +200,8 @@ fn unescaped_len(bytes: &[u8]) -> usize {
     let (words, rest) = bytes.as_chunks::<8>();
     for (index, word) in words.iter().enumerate() {
         let word = u64::from_le_bytes(*word);
-        // Flipping bit 1 moves the quote directly above the control characters.
-        let marks = below(word ^ repeated(2), b' ' + 1) | below(word ^ repeated(b'\\'), 1);
+        let marks =
+            below(word, b' ') | below(word ^ repeated(b'"'), 1) | below(word ^ repeated(b'\\'), 1);
         if marks != 0 {
             return 8 * index + marks.trailing_zeros() as usize / 8;
         }
