@@ -49,6 +49,15 @@ impl Layout {
         }
     }
 
+    /// Limits a key's head. A save rewrites the head of each key that has a new row, so heads are
+    /// small unless there is only one.
+    pub fn head_bytes_max(self) -> usize {
+        match self {
+            Self::Indexed => 2048,
+            Self::Scanned => 8192,
+        }
+    }
+
     /// Returns a row as it is stored.
     pub fn pack<'a>(self, key: &[u8], row: TimedRow<'a>, buffer: &'a mut Vec<u8>) -> TimedRow<'a> {
         if self == Self::Indexed {

@@ -74,7 +74,7 @@ impl IntervalJoin {
         } else if row.is_unmatched || !key.is_empty() {
             let Side { rows, layout, .. } = &mut self.sides[input];
             let packed = layout.pack(key, row, &mut self.packed);
-            rows.insert(context, layout.stored_key(key), &packed)?;
+            rows.insert(context, layout.stored_key(key), &packed, layout.head_bytes_max())?;
         }
         Ok(true)
     }

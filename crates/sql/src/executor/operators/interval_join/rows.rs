@@ -31,9 +31,6 @@ use crate::executor::sorted_maps::SortedMaps;
 use crate::executor::state::Counter;
 use crate::stored::{read_varint, write_bytes, write_varint};
 
-/// A save rewrites the head of each key that has a new row, so heads are smaller than chunks.
-const HEAD_BYTES_MAX: usize = 2048;
-const CHUNK_BYTES_MAX: usize = 2 * HEAD_BYTES_MAX;
 /// How many of a key's remaining rows its next timer waits for.
 const ROWS_PER_TIMER: usize = 16;
 const REPLACED_TIMERS_MAX: usize = 8;
@@ -59,8 +56,14 @@ impl Rows {
         }
     }
 
-    /// Adds a row whose number is higher than all others.
-    pub fn insert(&mut self, state: &mut dyn State, key: &[u8], row: &TimedRow<'_>) -> Result<()> {
+    /// Adds a row whose number is higher than all others. A chunk can be twice as large as a head.
+    pub fn insert(
+        &mut self,
+        state: &mut dyn State,
+        key: &[u8],
+        row: &TimedRow<'_>,
+        head_bytes_max: usize,
+    ) -> Result<()> {
         let time = row.position.time;
         self.highest_time.raise(state, time)?;
         let head = self.heads.change(state, key)?;
@@ -77,11 +80,11 @@ impl Rows {
             let chunk = self.chunks.change(state, &bound.encode())?;
             chunk.insert(row);
             let len = chunk.as_bytes().len();
-            if len > CHUNK_BYTES_MAX { chunk.split_front(len / 2) } else { None }
+            if len > 2 * head_bytes_max { chunk.split_front(len / 2) } else { None }
         } else {
             head.rows.insert(row);
-            let is_full = head.rows.as_bytes().len() > HEAD_BYTES_MAX;
-            if is_full { head.rows.split_front(HEAD_BYTES_MAX) } else { None }
+            let is_full = head.rows.as_bytes().len() > head_bytes_max;
+            if is_full { head.rows.split_front(head_bytes_max) } else { None }
         };
         let Some((bound, front)) = front else { return Ok(()) };
         head.last_bound_time = head.last_bound_time.max(Some(bound.time));
