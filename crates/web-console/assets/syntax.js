@@ -47,6 +47,8 @@ const GRAMMARS = {
 
 function colorize(element) {
   const language = element.dataset.syntax;
+  const deferred = element.querySelectorAll(".deferred");
+  deferred.forEach((block) => block.remove());
   const text = element.textContent;
   const limit = element.matches("td > *") ? CELL_CHARACTERS_MAX : BLOCK_CHARACTERS_MAX;
   const colored = document.createDocumentFragment();
@@ -62,6 +64,6 @@ function colorize(element) {
     colored.append(Object.assign(document.createElement("span"), { className, textContent: token }));
   }
   colored.append(text.slice(end));
-  element.replaceChildren(colored);
+  element.replaceChildren(colored, ...deferred);
 }
 

@@ -186,6 +186,7 @@ test("messages expand in place with syntax colors", async () => {
   await until("all rows are expanded", async () => (await expansion.getByText("Only the first").count()) === values.length);
   await go(page, find("link", "Open the record").first());
   assert.deepEqual(JSON.parse(await page.locator("pre").first().textContent()), JSON.parse(wide));
+  assert.ok((await page.locator("pre .deferred").count()) > 1);
   const colored = (await tokens(page, "number")).length;
   assert.ok(colored > 1000 && colored < 20_000, `${colored} tokens`);
   assert.deepEqual(page.complaints, []);

@@ -17,6 +17,9 @@ const BRIEF_HEX_BYTES_MAX: usize = 16_000;
 const BRIEF_HEADERS_MAX: usize = 100;
 const BRIEF_HEADER_BYTES_MAX: usize = 1000;
 
+/// A block of text ends with the first line feed after this many bytes.
+const BLOCK_BYTES: usize = 100_000;
+
 /// How much of a record is shown.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Extent {
@@ -75,13 +78,31 @@ async fn payload(
                 // An expanded row scrolls, so it must be focusable. HTML drops a line feed that
                 // follows the tag.
                 pre data-syntax=[content.syntax()] tabindex=[(extent == Extent::Brief).then_some(0)] {
-                    "\n" (visible_lines(&shown))
+                    "\n" (in_blocks(&visible_lines(&shown)))
                 }
             }
         }
         @if let Some(size) = cut_after_bytes {
             p.warn { "Only the first " (bytes(size as i64)) " are shown. Open the record to see the rest." }
         }
+    }
+}
+
+/// Divides a long text into blocks that the browser lays out only when they come into view. A
+/// single block of 100,000 lines takes seconds, and is laid out repeatedly while the page loads.
+fn in_blocks(text: &str) -> Markup {
+    let mut block_bytes = 0;
+    let mut blocks = text.split_inclusive(|character: char| {
+        block_bytes += character.len_utf8();
+        let ends_block = character == '\n' && block_bytes > BLOCK_BYTES;
+        if ends_block {
+            block_bytes = 0;
+        }
+        ends_block
+    });
+    html! {
+        (blocks.next().unwrap_or_default())
+        @for block in blocks { span.deferred { (block) } }
     }
 }
 
