@@ -239,8 +239,13 @@ impl RequestMetrics {
 
     /// Records the duration of a request phase. Unknown API keys are ignored.
     pub fn add(&self, api: i16, phase: Phase, elapsed: Duration) {
+        self.add_repeated(api, phase, elapsed, 1);
+    }
+
+    /// Records a phase that `count` requests went through together.
+    pub fn add_repeated(&self, api: i16, phase: Phase, elapsed: Duration, count: u64) {
         if let Some(meter) = self.meter(api) {
-            meter.record(phase, elapsed);
+            meter.phases[phase as usize].observe_repeated(elapsed, count);
         }
     }
 
@@ -273,7 +278,7 @@ impl RequestMetrics {
             // here.
             let throttled = &meter.phases[Phase::Throttle as usize];
             let count = meter.count.load(Ordering::Relaxed);
-            throttled.add_zeros(count.saturating_sub(throttled.count()));
+            throttled.observe_repeated(Duration::ZERO, count.saturating_sub(throttled.count()));
         }
         let counters: [(&str, &str, fn(&Meter) -> &AtomicU64); 3] = [
             ("kafka_network_requests", "Requests answered.", |meter| &meter.count),

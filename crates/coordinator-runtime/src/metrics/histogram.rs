@@ -1,5 +1,5 @@
-//! A duration histogram built from atomic counters, so that an observation costs a few relaxed
-//! additions.
+//! A duration histogram built from atomic counters, so that an observation costs at most two
+//! relaxed additions.
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,35 +11,34 @@ use prometheus_client::encoding::{MetricEncoder, NoLabelSet};
 const BUCKETS_US: [u64; 12] =
     [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 100_000, 500_000, 1_000_000];
 
-/// The count, sum and per-bucket counts of observed durations.
+/// The sum and per-bucket counts of observed durations.
 #[derive(Debug, Default)]
 pub struct Histogram {
-    count: AtomicU64,
     total_us: AtomicU64,
-    buckets: [AtomicU64; BUCKETS_US.len()],
+    /// The last bucket has no upper bound.
+    buckets: [AtomicU64; BUCKETS_US.len() + 1],
 }
 
 impl Histogram {
     /// Adds an observation.
     pub fn observe(&self, elapsed: Duration) {
+        self.observe_repeated(elapsed, 1);
+    }
+
+    /// Adds `count` equal observations.
+    pub fn observe_repeated(&self, elapsed: Duration, count: u64) {
         let elapsed_us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
-        self.count.fetch_add(1, Ordering::Relaxed);
-        self.total_us.fetch_add(elapsed_us, Ordering::Relaxed);
-        if let Some(at) = BUCKETS_US.iter().position(|bound| elapsed_us <= *bound) {
-            self.buckets[at].fetch_add(1, Ordering::Relaxed);
+        if elapsed_us > 0 {
+            self.total_us.fetch_add(elapsed_us.saturating_mul(count), Ordering::Relaxed);
         }
+        let index = BUCKETS_US.iter().take_while(|bound| elapsed_us > **bound).count();
+        self.buckets[index].fetch_add(count, Ordering::Relaxed);
     }
 
     /// Returns the number of observations.
     #[must_use]
     pub fn count(&self) -> u64 {
-        self.count.load(Ordering::Relaxed)
-    }
-
-    /// Adds `count` observations of zero.
-    pub fn add_zeros(&self, count: u64) {
-        self.count.fetch_add(count, Ordering::Relaxed);
-        self.buckets[0].fetch_add(count, Ordering::Relaxed);
+        self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed)).sum()
     }
 
     /// Adds another histogram's observations.
@@ -47,7 +46,6 @@ impl Histogram {
         let add = |to: &AtomicU64, from: &AtomicU64| {
             to.fetch_add(from.load(Ordering::Relaxed), Ordering::Relaxed);
         };
-        add(&self.count, &other.count);
         add(&self.total_us, &other.total_us);
         for (to, from) in self.buckets.iter().zip(&other.buckets) {
             add(to, from);
@@ -62,7 +60,7 @@ impl Histogram {
         let since = |now: &AtomicU64, then: &AtomicU64| {
             now.load(Ordering::Relaxed).saturating_sub(then.load(Ordering::Relaxed)) as f64
         };
-        let mut rank = quantile * since(&self.count, &earlier.count);
+        let mut rank = quantile * self.count().saturating_sub(earlier.count()) as f64;
         let mut lower_us = 0;
         for (index, upper_us) in BUCKETS_US.into_iter().enumerate() {
             let within = since(&self.buckets[index], &earlier.buckets[index]);
@@ -77,15 +75,10 @@ impl Histogram {
     }
 
     pub(super) fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
-        let bound = |(bound, bucket): (&u64, &AtomicU64)| {
-            (*bound as f64 / 1e6, bucket.load(Ordering::Relaxed))
-        };
-        let mut buckets: Vec<_> = BUCKETS_US.iter().zip(&self.buckets).map(bound).collect();
-        let below = buckets.iter().map(|(_, count)| count).sum();
-        // Observations can be added concurrently, and the `+Inf` bucket must still include them
-        // all.
-        let count = self.count().max(below);
-        buckets.push((f64::INFINITY, count - below));
+        let bounds = BUCKETS_US.iter().map(|bound| *bound as f64 / 1e6).chain([f64::INFINITY]);
+        let counts = self.buckets.iter().map(|bucket| bucket.load(Ordering::Relaxed));
+        let buckets: Vec<_> = bounds.zip(counts).collect();
+        let count = buckets.iter().map(|(_, count)| count).sum();
         let total = self.total_us.load(Ordering::Relaxed) as f64 / 1e6;
         encoder.encode_histogram::<NoLabelSet>(total, count, &buckets, None)
     }

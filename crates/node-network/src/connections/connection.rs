@@ -328,13 +328,18 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         if !self.pipeline.is_drained() {
             self.wait_for_turn(api).await?;
         }
-        let queued = self.broker.monotonic_time().duration_since(arrived_at);
-        self.broker.requests.add(number, Phase::Queue, queued);
+        let started_at = self.broker.monotonic_time();
+        self.broker.requests.add(number, Phase::Queue, started_at.duration_since(arrived_at));
         let renewed = self.sasl.as_ref().map(|sasl| Arc::clone(sasl.connection()));
         let connection = renewed.as_ref().unwrap_or(self.connection);
-        let handling = pin!(self.broker.handle(connection, frame));
+        let mut handling = pin!(self.broker.handle(connection, frame));
+        if let Poll::Ready(completion) = poll_once(handling.as_mut()).await {
+            let now = self.broker.monotonic_time();
+            self.busy_time += now.duration_since(started_at);
+            return self.pipeline.add(number, length, completion, now);
+        }
         let completion = self.await_handler(number.to_be_bytes(), reservation, handling).await?;
-        self.pipeline.add(number, length, completion)
+        self.pipeline.add(number, length, completion, self.broker.monotonic_time())
     }
 
     /// Waits until the earlier requests allow a request of this API to be handled.
@@ -403,13 +408,8 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         &mut self,
         api: [u8; 2],
         reservation: Option<Reservation>,
-        mut handling: Pin<&mut Handling>,
+        handling: Pin<&mut Handling>,
     ) -> Result<Completion, Disconnect> {
-        let started_at = self.broker.monotonic_time();
-        if let Poll::Ready(completion) = poll_once(handling.as_mut()).await {
-            self.busy_time += self.broker.monotonic_time().duration_since(started_at);
-            return Ok(completion);
-        }
         // A long poll or a group join is small and may wait for minutes, so release its reservation.
         let _reservation = reservation.filter(|_| api == PRODUCE);
         self.pipeline.write().await?;

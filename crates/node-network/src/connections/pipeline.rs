@@ -10,6 +10,7 @@ use std::io;
 use std::pin::Pin;
 
 use ottla_broker::{Broker, Completion, DelayedProduce, RequestOutcome};
+use ottla_time::MonotonicTime;
 use tokio::time::Instant;
 
 use super::connection::{CloseReason, Disconnect};
@@ -83,10 +84,11 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         api: i16,
         request_bytes: usize,
         completion: Completion,
+        now: MonotonicTime,
     ) -> Result<(), Disconnect> {
         let allows_pipelining = match completion {
             Completion::Ready(outcome) if self.pending.is_empty() => {
-                return self.push(api, outcome);
+                return self.push(api, outcome, now);
             }
             // The client cannot learn the result of any later request, so none may be handled.
             Completion::Ready(RequestOutcome::Close(_)) => false,
@@ -103,10 +105,15 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         Ok(())
     }
 
-    fn push(&mut self, api: i16, outcome: RequestOutcome) -> Result<(), Disconnect> {
+    fn push(
+        &mut self,
+        api: i16,
+        outcome: RequestOutcome,
+        now: MonotonicTime,
+    ) -> Result<(), Disconnect> {
         match outcome {
             RequestOutcome::Reply { size, chunks } => {
-                self.response_times.ready(api);
+                self.response_times.ready(api, now);
                 self.write_buffer.push(size, chunks);
             }
             RequestOutcome::NoResponse => {}
@@ -157,7 +164,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         let first =
             self.pending.pop_front().expect("the outcome belongs to the first pending response");
         self.pending_bytes -= first.request_bytes;
-        self.push(first.api, outcome)
+        self.push(first.api, outcome, self.broker.monotonic_time())
     }
 
     /// Waits until the first response is ready.

@@ -15,9 +15,9 @@ impl<'a> ResponseTimes<'a> {
         Self { broker, waiting: Vec::new() }
     }
 
-    /// Records that a response is ready.
-    pub(super) fn ready(&mut self, api: i16) {
-        self.waiting.push((api, self.broker.monotonic_time()));
+    /// Records when a response became ready.
+    pub(super) fn ready(&mut self, api: i16, at: MonotonicTime) {
+        self.waiting.push((api, at));
     }
 
     /// Returns the start time of a send, or `None` if no response is ready.
@@ -29,9 +29,12 @@ impl<'a> ResponseTimes<'a> {
     pub(super) fn done(&mut self, started_at: Option<MonotonicTime>) {
         let Some(started_at) = started_at else { return };
         let elapsed = self.broker.monotonic_time().duration_since(started_at);
+        for responses in self.waiting.chunk_by(|first, second| first.0 == second.0) {
+            let (api, _) = responses[0];
+            self.broker.requests.add_repeated(api, Phase::Send, elapsed, responses.len() as u64);
+        }
         for (api, ready) in self.waiting.drain(..) {
             self.broker.requests.add(api, Phase::ResponseQueue, started_at.duration_since(ready));
-            self.broker.requests.add(api, Phase::Send, elapsed);
         }
     }
 }
