@@ -210,7 +210,13 @@ impl ReadBuffer {
     pub(super) fn take(&mut self, length: usize) -> Bytes {
         self.idle_since = None;
         self.buffer.advance(4);
-        self.buffer.split_to(length).freeze()
+        let frame = self.buffer.split_to(length).freeze();
+        // A buffer that grew for this request is freed with it. The next large request, on any
+        // connection, can then reuse memory that is still mapped and in the CPU cache.
+        if self.allocated_size.is_none() && self.buffer.is_empty() {
+            self.release_buffer();
+        }
+        frame
     }
 
     /// Waits for data and reads what is available.
@@ -373,6 +379,16 @@ mod tests {
             assert!(read_buffer.next_frame(&mut stream, LIMIT).await.unwrap() == frame);
         }
         assert_eq!(stream.reads, 1);
+    }
+
+    #[tokio::test]
+    async fn large_request_owns_its_buffer() {
+        let (_stop, stopping) = watch::channel(false);
+        let mut read_buffer = ReadBuffer::new(Duration::from_secs(60), stopping);
+        let mut stream = Arrived::new(&vec![vec![7; 500_000]; 2]);
+        for _ in 0..2 {
+            assert!(read_buffer.next_frame(&mut stream, LIMIT).await.unwrap().is_unique());
+        }
     }
 
     #[tokio::test]
