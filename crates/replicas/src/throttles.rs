@@ -1,7 +1,8 @@
 //! Replication throttles for reassignments: `leader.replication.throttled.rate`,
 //! `follower.replication.throttled.rate`, and the replicas to which they apply.
 //!
-//! In-sync replicas are never throttled, because they would drop out of the ISR.
+//! In-sync replicas are never throttled, because they would drop out of the ISR. Neither are
+//! replicas that have caught up and are about to join, because producers already wait for them.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};

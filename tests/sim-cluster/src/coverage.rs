@@ -13,6 +13,10 @@ const UNWANTED: &[&str] = &[INCONSISTENT_COORDINATOR, NO_SPACE_FOR_REPLAY];
 pub(crate) const INCONSISTENT_COORDINATOR: &str = "a coordinator has loaded an inconsistent state";
 pub(crate) const NO_SPACE_FOR_REPLAY: &str = "no space to restore records from the write-ahead log";
 
+/// Modules that log required branches at the debug level.
+pub(crate) const DEBUG_TARGETS: &[&str] =
+    &["ottla_replicas::fetchers::followed", "ottla_replicas::fetchers::pacer"];
+
 /// Required branches, each with the start of the message that a node logs there.
 const LOGGED: &[(&str, &str)] = &[
     ("truncation", "truncated the log because it diverges"),
@@ -25,6 +29,9 @@ const LOGGED: &[(&str, &str)] = &[
     (OFFLINE_AT_STARTUP, "cannot open a log"),
     (OFFLINE_AT_STARTUP, "cannot open log directory"),
     ("lagging follower", "removing lagging followers from the ISR"),
+    ("catch-up starts", "a replica starts to catch up in the background"),
+    ("catch-up speeds up", "speeding up replicas that catch up slowly"),
+    ("catch-up ends", "a replica returns to the live fetcher"),
     ("metadata snapshot transfer", "metadata snapshot copied from the controller"),
     ("compaction", "cleaned"),
     ("move between directories", "log moved to another directory"),

@@ -24,7 +24,9 @@ impl Logger {
 
 impl Subscriber for Logger {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && (*metadata.level() <= Level::INFO || self.prints(metadata))
+        let is_counted = *metadata.level() <= Level::INFO
+            || coverage::DEBUG_TARGETS.contains(&metadata.target());
+        metadata.is_event() && (is_counted || self.prints(metadata))
     }
 
     fn event(&self, event: &Event<'_>) {

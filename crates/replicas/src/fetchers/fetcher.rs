@@ -3,13 +3,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_connection::PeerConnection;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::EpochEnd;
-use ottla_wire::messages::fetch_request::{
-    FetchPartition, FetchTopic, ForgottenTopic, ReplicaState,
-};
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::{FetchRequest, FetchResponse};
 use ottla_wire::{ErrorCode, TopicIdPartition};
@@ -17,23 +15,30 @@ use tokio::time::Instant;
 
 use super::connections::BrokerConnectionError;
 use super::failures::Failures;
-use super::followed::{FollowedPartition, FollowedPartitions, ReadyPartitions};
+use super::followed::{FollowedPartition, FollowedPartitions, Lane, ReadyPartitions};
 use super::leader_endpoint::LeaderEndpoint;
 use super::manager::Shared;
+use super::pacer::{Advance, Pacer};
 use super::remote_bootstrap::RemoteBootstrap;
-use super::session::{FetchSession, RequestedPartition, SessionRequest};
+use super::request::fetch_request;
+use super::session::{FetchSession, RequestedPartition};
 use crate::jobs::FETCH;
 use crate::partition::{FetchedRecords, FollowPosition, FollowerError, timestamp};
 
 /// The first Fetch version with topic IDs. Every supported `metadata.version` allows it.
 const FETCH_VERSION_MIN: i16 = 13;
 
-/// The first Fetch version with `ReplicaState`, which adds the broker epoch to the replica ID.
-const REPLICA_STATE_FROM: i16 = 15;
+/// Maximum fetch wait while replicas catch up. The live fetcher can add a replica that has caught up
+/// only to its next request, and a leader does not end the wait when its throttle opens.
+const CATCH_UP_WAIT_MAX_MS: i32 = 50;
+
+/// Time without a commit after which producers may be waiting for a replica that catches up.
+const BLOCKED_AFTER: Duration = Duration::from_millis(100);
 
 /// A fetcher for one leader.
 pub(super) struct Fetcher {
     leader: NodeId,
+    lane: Lane,
     client_id: String,
     followed: Arc<FollowedPartitions>,
     shared: Arc<Shared>,
@@ -41,6 +46,10 @@ pub(super) struct Fetcher {
     session: FetchSession,
     is_failing: bool,
     failures: Failures,
+    pacer: Pacer,
+    /// When the high watermark of one of this fetcher's partitions last advanced, or when it last
+    /// had nothing to fetch.
+    produced_at: Instant,
 }
 
 type RequestedPartitions = BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>;
@@ -49,12 +58,14 @@ impl Fetcher {
     pub(super) fn new(
         leader: NodeId,
         number: usize,
+        lane: Lane,
         followed: Arc<FollowedPartitions>,
         shared: Arc<Shared>,
     ) -> Self {
         let client_id = format!("broker-{}-fetcher-{number}", shared.cluster.broker_id);
         Self {
             leader,
+            lane,
             client_id,
             followed,
             failures: Failures::new(shared.jobs.job(&FETCH)),
@@ -62,29 +73,56 @@ impl Fetcher {
             connection: None,
             session: FetchSession::default(),
             is_failing: false,
+            pacer: Pacer::default(),
+            produced_at: Instant::now(),
         }
     }
 
     /// Fetches until the task is aborted.
     pub(super) async fn run(mut self) {
+        let lane = self.lane;
+        let mut pause = Duration::ZERO;
         loop {
-            self.failures.clear_where(|id| !self.followed.contains(id));
-            let ReadyPartitions { partitions, next_at } = self.followed.ready(Instant::now());
+            self.followed.hand_over(lane);
+            self.failures.clear_where(|id| !self.followed.contains(lane, id));
+            if !pause.is_zero() {
+                tokio::time::sleep(std::mem::take(&mut pause)).await;
+            }
+            let sent_at = Instant::now();
+            let ReadyPartitions { partitions, next_at, is_catching_up } =
+                self.followed.ready(lane, sent_at);
             if partitions.is_empty() {
+                if lane == Lane::CatchUp && !is_catching_up {
+                    self.reset_connection();
+                    self.pacer = Pacer::default();
+                }
                 self.wait_until(next_at).await;
+                self.produced_at = Instant::now();
                 continue;
             }
             let followed = Arc::clone(&self.followed);
             let fetched = tokio::select! {
-                fetched = self.fetch(&partitions) => fetched,
+                fetched = self.fetch(&partitions, is_catching_up) => fetched,
                 // Abandon the request, because the leader may be down and never respond.
-                () = wait_until_empty(&followed) => {
+                () = wait_until_empty(&followed, lane) => {
                     self.reset_connection();
                     continue;
                 }
             };
             match fetched {
-                Ok(response) => self.process_response(&partitions, response).await,
+                Ok(response) => {
+                    let received_at = Instant::now();
+                    let advance = self.process_response(&partitions, response).await;
+                    if advance.produced > 0 {
+                        self.produced_at = received_at;
+                        self.shared.on_produced(received_at);
+                    }
+                    if self.is_paced() {
+                        let round_trip = received_at - sent_at;
+                        pause =
+                            self.pacer.on_response(advance, sent_at, round_trip, Instant::now());
+                    }
+                }
                 Err(error) => {
                     self.report(&error);
                     self.all_failed(&partitions, &error);
@@ -93,6 +131,18 @@ impl Fetcher {
                 }
             }
         }
+    }
+
+    fn is_paced(&self) -> bool {
+        self.lane == Lane::CatchUp && self.shared.has_producers() && !self.may_block_producers()
+    }
+
+    /// Returns true if the leader may be holding back its high watermarks for this broker. Apache
+    /// Kafka and earlier releases do so after a restart, for as long as the previous process counts
+    /// as caught up.
+    fn may_block_producers(&self) -> bool {
+        self.shared.started_at.elapsed() < self.shared.cluster.lag_max
+            && self.produced_at.elapsed() >= BLOCKED_AFTER
     }
 
     async fn back_off(&self) {
@@ -109,7 +159,7 @@ impl Fetcher {
         };
         tokio::select! {
             () = later => {}
-            () = self.followed.changed() => {}
+            () = self.followed.changed(self.lane) => {}
         }
     }
 
@@ -138,6 +188,7 @@ impl Fetcher {
     async fn fetch(
         &mut self,
         partitions: &RequestedPartitions,
+        is_catching_up: bool,
     ) -> Result<FetchResponse, BrokerConnectionError> {
         let connection = match self.connection.as_ref().filter(|open| !open.is_expired()) {
             Some(connection) => connection.clone(),
@@ -149,82 +200,37 @@ impl Fetcher {
         let level = self.shared.cluster.image().metadata_version().unwrap_or_default();
         let version = connection
             .newest_version::<FetchRequest>(&(FETCH_VERSION_MIN..=level.fetch_version()))?;
+        let config = &self.shared.config;
         let requested =
             |(id, (followed, position)): (&TopicIdPartition, &(FollowedPartition, _))| {
                 let leader_epoch = followed.leader_epoch;
-                (*id, RequestedPartition { leader_epoch, position: *position })
+                // A leader returns the first batch of a response regardless of the limit (KIP-74).
+                let bytes_max = if followed.needs_probe() { 1 } else { config.partition_bytes_max };
+                (*id, RequestedPartition { leader_epoch, position: *position, bytes_max })
             };
         let part = self.session.request(partitions.iter().map(requested).collect());
-        let request = self.request(part, version);
-        Ok(connection.call(&request, version, self.shared.config.request_timeout).await?)
-    }
-
-    fn request(&self, part: SessionRequest, version: i16) -> FetchRequest {
-        let config = &self.shared.config;
-        let mut topics: Vec<FetchTopic> = Vec::new();
-        for (
-            TopicIdPartition { topic_id, partition },
-            RequestedPartition { leader_epoch, position },
-        ) in part.to_send
-        {
-            let partition = FetchPartition {
-                partition,
-                current_leader_epoch: leader_epoch.0,
-                fetch_offset: position.fetch_offset,
-                last_fetched_epoch: position.last_fetched_epoch.0,
-                log_start_offset: position.log_start_offset,
-                partition_max_bytes: config.partition_bytes_max,
-                ..FetchPartition::default()
-            };
-            match topics.last_mut().filter(|topic| topic.topic_id == topic_id) {
-                Some(topic) => topic.partitions.push(partition),
-                None => topics.push(FetchTopic {
-                    topic_id,
-                    partitions: vec![partition],
-                    ..FetchTopic::default()
-                }),
-            }
-        }
-        let mut forgotten: Vec<ForgottenTopic> = Vec::new();
-        for TopicIdPartition { topic_id, partition } in part.forgotten {
-            match forgotten.last_mut().filter(|topic| topic.topic_id == topic_id) {
-                Some(topic) => topic.partitions.push(partition),
-                None => forgotten.push(ForgottenTopic {
-                    topic_id,
-                    partitions: vec![partition],
-                    ..ForgottenTopic::default()
-                }),
-            }
-        }
-        let replica_id = self.shared.cluster.broker_id;
-        let replica_epoch = self.shared.cluster.own_broker_epoch();
         let mut request = FetchRequest {
             max_wait_ms: config.wait_max_ms,
             min_bytes: config.bytes_min,
             max_bytes: config.response_bytes_max,
-            session_id: part.id,
-            session_epoch: part.epoch,
-            topics,
-            forgotten_topics_data: forgotten,
-            ..FetchRequest::default()
+            ..fetch_request(&self.shared.cluster, part, version)
         };
-        if version >= REPLICA_STATE_FROM {
-            request.replica_state = ReplicaState {
-                replica_id: replica_id.0,
-                replica_epoch: replica_epoch.0,
-                ..ReplicaState::default()
-            };
-        } else {
-            request.replica_id = replica_id.0;
+        if is_catching_up {
+            request.max_wait_ms = request.max_wait_ms.min(CATCH_UP_WAIT_MAX_MS);
         }
-        request
+        if self.is_paced() {
+            request.min_bytes = request.min_bytes.min(1);
+            request.max_bytes = request.max_bytes.min(self.pacer.response_bytes_max());
+        }
+        Ok(connection.call(&request, version, config.request_timeout).await?)
     }
 
     async fn process_response(
         &mut self,
         partitions: &RequestedPartitions,
         response: FetchResponse,
-    ) {
+    ) -> Advance {
+        let mut total = Advance::default();
         if response.error_code != ErrorCode::None.code() {
             let code = ErrorCode::from_code(response.error_code);
             tracing::debug!(leader = self.leader.0, code = code.name(), "fetch session ended");
@@ -236,7 +242,7 @@ impl Fetcher {
             if !was_incremental {
                 self.back_off().await;
             }
-            return;
+            return total;
         }
         self.session.on_response(response.session_id);
         if std::mem::take(&mut self.is_failing) {
@@ -249,10 +255,17 @@ impl Fetcher {
                 let id = TopicIdPartition::new(topic.topic_id, data.partition_index);
                 let Some((followed, position)) = partitions.get(&id) else { continue };
                 match self.process_partition(id, followed, *position, data).await {
-                    Ok(true) => appended.push(&followed.partition),
-                    Ok(false) => {}
+                    Ok(Some(advance)) => {
+                        total += advance;
+                        if advance.copied > 0 {
+                            appended.push(&followed.partition);
+                        }
+                    }
+                    Ok(None) => {}
                     Err(reason) => {
-                        let backoff = followed.partition.fetch_backoff(self.shared.config.backoff);
+                        let backoff =
+                            self.shared.config.partition_backoff(followed.since.elapsed());
+                        let backoff = followed.partition.fetch_backoff(backoff);
                         let retry_at = Instant::now() + backoff;
                         self.followed.back_off(id, followed.leader_epoch, retry_at);
                         self.failures.on_failure(&followed.partition, self.leader, &reason);
@@ -266,10 +279,11 @@ impl Fetcher {
         for partition in appended {
             partition.synced().await;
         }
+        total
     }
 
-    /// Appends a partition's fetched records or handles its error. Returns true if records were
-    /// appended.
+    /// Appends a partition's fetched records or handles its error. Returns `None` if the response
+    /// was an error or a diverging epoch.
     ///
     /// # Errors
     /// Returns the reason that the fetch must be retried after a backoff.
@@ -279,7 +293,7 @@ impl Fetcher {
         followed: &FollowedPartition,
         position: FollowPosition,
         data: PartitionData,
-    ) -> Result<bool, String> {
+    ) -> Result<Option<Advance>, String> {
         let FollowedPartition { partition, leader_epoch, .. } = followed;
         let topic = partition.topic();
         let index = id.partition;
@@ -304,16 +318,25 @@ impl Fetcher {
                     high_watermark: data.high_watermark,
                     log_start_offset: data.log_start_offset,
                 };
-                let has_records = !fetched.records.is_empty();
                 match partition.append_fetched(*leader_epoch, fetched, now_ms) {
-                    Ok(()) => return Ok(has_records),
-                    failed => failed,
+                    Ok(log_end) => {
+                        let lag_max = self.shared.cluster.lag_max;
+                        let produced = self.followed.on_fetched(
+                            followed,
+                            log_end,
+                            data.high_watermark,
+                            lag_max,
+                        );
+                        let copied = (log_end - position.fetch_offset).max(0);
+                        return Ok(Some(Advance { copied, produced }));
+                    }
+                    Err(error) => Err(error),
                 }
             }
             code @ (ErrorCode::OffsetMovedToTieredStorage | ErrorCode::OffsetOutOfRange)
                 if self.start_remote_bootstrap(followed, position.fetch_offset, code) =>
             {
-                return Ok(false);
+                return Ok(None);
             }
             ErrorCode::OffsetOutOfRange => match self.leader_bounds(followed).await {
                 Ok((start, end)) => {
@@ -328,7 +351,7 @@ impl Fetcher {
             },
             ErrorCode::FencedLeaderEpoch => {
                 self.followed.wait_for_metadata(id, *leader_epoch);
-                return Ok(false);
+                return Ok(None);
             }
             code => {
                 tracing::debug!(%topic, partition = index, code = code.name(), "the leader rejected a fetch, will retry");
@@ -343,7 +366,7 @@ impl Fetcher {
                 return Err(error.to_string());
             }
         }
-        Ok(false)
+        Ok(None)
     }
 
     /// Requests the leader's log start offset and log end offset.
@@ -376,16 +399,14 @@ impl Fetcher {
 }
 
 /// Waits until a fetcher has no partitions left.
-async fn wait_until_empty(followed: &FollowedPartitions) {
-    while !followed.is_empty() {
-        followed.changed().await;
+async fn wait_until_empty(followed: &FollowedPartitions, lane: Lane) {
+    while !followed.is_empty(lane) {
+        followed.changed(lane).await;
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use ottla_connection::Tcp;
 
     use super::*;
@@ -400,6 +421,7 @@ mod tests {
         let config = FetcherConfig {
             fetchers: 1,
             backoff: Duration::from_millis(50),
+            backoff_min: Duration::ZERO,
             wait_max_ms: 0,
             bytes_min: 1,
             partition_bytes_max: 1,
@@ -415,8 +437,10 @@ mod tests {
             cluster,
             clock: fixture.clock.clone(),
             jobs: partitions.jobs().clone(),
+            started_at: Instant::now(),
+            produced_at: parking_lot::Mutex::default(),
         };
-        let mut fetcher = Fetcher::new(NodeId(2), 0, Arc::default(), Arc::new(shared));
+        let mut fetcher = Fetcher::new(NodeId(2), 0, Lane::Live, Arc::default(), Arc::new(shared));
         fetcher.session.on_response(77);
         for (error, delay) in [
             (ErrorCode::FetchSessionIdNotFound, Duration::ZERO),

@@ -13,10 +13,11 @@ use ottla_world::Clock;
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::task::AbortHandle;
+use tokio::time::Instant;
 
 use super::connections::{BrokerConnections, BrokerListener};
 use super::fetcher::Fetcher;
-use super::followed::{FollowedPartition, FollowedPartitions};
+use super::followed::{FollowedPartition, FollowedPartitions, Lane};
 use crate::cluster::Cluster;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
@@ -28,6 +29,8 @@ pub struct FetcherConfig {
     pub fetchers: usize,
     /// `replica.fetch.backoff.ms`, or [`BACKOFF`].
     pub backoff: Duration,
+    /// `replica.fetch.backoff.ms`, or [`BACKOFF_MIN`].
+    pub backoff_min: Duration,
     /// `replica.fetch.wait.max.ms`.
     pub wait_max_ms: i32,
     /// `replica.fetch.min.bytes`.
@@ -44,6 +47,12 @@ pub struct FetcherConfig {
 /// its followers, and nothing commits until they fetch.
 const BACKOFF: Duration = Duration::from_millis(50);
 
+/// Default backoff at the start of a leader epoch.
+const BACKOFF_MIN: Duration = Duration::from_millis(2);
+
+/// Time without a newly committed record after which replicas catch up at full speed.
+const IDLE_AFTER: Duration = Duration::from_secs(1);
+
 impl FetcherConfig {
     /// Reads the fetcher settings from the broker configuration.
     #[must_use]
@@ -53,12 +62,19 @@ impl FetcherConfig {
         Self {
             fetchers: values.size(broker::NUM_REPLICA_FETCHERS),
             backoff: configured.unwrap_or(BACKOFF),
+            backoff_min: configured.unwrap_or(BACKOFF_MIN),
             wait_max_ms: values.int(broker::REPLICA_FETCH_WAIT_MAX_MS),
             bytes_min: values.int(broker::REPLICA_FETCH_MIN_BYTES),
             partition_bytes_max: values.int(broker::REPLICA_FETCH_MAX_BYTES),
             response_bytes_max: values.int(broker::REPLICA_FETCH_RESPONSE_MAX_BYTES),
             request_timeout: values.duration(broker::REPLICA_SOCKET_TIMEOUT_MS).unwrap_or_default(),
         }
+    }
+
+    /// Returns the backoff after a partition's error. It equals the age of the leader epoch, within
+    /// the limits, so it doubles with each attempt to reach a new leader.
+    pub(super) fn partition_backoff(&self, epoch_age: Duration) -> Duration {
+        epoch_age.max(self.backoff_min).min(self.backoff)
     }
 }
 
@@ -69,6 +85,20 @@ pub(super) struct Shared {
     pub cluster: Arc<Cluster>,
     pub clock: Arc<dyn Clock>,
     pub jobs: JobMonitor,
+    pub started_at: Instant,
+    /// When a fetcher last saw a leader's high watermark advance.
+    pub produced_at: Mutex<Option<Instant>>,
+}
+
+impl Shared {
+    pub(super) fn on_produced(&self, now: Instant) {
+        *self.produced_at.lock() = Some(now);
+    }
+
+    /// Returns true if producers are writing to any partition that this broker follows.
+    pub(super) fn has_producers(&self) -> bool {
+        self.produced_at.lock().is_some_and(|at| at.elapsed() < IDLE_AFTER)
+    }
 }
 
 /// A leader's broker ID and the index of a fetcher for that leader.
@@ -84,7 +114,7 @@ pub(crate) struct ReplicaFetchers {
 struct State {
     /// Number of fetchers per leader.
     count: usize,
-    fetchers: HashMap<FetcherId, (Arc<FollowedPartitions>, AbortHandle)>,
+    fetchers: HashMap<FetcherId, (Arc<FollowedPartitions>, [AbortHandle; 2])>,
     by_partition: HashMap<TopicIdPartition, FetcherId>,
     /// True once the broker is shutting down. Logs created after that are not fetched.
     is_stopped: bool,
@@ -112,6 +142,8 @@ impl ReplicaManager {
             cluster: Arc::clone(&self.cluster),
             clock: Arc::clone(&self.environment.clock),
             jobs: self.jobs().clone(),
+            started_at: Instant::now(),
+            produced_at: Mutex::default(),
         };
         let fetchers = ReplicaFetchers {
             shared: Arc::new(shared),
@@ -195,17 +227,20 @@ impl ReplicaFetchers {
     fn stop(&self) {
         let mut state = self.state.lock();
         state.is_stopped = true;
-        for (_, (_, task)) in state.fetchers.drain() {
-            task.abort();
+        for (_, (_, tasks)) in state.fetchers.drain() {
+            tasks.iter().for_each(AbortHandle::abort);
         }
     }
 
-    fn start(&self, id: FetcherId) -> (Arc<FollowedPartitions>, AbortHandle) {
+    fn start(&self, id: FetcherId) -> (Arc<FollowedPartitions>, [AbortHandle; 2]) {
         let (leader, number) = id;
         let followed = Arc::<FollowedPartitions>::default();
-        let fetcher = Fetcher::new(leader, number, Arc::clone(&followed), Arc::clone(&self.shared));
-        let task = self.runtime.spawn(fetcher.run());
-        (followed, task.abort_handle())
+        let tasks = [Lane::Live, Lane::CatchUp].map(|lane| {
+            let shared = Arc::clone(&self.shared);
+            let fetcher = Fetcher::new(leader, number, lane, Arc::clone(&followed), shared);
+            self.runtime.spawn(fetcher.run()).abort_handle()
+        });
+        (followed, tasks)
     }
 }
 
@@ -238,6 +273,7 @@ mod tests {
         let config = FetcherConfig {
             fetchers: 1,
             backoff: Duration::from_secs(1),
+            backoff_min: Duration::from_secs(1),
             wait_max_ms: 500,
             bytes_min: 1,
             partition_bytes_max: 1 << 20,

@@ -16,6 +16,7 @@ use crate::partition::FollowPosition;
 pub(super) struct RequestedPartition {
     pub leader_epoch: LeaderEpoch,
     pub position: FollowPosition,
+    pub bytes_max: i32,
 }
 
 /// The request fields determined by the session.
@@ -90,6 +91,7 @@ mod tests {
     fn partitions(ends: &[(i32, i64)]) -> BTreeMap<TopicIdPartition, RequestedPartition> {
         let partition = |fetch_offset| RequestedPartition {
             leader_epoch: LeaderEpoch(1),
+            bytes_max: 1,
             position: FollowPosition {
                 fetch_offset,
                 log_start_offset: 0,

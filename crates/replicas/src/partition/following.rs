@@ -104,6 +104,13 @@ impl Partition {
         (!is_in_sync).then_some(wait.min(THROTTLED_MAX))
     }
 
+    /// Returns true if `acks=all` depends on this replica, because it is in the ISR or the ISR is too
+    /// small.
+    pub(crate) fn is_needed_by_producers(&self) -> bool {
+        let state = self.state.lock();
+        state.leadership.is_in_sync(self.identity.broker_id) || state.isr_len() < state.min_isr()
+    }
+
     /// Returns how long to wait after a failed fetch, given `replica.fetch.backoff.ms`.
     pub(crate) fn fetch_backoff(&self, configured: Duration) -> Duration {
         if self.is_disk_full() { configured.max(DISK_FULL_BACKOFF) } else { configured }
@@ -111,16 +118,17 @@ impl Partition {
 
     /// Appends fetched records and adopts the leader's high watermark and log start offset, within
     /// the bounds of the local log. The records are dropped if the fetch offset is no longer the
-    /// log end offset, which means that the log changed during the fetch.
+    /// log end offset, which means that the log changed during the fetch. Returns the new log end
+    /// offset.
     pub(crate) fn append_fetched(
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
         fetched: FetchedRecords,
         now_ms: i64,
-    ) -> Result<(), FollowerError> {
+    ) -> Result<i64, FollowerError> {
         let bytes = fetched.records.len();
-        let (advanced, is_flush_due, has_padding, lacks_space) =
-            self.with_follower_state(leader_epoch, |state| {
+        let (new_end, advanced, is_flush_due, has_padding, lacks_space) = self
+            .with_follower_state(leader_epoch, |state| {
                 let log =
                     Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
                 let log_end = log.log_end_offset();
@@ -140,7 +148,8 @@ impl Partition {
                         (outcome, _) => outcome?,
                     };
                 }
-                let lag = fetched.high_watermark.saturating_sub(log.log_end_offset()).max(0);
+                let new_end = log.log_end_offset();
+                let lag = fetched.high_watermark.saturating_sub(new_end).max(0);
                 let before = log.high_watermark();
                 let after = log.update_high_watermark(fetched.high_watermark.max(before))?;
                 match log.increment_log_start_offset(fetched.log_start_offset.min(after)) {
@@ -151,7 +160,7 @@ impl Partition {
                 state.lag = lag;
                 self.mark_if_emptied(state, fetched.log_start_offset);
                 let advanced = (after > before).then_some(after);
-                Ok((advanced, state.is_flush_due(), has_padding, lacks_space))
+                Ok((new_end, advanced, state.is_flush_due(), has_padding, lacks_space))
             })?;
         let topic = self.topic();
         let index = self.index();
@@ -164,7 +173,7 @@ impl Partition {
             self.request_trim();
         }
         self.on_high_watermark_moved(advanced);
-        if lacks_space { Err(FollowerError::DiskFull) } else { Ok(()) }
+        if lacks_space { Err(FollowerError::DiskFull) } else { Ok(new_end) }
     }
 
     /// Truncates the records that diverge from the leader, and returns the number of offsets

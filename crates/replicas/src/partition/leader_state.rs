@@ -108,6 +108,14 @@ impl LeaderState {
         Some((follower.log_start, follower.log_end, now.duration_since(caught_up_at)))
     }
 
+    /// Forgets the progress of a follower's previous process. After a quick restart, the follower
+    /// would otherwise count as caught up, and producers would wait until it had copied its backlog.
+    pub(super) fn forget_if_restarted(&mut self, replica: NodeId, broker_epoch: BrokerEpoch) {
+        if self.follower(replica).is_some_and(|known| known.broker_epoch < broker_epoch) {
+            self.followers.remove(&replica);
+        }
+    }
+
     /// Records a fetch. A follower is caught up if it has reached the leader's log end offset,
     /// either now or as of its previous fetch. The second rule is needed because a follower never
     /// has the newest record under load.

@@ -25,7 +25,7 @@ use tokio::time::Instant;
 
 use super::Partition;
 use super::consumers::ReadableFollower;
-use super::leader_state::{FollowerFetch, IsrProposal, LeaderState};
+use super::leader_state::{Follower, FollowerFetch, IsrProposal, LeaderState};
 use super::state::PartitionState;
 use super::storage_state::Election;
 use crate::cluster::Cluster;
@@ -178,6 +178,19 @@ impl Leadership {
         })
     }
 
+    /// Returns true if a follower is caught up and allowed to join the ISR.
+    fn is_about_to_join(
+        &self,
+        replica: NodeId,
+        follower: &Follower,
+        leader_end: i64,
+        cluster: &Cluster,
+    ) -> bool {
+        follower.is_caught_up(leader_end, cluster.now(), cluster.lag_max)
+            && cluster.is_isr_eligible(replica, follower.broker_epoch)
+            && !self.full_replicas.contains(&replica)
+    }
+
     pub(super) fn leader_state(&self) -> Option<&LeaderState> {
         match &self.role {
             Role::Leader(leader_state) => Some(leader_state),
@@ -245,6 +258,18 @@ impl PartitionState {
         self.log.as_mut().filter(|_| is_leader).ok_or(ErrorCode::NotLeaderOrFollower)
     }
 
+    /// Returns true if the high watermark waits for a follower, so that throttling the follower
+    /// would delay producers.
+    pub(super) fn waits_for(&self, replica: NodeId, cluster: &Cluster) -> bool {
+        let Some(log) = &self.log else { return false };
+        let Some(leader_state) = self.leadership.leader_state() else { return false };
+        self.leadership.is_in_sync(replica)
+            || leader_state.joining() == Some(replica)
+            || leader_state.follower(replica).is_some_and(|follower| {
+                self.leadership.is_about_to_join(replica, follower, log.log_end_offset(), cluster)
+            })
+    }
+
     /// Advances the high watermark to the offset that all in-sync replicas have reached. Returns
     /// the new value if it changed.
     pub(super) fn advance_high_watermark(
@@ -265,11 +290,7 @@ impl PartitionState {
         let reached = leader_state.replicated_end(
             &self.leadership.assignment,
             log.durable_end().min(limit),
-            |id, follower| {
-                follower.is_caught_up(leader_end, cluster.now(), cluster.lag_max)
-                    && cluster.is_isr_eligible(id, follower.broker_epoch)
-                    && !self.leadership.full_replicas.contains(&id)
-            },
+            |id, follower| self.leadership.is_about_to_join(id, follower, leader_end, cluster),
         );
         match reached.filter(|reached| *reached > log.high_watermark()) {
             Some(reached) => {
@@ -428,6 +449,9 @@ impl Partition {
         let offsets = state.log()?.offsets();
         let has_space = !state.leadership.full_replicas.contains(&replica);
         if let Some((leader_state, assignment)) = state.leadership.leader_state_mut() {
+            if !assignment.isr.contains(&replica) {
+                leader_state.forget_if_restarted(replica, broker_epoch);
+            }
             leader_state.record_fetch(fetch, offsets.log_end, self.cluster.now());
             // Otherwise, if it became the leader, the follower would bring back records that were
             // deleted while it was offline.

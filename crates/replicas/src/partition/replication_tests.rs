@@ -7,6 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_log::EpochEnd;
+use ottla_metadata::config::BrokerValues;
 use ottla_wire::messages::{
     BrokerRegistrationChangeRecord, MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord,
 };
@@ -17,7 +18,7 @@ use super::{IsrDecision, IsrProposal, Partition, PartitionRequest};
 use crate::fixture::replication::{
     FollowerFetch, LeaderResponse, apply_response, handle_fetch, next_fetch,
 };
-use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with};
+use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
 use crate::waiters::{Waiter, WakeCondition};
 
 const FOLLOWER: i32 = 2;
@@ -127,6 +128,40 @@ async fn replica_joins_isr_only_with_its_registered_epoch() {
         proposal.brokers,
         [(NodeId(BROKER), BrokerEpoch::NONE), (NodeId(FOLLOWER), BrokerEpoch(7))]
     );
+}
+
+#[tokio::test]
+async fn follower_is_not_throttled_once_the_high_watermark_waits_for_it() {
+    let mut fixture = Fixture::new();
+    let (_, partition) = leader(&mut fixture, "1", &[BROKER]);
+    let throttled = config("a", "leader.replication.throttled.replicas", Some("*"));
+    fixture.apply([registered(7, false), throttled]);
+    let rate = ("leader.replication.throttled.rate".to_owned(), "0".to_owned());
+    let values = BrokerValues::new(Arc::new([rate].into()), NodeId(BROKER), &fixture.image);
+    fixture.partitions().configure(&values);
+    let has_records = |end| match fetch(&partition, end, 7) {
+        LeaderResponse::Records { records, .. } => !records.is_empty(),
+        other => panic!("{other:?}"),
+    };
+    put(&partition, "x");
+    assert!(!has_records(0));
+    put(&partition, "y");
+    assert!(has_records(1));
+    put(&partition, "z");
+    assert_eq!(high_watermark(&partition), 2);
+}
+
+#[tokio::test]
+async fn high_watermark_does_not_wait_for_the_backlog_of_a_restarted_follower() {
+    let mut fixture = Fixture::new();
+    let (id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
+    fixture.apply([registered(7, false)]);
+    fetch(&partition, 0, 7);
+    fixture.apply([isr_change(id, &[BROKER]), registered(8, false)]);
+    put(&partition, "x");
+    fetch(&partition, 0, 8);
+    put(&partition, "y");
+    assert_eq!(high_watermark(&partition), 2);
 }
 
 #[tokio::test]

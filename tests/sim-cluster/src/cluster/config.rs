@@ -19,6 +19,10 @@ pub(super) fn server_config(scenario: &Scenario, node: &NodeSpec) -> ServerConfi
     lines.extend(roles(node));
     lines.extend(internal_topics(cluster));
     lines.extend(node.rack.map(|rack| format!("broker.rack={rack}")));
+    // The default backoff retries a new leader sooner, but takes longer to simulate.
+    if node.id % 3 != 0 {
+        lines.push("replica.fetch.backoff.ms=200".to_owned());
+    }
     if cluster.has_bucket {
         lines.push("remote.log.storage.system.enable=true".to_owned());
         lines.push("ottla.remote.storage.url=file:///simulated".to_owned());
