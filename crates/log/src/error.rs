@@ -26,6 +26,10 @@ pub enum Error {
         /// The operating system error.
         cause: io::Error,
     },
+    /// A read would have waited for the disk. This is not a failure: it occurs only within the
+    /// functions of [`crate::page_cache`], which discard the result and try again.
+    #[error("the data is not in the page cache")]
+    CacheMiss,
     /// A file's contents are invalid.
     #[error("{} is corrupt: {detail}", path.display())]
     Corrupt {
@@ -150,6 +154,7 @@ impl Error {
             | Error::Stopped { path }
             | Error::Occupied { path }
             | Error::Locked { path } => Some(path),
+            Error::CacheMiss => None,
         }
     }
 

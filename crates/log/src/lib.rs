@@ -8,6 +8,7 @@
 //! - [`log`]: appends, reads, rolling, truncation, recovery, retention and tiering
 //! - [`append`]: validation of records before an append
 //! - `segment`: one `.log` file and its indexes
+//! - [`page_cache`]: reads that do not wait for the disk under a lock or on a runtime worker
 //! - [`producers`]: state of idempotent and transactional producers
 //! - [`epochs`]: the leader epoch cache
 //! - [`directory`]: a log directory's lock, checkpoints and log loading
@@ -28,6 +29,7 @@ pub mod error;
 mod fixture;
 pub mod log;
 mod names;
+pub mod page_cache;
 pub mod producers;
 mod segment;
 

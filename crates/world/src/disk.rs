@@ -51,6 +51,12 @@ pub trait File: Debug + Send + Sync {
     /// Reads at `offset`, possibly fewer bytes than requested. Returns zero at the end of the file.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize>;
 
+    /// Like [`File::read_at`], but returns `None` instead of waiting for the disk. If the system
+    /// cannot tell whether the bytes are in the page cache, this is an ordinary read.
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        self.read_at(buffer, offset).map(Some)
+    }
+
     /// Writes the slices consecutively at `offset`. The write may be short.
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize>;
 
@@ -75,7 +81,7 @@ pub trait File: Debug + Send + Sync {
     /// Makes bytes and all metadata durable.
     fn sync_all(&self) -> io::Result<()>;
 
-    /// Returns true if this range is probably in the page cache, judging by its two ends. Also
+    /// Returns true if this range is probably in the page cache, judging by a few samples. Also
     /// returns true if the system cannot tell.
     fn is_in_memory(&self, range: Range<u64>) -> bool {
         let _ = range;

@@ -21,7 +21,10 @@ pub(super) fn open_batch(
 }
 
 /// Logs a disk error and returns the error code that members see.
-pub(super) fn read_error(error: impl std::fmt::Display) -> ErrorCode {
-    tracing::error!(%error, "cannot read records for a share group");
+pub(super) fn read_error(error: ottla_log::Error) -> ErrorCode {
+    match error {
+        ottla_log::Error::CacheMiss => {}
+        error => tracing::error!(%error, "cannot read records for a share group"),
+    }
     ErrorCode::KafkaStorageError
 }

@@ -333,6 +333,7 @@ impl Compaction {
             descriptors: Arc::clone(&self.descriptors),
             directory: self.directory.clone(),
             suffix: CLEANED_SUFFIX,
+            truncations: 0.into(),
         });
         let config = LogConfig { preallocate: false, ..(*self.config).clone() };
         let mut cleaned = Segment::create(&location, first.base_offset, &config, now_ms)?;

@@ -64,6 +64,7 @@ pub(crate) fn complete_swap(location: &SegmentLocation, names: &[String]) -> Res
         descriptors: Arc::clone(&location.descriptors),
         directory: directory.clone(),
         suffix: SWAP_SUFFIX,
+        truncations: 0.into(),
     });
     let parsed = |suffix: &str| -> Vec<(i64, FileKind)> {
         names.iter().filter_map(|name| FileKind::parse(name.strip_suffix(suffix)?)).collect()

@@ -7,17 +7,15 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_world::File;
 
-use super::read::Range;
 use super::{FileSlice, Log};
 
 impl Log {
     /// Wraps this log's in-memory records in a slice. The slice has no file descriptor, and reading
     /// it never fails.
     pub fn slice_of(&self, records: Bytes) -> FileSlice {
-        let name = self.active().records().name().clone();
+        let name = self.active().records().name();
         let len = records.len();
-        let range = Range { file: Arc::new(InMemory(records)), name, position: 0, len };
-        FileSlice(Some(range)).truncated(len)
+        FileSlice::new(Arc::new(InMemory(records)), name, 0, len).truncated(len)
     }
 }
 

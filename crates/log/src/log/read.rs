@@ -3,10 +3,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_world::File;
-use ottla_world::disk::read_up_to;
 
 use super::{Log, Offsets};
 use crate::error::{Error, ReadError, Result};
+use crate::page_cache::read_up_to;
 use crate::segment::{AbortedRange, FileName, LogPosition, Segment};
 
 /// Upper bound of a read.
@@ -83,11 +83,29 @@ pub(super) struct Range {
     pub(super) name: FileName,
     pub(super) position: u64,
     pub(super) len: usize,
+    /// The log's truncation count when the range was located.
+    truncations: u64,
 }
 
 impl FileSlice {
     /// An empty slice.
     pub const EMPTY: FileSlice = FileSlice(None);
+
+    pub(super) fn new(
+        file: Arc<dyn File>,
+        name: &FileName,
+        position: u64,
+        len: usize,
+    ) -> FileSlice {
+        let truncations = name.truncations();
+        FileSlice(Some(Range { file, name: name.clone(), position, len, truncations }))
+    }
+
+    /// Returns true if the log has been truncated since the slice was located, so that other records
+    /// may have taken its place.
+    pub fn is_stale(&self) -> bool {
+        self.0.as_ref().is_some_and(|range| range.name.truncations() != range.truncations)
+    }
 
     /// Returns the file for `sendfile`, or `None` if the slice is empty.
     pub fn file(&self) -> Option<&Arc<dyn File>> {
@@ -143,8 +161,7 @@ impl FileSlice {
     pub fn read(&self) -> Result<Bytes> {
         let Some(range) = &self.0 else { return Ok(Bytes::new()) };
         let mut bytes = vec![0; range.len];
-        let filled = read_up_to(range.file.as_ref(), &mut bytes, range.position)
-            .map_err(range.name.io_error("read"))?;
+        let filled = read_up_to(range.file.as_ref(), &range.name, &mut bytes, range.position)?;
         bytes.truncate(filled);
         Ok(bytes.into())
     }
@@ -190,9 +207,8 @@ impl Log {
             };
             let len = self.position_of(segment, offsets.end)?.saturating_sub(position) as usize;
             if len > 0 {
-                let file = segment.records().handle()?;
-                let name = segment.records().name().clone();
-                slices.push(FileSlice(Some(Range { file, name, position, len })));
+                let records = segment.records();
+                slices.push(FileSlice::new(records.handle()?, records.name(), position, len));
             }
         }
         Ok(slices)
@@ -203,7 +219,7 @@ impl Log {
     fn find_slice(&self, options: &ReadOptions, bound: i64) -> Result<(FileSlice, i64)> {
         let start = options.start_offset;
         let first = self.floor_base(start);
-        if start >= bound {
+        if start >= bound || (options.max_bytes == 0 && !options.min_one_batch) {
             return Ok((FileSlice::EMPTY, first));
         }
         // A fetch that already has records gets the rest next time, as if its response were full.
@@ -227,13 +243,8 @@ impl Log {
                 return Ok((FileSlice::EMPTY, *base_offset));
             }
             let records = segment.records();
-            let range = Range {
-                file: records.handle()?,
-                name: records.name().clone(),
-                position: location.position,
-                len,
-            };
-            return Ok((FileSlice(Some(range)), *base_offset));
+            let slice = FileSlice::new(records.handle()?, records.name(), location.position, len);
+            return Ok((slice, *base_offset));
         }
         Ok((FileSlice::EMPTY, first))
     }

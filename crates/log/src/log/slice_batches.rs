@@ -2,10 +2,10 @@
 use ottla_wire::records::{
     BatchHeader, BatchView, CompressionType, HEADER_BYTES, NO_PARTITION_LEADER_EPOCH,
 };
-use ottla_world::disk::read_up_to;
 
 use super::FileSlice;
 use crate::error::Result;
+use crate::page_cache::read_up_to;
 
 /// Read size. One read covers several small batches.
 const CHUNK_BYTES: usize = 4 * 1024;
@@ -89,8 +89,7 @@ impl SliceBatches<'_> {
         self.buffer.resize(CHUNK_BYTES.min(range.len - start), 0);
         self.buffer_start = start;
         let position = range.position + start as u64;
-        let filled = read_up_to(range.file.as_ref(), &mut self.buffer, position)
-            .map_err(range.name.io_error("read"))?;
+        let filled = read_up_to(range.file.as_ref(), &range.name, &mut self.buffer, position)?;
         self.buffer.truncate(filled);
         Ok(())
     }

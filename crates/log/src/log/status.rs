@@ -74,6 +74,7 @@ impl Log {
         operation: impl FnOnce(&mut Log) -> Result<T>,
     ) -> Result<T> {
         self.require(requirement)?;
+        let _restore = crate::page_cache::suspend_attempt();
         let outcome = operation(self);
         if let Err(error) = &outcome
             && !(error.is_disk_full() && self.handle_disk_full(error))

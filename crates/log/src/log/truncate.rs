@@ -1,5 +1,6 @@
 //! Log truncation, which a follower uses to remove records that its leader does not have.
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_wal::WalEvent;
 
@@ -58,6 +59,7 @@ impl Log {
     }
 
     fn truncate_segments(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        self.location.truncations.fetch_add(1, Ordering::SeqCst);
         let keeps = self.floor_base(offset);
         self.revoke_compaction();
         self.lower_cleaned_to(keeps)?;
@@ -130,6 +132,7 @@ impl Log {
         remote: Option<&RemotePart>,
         now_ms: i64,
     ) -> Result<()> {
+        self.location.truncations.fetch_add(1, Ordering::SeqCst);
         self.revoke_compaction();
         self.lower_cleaned_to(0)?;
         // This offset may be checkpointed from now on.

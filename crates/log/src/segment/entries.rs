@@ -233,6 +233,7 @@ mod tests {
             descriptors: Arc::new(DescriptorCache::new(1)),
             directory: "/".into(),
             suffix: "",
+            truncations: 0.into(),
         });
         EntryFile::create(LazyFile::new(&location, 0, FileKind::OffsetIndex), capacity).unwrap()
     }

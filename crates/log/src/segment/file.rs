@@ -2,18 +2,17 @@
 //! many segments needs few file descriptors.
 use std::io::{ErrorKind, IoSlice};
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
 use ottla_world::descriptors::{DescriptorCache, OpenFile};
-use ottla_world::disk::{
-    Metadata, read_exact_at, read_up_to, rewrite, write_all_at, write_at_least,
-};
+use ottla_world::disk::{Metadata, rewrite, write_all_at, write_at_least};
 use ottla_world::{Disk, File, OpenMode};
 use parking_lot::Mutex;
 
 use crate::error::{Error, Result};
 use crate::names::{DELETED_SUFFIX, FileKind, with_suffix};
+use crate::page_cache;
 
 /// Location of a log's files.
 #[derive(Debug)]
@@ -23,6 +22,8 @@ pub(crate) struct SegmentLocation {
     pub(crate) directory: PathBuf,
     /// File name suffix, which is empty except for files that compaction is writing.
     pub(crate) suffix: &'static str,
+    /// Number of truncations that the log has begun. Positions are reused after a truncation.
+    pub(crate) truncations: AtomicU64,
 }
 
 /// Identifies one of a segment's files. Kept small because there is one per file.
@@ -43,6 +44,11 @@ impl FileName {
         }
     }
 
+    /// Returns the number of truncations that the file's log has begun.
+    pub(crate) fn truncations(&self) -> u64 {
+        self.location.truncations.load(Ordering::SeqCst)
+    }
+
     /// Builds the error with this file's path, for `map_err`.
     pub(crate) fn io_error(&self, operation: &'static str) -> impl FnOnce(std::io::Error) -> Error {
         move |source| Error::io(operation, &self.path())(source)
@@ -58,21 +64,24 @@ pub(crate) struct LazyFile {
     is_written: AtomicBool,
 }
 
+impl From<FileName> for LazyFile {
+    fn from(name: FileName) -> LazyFile {
+        LazyFile { name, open: Mutex::default(), is_written: AtomicBool::new(false) }
+    }
+}
+
 impl LazyFile {
     pub(crate) fn new(
         location: &Arc<SegmentLocation>,
         base_offset: i64,
         kind: FileKind,
     ) -> LazyFile {
-        let name = FileName { location: Arc::clone(location), base_offset, kind };
-        LazyFile { name, open: Mutex::default(), is_written: AtomicBool::new(false) }
+        LazyFile::from(FileName { location: Arc::clone(location), base_offset, kind })
     }
 
     /// Returns an independent handle for a reader that runs concurrently with the writer.
     pub(crate) fn duplicate(&self) -> LazyFile {
-        let open = Mutex::default();
-        let is_written = AtomicBool::new(false);
-        LazyFile { name: self.name.clone(), open, is_written }
+        LazyFile::from(self.name.clone())
     }
 
     /// Returns the base offset of the file's segment.
@@ -150,14 +159,16 @@ impl LazyFile {
     }
 
     pub(crate) fn read_exact(&self, buffer: &mut [u8], position: u64) -> Result<()> {
-        let file = self.handle()?;
-        read_exact_at(file.as_ref(), buffer, position).map_err(self.name.io_error("read"))
+        if self.read_up_to(buffer, position)? < buffer.len() {
+            return Err(self.name.io_error("read")(ErrorKind::UnexpectedEof.into()));
+        }
+        Ok(())
     }
 
     /// Reads until the buffer is full or the file ends.
     pub(crate) fn read_up_to(&self, buffer: &mut [u8], position: u64) -> Result<usize> {
         let file = self.handle()?;
-        read_up_to(file.as_ref(), buffer, position).map_err(self.name.io_error("read"))
+        page_cache::read_up_to(file.as_ref(), &self.name, buffer, position)
     }
 
     /// Writes at `position`, creating the file if necessary.

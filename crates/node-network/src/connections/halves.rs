@@ -44,17 +44,9 @@ pub(super) trait Outgoing: Send + Sync {
     /// Waits until the socket is writable.
     fn writable(&self) -> impl Future<Output = io::Result<()>> + Send;
 
-    /// Sends a byte range of a file that has a descriptor.
-    ///
-    /// # Errors
-    /// The connection is closed, the peer reads nothing for `wait_max` (`TimedOut`), or the file
-    /// was truncated (`UnexpectedEof`).
-    fn send_file(
-        &self,
-        file: &dyn File,
-        range: Range<u64>,
-        wait_max: Duration,
-    ) -> impl Future<Output = io::Result<()>> + Send;
+    /// Sends the first part of a range of a file that has a descriptor. It may wait for the disk,
+    /// but not for the peer. Returns zero at the end of the file.
+    fn try_send_file(&self, file: &dyn File, range: Range<u64>) -> io::Result<usize>;
 }
 
 impl Incoming for ReadHalf<'_> {
@@ -88,13 +80,8 @@ impl Outgoing for WriteHalf<'_> {
         self.as_ref().writable()
     }
 
-    fn send_file(
-        &self,
-        file: &dyn File,
-        range: Range<u64>,
-        wait_max: Duration,
-    ) -> impl Future<Output = io::Result<()>> + Send {
-        transfer::send(self.as_ref(), file, range, wait_max)
+    fn try_send_file(&self, file: &dyn File, range: Range<u64>) -> io::Result<usize> {
+        transfer::try_send(self.as_ref(), file, range)
     }
 }
 

@@ -6,18 +6,16 @@ use std::ops::Range;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
-use std::time::Duration;
 
 use bytes::BytesMut;
 use ottla_connection::Stream;
 use ottla_world::File;
-use ottla_world::disk::read_exact_at;
 use parking_lot::Mutex;
 use tokio::io::{AsyncBufRead, AsyncRead, AsyncReadExt, AsyncWrite, BufReader};
 use tokio::sync::Notify;
 
-use super::halves::{Incoming, Outgoing, write_all};
-use super::transfer::CHUNK_BYTES;
+use super::halves::{Incoming, Outgoing};
+use super::transfer;
 
 type BoxedWrite = Box<dyn AsyncWrite + Send + Unpin>;
 
@@ -110,24 +108,16 @@ impl Outgoing for SimulatedWriter {
         Ok(())
     }
 
-    async fn send_file(
-        &self,
-        file: &dyn File,
-        range: Range<u64>,
-        wait_max: Duration,
-    ) -> io::Result<()> {
-        for position in range.clone().step_by(CHUNK_BYTES as usize) {
-            let mut chunk = vec![0; CHUNK_BYTES.min(range.end - position) as usize];
-            read_exact_at(file, &mut chunk, position)?;
-            // Boxed so that this path does not enlarge the task of every TCP connection.
-            Box::pin(write_all(self, &chunk, wait_max)).await?;
-        }
-        Ok(())
+    fn try_send_file(&self, file: &dyn File, range: Range<u64>) -> io::Result<usize> {
+        transfer::copy(file, range, |bytes| self.try_write(bytes))
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use super::super::halves::write_all;
     use super::*;
 
     #[tokio::test(start_paused = true)]

@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::BytesMut;
 use ottla_world::File;
@@ -144,15 +143,10 @@ impl<T: Outgoing, S: Outgoing> Outgoing for Transport<T, &S> {
         }
     }
 
-    async fn send_file(
-        &self,
-        file: &dyn File,
-        range: Range<u64>,
-        wait_max: Duration,
-    ) -> io::Result<()> {
+    fn try_send_file(&self, file: &dyn File, range: Range<u64>) -> io::Result<usize> {
         match self {
-            Self::Tcp(writer) => writer.send_file(file, range, wait_max).await,
-            Self::Simulated(writer) => writer.send_file(file, range, wait_max).await,
+            Self::Tcp(writer) => writer.try_send_file(file, range),
+            Self::Simulated(writer) => writer.try_send_file(file, range),
         }
     }
 }

@@ -10,7 +10,6 @@ use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
 use bytes::BytesMut;
 use ottla_tls::Session;
@@ -21,8 +20,7 @@ use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{ReadHalf, WriteHalf};
 
-use super::halves::{Incoming, Outgoing, wait_after};
-use super::transfer::{CHUNK_BYTES, run_blocking};
+use super::halves::{Incoming, Outgoing};
 
 /// Number of TLS records sent per system call.
 const RECORDS_PER_WRITE: usize = 4;
@@ -300,43 +298,6 @@ impl Outgoing for TlsOutgoing<'_> {
         self.socket.as_ref().writable()
     }
 
-    async fn send_file(
-        &self,
-        file: &dyn File,
-        mut range: Range<u64>,
-        wait_max: Duration,
-    ) -> io::Result<()> {
-        while !range.is_empty() {
-            let chunk = range.start..range.end.min(range.start + CHUNK_BYTES);
-            let is_in_memory = file.is_in_memory(chunk.clone());
-            while range.start < chunk.end {
-                let sending = || self.try_send_file(file, range.start..chunk.end);
-                let sent = if is_in_memory { sending() } else { run_blocking(sending) };
-                match sent {
-                    Ok(0) => return Err(io::ErrorKind::UnexpectedEof.into()),
-                    Ok(sent) => range.start += sent as u64,
-                    Err(error) => wait_after(self, error, wait_max).await?,
-                }
-            }
-            if !range.is_empty() {
-                tokio::task::yield_now().await;
-            }
-        }
-        Ok(())
-    }
-}
-
-impl TlsOutgoing<'_> {
-    /// Sends any pending records, then encrypts as much as fits in one buffer.
-    fn encrypt(&self, fill: impl FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<usize> {
-        let mut sending = self.sending.lock();
-        sending.send(self.socket.as_ref())?;
-        let taken = sending.encrypt(fill)?;
-        sending.send_some(self.socket.as_ref())?;
-        Ok(taken)
-    }
-
-    /// Sends the first part of a file range.
     fn try_send_file(&self, file: &dyn File, mut range: Range<u64>) -> io::Result<usize> {
         self.encrypt(|space| {
             let left = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
@@ -351,9 +312,21 @@ impl TlsOutgoing<'_> {
     }
 }
 
+impl TlsOutgoing<'_> {
+    /// Sends any pending records, then encrypts as much as fits in one buffer.
+    fn encrypt(&self, fill: impl FnMut(&mut [u8]) -> io::Result<usize>) -> io::Result<usize> {
+        let mut sending = self.sending.lock();
+        sending.send(self.socket.as_ref())?;
+        let taken = sending.encrypt(fill)?;
+        sending.send_some(self.socket.as_ref())?;
+        Ok(taken)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::path::Path;
+    use std::time::Duration;
 
     use ottla_tls::{ClientStream, ClientTls, ServerTls};
     use ottla_world::{Disk as _, OpenMode, RealDisk};
@@ -364,6 +337,7 @@ mod tests {
     use super::super::connection::RequestLimit;
     use super::super::halves::write_all;
     use super::super::read_buffer::{ReadBuffer, ReadEvent};
+    use super::super::transfer;
     use super::*;
 
     const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tls/fixtures");
@@ -464,7 +438,7 @@ mod tests {
         let sending = async {
             write_all(&writer, &contents[..200_000], TIMEOUT).await.expect("sent");
             let range = 1000..contents.len() as u64;
-            writer.send_file(file.as_ref(), range, TIMEOUT).await.expect("sent");
+            transfer::send(&writer, file.as_ref(), range, || false, TIMEOUT).await.expect("sent");
             write_all(&writer, b"end", TIMEOUT).await.expect("sent");
         };
         let expected = [&contents[..200_000], &contents[1000..], b"end"].concat();

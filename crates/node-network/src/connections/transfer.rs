@@ -9,84 +9,100 @@ use std::ops::Range;
 use std::time::Duration;
 
 use ottla_world::File;
+use ottla_world::worker::wait_for_disk;
 use tokio::io::Interest;
 use tokio::net::TcpStream;
-use tokio::runtime::{Handle, RuntimeFlavor};
-use tokio::time::timeout;
+
+use super::halves::{Outgoing, wait_after};
 
 /// Bytes per call. The task yields between calls so that a fast client cannot starve other
 /// connections.
-pub(super) const CHUNK_BYTES: u64 = 1 << 20;
+const CHUNK_BYTES: u64 = 1 << 20;
 
 /// Number of bytes to copy at a time when `sendfile` is not used.
-const COPY_BYTES: usize = 64 * 1024;
+const COPY_BYTES: u64 = 64 * 1024;
 
-/// Sends a byte range of a file that has a descriptor.
+/// Sends a byte range of a file that has a descriptor. `is_stale` tells whether the range may have
+/// been overwritten.
 ///
 /// # Errors
 /// The connection is closed, the peer reads nothing for `wait_max` (`TimedOut`), or the file was
 /// truncated (`UnexpectedEof`).
 pub(super) async fn send(
-    stream: &TcpStream,
+    stream: &impl Outgoing,
     file: &dyn File,
     mut range: Range<u64>,
+    is_stale: impl Fn() -> bool + Sync,
     wait_max: Duration,
 ) -> io::Result<()> {
+    let mut is_cached = true;
     while !range.is_empty() {
-        let chunk = range.start..range.end.min(range.start + CHUNK_BYTES);
-        let sending = stream.async_io(Interest::WRITABLE, || {
-            if file.is_in_memory(chunk.clone()) {
-                send_chunk(stream, file, &chunk)
-            } else {
-                run_blocking(|| send_chunk(stream, file, &chunk))
+        let end = range.end.min(range.start + CHUNK_BYTES);
+        // After a miss, what follows is cached only as far as the kernel has read ahead.
+        is_cached = is_cached && file.is_in_memory(range.start..end);
+        let mut send_chunk = || -> io::Result<()> {
+            while range.start < end {
+                let sent =
+                    if is_stale() { 0 } else { stream.try_send_file(file, range.start..end)? };
+                if sent == 0 {
+                    return Err(io::ErrorKind::UnexpectedEof.into());
+                }
+                range.start += sent as u64;
             }
-        });
-        let sent = timeout(wait_max, sending).await??;
-        if sent == 0 {
-            return Err(io::ErrorKind::UnexpectedEof.into());
+            Ok(())
+        };
+        loop {
+            let sent = if is_cached {
+                send_chunk()
+            } else {
+                Box::pin(wait_for_disk(&mut send_chunk)).await
+            };
+            let Err(error) = sent else { break };
+            wait_after(stream, error, wait_max).await?;
         }
-        range.start += sent as u64;
-        if !range.is_empty() {
+        if range.is_empty() {
+            tokio::task::coop::consume_budget().await;
+        } else {
             tokio::task::yield_now().await;
         }
     }
     Ok(())
 }
 
-/// Sends the first part of a chunk, and returns the number of bytes sent.
-fn send_chunk(stream: &TcpStream, file: &dyn File, chunk: &Range<u64>) -> io::Result<usize> {
-    let len = usize::try_from(chunk.end - chunk.start).unwrap_or(usize::MAX);
-    #[cfg(target_os = "linux")]
-    if !ottla_world::platform::uses_portable_io() {
-        use rustix::io::Errno;
+/// Sends the first part of a range without encryption, and returns the number of bytes sent.
+pub(super) fn try_send(
+    stream: &TcpStream,
+    file: &dyn File,
+    range: Range<u64>,
+) -> io::Result<usize> {
+    stream.try_io(Interest::WRITABLE, || {
+        #[cfg(target_os = "linux")]
+        if !ottla_world::platform::uses_portable_io() {
+            use rustix::io::Errno;
 
-        let from = file.as_fd().ok_or(io::ErrorKind::Unsupported)?;
-        let mut position = chunk.start;
-        match rustix::fs::sendfile(stream, from, Some(&mut position), len) {
-            // Some sandboxes and file systems do not support it; see NOTES in sendfile(2).
-            Err(Errno::INVAL | Errno::NOSYS) => {}
-            sent => return Ok(sent?),
+            let from = file.as_fd().ok_or(io::ErrorKind::Unsupported)?;
+            let len = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
+            let mut position = range.start;
+            match rustix::fs::sendfile(stream, from, Some(&mut position), len) {
+                // Some sandboxes and file systems do not support it; see NOTES in sendfile(2).
+                Err(Errno::INVAL | Errno::NOSYS) => {}
+                sent => return Ok(sent?),
+            }
         }
-    }
-    copy_chunk(stream, file, chunk.start, len)
+        copy(file, range, |bytes| Ok(rustix::io::write(stream, bytes)?))
+    })
 }
 
-/// Sends the first part of a chunk by copying it through a buffer.
-fn copy_chunk(stream: &TcpStream, file: &dyn File, position: u64, len: usize) -> io::Result<usize> {
-    let mut buffer = vec![0; len.min(COPY_BYTES)];
-    match file.read_at(&mut buffer, position)? {
+/// Sends the first part of a range by copying it through a buffer.
+pub(super) fn copy(
+    file: &dyn File,
+    range: Range<u64>,
+    write: impl FnOnce(&[u8]) -> io::Result<usize>,
+) -> io::Result<usize> {
+    let mut buffer = vec![0; COPY_BYTES.min(range.end - range.start) as usize];
+    match file.read_at(&mut buffer, range.start)? {
         0 => Ok(0),
-        read => Ok(rustix::io::write(stream, &buffer[..read])?),
-    }
-}
-
-/// Runs work that may block on disk I/O without stalling this thread's other tasks.
-#[expect(clippy::disallowed_methods, reason = "a simulation uses single-threaded runtimes")]
-pub(super) fn run_blocking<Outcome>(work: impl FnOnce() -> Outcome) -> Outcome {
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => tokio::task::block_in_place(work),
-        // There is no other thread that could run the tasks.
-        _ => work(),
+        read => write(&buffer[..read]),
     }
 }
 
@@ -98,6 +114,7 @@ mod tests {
     use tokio::io::AsyncReadExt;
     use tokio::net::TcpListener;
 
+    use super::super::fixture::{block_until_another_task_runs, pair};
     use super::*;
 
     /// A file that exposes a directory's descriptor, which `sendfile` rejects.
@@ -105,10 +122,14 @@ mod tests {
     struct UnsendableFile {
         contents: Vec<u8>,
         directory: std::fs::File,
+        is_cached: bool,
     }
 
     impl File for UnsendableFile {
         fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+            if !self.is_cached {
+                block_until_another_task_runs();
+            }
             let rest = &self.contents
                 [usize::try_from(offset).expect("a position").min(self.contents.len())..];
             let read = rest.len().min(buffer.len());
@@ -140,6 +161,10 @@ mod tests {
             Ok(())
         }
 
+        fn is_in_memory(&self, _range: Range<u64>) -> bool {
+            self.is_cached
+        }
+
         fn as_fd(&self) -> Option<BorrowedFd<'_>> {
             Some(self.directory.as_fd())
         }
@@ -150,13 +175,15 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         let mut client = TcpStream::connect(address).await.expect("a connection");
-        let (server, _) = listener.accept().await.expect("a connection");
+        let (mut server, _) = listener.accept().await.expect("a connection");
         let contents: Vec<u8> = (0..=250).cycle().take(3 << 20).collect();
         let directory = std::fs::File::open("/").expect("a directory");
-        let file = UnsendableFile { contents, directory };
+        let file = UnsendableFile { contents, directory, is_cached: true };
         let range = 1000..file.contents.len() as u64;
         let sending = async {
-            let sent = send(&server, &file, range.clone(), Duration::from_secs(60)).await;
+            let sent =
+                send(&server.split().1, &file, range.clone(), || false, Duration::from_secs(60))
+                    .await;
             drop(server);
             sent
         };
@@ -172,19 +199,21 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
         let address = listener.local_addr().expect("bound");
         let _client = TcpStream::connect(address).await.expect("a connection");
-        let (server, _) = listener.accept().await.expect("a connection");
+        let (mut server, _) = listener.accept().await.expect("a connection");
         let directory = std::fs::File::open("/").expect("a directory");
-        let file = UnsendableFile { contents: vec![7; 100], directory };
-        let sent = send(&server, &file, 0..200, Duration::from_secs(60)).await;
+        let file = UnsendableFile { contents: vec![7; 100], directory, is_cached: true };
+        let sent = send(&server.split().1, &file, 0..200, || false, Duration::from_secs(60)).await;
         assert_eq!(sent.expect_err("bytes are missing").kind(), io::ErrorKind::UnexpectedEof);
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn wait_for_the_disk_does_not_block_other_tasks() {
-        let (disk, waiting) = std::sync::mpsc::channel();
-        let reader = tokio::spawn(async move { run_blocking(|| waiting.recv()) });
-        let other = tokio::spawn(async move { disk.send("read") });
-        assert!(other.await.expect("the other task runs despite the single worker thread").is_ok());
-        assert_eq!(reader.await.expect("the reader task completes"), Ok("read"));
+    async fn cold_range_does_not_block_other_tasks() {
+        let (mut server, _client) = pair().await;
+        let directory = std::fs::File::open("/").expect("a directory");
+        let file = UnsendableFile { contents: vec![7; 100], directory, is_cached: false };
+        let sending = tokio::spawn(async move {
+            send(&server.split().1, &file, 0..100, || false, Duration::from_secs(60)).await
+        });
+        sending.await.expect("the reader completes").expect("sent");
     }
 }

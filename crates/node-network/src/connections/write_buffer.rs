@@ -7,10 +7,11 @@ use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use ottla_broker::ResponseChunk;
-use ottla_log::FileSlice;
+use ottla_log::{FileSlice, page_cache};
 use tokio::time::timeout;
 
 use super::halves::{Outgoing, flush};
+use super::transfer;
 
 /// Slices smaller than this are read into the write buffer: a second system call costs more.
 const SENDFILE_BYTES_MIN: usize = 16 * 1024;
@@ -86,15 +87,15 @@ impl WriteBuffer {
     pub(super) async fn write(&mut self, stream: &impl Outgoing) -> io::Result<()> {
         self.write_tail(stream)?;
         self.seal_tail();
-        loop {
-            self.read_small_slices()?;
-            match self.queue.front() {
-                None => break,
-                Some(QueuedChunk::Bytes(_)) => self.write_bytes(stream).await?,
-                Some(QueuedChunk::File(slice)) => {
+        while !self.queue.is_empty() {
+            page_cache::read_unlocked(|| self.read_small_slices()).await?;
+            match &self.queue[0] {
+                QueuedChunk::Bytes(_) => self.write_bytes(stream).await?,
+                QueuedChunk::File(slice) => {
                     let file = slice.file().expect("a large slice has a file");
                     let range = slice.position()..slice.position() + slice.len() as u64;
-                    stream.send_file(file.as_ref(), range, self.wait_max).await?;
+                    let is_stale = || slice.is_stale();
+                    transfer::send(stream, file.as_ref(), range, is_stale, self.wait_max).await?;
                     self.queue.pop_front();
                 }
             }
@@ -140,7 +141,7 @@ impl WriteBuffer {
                     }
                     let bytes = slice.read().map_err(io::Error::other)?;
                     // The response already states the slice's length.
-                    if bytes.len() < slice.len() {
+                    if bytes.len() < slice.len() || slice.is_stale() {
                         return Err(io::ErrorKind::UnexpectedEof.into());
                     }
                     ready_bytes += bytes.len();
@@ -199,11 +200,11 @@ mod tests {
     use ottla_ids::LeaderEpoch;
     use ottla_log::{Log, OpenLogOptions};
     use ottla_replicas::fixture::batch;
-    use ottla_world::memory::SeededRandom;
+    use ottla_world::memory::{MemoryDisk, SeededRandom};
     use ottla_world::{Random, RealDisk};
     use tokio::io::AsyncReadExt;
 
-    use super::super::fixture::pair;
+    use super::super::fixture::{block_until_another_task_runs, pair};
     use super::*;
 
     const TIMEOUT: Duration = Duration::from_secs(60);
@@ -212,6 +213,7 @@ mod tests {
     struct TestLog {
         directory: PathBuf,
         records: FileSlice,
+        log: Log,
     }
 
     impl TestLog {
@@ -222,7 +224,7 @@ mod tests {
             let mut log = Log::open(Arc::new(RealDisk), options).unwrap();
             let value: String = (0..50_000).map(|number| number.to_string()).collect();
             log.append_as_follower(batch(&[&value]), LeaderEpoch(0), 0).unwrap();
-            Self { directory, records: log.slices(0..1).unwrap().remove(0) }
+            Self { directory, records: log.slices(0..1).unwrap().remove(0), log }
         }
 
         /// Buffers a response that consists of slices with the given lengths.
@@ -294,5 +296,36 @@ mod tests {
             let error = log.response(&[length]).write(&stream.split().1).await.unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
         }
+    }
+
+    #[tokio::test]
+    async fn records_that_have_replaced_a_slice_are_not_sent() {
+        let mut log = TestLog::new("replaced-slice");
+        log.log.truncate_to(0, 0).unwrap();
+        let value = "x".repeat(SENDFILE_BYTES_MIN);
+        log.log.append_as_follower(batch(&[&value]), LeaderEpoch(0), 0).unwrap();
+        for length in [100, SENDFILE_BYTES_MIN] {
+            let (mut stream, _peer) = pair().await;
+            let error = log.response(&[length]).write(&stream.split().1).await.unwrap_err();
+            assert_eq!(error.kind(), io::ErrorKind::UnexpectedEof);
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn cold_small_slice_does_not_block_other_tasks() {
+        let disk = MemoryDisk::new(1);
+        let options = OpenLogOptions::new(PathBuf::from("/a-0"), Arc::default(), 0);
+        let mut log = Log::open(Arc::new(disk.clone()), options).unwrap();
+        log.append_as_follower(batch(&["x"]), LeaderEpoch(0), 0).unwrap();
+        let slice = log.slices(0..1).unwrap().remove(0);
+        let expected = slice.read().unwrap();
+        let mut buffer = WriteBuffer::new(TIMEOUT);
+        buffer.push(slice.len() as u32, vec![ResponseChunk::File(slice)]);
+        disk.evict(block_until_another_task_runs);
+        let (mut stream, mut peer) = pair().await;
+        tokio::spawn(async move { buffer.write(&stream.split().1).await }).await.unwrap().unwrap();
+        let mut received = Vec::new();
+        peer.read_to_end(&mut received).await.unwrap();
+        assert_eq!(received[4..], expected);
     }
 }

@@ -150,6 +150,10 @@ impl File for ReservingFile {
         self.file.read_at(buffer, offset)
     }
 
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        self.file.read_cached_at(buffer, offset)
+    }
+
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         let bytes = slices.iter().map(|slice| slice.len() as u64).sum();
         self.reserve.with_space(self.share, bytes, || self.file.write_at(slices, offset))

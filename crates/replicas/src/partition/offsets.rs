@@ -99,6 +99,9 @@ impl Partition {
             _ => search(log),
         };
         let found = found.map_err(|error| {
+            if matches!(error, ottla_log::Error::CacheMiss) {
+                return ErrorCode::KafkaStorageError;
+            }
             if matches!(error, ottla_log::Error::RecordTooLarge { .. }) {
                 tracing::warn!(%error, "cannot look up an offset");
                 return ErrorCode::InvalidRecord;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
-use ottla_log::{Isolation, Log, TimestampOffset};
+use ottla_log::{Isolation, Log, TimestampOffset, page_cache};
 use ottla_tiered::{Error, LockedLog, PartitionId};
 use ottla_wire::ErrorCode;
 
@@ -78,7 +78,7 @@ impl Partition {
         query: &OffsetQuery,
         time_limit: Option<Duration>,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
-        let local = self.offset_for(query);
+        let local = page_cache::look_up(|| self.offset_for(query)).await;
         let is_search = query.timestamp >= 0 || query.timestamp == timestamp::MAX;
         if !is_search || !matches!(local, Ok(_) | Err(ErrorCode::OffsetNotAvailable)) {
             return local;

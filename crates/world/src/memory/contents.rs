@@ -3,7 +3,7 @@ use super::SeededRandom;
 use crate::Random;
 
 const SECTOR_BYTES: usize = 512;
-const PAGE_BYTES: usize = 4096;
+pub(super) const PAGE_BYTES: usize = 4096;
 
 /// A file's bytes.
 #[derive(Debug, Default)]

@@ -15,6 +15,7 @@ use super::SeededRandom;
 use super::contents::{ContentChange, Contents};
 use super::faults::{Countdown, FaultMap, Faults, Step, fail, fail_sync, happens, stopped};
 use super::namespace::{Namespace, NamespaceChange, Node, ROOT_ID};
+use super::page_cache::PageCache;
 use crate::Random;
 use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 
@@ -37,6 +38,7 @@ struct State {
     faults: FaultMap,
     /// The number of bytes that the files in each of these directories may use.
     volumes: BTreeMap<PathBuf, u64>,
+    page_cache: PageCache,
     countdown: Countdown,
     random: SeededRandom,
 }
@@ -54,6 +56,7 @@ impl MemoryDisk {
             failed_syncs: BTreeSet::new(),
             faults: FaultMap::default(),
             volumes: BTreeMap::new(),
+            page_cache: PageCache::default(),
             countdown: Countdown::default(),
             random: SeededRandom::new(seed),
         })))
@@ -72,6 +75,21 @@ impl MemoryDisk {
     pub fn with_file_time(self, wall_ms: i64) -> MemoryDisk {
         self.state().file_time_ms = wall_ms;
         self
+    }
+
+    /// Makes one in `one_in` calls of [`File::read_cached_at`] miss (0 means never). Unlike a
+    /// fault, this survives a restart.
+    pub fn set_cache_misses(&self, one_in: u64) {
+        self.state().page_cache.miss_one_in = one_in;
+    }
+
+    /// Empties the page cache. A read of an evicted page calls `wait`, which may block.
+    pub fn evict(&self, wait: impl Fn() + Send + Sync + 'static) {
+        let state = &mut *self.state();
+        state.page_cache.wait = Some(Arc::new(wait));
+        for (id, contents) in &state.files {
+            state.page_cache.evict(*id, contents.bytes.len());
+        }
     }
 
     /// Sets the faults for the whole disk.
@@ -479,6 +497,10 @@ impl MemoryFile {
 
 impl File for MemoryFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        let wait = self.state()?.page_cache.load(self.id, offset, buffer.len());
+        if let Some(wait) = wait {
+            wait();
+        }
         let state = self.state()?;
         let faults = state.faults.at(&self.path);
         fail(&state.random, faults.read_error_one_in)?;
@@ -487,6 +509,15 @@ impl File for MemoryFile {
         let len = state.part_of(buffer.len().min(bytes.len() - start), &faults);
         buffer[..len].copy_from_slice(&bytes[start..start + len]);
         Ok(len)
+    }
+
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        let state = self.state()?;
+        if state.page_cache.misses(self.id, offset, buffer.len(), &state.random) {
+            return Ok(None);
+        }
+        drop(state);
+        self.read_at(buffer, offset).map(Some)
     }
 
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {

@@ -4,6 +4,7 @@ mod contents;
 mod disk;
 mod faults;
 mod namespace;
+mod page_cache;
 #[cfg(test)]
 mod tests;
 

@@ -1,10 +1,12 @@
 //! The real file system, accessed through `pread`, `pwritev` and related calls.
 use std::fs;
 use std::io::{self, ErrorKind, IoSlice};
+use std::ops::Range;
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use rustix::fs::FallocateFlags;
@@ -14,34 +16,51 @@ use super::lock::RealLock;
 use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 use crate::platform::uses_portable_io;
 
+/// Distance between the positions at which a range is checked for being in the page cache. Its
+/// ends alone say little, because the lookup that located the range has often just read them.
+const SAMPLE_INTERVAL_BYTES: usize = 256 * 1024;
+
 /// The real file system.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct RealDisk;
 
 #[derive(Debug)]
-struct RealFile(fs::File);
+struct RealFile {
+    file: fs::File,
+    /// False once `RWF_NOWAIT` is known to be unavailable.
+    detects_cache_misses: AtomicBool,
+}
 
 impl File for RealFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.0.read_at(buffer, offset)
+        self.file.read_at(buffer, offset)
+    }
+
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
+        match self.try_read_at(buffer, offset) {
+            Err(Errno::AGAIN) => Ok(None),
+            // Linux 5.9 and 5.10 can report the end of the file too early; see BUGS in readv(2).
+            Ok(0) | Err(_) => self.read_at(buffer, offset).map(Some),
+            Ok(count) => Ok(Some(count)),
+        }
     }
 
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         if let [slice] = slices {
-            return self.0.write_at(slice, offset);
+            return self.file.write_at(slice, offset);
         }
         // Linux and macOS accept at most 1,024 slices per call. The caller writes the rest in its
         // next call.
         let slices = &slices[..slices.len().min(1024)];
-        Ok(rustix::io::pwritev(&self.0, slices, offset)?)
+        Ok(rustix::io::pwritev(&self.file, slices, offset)?)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.metadata()?.len())
+        Ok(self.file.metadata()?.len())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.0.set_len(len)
+        self.file.set_len(len)
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -56,39 +75,42 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.0.sync_data()
+        self.file.sync_data()
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.0.sync_all()
+        self.file.sync_all()
     }
 
-    // Other platforms cannot check this and use the trait's default.
-    #[cfg(target_os = "linux")]
-    fn is_in_memory(&self, range: std::ops::Range<u64>) -> bool {
-        if uses_portable_io() {
-            return true;
-        }
-        let is_cached = |position| {
-            let read = rustix::io::preadv2(
-                &self.0,
-                &mut [io::IoSliceMut::new(&mut [0])],
-                position,
-                rustix::io::ReadWriteFlags::NOWAIT,
-            );
-            // Only `EAGAIN` means that the read would hit the disk. File systems without
-            // `RWF_NOWAIT` return other errors.
-            !matches!(read, Err(Errno::AGAIN))
-        };
-        range.is_empty() || (is_cached(range.start) && is_cached(range.end - 1))
+    fn is_in_memory(&self, range: Range<u64>) -> bool {
+        let is_cached = |position| self.try_read_at(&mut [0], position) != Err(Errno::AGAIN);
+        // For a sequential reader, the end is the most likely part to be missing.
+        range.is_empty()
+            || (is_cached(range.end - 1) && range.step_by(SAMPLE_INTERVAL_BYTES).all(is_cached))
     }
 
     fn as_fd(&self) -> Option<BorrowedFd<'_>> {
-        Some(self.0.as_fd())
+        Some(self.file.as_fd())
     }
 }
 
 impl RealFile {
+    fn new(file: fs::File) -> Self {
+        Self { file, detects_cache_misses: AtomicBool::new(!uses_portable_io()) }
+    }
+
+    /// Reads from the page cache. Only `EAGAIN` means that the read would wait for the disk.
+    fn try_read_at(&self, buffer: &mut [u8], offset: u64) -> Result<usize, Errno> {
+        if !self.detects_cache_misses.load(Ordering::Relaxed) {
+            return Err(Errno::OPNOTSUPP);
+        }
+        let outcome = read_nowait(&self.file, buffer, offset);
+        if matches!(outcome, Err(Errno::OPNOTSUPP | Errno::NOSYS)) {
+            self.detects_cache_misses.store(false, Ordering::Relaxed);
+        }
+        outcome
+    }
+
     /// Reserves space only if the file has to grow. On macOS, `fallocate` ends with `ftruncate`,
     /// which would truncate a longer file.
     fn reserve_if_shorter(
@@ -100,7 +122,7 @@ impl RealFile {
     }
 
     fn reserve(&self, len: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.0, FallocateFlags::empty(), 0, len) {
+        match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
             // Some file systems cannot reserve space. Fall back to a sparse file, as Kafka does.
             // The two error codes differ on macOS.
             Err(error) if [Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
@@ -109,6 +131,17 @@ impl RealFile {
             reserved => Ok(reserved?),
         }
     }
+}
+
+#[cfg(target_os = "linux")]
+fn read_nowait(file: &fs::File, buffer: &mut [u8], offset: u64) -> Result<usize, Errno> {
+    let flags = rustix::io::ReadWriteFlags::NOWAIT;
+    rustix::io::preadv2(file, &mut [io::IoSliceMut::new(buffer)], offset, flags)
+}
+
+#[cfg(not(target_os = "linux"))]
+fn read_nowait(_: &fs::File, _: &mut [u8], _: u64) -> Result<usize, Errno> {
+    Err(Errno::OPNOTSUPP)
 }
 
 impl Disk for RealDisk {
@@ -122,7 +155,7 @@ impl Disk for RealDisk {
             OpenMode::CreateNew => options.write(true).create_new(true),
             OpenMode::Truncate => options.write(true).create(true).truncate(true),
         };
-        Ok(Arc::new(RealFile(options.open(path)?)))
+        Ok(Arc::new(RealFile::new(options.open(path)?)))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
@@ -201,7 +234,15 @@ mod tests {
     fn file_with(contents: &[u8]) -> RealFile {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(contents, 0).unwrap();
-        RealFile(file)
+        RealFile::new(file)
+    }
+
+    #[test]
+    fn file_counts_as_cached_where_misses_cannot_be_detected() {
+        let file = file_with(b"records");
+        file.detects_cache_misses.store(false, Ordering::Relaxed);
+        assert!(file.is_in_memory(0..7));
+        assert_eq!(file.read_cached_at(&mut [0; 16], 2).unwrap(), Some(5));
     }
 
     #[test]

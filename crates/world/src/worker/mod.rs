@@ -8,6 +8,7 @@
 //! `tokio::sync`, [`sleep`] and [`timeout`]. Because the future is `Send`, the compiler rejects a
 //! lock that is held across a wait.
 
+mod disk_wait;
 mod group;
 mod handle;
 pub mod simulation;
@@ -18,6 +19,7 @@ mod thread;
 use std::num::NonZeroUsize;
 use std::time::Duration;
 
+pub use disk_wait::wait_for_disk;
 pub use group::WorkerGroup;
 pub use handle::{Worker, WorkerRef};
 pub use thread::block_on;

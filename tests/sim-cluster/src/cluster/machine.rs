@@ -116,6 +116,8 @@ impl Machine {
         let random = Arc::new(SeededRandom::new(seed));
         // Retention judges a segment that compaction has emptied by its modification time.
         let disk = MemoryDisk::new(random.next_u64()).with_file_time(START_MS);
+        // Each miss is a point where faults and other tasks can overtake a reader.
+        disk.set_cache_misses([0, 100, 10][(seed % 3) as usize]);
         let host = HostId::Node(spec.id);
         let interface = Interface { network: network.clone(), host, disk: Some(disk.clone()) };
         Self {

@@ -12,6 +12,8 @@
 //! - [`share`]: fetches and acknowledgments for share groups
 //! - `leaders`: leader hints for requests that reach the wrong broker
 #[cfg(test)]
+mod cold_tests;
+#[cfg(test)]
 mod data_tests;
 mod delete_records;
 mod describe_producers;

@@ -42,7 +42,7 @@ async fn fetched(fixture: &Fixture, request: FetchRequest) -> Vec<(i16, Vec<i64>
         .collect()
 }
 
-async fn listed(fixture: &Fixture, timestamp: i64) -> (ErrorCode, i64) {
+pub(super) async fn listed(fixture: &Fixture, timestamp: i64) -> (ErrorCode, i64) {
     let partitions = vec![ListOffsetsPartition { timestamp, ..ListOffsetsPartition::default() }];
     let topic = ListOffsetsTopic { name: "a".to_owned(), partitions, ..Default::default() };
     let request = ListOffsetsRequest {

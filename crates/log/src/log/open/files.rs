@@ -51,12 +51,14 @@ impl UnopenedLog {
     /// Lists the directory, creating it if necessary, and cleans up after interrupted deletions and
     /// compactions.
     pub fn find(disk: Arc<dyn Disk>, mut options: OpenLogOptions) -> Result<UnopenedLog> {
+        let _restore = crate::page_cache::suspend_attempt();
         let partition = parse_partition(&options.directory)?;
         let location = Arc::new(SegmentLocation {
             disk,
             descriptors: Arc::clone(&options.descriptors),
             directory: options.directory.clone(),
             suffix: "",
+            truncations: 0.into(),
         });
         let listed = list_files(&location)?;
         let has_marker = listed.iter().flatten().any(|name| name == RECOVERY_MARKER_FILE);

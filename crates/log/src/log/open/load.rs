@@ -49,6 +49,7 @@ impl UnopenedLog {
     /// resumes it. Returns [`Error::Corrupt`], without changing a segment, if records below the
     /// recovery point are damaged or missing.
     pub fn open(mut self, progress: &RecoveryProgress) -> Result<Log> {
+        let _restore = crate::page_cache::suspend_attempt();
         let required_end = if self.is_salvage_requested {
             self.salvage(progress)?;
             0

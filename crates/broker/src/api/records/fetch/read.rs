@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
+use ottla_log::page_cache;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::fetch_session::TopicKey;
 use ottla_replicas::fetch_session::context::PartitionToRead;
@@ -12,6 +13,9 @@ use ottla_wire::ErrorCode;
 use super::params::FetchParams;
 use crate::api::records::read_replica::ReplicaSelector;
 use crate::broker::Broker;
+
+/// An attempt continues for at least this many partitions after it has missed the page cache.
+const LOOKAHEAD_PARTITIONS_MIN: usize = 16;
 
 /// A partition to read.
 pub(super) struct PartitionRead {
@@ -29,19 +33,41 @@ pub(super) struct FoundRecords {
     pub preferred_replica: Option<NodeId>,
 }
 
-/// Reads every partition once, in order, within the size limits. Returns the number of bytes found.
-pub(super) fn read_all(
+/// Reads every partition in order, within the size limits. Returns the number of bytes found.
+pub(super) async fn read_all(
     broker: &Broker,
     listener: &str,
     params: &FetchParams,
     reads: &mut [PartitionRead],
     is_first: bool,
 ) -> usize {
+    let mut counted = if is_first { 0 } else { reads.len() };
+    page_cache::look_up(|| try_read_all(broker, listener, params, reads, &mut counted)).await
+}
+
+/// Makes one attempt. The request metrics already include the first `counted` partitions.
+fn try_read_all(
+    broker: &Broker,
+    listener: &str,
+    params: &FetchParams,
+    reads: &mut [PartitionRead],
+    counted: &mut usize,
+) -> usize {
     let image = broker.image();
     let mut bytes_left = params.bytes_max;
     let mut min_one_batch = true;
     let mut bytes = 0;
-    for partition_read in reads {
+    let mut located = 0;
+    for (index, partition_read) in reads.iter_mut().enumerate() {
+        // Continuing after a miss lets the disk work on several partitions at once, but the response
+        // may have no room for them. The distance grows so that few attempts are needed.
+        if !page_cache::has_missed() {
+            located = index;
+        } else if index > 2 * located + LOOKAHEAD_PARTITIONS_MIN {
+            break;
+        }
+        let is_first = index == *counted;
+        *counted += usize::from(is_first);
         let fetch = params.fetch(bytes_left, min_one_batch);
         let selection =
             params.rack.as_deref().map(|rack| ReplicaSelector { image: &image, listener, rack });

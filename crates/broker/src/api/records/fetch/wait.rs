@@ -21,7 +21,7 @@ pub(super) async fn read_enough(
     let mut first_high_watermarks = None;
     loop {
         let is_first = first_high_watermarks.is_none();
-        let bytes = read_all(broker, listener, params, &mut reads, is_first);
+        let bytes = read_all(broker, listener, params, &mut reads, is_first).await;
         let committed = high_watermarks(&reads);
         let known = *first_high_watermarks.get_or_insert(committed);
         let has_update = (params.sends_high_watermark && committed > known) || is_urgent(&reads);
@@ -65,7 +65,7 @@ async fn read_remote(
     let waiter = Waiter::for_bytes(1);
     let _registrations = register_waiter(reads, &waiter, params);
     loop {
-        let bytes = read_all(broker, listener, params, reads, false);
+        let bytes = read_all(broker, listener, params, reads, false).await;
         if !awaits_remote(reads, bytes, params) || Instant::now() >= deadline {
             return;
         }

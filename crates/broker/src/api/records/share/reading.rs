@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_log::page_cache::look_up;
 use ottla_replicas::{Counters, Registration, Waiter, WakeCondition};
 use ottla_wire::messages::ShareFetchRequest;
 use ottla_wire::{ErrorCode, TopicIdPartition};
@@ -75,8 +76,8 @@ pub(super) async fn read(
     let mut registrations = None;
     loop {
         let is_expired = Instant::now() >= limits.deadline;
-        let reads = if is_expired || has_enough(&leaders, limits, &fetch) {
-            acquire(&leaders, &fetch)
+        let reads = if is_expired || look_up(|| has_enough(&leaders, limits, &fetch)).await {
+            acquire(&leaders, &fetch).await
         } else {
             let without = leaders.iter().map(|(id, leader)| {
                 let outcome = leader.as_ref().map(|_| None).map_err(|code| *code);
@@ -143,13 +144,18 @@ fn has_enough(leaders: &[LeaderLookup], limits: &FetchLimits, fetch: &ShareFetch
 }
 
 /// Acquires records from each partition in turn, within the limits.
-fn acquire(leaders: &[LeaderLookup], fetch: &ShareFetch) -> Vec<PartitionRead> {
+async fn acquire(leaders: &[LeaderLookup], fetch: &ShareFetch) -> Vec<PartitionRead> {
     let mut records_left = fetch.records_max;
-    let reads = leaders.iter().map(|(id, leader)| {
+    let mut reads = Vec::with_capacity(leaders.len());
+    for (id, leader) in leaders {
         let outcome = match leader {
             Err(code) => Err(*code),
             Ok(_) if records_left <= 0 => Ok(None),
-            Ok(leader) => leader.fetch(&ShareFetch { records_max: records_left, ..fetch.clone() }),
+            Ok(leader) => {
+                let fetch = ShareFetch { records_max: records_left, ..fetch.clone() };
+                // An attempt that misses the page cache fails before it acquires any records.
+                look_up(|| leader.fetch(&fetch)).await
+            }
         };
         if let (Ok(Some(found)), Ok(leader)) = (&outcome, leader) {
             let records =
@@ -157,9 +163,9 @@ fn acquire(leaders: &[LeaderLookup], fetch: &ShareFetch) -> Vec<PartitionRead> {
             records_left -= records.sum::<i64>();
             Counters::add(&leader.partition().counters().bytes_out, found.slice.len() as u64);
         }
-        PartitionRead { id: *id, outcome }
-    });
-    reads.collect()
+        reads.push(PartitionRead { id: *id, outcome });
+    }
+    reads
 }
 
 impl FetchLimits {

@@ -21,6 +21,7 @@ use ottla_wire::records::BatchViews;
 use ottla_wire::{ErrorCode, Records, Uuid};
 
 use super::{ShareFetchOutput, share_acknowledge, share_fetch};
+use crate::api::records::cold_tests::{produce, read_cold};
 use crate::fixture::{Fixture, append, batch, context};
 use crate::internal_topics::SHARE_STATE_TOPIC;
 use crate::request::{Connection, RequestContext};
@@ -229,4 +230,16 @@ async fn acknowledgements_are_persisted_before_the_response() {
     assert_eq!(acknowledge(-1, 0, 0, ACCEPT).await, ErrorCode::None);
     let again = share_fetch(broker, member, request("m", 0, topic_id, &[])).await;
     assert_eq!(acquired(&again), [(2, 2, 2)]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+async fn cold_share_fetch_acquires_once_and_does_not_block_a_producer() {
+    let (fixture, topic) = fixture().await;
+    for _ in 0..1000 {
+        append_records(&fixture, &["x"]);
+    }
+    let fetch = |fixture: Arc<Fixture>| async move {
+        share_fetch(&fixture.broker, &on_connection(1), request("m", 0, topic, &[])).await
+    };
+    assert_eq!(acquired(&read_cold(fixture, produce, fetch).await), [(0, 99, 1)]);
 }
