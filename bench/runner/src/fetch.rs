@@ -6,11 +6,14 @@ use super::suite::{Metrics, Suite, number, wait_until};
 use super::tailing;
 use super::tools::RunningTool;
 use anyhow::Result;
+use std::time::{Duration, Instant};
 
 const PARTITIONS: u64 = 16;
 const RECORD_BYTES: u64 = 1024;
 /// A server that has sent this much is serving a consumer, not just metadata and heartbeats.
 const READ_STARTED_BYTES: f64 = 10e6;
+/// The control must outlast the producer's warm-up, even on a fast disk.
+const CONTROL_DURATION_MIN: Duration = Duration::from_secs(3);
 
 /// Runs benchmark F1.
 pub fn cached(suite: &mut Suite) -> Result<()> {
@@ -108,7 +111,8 @@ impl<'a> TopicReader<'a> {
 }
 
 /// Runs benchmark F2: a consumer reads a whole topic, from disk or from the page cache, while a
-/// producer writes at a fixed rate.
+/// producer writes at a fixed rate. In the control, the runner reads the files itself, which shows
+/// how much reading from disk delays the whole machine.
 pub fn catch_up(suite: &mut Suite) -> Result<()> {
     let servers = warm_servers(suite)?;
     let bytes = suite.scaled(4_000_000_000);
@@ -128,6 +132,21 @@ pub fn catch_up(suite: &mut Suite) -> Result<()> {
             read_while_producing(suite, process, topic, bytes)
         })?;
     }
+    suite.warmed_pairs("control, 50 MB/s produced", |suite, side| {
+        let process = servers.get(side);
+        let topic = &topics[usize::from(side == Side::Kafka)];
+        process.evict(topic)?;
+        let other = fresh_topic(suite, process, PARTITIONS, &[])?;
+        produce_during(suite, process, &other, || {
+            let started_at = Instant::now();
+            process.preload(topic)?;
+            while started_at.elapsed() < CONTROL_DURATION_MIN {
+                process.evict(topic)?;
+                process.preload(topic)?;
+            }
+            Ok(Vec::new())
+        })
+    })?;
     for (side, topic) in Side::BOTH.into_iter().zip(&topics) {
         delete_topic(suite, servers.get(side), topic)?;
     }
@@ -142,6 +161,21 @@ fn read_while_producing(
     bytes: u64,
 ) -> Result<Metrics> {
     let other = fresh_topic(suite, process, PARTITIONS, &[])?;
+    let written_before = process.written_bytes()?;
+    let reader = TopicReader::start(suite, process, topic, bytes, process.bootstrap(), &[])?;
+    wait_until("the consumer to receive records", || {
+        Ok(process.written_bytes()? - written_before > READ_STARTED_BYTES)
+    })?;
+    produce_during(suite, process, &other, || reader.finish())
+}
+
+/// Produces to `topic` until `read` returns, adds the latencies to its metrics, and deletes the topic.
+fn produce_during(
+    suite: &Suite,
+    process: &Process,
+    topic: &str,
+    read: impl FnOnce() -> Result<Metrics>,
+) -> Result<Metrics> {
     let load_settings = LoadSettings {
         partitions: PARTITIONS,
         connections: 4,
@@ -150,15 +184,10 @@ fn read_while_producing(
         seconds: 600,
         ..LoadSettings::default()
     };
-    let written_before = process.written_bytes()?;
-    let reader = TopicReader::start(suite, process, topic, bytes, process.bootstrap(), &[])?;
-    wait_until("the consumer to receive records", || {
-        Ok(process.written_bytes()? - written_before > READ_STARTED_BYTES)
-    })?;
-    let producing = load_settings.spawn_until_report(suite, process, &other)?;
-    let mut metrics = reader.finish()?;
+    let producing = load_settings.spawn_until_report(suite, process, topic)?;
+    let mut metrics = read()?;
     let report = producing.report()?;
-    delete_topic(suite, process, &other)?;
+    delete_topic(suite, process, topic)?;
     metrics.push(("produce_p50_us", number(&report, "p50_us")?));
     metrics.push(("produce_p99_us", number(&report, "p99_us")?));
     metrics.push(("produce_p999_us", number(&report, "p999_us")?));
