@@ -2,15 +2,20 @@
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use ottla_object_store::{MemoryStore, Object, ObjectStore, StoreError};
+use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::sleep;
 
 type StoreResult<T> = Result<T, StoreError>;
 
-#[derive(Debug)]
+/// Returns the delays of a request and of its response.
+type Delays = Box<dyn FnMut() -> (Duration, Duration) + Send>;
+
 pub struct Link {
     store: Arc<MemoryStore>,
     pub is_paused: watch::Sender<bool>,
@@ -18,6 +23,13 @@ pub struct Link {
     pub pauses_at_journal: AtomicBool,
     /// Simulates a server that does not support conditional writes.
     pub ignores_conditions: AtomicBool,
+    journal_delays: Mutex<Option<Delays>>,
+}
+
+impl std::fmt::Debug for Link {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Link").finish_non_exhaustive()
+    }
 }
 
 impl Link {
@@ -27,7 +39,16 @@ impl Link {
             is_paused: watch::Sender::default(),
             pauses_at_journal: AtomicBool::default(),
             ignores_conditions: AtomicBool::default(),
+            journal_delays: Mutex::default(),
         })
+    }
+
+    /// Delays each conditional write to a journal, and its response.
+    pub fn delay_journal_writes(
+        &self,
+        delays: impl FnMut() -> (Duration, Duration) + Send + 'static,
+    ) {
+        *self.journal_delays.lock() = Some(Box::new(delays));
     }
 
     async fn wait_until_resumed(&self) {
@@ -60,7 +81,14 @@ impl ObjectStore for Link {
         if is_journal && self.pauses_at_journal.swap(false, Ordering::Relaxed) {
             self.is_paused.send_replace(true);
         }
-        self.forward(self.store.put_if_absent(key, bytes)).await
+        let delays = self.journal_delays.lock().as_mut().filter(|_| is_journal).map(|next| next());
+        let Some((request_delay, response_delay)) = delays else {
+            return self.forward(self.store.put_if_absent(key, bytes)).await;
+        };
+        sleep(request_delay).await;
+        let response = self.forward(self.store.put_if_absent(key, bytes)).await;
+        sleep(response_delay).await;
+        response
     }
 
     async fn get(&self, key: &str) -> StoreResult<Bytes> {

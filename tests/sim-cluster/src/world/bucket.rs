@@ -19,6 +19,10 @@ use crate::trace;
 
 const LATENCY_MAX_MS: u64 = 15;
 const SLOW_LATENCY_MAX_MS: u64 = 1500;
+/// A healthy bucket also delays a few requests and responses, so that uploads are hedged and
+/// overtake each other.
+const OUTLIER_ONE_IN: u64 = 40;
+const OUTLIER_LATENCY_MAX_MS: u64 = 300;
 
 const UNRELIABLE: Faults = Faults {
     delay_max: Duration::from_millis(50),
@@ -77,6 +81,7 @@ impl Server {
     fn latency(&self) -> Duration {
         Duration::from_millis(self.rng.below(match self.current_fault() {
             Some(BucketFault::Slow) => SLOW_LATENCY_MAX_MS,
+            _ if self.rng.one_in(OUTLIER_ONE_IN) => OUTLIER_LATENCY_MAX_MS,
             _ => LATENCY_MAX_MS,
         }))
     }

@@ -2,6 +2,8 @@
 mod failover;
 mod formats;
 mod journal;
+mod pacing;
+mod pipelining;
 mod snapshots;
 mod sweep;
 
@@ -50,7 +52,7 @@ fn produce(node: &Node, index: usize, key: u8, count: u64) {
 /// Appends a record and writes one journal object.
 async fn journal_one(node: &Node, index: usize) {
     produce(node, index, 0, 1);
-    node.journal.upload().await.unwrap();
+    node.upload().await.unwrap();
 }
 
 fn acknowledged(world: &World, index: usize) -> i64 {

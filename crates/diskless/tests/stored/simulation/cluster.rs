@@ -156,7 +156,8 @@ impl<'a> Cluster<'a> {
 
     fn start(&mut self, broker: usize) -> Process {
         let id = self.register(broker);
-        Process::new(Node::new(&self.world, id))
+        self.world.in_flight_max = self.rng.pick(&[1, 2, 4]);
+        Process::new(Node::new(&self.world, id), &self.rng)
     }
 
     /// Records a leader's progress before its epoch ends.
@@ -282,7 +283,7 @@ impl<'a> Cluster<'a> {
         } else {
             node.disk.kill()
         }
-        let process = Process::new(node.restart(self.register(broker).broker_epoch));
+        let process = Process::new(node.restart(self.register(broker).broker_epoch), &self.rng);
         self.processes.insert(broker, process);
         led.into_iter().for_each(|index| self.start_epoch(index));
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_diskless::{Error, Leader};
+use ottla_sim_support::SimRng;
 use ottla_world::memory::MemoryDisk;
 use tokio::task::JoinHandle;
 
@@ -45,15 +46,22 @@ pub fn assert_expected_error(error: &Error, disk: Option<&MemoryDisk>) {
 }
 
 impl Process {
-    pub fn new(node: Node) -> Self {
+    pub fn new(node: Node, rng: &SimRng) -> Self {
+        let rng = SimRng::new(rng.below(u64::MAX));
+        let slow_one_in = rng.pick(&[3, 10, 50]);
+        let slow_ms = rng.pick(&[300, 5000, 20_000]);
+        let delay = move || {
+            Duration::from_millis(rng.below(if rng.one_in(slow_one_in) { slow_ms } else { 20 }))
+        };
+        node.link.delay_journal_writes(move || (delay(), delay()));
         let journal = Arc::clone(&node.journal);
         let uploads = tokio::spawn(async move {
             loop {
                 journal.wait().await;
-                let outcome =
-                    journal.upload().await.inspect_err(|error| assert_expected_error(error, None));
-                advance_time(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF })
-                    .await;
+                if let Err(error) = journal.upload(Duration::from_millis(10)).await {
+                    assert_expected_error(&error, None);
+                    advance_time(BACKOFF).await;
+                }
             }
         });
         Self { leaders: node.replicas.iter().map(|_| None).collect(), node, uploads, trim: None }
