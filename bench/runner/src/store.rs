@@ -1,13 +1,16 @@
 //! O1: compares reading old records from object storage and from local disk. O2: compares a
 //! diskless topic with direct writes to object storage.
 
+mod slow_bucket;
+
 use super::fetch::{filled_with, read_all};
 use super::produce::{LoadSettings, delete_topic, run_load, select_metrics};
 use super::server::{Process, ServerDirectory, Side};
-use super::suite::{Suite, number, wait_until};
+use super::suite::{Metrics, Suite, number, wait_until};
 use anyhow::{Context, Result};
 use harness::address::free_port;
 use harness::minio;
+use slow_bucket::SlowBucket;
 use std::fs;
 use std::process::Command;
 
@@ -16,6 +19,7 @@ const SEGMENTS: &str = "segment.bytes=67108864";
 const TIERED: [&str; 3] = [SEGMENTS, "remote.storage.enable=true", "local.retention.ms=1000"];
 /// The default of `ottla.diskless.upload.interval.ms`.
 const UPLOAD_INTERVAL_MS: u64 = 10;
+const SIDES: [&str; 2] = ["diskless", "direct writes"];
 
 /// A node with MinIO as its object storage.
 struct Testbed {
@@ -29,13 +33,18 @@ struct Testbed {
 impl Testbed {
     fn start(suite: &Suite) -> Result<Testbed> {
         let port = free_port();
+        Testbed::start_with(suite, port, port, "")
+    }
+
+    /// Starts MinIO on `port`, and a node with extra settings that reaches it through `endpoint_port`.
+    fn start_with(suite: &Suite, port: u16, endpoint_port: u16, settings: &str) -> Result<Testbed> {
         let directory = suite.tools.directory.join(format!("minio-{port}"));
         fs::create_dir_all(&directory)?;
         let mut command = Command::new("env");
         command.args(minio::prepare("minio".as_ref(), &directory, port)?).current_dir(&directory);
         let store = Process::spawn(&mut command, &directory, &format!("127.0.0.1:{port}"))?;
         let variables = [
-            ("AWS_ENDPOINT_URL_S3", format!("http://{}", store.bootstrap())),
+            ("AWS_ENDPOINT_URL_S3", format!("http://127.0.0.1:{endpoint_port}")),
             ("AWS_ACCESS_KEY_ID", minio::KEY_ID.to_owned()),
             ("AWS_SECRET_ACCESS_KEY", minio::SECRET.to_owned()),
         ];
@@ -43,7 +52,7 @@ impl Testbed {
             format!(
                 "remote.log.storage.system.enable=true\nottla.remote.storage.url=s3://{}/node\n\
                  remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
-                 log.initial.task.delay.ms=0\n",
+                 log.initial.task.delay.ms=0\n{settings}",
                 minio::BUCKET
             )
         })?;
@@ -70,6 +79,15 @@ impl Testbed {
             &format!("--warm-up={}", load.warm_up_seconds()),
         ];
         suite.tools.load_with(&arguments, &self.variables)
+    }
+
+    /// Measures the latencies of one of the [`SIDES`].
+    fn latencies(&self, suite: &Suite, side: &str, load: &LoadSettings) -> Result<Metrics> {
+        if side == "diskless" {
+            return Ok(select_metrics(run_load(suite, &self.node, load)?, &["p50_us", "p99_us"]));
+        }
+        let report = self.put(suite, load)?;
+        Ok(vec![("p50_us", number(&report, "p50_us")?), ("p99_us", number(&report, "p99_us")?)])
     }
 }
 
@@ -114,16 +132,43 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
             configs: &["ottla.diskless.enable=true"],
             ..LoadSettings::default()
         };
-        suite.compare(case, ["diskless", "direct writes"], |suite, side| {
-            if side == "diskless" {
-                return Ok(select_metrics(
-                    run_load(suite, &testbed.node, &load_settings)?,
-                    &["p50_us", "p99_us"],
-                ));
-            }
-            let report = testbed.put(suite, &load_settings)?;
-            Ok(vec![("p50_us", number(&report, "p50_us")?), ("p99_us", number(&report, "p99_us")?)])
-        })?;
+        suite.compare(case, SIDES, |suite, side| testbed.latencies(suite, side, &load_settings))?;
+    }
+    drop(testbed);
+    for (case, settings) in [
+        ("slow bucket, 1 upload in flight", ""),
+        ("slow bucket, 3 uploads in flight", "ottla.diskless.max.in.flight.uploads=3\n"),
+    ] {
+        suite.compare(case, SIDES, |suite, side| with_slow_bucket(suite, side, settings))?;
     }
     Ok(())
+}
+
+/// Measures one side on a new testbed, so that no earlier topic's deletion counts as its requests.
+fn with_slow_bucket(suite: &Suite, side: &str, settings: &str) -> Result<Metrics> {
+    let port = free_port();
+    let bucket = SlowBucket::start(([127, 0, 0, 1], port).into())?;
+    let testbed = Testbed::start_with(suite, port, bucket.address.port(), settings)?;
+    // At this rate, a write does not wait for the previous one.
+    let single = LoadSettings { rate: 4, seconds: 3, ..LoadSettings::default() };
+    let write_us = number(&testbed.put(suite, &single)?, "p50_us")?;
+    let load = LoadSettings {
+        rate: 1000,
+        batch_records: 1,
+        connections: 16,
+        partitions: 16,
+        seconds: suite.seconds(30),
+        configs: &["ottla.diskless.enable=true"],
+        ..LoadSettings::default()
+    };
+    bucket.take_counts();
+    let mut metrics = testbed.latencies(suite, side, &load)?;
+    let (requests, writes) = bucket.take_counts();
+    // The report takes a name that ends in `_per_s` for a throughput, but these rates are costs.
+    metrics.extend([
+        ("one_write_us", write_us),
+        ("bucket_requests_hz", requests as f64 / load.seconds as f64),
+        ("bucket_writes_hz", writes as f64 / load.seconds as f64),
+    ]);
+    Ok(metrics)
 }
