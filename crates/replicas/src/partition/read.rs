@@ -82,6 +82,7 @@ impl FetchResult {
 
 impl Partition {
     /// Locates the local records for a fetch. The slice can be read without the partition's lock.
+    /// Outside [`ottla_log::page_cache::look_up`], this may wait for the disk under the lock.
     ///
     /// # Errors
     /// Returns `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER`,
@@ -134,7 +135,7 @@ impl Partition {
                 log_start: request.log_start_offset,
             };
             self.on_follower_fetch(&mut state, fetch)?;
-            if !state.leadership.is_in_sync(replica) && self.is_leader_throttled() {
+            if self.is_leader_throttled() && !state.waits_for(replica, &self.cluster) {
                 fetched.slice = Some(FileSlice::EMPTY);
             }
         }
@@ -223,6 +224,9 @@ impl PartitionState {
                 Err(ErrorCode::OffsetMovedToTieredStorage)
             }
             Err(ReadError::OutOfRange { .. }) => Err(ErrorCode::OffsetOutOfRange),
+            Err(ReadError::Storage(ottla_log::Error::CacheMiss)) => {
+                Err(ErrorCode::KafkaStorageError)
+            }
             Err(ReadError::Storage(error)) => {
                 tracing::error!(%error, "cannot read records");
                 report(&error);
