@@ -33,6 +33,11 @@ pub struct AwaitOptions {
     /// A node that must no longer lead any partition
     #[arg(long)]
     without: Option<i32>,
+    /// A node that must have exactly --node-replicas replicas, all of them in sync
+    #[arg(long)]
+    node: Option<i32>,
+    #[arg(long, requires = "node", default_value_t = 0)]
+    node_replicas: usize,
 }
 
 /// A partition's leader.
@@ -84,11 +89,14 @@ pub fn wait(options: &AwaitOptions) -> Result<Value> {
     for address in &options.bootstrap {
         let ready = || -> Result<usize> {
             let mut peer = Peer::connect(address)?;
-            Ok(fetch_metadata(&mut peer, &options.topic)?
-                .0
-                .iter()
-                .filter(|each| is_ready(each))
-                .count())
+            let (partitions, _) = fetch_metadata(&mut peer, &options.topic)?;
+            if let Some(node) = options.node {
+                let assigned = partitions.iter().filter(|each| each.replica_nodes.contains(&node));
+                let in_sync = partitions.iter().filter(|each| each.isr_nodes.contains(&node));
+                let counts = [assigned.count(), in_sync.count()];
+                ensure!(counts == [options.node_replicas; 2], "assigned and in sync: {counts:?}");
+            }
+            Ok(partitions.iter().filter(|each| is_ready(each)).count())
         };
         loop {
             let count = ready();

@@ -16,6 +16,7 @@
 //! - `share_join`, `share_consume`: share group members that acquire and accept records
 //! - `topics`: creating topics, and waiting until every partition accepts writes
 //! - `leaders`, `silence`: leadership and unavailability during node failures
+//! - `steady`: producing at a fixed rate to a cluster whose leaders change
 //! - `diskless`: simulated brokers whose partitions exist only in the metadata
 //! - `put`: direct writes to object storage
 //! - `membership`: finding coordinators and joining groups
@@ -36,6 +37,7 @@ mod put;
 mod share_consume;
 mod share_join;
 mod silence;
+mod steady;
 mod template;
 mod topics;
 mod trickle;
@@ -70,6 +72,8 @@ enum Operation {
     Diskless(diskless::Options),
     /// Produce to a cluster and report the longest partition outage
     Silence(silence::Options),
+    /// Produce to a cluster at a fixed rate, following the leaders
+    Steady(steady::Options),
     /// Produce records
     Produce(produce::Options),
     /// Produce records at a fixed rate, batching those that are due
@@ -117,6 +121,7 @@ fn run(operation: Operation) -> Result<serde_json::Value> {
         Operation::AwaitLost(options) => diskless::await_lost(&options),
         Operation::Diskless(options) => diskless::run(&options),
         Operation::Silence(options) => silence::run(&options),
+        Operation::Steady(options) => steady::run(&options),
         Operation::Produce(options) => produce::run(&options),
         Operation::Trickle(options) => trickle::run(&options),
         Operation::Put(options) => put::run(&options),

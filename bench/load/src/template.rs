@@ -74,19 +74,7 @@ impl Template {
     pub fn new(topic: &str, shape: &RecordOptions) -> Result<Template> {
         let batch = batch(shape)?;
         let length_bytes = varint_bytes(batch.len() + 1);
-        let request = ProduceRequest {
-            acks: shape.acks,
-            timeout_ms: 30_000,
-            topic_data: vec![TopicProduceData {
-                name: topic.to_owned(),
-                partition_data: vec![PartitionProduceData {
-                    records: Some(Records::Bytes(batch.clone())),
-                    ..PartitionProduceData::default()
-                }],
-                ..TopicProduceData::default()
-            }],
-            ..ProduceRequest::default()
-        };
+        let request = produce_request(topic, 0, shape.acks, batch.clone());
         let frame = encoded(&request, PRODUCE_VERSION, 0)?;
         let batch_at = find(&frame, &batch, 0).context("cannot find the batch in the frame")?;
         let mut stamps = Vec::new();
@@ -118,6 +106,24 @@ impl Template {
 
     fn put(&mut self, position: usize, value: &[u8]) {
         self.frame[position..position + value.len()].copy_from_slice(value);
+    }
+}
+
+/// Builds a request with one batch for one partition.
+pub fn produce_request(topic: &str, index: i32, acks: i16, batch: Bytes) -> ProduceRequest {
+    ProduceRequest {
+        acks,
+        timeout_ms: 30_000,
+        topic_data: vec![TopicProduceData {
+            name: topic.to_owned(),
+            partition_data: vec![PartitionProduceData {
+                index,
+                records: Some(Records::Bytes(batch)),
+                ..PartitionProduceData::default()
+            }],
+            ..TopicProduceData::default()
+        }],
+        ..ProduceRequest::default()
     }
 }
 

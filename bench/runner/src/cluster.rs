@@ -2,6 +2,7 @@
 //! replicas. M3: many partitions.
 
 pub mod metadata;
+pub mod moves;
 
 use super::produce::{GIGABYTE, PRODUCERS, records_per_second};
 use super::server::{Ports, Process, ServerDirectory, Side};
@@ -32,6 +33,8 @@ enum Fault {
 struct ThreeNodeCluster {
     server_dirs: Vec<ServerDirectory>,
     processes: Vec<Option<Process>>,
+    /// The value of `controller.quorum.voters`.
+    voters: String,
     /// The node to take down next. The previous one does not lead any partitions yet.
     next: usize,
 }
@@ -56,7 +59,7 @@ impl ThreeNodeCluster {
             .iter_mut()
             .map(|server_dir| server_dir.spawn().map(Some))
             .collect::<Result<_>>()?;
-        Ok(ThreeNodeCluster { server_dirs, processes, next: 0 })
+        Ok(ThreeNodeCluster { server_dirs, processes, voters, next: 0 })
     }
 
     fn bootstrap(&self, without: Option<usize>) -> String {

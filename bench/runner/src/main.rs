@@ -73,6 +73,9 @@ struct Options {
     /// Measure this binary instead of building one; nothing is recorded
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
+    /// Compare with this Ottla binary instead of Kafka, to find regressions; nothing is recorded
+    #[arg(long, value_name = "PATH")]
+    against: Option<PathBuf>,
     /// Regenerate the tables and the chart without measuring
     #[arg(long)]
     table: bool,
@@ -116,6 +119,8 @@ enum Workload {
     H3,
     /// Three nodes: P1 with three replicas
     P6,
+    /// Four nodes: produce latency while the balancer fills or heals a node, compared with at rest
+    B1,
     /// Three nodes: 9,999 partitions, one node restarted, one lost
     M3,
     /// 45,000 partitions on three nodes, and up to a million in the metadata only
@@ -166,6 +171,13 @@ impl Workload {
         matches!(self, P1 | P2 | P3 | P4 | P5 | P7 | F1 | F2 | T1)
     }
 
+    /// Returns whether both servers get the same settings and load, so that another Ottla binary can
+    /// take Kafka's place.
+    fn is_symmetric(self) -> bool {
+        use Workload::{F1, F2, P1, P2, P3, P4, P6, P7, S1, S2, T1};
+        matches!(self, S1 | S2 | P1 | P2 | P3 | P4 | P6 | P7 | F1 | F2 | T1)
+    }
+
     /// Returns whether the workload needs the programs in `bench/load`.
     fn needs_load(self) -> bool {
         !matches!(self, Workload::K1 | Workload::K2 | Workload::X3 | Workload::X4)
@@ -194,6 +206,12 @@ fn run(root: &Path, options: &Options) -> Result<()> {
         [] => Workload::DEFAULT.to_vec(),
         named => named.to_vec(),
     };
+    for workload in &workloads {
+        ensure!(
+            options.against.is_none() || workload.is_symmetric(),
+            "{workload} does not support --against; run it once for each binary with --binary"
+        );
+    }
     let mut suite = Suite::prepare(root, options, &workloads)?;
     let mut failed = Vec::new();
     for workload in &workloads {
@@ -233,6 +251,7 @@ fn measure(suite: &mut Suite, workload: Workload) -> Result<()> {
         Workload::S3 => many::killed(suite),
         Workload::H3 => cluster::failover(suite),
         Workload::P6 => cluster::replicated(suite),
+        Workload::B1 => cluster::moves::latency(suite),
         Workload::M3 => cluster::partitions(suite),
         Workload::M4 => cluster::metadata::partitions(suite),
         Workload::T1 => transactions::commits(suite),
