@@ -16,6 +16,7 @@ const LOADS: [(u64, u64); 3] = [(1, 500_000), (16, 96_000), (512, 3_000)];
 enum Server {
     Ottla,
     Kafka,
+    OtherBuild,
     Baseline,
     PreallocatingBaseline,
 }
@@ -25,6 +26,7 @@ impl fmt::Display for Server {
         formatter.write_str(match self {
             Server::Ottla => "ottla",
             Server::Kafka => "kafka",
+            Server::OtherBuild => "other build",
             Server::Baseline => "baseline",
             Server::PreallocatingBaseline => "preallocating baseline",
         })
@@ -33,11 +35,16 @@ impl fmt::Display for Server {
 
 /// Runs benchmark P7.
 pub fn overhead(suite: &mut Suite) -> Result<()> {
-    for sides in [
-        [Server::Ottla, Server::Baseline],
-        [Server::Ottla, Server::PreallocatingBaseline],
-        [Server::Kafka, Server::Baseline],
-    ] {
+    let comparisons = if suite.tools.compares_builds() {
+        vec![[Server::Ottla, Server::OtherBuild]]
+    } else {
+        vec![
+            [Server::Ottla, Server::Baseline],
+            [Server::Ottla, Server::PreallocatingBaseline],
+            [Server::Kafka, Server::Baseline],
+        ]
+    };
+    for sides in comparisons {
         for (batch_records, requests) in LOADS {
             let load = LoadSettings {
                 partitions: PARTITIONS,
@@ -63,8 +70,9 @@ fn compare(suite: &mut Suite, sides: [Server; 2], load: &LoadSettings) -> Result
             let servers = warm.as_ref().expect("Kafka was started for this case");
             measure_broker(suite, servers.get(Side::Kafka), load)
         }
-        Server::Ottla => {
-            let mut directory = ServerDirectory::prepare(&suite.tools, Side::Ottla)?;
+        Server::Ottla | Server::OtherBuild => {
+            let side = if server == Server::Ottla { Side::Ottla } else { Side::Kafka };
+            let mut directory = ServerDirectory::prepare(&suite.tools, side)?;
             measure_broker(suite, &directory.start()?, load)
         }
         Server::Baseline => measure_baseline(suite, &[], load),

@@ -79,10 +79,10 @@ pub fn warm_servers(suite: &mut Suite) -> Result<Rc<ServerPair>> {
 /// Warms up both servers with batches and single records.
 pub fn warm_up(suite: &Suite, servers: &ServerPair) -> Result<()> {
     for side in Side::BOTH {
-        let seconds = match side {
-            Side::Kafka => suite.seconds(WARM_UP_SECONDS) / 2,
+        let seconds = match suite.tools.ottla_binary(side) {
+            None => suite.seconds(WARM_UP_SECONDS) / 2,
             // There is no JIT compiler, so only the page cache needs warming up.
-            Side::Ottla => suite.seconds(4) / 2,
+            Some(_) => suite.seconds(4) / 2,
         };
         for batch_records in [1, 16] {
             run_load(

@@ -20,6 +20,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Side {
     Ottla,
+    /// Apache Kafka, or the binary of `--against`.
     Kafka,
 }
 
@@ -71,11 +72,9 @@ impl ServerDirectory {
     ) -> Result<ServerDirectory> {
         let ports = Ports::free();
         ServerDirectory::create(tools, side, ports, |directory| {
-            let settings = match side {
-                Side::Ottla => ottla_settings(directory, ports.clients),
-                Side::Kafka => {
-                    single_node_kafka_settings(directory, ports.clients, ports.controller)
-                }
+            let settings = match tools.ottla_binary(side) {
+                Some(_) => ottla_settings(directory, ports.clients),
+                None => single_node_kafka_settings(directory, ports.clients, ports.controller),
             };
             settings + &extra(ports)
         })
@@ -92,12 +91,8 @@ impl ServerDirectory {
         let created = ServerDirectory::create(tools, side, ports, |directory| {
             settings(&directory.join("data"))
         })?;
-        if side == Side::Ottla {
-            launch::format_storage(
-                Command::new(&tools.binary).arg("storage"),
-                &created.directory,
-                &[],
-            )?;
+        if let Some(binary) = tools.ottla_binary(side) {
+            launch::format_storage(Command::new(binary).arg("storage"), &created.directory, &[])?;
         }
         Ok(created)
     }
@@ -111,9 +106,9 @@ impl ServerDirectory {
         let directory = tools.directory.join(format!("{side}-{}", ports.clients));
         fs::create_dir_all(&directory)?;
         fs::write(directory.join(CONFIG_FILE), settings(&directory))?;
-        let command = match side {
-            Side::Ottla => launch::ottla_command(Command::new(&tools.binary), &directory),
-            Side::Kafka => launch::prepare_kafka(|| tools.server_java(), &directory)?,
+        let command = match tools.ottla_binary(side) {
+            Some(binary) => launch::ottla_command(Command::new(binary), &directory),
+            None => launch::prepare_kafka(|| tools.server_java(), &directory)?,
         };
         let bootstrap = format!("127.0.0.1:{}", ports.clients);
         Ok(ServerDirectory { directory, command, bootstrap })

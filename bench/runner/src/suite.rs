@@ -42,14 +42,14 @@ pub struct Suite {
 impl Suite {
     pub fn prepare(root: &Path, options: &Options, workloads: &[Workload]) -> Result<Suite> {
         let needs_load = workloads.iter().any(|workload| workload.needs_load());
-        let tools = Tools::prepare(root, options.binary.as_deref(), options.smoke, needs_load)?;
+        let tools = Tools::prepare(root, options, needs_load)?;
         let results = Results::new(root)?;
         let is_smoke = options.smoke;
         let root = root.to_owned();
         let pairs = if is_smoke { 1 } else { options.pairs };
         let case_filters = options.case.clone();
         let workload = Workload::S1;
-        let is_recorded = !is_smoke && options.binary.is_none();
+        let is_recorded = !is_smoke && options.binary.is_none() && options.against.is_none();
         Ok(Suite {
             warm: None,
             tools,
@@ -100,7 +100,7 @@ impl Suite {
         case: &str,
         mut measure: impl FnMut(&Suite, Side) -> Result<Metrics>,
     ) -> Result<()> {
-        if self.includes(case) && !self.is_smoke {
+        if self.includes(case) && !self.is_smoke && !self.tools.compares_builds() {
             measure(self, Side::Kafka).with_context(|| format!("warm-up for {case}"))?;
         }
         self.pairs(case, measure)
@@ -144,11 +144,14 @@ impl Suite {
             }
             let measured = measure(self, order).with_context(|| format!("{workload} {case}"))?;
             for (side, metrics) in order.into_iter().zip(measured) {
+                let mut side = side.to_string();
+                if self.tools.compares_builds() {
+                    side = side.replace("kafka", "other build");
+                }
                 let shown: Vec<String> =
                     metrics.iter().map(|(name, value)| format!("{name} {value:.3}")).collect();
                 println!("  {} {case} pair {pair} {side}: {}", self.workload, shown.join(", "));
                 let case = case.to_owned();
-                let side = side.to_string();
                 measurements.push(Measurement::new(workload.clone(), case, side, pair, metrics));
             }
         }

@@ -1,6 +1,8 @@
 //! The programs that a run needs: both servers, `ottla-load` and Kafka's performance tools.
 
+use super::Options;
 use super::clients::Library;
+use super::server::Side;
 use anyhow::{Context, Result, bail, ensure};
 use harness::{Clients, cache_directory, target_directory};
 use serde_json::Value;
@@ -36,6 +38,8 @@ pub struct Tools {
     pub directory: PathBuf,
     /// A copy of the binary, so that a concurrent build cannot change what is measured.
     pub binary: PathBuf,
+    /// A copy of the Ottla binary that takes Kafka's place.
+    against: Option<PathBuf>,
     jars: String,
     root: PathBuf,
     /// Whether this is a smoke test, which uses the development build.
@@ -44,12 +48,9 @@ pub struct Tools {
 
 impl Tools {
     /// Builds and copies Ottla's programs, and downloads Kafka.
-    pub fn prepare(
-        root: &Path,
-        binary: Option<&Path>,
-        is_smoke: bool,
-        needs_load: bool,
-    ) -> Result<Tools> {
+    pub fn prepare(root: &Path, options: &Options, needs_load: bool) -> Result<Tools> {
+        let binary = options.binary.as_deref();
+        let is_smoke = options.smoke;
         let loads: &[&str] = if needs_load { &[LOAD, CLIENT_LOAD, BASELINE] } else { &[] };
         let mut targets: Vec<_> = loads.iter().map(|name| ("--bin", *name)).collect();
         if binary.is_none() {
@@ -67,9 +68,24 @@ impl Tools {
             copied(&built.join(name), name)?;
         }
         let binary = copied(binary.unwrap_or(&built.join("ottla")), "ottla")?;
+        let against =
+            options.against.as_deref().map(|path| copied(path, "ottla-other")).transpose()?;
         let clients = Clients { root: root.to_owned(), cache: cache_directory()? };
         let jars = clients.jars()?;
-        Ok(Tools { directory, binary, jars, root: root.to_owned(), is_smoke })
+        Ok(Tools { directory, binary, against, jars, root: root.to_owned(), is_smoke })
+    }
+
+    /// Returns the Ottla binary that a side runs, or `None` if it runs Apache Kafka.
+    pub fn ottla_binary(&self, side: Side) -> Option<&Path> {
+        match side {
+            Side::Ottla => Some(&self.binary),
+            Side::Kafka => self.against.as_deref(),
+        }
+    }
+
+    /// Returns whether another Ottla binary takes Kafka's place.
+    pub fn compares_builds(&self) -> bool {
+        self.against.is_some()
     }
 
     /// Returns a `java` command with the options that Kafka's scripts use for a server.
