@@ -33,11 +33,11 @@ struct Testbed {
 impl Testbed {
     fn start(suite: &Suite) -> Result<Testbed> {
         let port = free_port();
-        Testbed::start_with(suite, port, port, "")
+        Testbed::start_with(suite, port, port)
     }
 
-    /// Starts MinIO on `port`, and a node with extra settings that reaches it through `endpoint_port`.
-    fn start_with(suite: &Suite, port: u16, endpoint_port: u16, settings: &str) -> Result<Testbed> {
+    /// Starts MinIO on `port`, and a node that reaches it through `endpoint_port`.
+    fn start_with(suite: &Suite, port: u16, endpoint_port: u16) -> Result<Testbed> {
         let directory = suite.tools.directory.join(format!("minio-{port}"));
         fs::create_dir_all(&directory)?;
         let mut command = Command::new("env");
@@ -52,7 +52,7 @@ impl Testbed {
             format!(
                 "remote.log.storage.system.enable=true\nottla.remote.storage.url=s3://{}/node\n\
                  remote.log.manager.task.interval.ms=500\nlog.retention.check.interval.ms=500\n\
-                 log.initial.task.delay.ms=0\n{settings}",
+                 log.initial.task.delay.ms=0\n",
                 minio::BUCKET
             )
         })?;
@@ -135,20 +135,14 @@ pub fn diskless(suite: &mut Suite) -> Result<()> {
         suite.compare(case, SIDES, |suite, side| testbed.latencies(suite, side, &load_settings))?;
     }
     drop(testbed);
-    for (case, settings) in [
-        ("slow bucket, 1 upload in flight", ""),
-        ("slow bucket, 3 uploads in flight", "ottla.diskless.max.in.flight.uploads=3\n"),
-    ] {
-        suite.compare(case, SIDES, |suite, side| with_slow_bucket(suite, side, settings))?;
-    }
-    Ok(())
+    suite.compare("slow bucket", SIDES, with_slow_bucket)
 }
 
 /// Measures one side on a new testbed, so that no earlier topic's deletion counts as its requests.
-fn with_slow_bucket(suite: &Suite, side: &str, settings: &str) -> Result<Metrics> {
+fn with_slow_bucket(suite: &Suite, side: &str) -> Result<Metrics> {
     let port = free_port();
     let bucket = SlowBucket::start(([127, 0, 0, 1], port).into())?;
-    let testbed = Testbed::start_with(suite, port, bucket.address.port(), settings)?;
+    let testbed = Testbed::start_with(suite, port, bucket.address.port())?;
     // At this rate, a write does not wait for the previous one.
     let single = LoadSettings { rate: 4, seconds: 3, ..LoadSettings::default() };
     let write_us = number(&testbed.put(suite, &single)?, "p50_us")?;

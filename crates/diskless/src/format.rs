@@ -7,16 +7,9 @@ use bytes::{BufMut, Bytes};
 use ottla_wire::codec::{DecodeError, Reader};
 use ottla_wire::records::crc32c;
 
+const VERSION: i16 = 1;
 const HEADER_BYTES: usize = 10;
 const CRC_BYTES: usize = 4;
-
-/// The version of a frame.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Version {
-    Initial = 1,
-    /// Written only for pipelined journals, which releases without this version would misread.
-    Pipelined = 2,
-}
 
 /// The reason that an object cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,10 +24,10 @@ impl From<DecodeError> for FormatError {
     }
 }
 
-pub(crate) fn frame(magic: &[u8; 4], version: Version, body: &[u8]) -> Vec<u8> {
+pub(crate) fn frame(magic: &[u8; 4], body: &[u8]) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(HEADER_BYTES + body.len() + CRC_BYTES);
     bytes.put_slice(magic);
-    bytes.put_i16(version as i16);
+    bytes.put_i16(VERSION);
     put_bytes(&mut bytes, body);
     bytes.put_u32(crc32c(&bytes));
     bytes
@@ -47,8 +40,8 @@ pub(crate) fn frame_bytes(bytes: &[u8]) -> Option<usize> {
     Some(HEADER_BYTES + u32::from_be_bytes(*length) as usize + CRC_BYTES)
 }
 
-/// Validates the frame at the start of `bytes` and returns its version and body.
-pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<(Version, Bytes), FormatError> {
+/// Validates the frame at the start of `bytes` and returns its body.
+pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<Bytes, FormatError> {
     let whole = frame_bytes(bytes).and_then(|length| bytes.get(..length));
     let (checked, crc) = (whole.filter(|whole| whole.starts_with(magic)))
         .and_then(<[u8]>::split_last_chunk::<CRC_BYTES>)
@@ -56,10 +49,8 @@ pub(crate) fn body(magic: &[u8; 4], bytes: &Bytes) -> Result<(Version, Bytes), F
     if crc32c(checked) != u32::from_be_bytes(*crc) {
         return Err(FormatError::Corrupt("its checksum does not match".to_owned()));
     }
-    let body = bytes.slice(HEADER_BYTES..checked.len());
     match i16::from_be_bytes([checked[4], checked[5]]) {
-        1 => Ok((Version::Initial, body)),
-        2 => Ok((Version::Pipelined, body)),
+        VERSION => Ok(bytes.slice(HEADER_BYTES..checked.len())),
         version => Err(FormatError::UnsupportedVersion(version)),
     }
 }

@@ -3,16 +3,13 @@
 
 use bytes::Bytes;
 
-use crate::format::{Version, frame};
+use crate::format::frame;
 use crate::journal::object::{self, ObjectIndex};
 use crate::snapshot::{MANIFEST_MAGIC, Manifest};
 
 /// Reads the body of a snapshot's manifest. Returns true if it is valid.
 pub fn manifest(body: &[u8]) -> bool {
-    let Ok(manifest) = Manifest::decode(&frame(MANIFEST_MAGIC, Version::Initial, body).into())
-    else {
-        return false;
-    };
+    let Ok(manifest) = Manifest::decode(&frame(MANIFEST_MAGIC, body).into()) else { return false };
     manifest.lineage();
     assert_eq!(Manifest::decode(&manifest.encode()).as_ref(), Ok(&manifest));
     true
@@ -20,12 +17,7 @@ pub fn manifest(body: &[u8]) -> bool {
 
 /// Reads the body of a journal object's index. Returns true if it is valid.
 pub fn journal_index(body: &[u8]) -> bool {
-    let mut is_valid = false;
-    for version in [Version::Initial, Version::Pipelined] {
-        if let Ok(index) = ObjectIndex::decode(&frame(object::MAGIC, version, body).into()) {
-            assert_eq!(ObjectIndex::decode(&Bytes::from(index.encode())).as_ref(), Ok(&index));
-            is_valid = true;
-        }
-    }
-    is_valid
+    let Ok(index) = ObjectIndex::decode(&frame(object::MAGIC, body).into()) else { return false };
+    assert_eq!(ObjectIndex::decode(&Bytes::from(index.encode())).as_ref(), Ok(&index));
+    true
 }

@@ -322,7 +322,6 @@ impl<L: LeaderLog> Leader<L> {
             first: membership.first,
             moved: Vec::new(),
             log_start,
-            version: self.journal.version(),
         });
         // A follower may truncate its log, so the bytes are valid only if this broker is still the
         // leader.

@@ -10,7 +10,7 @@
 //! the next manifest, and a new leader stops the previous leader by writing a *fence* into its
 //! journal. Objects are deleted only after the manifest that replaces them has been committed.
 //!
-//! This crate starts no background tasks, and its only timers belong to calls. Every future can
+//! This crate starts no background tasks, and its only timers belong to requests. Every future can
 //! be dropped at any point, which is equivalent to a crash.
 //!
 //! # Layout

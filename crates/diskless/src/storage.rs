@@ -12,7 +12,6 @@ use ottla_tiered::{Catalog, LockedLog};
 use ottla_world::{Clock, Random, worker};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, SemaphorePermit};
-use tokio::time::{Instant, sleep_until};
 
 use crate::error::{Error, Result};
 use crate::format::FormatError;
@@ -33,10 +32,6 @@ const PINNED_OBJECTS_MAX: u64 = 4096;
 pub(crate) const REQUESTS_MAX: usize = 32;
 /// Number of pending deletions per concurrent delete request.
 const BACKLOG_PER_DELETION: usize = 2048;
-/// Number of deletions before [`DELETION_INTERVAL`] applies, so that a failover rarely waits for it.
-const UNPACED_DELETIONS: usize = 16;
-/// Minimum time for which a deletion occupies one of the concurrent requests.
-const DELETION_INTERVAL: Duration = Duration::from_millis(10);
 /// Maximum number of attempts when an operation conflicts with other brokers.
 pub(crate) const ATTEMPTS_MAX: usize = 5;
 
@@ -151,25 +146,14 @@ impl LogStore {
         }
     }
 
-    /// Deletes objects in any order and returns how many were deleted. The rate is low unless there
-    /// is a backlog, because a burst of deletions delays the uploads that producers wait for.
+    /// Deletes objects in any order and returns how many were deleted. Concurrency is low unless
+    /// there is a backlog, because a burst of deletions delays the uploads that producers wait for.
     pub(crate) async fn delete(&self, keys: Vec<String>) -> Result<u64> {
         let count = keys.len() as u64;
-        let delete = |(index, key): (usize, String)| async move {
-            let next_at = Instant::now() + DELETION_INTERVAL;
-            let outcome = self.request(&key, 0, self.parts.store.delete(&key)).await;
-            if index >= UNPACED_DELETIONS {
-                sleep_until(next_at).await;
-            }
-            outcome
-        };
+        let delete =
+            |key: String| async move { self.request(&key, 0, self.parts.store.delete(&key)).await };
         let requests = (keys.len() / BACKLOG_PER_DELETION).clamp(2, REQUESTS_MAX);
-        stream::iter(keys)
-            .enumerate()
-            .map(delete)
-            .buffer_unordered(requests)
-            .try_collect::<()>()
-            .await?;
+        stream::iter(keys).map(delete).buffer_unordered(requests).try_collect::<()>().await?;
         Ok(count)
     }
 

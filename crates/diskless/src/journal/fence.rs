@@ -104,9 +104,8 @@ impl LogStore {
                     .collect();
                 let index = ObjectIndex {
                     time_ms: self.now_ms(),
-
+                    entries: Vec::new(),
                     fenced: fencing_tokens,
-                    ..ObjectIndex::default()
                 };
                 let number =
                     self.write_fence(claim.journal, claim.first, index.encode().into()).await?;

@@ -118,11 +118,7 @@ fn member_byte_limit(mut sizes: Vec<usize>, bytes_max: usize) -> usize {
 }
 
 /// Encodes a journal object from the members' shares.
-pub(super) fn encode(
-    contributions: &[(QueuedMember, Contribution)],
-    time_ms: i64,
-    in_flight_before: u8,
-) -> Bytes {
+pub(super) fn encode(contributions: &[(QueuedMember, Contribution)], time_ms: i64) -> Bytes {
     let mut position = 0;
     let entry = |(queued, contribution): &(QueuedMember, Contribution)| {
         let Chunk { offsets, bytes, .. } = &contribution.chunk;
@@ -143,8 +139,7 @@ pub(super) fn encode(
         entries.is_sorted_by(|one, next| one.partition < next.partition),
         "a journal object has one entry per partition"
     );
-    let mut object =
-        ObjectIndex { time_ms, entries, fenced: Vec::new(), in_flight_before }.encode();
+    let mut object = ObjectIndex { time_ms, entries, fenced: Vec::new() }.encode();
     object.reserve_exact(position as usize);
     for (_, contribution) in contributions {
         object.extend_from_slice(&contribution.chunk.bytes);

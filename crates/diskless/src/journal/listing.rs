@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use ottla_object_store::Object;
 
-use super::object::ObjectIndex;
 use crate::error::Result;
 use crate::keys::{JournalId, JournalName};
 use crate::storage::LogStore;
@@ -68,29 +67,16 @@ impl LogStore {
         self.delete(listing.keys_before(id, start.max(listing.start()))).await
     }
 
-    /// Returns the written end. Every lower number has been taken, the writer has read every fence
-    /// below it, and no record at or after it had been acknowledged when the listing began.
-    ///
-    /// This is the number after the last listed object with entries, unless one of the uploads that
-    /// were in flight before that object has not arrived or has lost its number to a fence.
+    /// Returns a sequence number that the writer is known to have reached: the number after the
+    /// last listed object with entries, or else the journal's start.
     pub(crate) async fn written_end(&self, id: JournalId, listing: &JournalListing) -> Result<u64> {
         let numbers: Vec<u64> = listing.objects.range(listing.start()..).copied().collect();
-        for last in numbers.into_iter().rev() {
-            let Some(index) = self.index_with_entries(id, last).await? else { continue };
-            let first_in_flight = last.saturating_sub(index.in_flight_before.into());
-            for number in first_in_flight.max(listing.start())..last {
-                if self.index_with_entries(id, number).await?.is_none() {
-                    return Ok(number);
-                }
+        for number in numbers.into_iter().rev() {
+            let head = self.read_head(id, number).await?;
+            if head.is_some_and(|head| head.index.is_ok_and(|index| !index.entries.is_empty())) {
+                return Ok(number + 1);
             }
-            return Ok(last + 1);
         }
         Ok(listing.start())
-    }
-
-    /// Returns an object's index, unless the object is missing, unreadable or a fence.
-    async fn index_with_entries(&self, id: JournalId, number: u64) -> Result<Option<ObjectIndex>> {
-        let head = self.read_head(id, number).await?;
-        Ok(head.and_then(|head| head.index.ok()).filter(|index| !index.entries.is_empty()))
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct Members<L> {
     queue: VecDeque<TopicIdPartition>,
     /// The first sequence number whose contents the writer does not know.
     pub(super) next: u64,
+    /// True from when an object is built until the writer moves past its sequence number.
+    pub(super) is_in_flight: bool,
     /// Total size of the objects written so far.
     pub(super) written_bytes: u64,
 }
@@ -103,7 +105,7 @@ impl<L> Members<L> {
     pub(super) fn new() -> Self {
         let by_key = BTreeMap::new();
         let queue = VecDeque::new();
-        Self { by_key, queue, next: 0, written_bytes: 0 }
+        Self { by_key, queue, next: 0, is_in_flight: false, written_bytes: 0 }
     }
 
     /// Adds a leader if it is not a member yet. The previous leader's pin remains until a snapshot
@@ -197,8 +199,8 @@ impl<L> Members<L> {
         is_new
     }
 
-    pub(super) fn has_queued(&self) -> bool {
-        !self.queue.is_empty()
+    pub(super) fn has_work(&self) -> bool {
+        self.is_in_flight || !self.queue.is_empty()
     }
 
     /// Returns the queued members. They stay queued until [`Members::dequeue`], so a canceled upload
@@ -238,17 +240,14 @@ impl<L> Members<L> {
         member.filter(|member| member.state == MemberState::Active && member.log.is_some())
     }
 
-    /// Pins object `last` for an entry. Returns false if the entry must be omitted.
-    pub(super) fn pin_for_upload(
-        &mut self,
-        queued: &QueuedMember,
-        sent: JournaledOffsets,
-        last: u64,
-    ) -> bool {
+    /// Pins the next object for an entry. Returns false if the entry must be omitted.
+    pub(super) fn pin_for_upload(&mut self, queued: &QueuedMember, sent: JournaledOffsets) -> bool {
+        assert!(!self.is_in_flight, "a journal has only one object in flight");
         assert!(
             sent.end >= queued.stored.end,
             "the journaled end never decreases within a leader epoch: {sent:?} after {queued:?}"
         );
+        let last = self.next;
         let bytes_before = self.written_bytes;
         let Some(member) = self.active_member(queued) else { return false };
         member.sent = member.sent.merge(sent);

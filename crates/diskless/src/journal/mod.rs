@@ -5,10 +5,10 @@
 //! batches for its diskless partitions or a fence written by another broker. Records are
 //! acknowledged only after the object that contains them has been written.
 //!
-//! The broker learns the contents of each sequence number before it acknowledges a later one: either
-//! its own write succeeds, or it reads the object that was already there. It therefore cannot pass a
+//! The broker learns the contents of each sequence number before it moves to the next: either its
+//! own write succeeds, or it reads the object that was already there. It therefore cannot pass a
 //! fence without reading it. The fenced partitions stop acknowledging records, while the broker's
-//! other partitions continue. ADR 10 has the rules for several uploads in flight.
+//! other partitions continue.
 //!
 //! Deleting an object makes its number available again, so a late fence could succeed at a number
 //! that the broker has already passed. To prevent this, a start marker is written before any
@@ -20,10 +20,10 @@ mod listing;
 mod members;
 pub(crate) mod object;
 mod pacing;
-mod pipeline;
 mod reading;
 mod trim;
 mod upload;
+mod write;
 
 pub(crate) use fence::FailoverState;
 pub(crate) use listing::JournalListing;

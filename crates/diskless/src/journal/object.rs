@@ -7,7 +7,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_wire::TopicIdPartition;
 use ottla_wire::codec::Reader;
 
-use crate::format::{FormatError, Version, body, frame, list, put_list};
+use crate::format::{FormatError, body, frame, list, put_list};
 use crate::snapshot::FencingToken;
 
 pub(crate) const MAGIC: &[u8; 4] = b"OTWL";
@@ -21,9 +21,6 @@ pub(crate) struct ObjectIndex {
     /// Fenced partitions and the ranks of their new leaders. Claims of lower-ranked leaders end at
     /// this object.
     pub(super) fenced: Vec<(TopicIdPartition, FencingToken)>,
-    /// How many of the preceding sequence numbers were in flight when this object was built. Unless
-    /// it is 0, it is stored as the last byte of an index with [`Version::Pipelined`].
-    pub(super) in_flight_before: u8,
 }
 
 /// Describes one partition's batches. An entry has no batches if only the log start offset changed.
@@ -67,16 +64,12 @@ impl ObjectIndex {
             put_partition(out, *partition);
             fencing_token.put(out);
         });
-        if self.in_flight_before == 0 {
-            return frame(MAGIC, Version::Initial, &out);
-        }
-        out.put_u8(self.in_flight_before);
-        frame(MAGIC, Version::Pipelined, &out)
+        frame(MAGIC, &out)
     }
 
     /// Reads the index at the front of `bytes`.
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, FormatError> {
-        let (version, body) = body(MAGIC, bytes)?;
+        let body = body(MAGIC, bytes)?;
         let reader = &mut Reader::new(&body);
         Ok(Self {
             time_ms: reader.i64()?,
@@ -92,10 +85,6 @@ impl ObjectIndex {
                 })
             })?,
             fenced: list(reader, |reader| Ok((partition(reader)?, FencingToken::read(reader)?)))?,
-            in_flight_before: match version {
-                Version::Initial => 0,
-                Version::Pipelined => reader.i8()? as u8,
-            },
         })
     }
 }

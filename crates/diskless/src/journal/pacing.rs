@@ -32,11 +32,6 @@ impl Pacing {
         if self.debt == 0 { configured } else { configured + configured / UPLOADS_PER_HEDGE }
     }
 
-    /// Returns the median duration of an upload.
-    pub(super) fn median(&self) -> Duration {
-        self.median
-    }
-
     /// Records the start of an upload, and returns the time after which it counts as slow.
     pub(super) fn on_started(&mut self) -> Option<Duration> {
         self.debt = self.debt.saturating_sub(1);

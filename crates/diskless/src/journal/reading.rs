@@ -62,19 +62,9 @@ pub(super) struct RebuildCache {
 /// The part of a journal that has been listed so far.
 #[derive(Debug)]
 struct ListedJournal {
-    /// The journal's written end.
+    /// The number after the last object with entries.
     end: u64,
     heads: ObjectHeadCache,
-}
-
-impl ObjectHeadCache {
-    /// Returns true if object `number` fences the leader that wrote `manifest`.
-    fn is_fence(&self, number: u64, key: TopicIdPartition, manifest: &Manifest) -> bool {
-        let Some(ObjectHead { index: Ok(index), .. }) = self.by_number.get(&number) else {
-            return false;
-        };
-        index.fenced.iter().any(|(fenced, token)| *fenced == key && *token > manifest.fencing_token)
-    }
 }
 
 impl RebuildCache {
@@ -104,11 +94,7 @@ impl LogStore {
         let mut listed = shared.lock().await;
         let listing = self.list_journal_from(claim.journal, listed.end).await?;
         listed.end = listed.end.max(self.written_end(claim.journal, &listing).await?);
-        let mut numbers = listing.start().max(claim.first)..listed.end;
-        self.read_heads(claim.journal, numbers.clone(), &mut listed.heads).await?;
-        // Records that were in flight behind the fence may conflict with the new leader's log.
-        let fence = numbers.clone().find(|number| listed.heads.is_fence(*number, key, manifest));
-        numbers.end = fence.unwrap_or(numbers.end);
+        let numbers = listing.start()..listed.end;
         let (tail, missing) =
             self.read_tail(key, manifest, claim, numbers, &mut listed.heads).await?;
         self.failover_state.lock().rebuilds.missing.extend(missing.map(|object| (key, object)));

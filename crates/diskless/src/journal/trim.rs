@@ -54,7 +54,7 @@ impl<L: LeaderLog> Journal<L> {
         let mut departed = Vec::new();
         for (key, member) in &members.by_key {
             let Some(pin) = member.pin else { continue };
-            let is_overdue = members.next.saturating_sub(pin.first) > self.store.pinned_objects_max
+            let is_overdue = members.next - pin.first > self.store.pinned_objects_max
                 || members.written_bytes - pin.bytes_before > PINNED_BYTES_MAX;
             match member.live_log() {
                 Some(log) => overdue.extend(is_overdue.then(|| Arc::clone(log))),

@@ -1,7 +1,7 @@
-//! The journal writer, which builds objects and applies their outcomes in order.
+//! The journal writer, which has one object in flight at a time.
 //!
-//! If a fence has taken an object's sequence number, it ends the claims that it outranks. The other
-//! members' records, including those in flight behind the fence, go into a new object.
+//! If a sequence number is taken by a fence, the fence ends the claims that it outranks, and the
+//! other members' records go into the next object.
 //!
 //! The writer may have missed a fence if it finds any other object, or if it was idle or paused
 //! long enough for a sweep to have deleted a fence. In both cases, each member must commit a new
@@ -14,14 +14,13 @@ use ottla_tiered::PartitionId;
 use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
-use tokio::time::{Instant, sleep_until};
 
 use super::gather::{GatherOutcome, encode, gather};
-use super::members::{MemberState, Members, Membership};
+use super::members::{MemberState, Members, Membership, QueuedMember};
 use super::object::ObjectIndex;
-use super::pipeline::{PendingObject, Pipeline, WriteOutcome};
+use super::pacing::Pacing;
+use super::write::{Write, WriteOutcome};
 use crate::error::{Error, Result};
-use crate::format::Version;
 use crate::keys::JournalId;
 use crate::snapshot::FencingToken;
 use crate::storage::LogStore;
@@ -36,7 +35,6 @@ const IDLE_MAX: Duration = Duration::from_secs(FENCE_RETENTION.as_secs() / 2);
 pub struct Journal<L> {
     pub(crate) store: Arc<LogStore>,
     pub(crate) id: JournalId,
-    in_flight_max: u8,
     /// Never held while a log is locked or called.
     pub(super) members: Mutex<Members<L>>,
     /// The sequence number below which objects have been deleted.
@@ -44,6 +42,7 @@ pub struct Journal<L> {
     upload_state: tokio::sync::Mutex<UploadState>,
     /// The time just before the journal was first listed.
     opened_ms: OnceCell<i64>,
+    pacing: Mutex<Pacing>,
     work: Notify,
 }
 
@@ -52,14 +51,22 @@ pub struct Journal<L> {
 #[non_exhaustive]
 pub struct UploadStats {
     pub bytes: u64,
-    /// The time from reading the records to acknowledging them.
-    pub duration: Duration,
+    pub partitions: usize,
 }
 
+#[derive(Default)]
 struct UploadState {
-    pipeline: Pipeline,
+    object: Option<PendingObject>,
     /// Creation time of the last object whose sequence number the writer has passed.
     last_completed_ms: Option<i64>,
+}
+
+struct PendingObject {
+    number: u64,
+    created_ms: i64,
+    bytes: Bytes,
+    /// The offsets that each entry reaches, and whether that is the end of its log.
+    entries: Vec<(QueuedMember, JournaledOffsets, bool)>,
 }
 
 impl<L> std::fmt::Debug for Journal<L> {
@@ -69,19 +76,17 @@ impl<L> std::fmt::Debug for Journal<L> {
 }
 
 impl<L: LeaderLog> Journal<L> {
-    /// Creates a journal without members. No other process may write under the same `id`. With an
-    /// `in_flight_max` above 1, the journal is pipelined.
+    /// Creates a journal without members. No other process may write under the same `id`.
     #[must_use]
-    pub fn new(store: Arc<LogStore>, id: JournalId, in_flight_max: u8) -> Self {
-        let pipeline = Pipeline::new(Arc::clone(&store));
+    pub fn new(store: Arc<LogStore>, id: JournalId) -> Self {
         Self {
             store,
             id,
-            in_flight_max: in_flight_max.max(1),
             members: Mutex::new(Members::new()),
             trimmed: tokio::sync::Mutex::default(),
-            upload_state: UploadState { pipeline, last_completed_ms: None }.into(),
+            upload_state: tokio::sync::Mutex::default(),
             opened_ms: OnceCell::new(),
+            pacing: Mutex::default(),
             work: Notify::new(),
         }
     }
@@ -96,65 +101,39 @@ impl<L: LeaderLog> Journal<L> {
 
     /// Waits until [`Journal::upload`] may have work. Only one task may call this.
     pub async fn wait(&self) {
-        let is_idle = self.upload_state.lock().await.pipeline.in_flight() == 0;
-        if is_idle {
-            self.wait_until_queued().await;
-        }
-    }
-
-    /// Starts uploads at least `interval` apart until the oldest completes, and notifies the logs in
-    /// it. The others continue during the next call. Returns `None` if there was nothing to write or
-    /// a fence had taken the sequence number.
-    ///
-    /// # Errors
-    /// Fails if an object storage request fails. The next call resends the same object.
-    pub async fn upload(&self, interval: Duration) -> Result<Option<UploadStats>> {
-        let mut upload_state = self.upload_state.lock().await;
-        let pipeline = &mut upload_state.pipeline;
-        while pipeline.in_flight() > 0 || self.members.lock().has_queued() {
-            let next_start = pipeline.next_start(interval, self.in_flight_max);
-            tokio::select! {
-                biased;
-                Some(completed) = pipeline.complete_oldest() => {
-                    let (object, outcome) = completed?;
-                    return Ok(self.complete(&mut upload_state, object, outcome));
-                }
-                () = self.wait_until_due(next_start) => {}
-            }
-            match self.build_object(pipeline.in_flight()).await? {
-                Some(object) => pipeline.start(object),
-                None if pipeline.in_flight() == 0 => break,
-                None => {}
-            }
-        }
-        Ok(None)
-    }
-
-    async fn wait_until_due(&self, start: Option<Instant>) {
-        let Some(start) = start else { return std::future::pending().await };
-        if start > Instant::now() {
-            sleep_until(start).await;
-        }
-        self.wait_until_queued().await;
-    }
-
-    async fn wait_until_queued(&self) {
-        while !self.members.lock().has_queued() {
+        while !self.members.lock().has_work() {
             self.work.notified().await;
         }
     }
 
-    /// Moves past the oldest object's sequence number.
-    fn complete(
-        &self,
-        upload_state: &mut UploadState,
-        object: PendingObject,
-        outcome: WriteOutcome,
-    ) -> Option<UploadStats> {
-        let other = match outcome {
+    /// Returns the minimum time between the starts of two uploads. It exceeds the configured
+    /// interval after a hedge, so that hedges do not raise the maximum rate of writes.
+    pub fn upload_interval(&self, configured: Duration) -> Duration {
+        self.pacing.lock().interval(configured)
+    }
+
+    /// Writes the next object and notifies the logs in it. Returns `None` if there was nothing to
+    /// write or a fence had taken the sequence number.
+    ///
+    /// # Errors
+    /// Fails if an object storage request fails. The next call resends the same object.
+    pub async fn upload(&self) -> Result<Option<UploadStats>> {
+        let mut upload_state = self.upload_state.lock().await;
+        if upload_state.object.is_none() {
+            upload_state.object = self.build_object().await?;
+        }
+        let Some(object) = &upload_state.object else { return Ok(None) };
+        let key = self.id.object_key(object.number);
+        // With a backlog, the network is the limit, and a hedge would compete for it.
+        let is_drained = object.entries.iter().all(|(_, _, is_drained)| *is_drained);
+        let hedge_delay = self.pacing.lock().on_started().filter(|_| is_drained);
+        let bytes = object.bytes.clone();
+        let write = Write { store: &self.store, pacing: &self.pacing, key: &key, bytes };
+        let other = match write.run(hedge_delay).await? {
             WriteOutcome::Written => None,
             WriteOutcome::Taken(found) => Some(ObjectIndex::decode(&found)),
         };
+        let Some(object) = upload_state.object.take() else { return Ok(None) };
         let since_ms = upload_state
             .last_completed_ms
             .replace(object.created_ms)
@@ -164,6 +143,7 @@ impl<L: LeaderLog> Journal<L> {
         let mut members = self.members.lock();
         assert_eq!(object.number, members.next, "a journal's objects are numbered without gaps");
         members.next = object.number + 1;
+        members.is_in_flight = false;
         let fence = match &other {
             Some(Ok(index)) if index.entries.is_empty() => Some(index.fenced.as_slice()),
             _ => None,
@@ -173,20 +153,11 @@ impl<L: LeaderLog> Journal<L> {
             members.require_new_claims();
         }
         let fenced = members.fence(fence.unwrap_or_default());
-        let stored = if other.is_none() {
-            Self::apply(&mut members, &object)
-        } else {
-            for (queued, _) in
-                object.entries.into_iter().chain(upload_state.pipeline.take_entries())
-            {
-                members.wake(queued.key);
-            }
-            Vec::new()
-        };
+        let stored = if other.is_none() { Self::apply(&mut members, &object) } else { Vec::new() };
         drop(members);
 
         if is_unknown {
-            let url = self.store.parts.store.url(&object.key);
+            let url = self.store.parts.store.url(&key);
             tracing::warn!(
                 url,
                 "an object in this broker's journal is damaged or was written by another \
@@ -196,34 +167,29 @@ impl<L: LeaderLog> Journal<L> {
         fenced.iter().for_each(|log| log.on_fenced());
         stored.iter().for_each(|(log, offsets)| log.on_journaled(*offsets));
         let bytes = object.bytes.len() as u64;
-        other.is_none().then(|| UploadStats { bytes, duration: object.started_at.elapsed() })
+        let partitions = object.entries.len();
+        Ok(other.is_none().then_some(UploadStats { bytes, partitions }))
     }
 
-    /// Builds the next object. Each entry starts at its member's confirmed offset, so that it does
-    /// not depend on the objects in flight.
-    async fn build_object(&self, in_flight: u8) -> Result<Option<PendingObject>> {
+    async fn build_object(&self) -> Result<Option<PendingObject>> {
         let queued_members = self.members.lock().queued_members();
         let bytes_max = self.store.object_bytes;
         if queued_members.is_empty() {
             return Ok(None);
         }
-        let queued_count = queued_members.len();
-        let started_at = Instant::now();
         let created_ms = self.store.now_ms();
         let outcomes = self.store.blocking(move || Ok(gather(queued_members, bytes_max))).await?;
-        let mut is_full = outcomes.len() < queued_count;
         let mut contributions = Vec::new();
-        let mut gathered = Vec::new();
+        let mut idle = Vec::new();
         let mut waiting = Vec::new();
         let mut members = self.members.lock();
-        let next = members.next;
-        let number = next + u64::from(in_flight);
+        let number = members.next;
         for (queued, log, outcome) in &outcomes {
             if matches!(outcome, GatherOutcome::NeedsSnapshot) {
                 if let Some(member) =
                     members.active_member(queued).filter(|it| it.stored == queued.stored)
                 {
-                    member.state = MemberState::Waiting { since: next };
+                    member.state = MemberState::Waiting { since: number };
                 }
                 waiting.push(Arc::clone(log));
             }
@@ -234,30 +200,25 @@ impl<L: LeaderLog> Journal<L> {
             logs.push(log);
             match outcome {
                 GatherOutcome::Records(contribution)
-                    if members.pin_for_upload(&queued, contribution.offsets(), number) =>
+                    if members.pin_for_upload(&queued, contribution.offsets()) =>
                 {
-                    is_full |= !contribution.is_drained;
-                    gathered.push((queued, contribution.is_drained));
-                    contributions.push((queued, contribution));
+                    contributions.push((queued, contribution))
                 }
                 GatherOutcome::Records(_) => {}
-                GatherOutcome::Nothing | GatherOutcome::NeedsSnapshot => {
-                    gathered.push((queued, true));
-                }
+                GatherOutcome::Nothing | GatherOutcome::NeedsSnapshot => idle.push((queued, true)),
             }
         }
-        members.dequeue(gathered.into_iter());
+        members.dequeue(idle.into_iter());
+        members.is_in_flight = !contributions.is_empty();
         drop(members);
         waiting.iter().for_each(|log| log.request_snapshot());
-        let entries =
-            contributions.iter().map(|(queued, contribution)| (*queued, contribution.offsets()));
+        let entries = contributions.iter().map(|(queued, contribution)| {
+            (*queued, contribution.offsets(), contribution.is_drained)
+        });
         Ok((!contributions.is_empty()).then(|| PendingObject {
             number,
-            key: self.id.object_key(number),
             created_ms,
-            started_at,
-            bytes: encode(&contributions, created_ms, in_flight),
-            is_full,
+            bytes: encode(&contributions, created_ms),
             entries: entries.collect(),
         }))
     }
@@ -266,21 +227,15 @@ impl<L: LeaderLog> Journal<L> {
     fn apply(members: &mut Members<L>, object: &PendingObject) -> Vec<(Arc<L>, JournaledOffsets)> {
         members.written_bytes += object.bytes.len() as u64;
         let mut stored = Vec::new();
-        for (queued, offsets) in &object.entries {
-            let Some(member) = members.active_member(queued) else {
-                // A waiting member requests its snapshot when its log is next read.
-                members.wake(queued.key);
-                continue;
-            };
+        let mut uploaded = Vec::new();
+        for (queued, offsets, is_drained) in &object.entries {
+            let Some(member) = members.active_member(queued) else { continue };
             member.stored = member.stored.merge(*offsets);
             stored.extend(member.log.clone().map(|log| (log, member.stored)));
+            uploaded.push((*queued, *is_drained));
         }
+        members.dequeue(uploaded.into_iter());
         stored
-    }
-
-    /// Returns the highest format version of this journal's objects.
-    pub(crate) fn version(&self) -> Version {
-        if self.in_flight_max > 1 { Version::Pipelined } else { Version::Initial }
     }
 
     /// Adds a leader as a member if necessary. From then on, a fence ends its claim.

@@ -6,7 +6,7 @@ use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::EpochStart;
 use ottla_wire::codec::Reader;
 
-use crate::format::{FormatError, Version, body, frame, list, put_bytes, put_list};
+use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
 use crate::keys::{JournalId, PieceId};
 use crate::lineage::Lineage;
 
@@ -76,9 +76,6 @@ pub(crate) struct Claim {
     pub(crate) moved: Vec<Piece>,
     /// The log start offset as of the moved records.
     pub(crate) log_start: i64,
-    /// The highest version of the journal's objects. It is stored as the version of the manifest's
-    /// frame, so that a release that cannot read the journal rejects the manifest.
-    pub(crate) version: Version,
 }
 
 impl Manifest {
@@ -128,12 +125,11 @@ impl Manifest {
             remote.segments.put(out);
         });
         put_list(&mut out, self.claim.as_slice(), Claim::put);
-        let version = self.claim.as_ref().map_or(Version::Initial, |claim| claim.version);
-        frame(MAGIC, version, &out).into()
+        frame(MAGIC, &out).into()
     }
 
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, FormatError> {
-        let (version, body) = body(MAGIC, bytes)?;
+        let body = body(MAGIC, bytes)?;
         let reader = &mut Reader::new(&body);
         Ok(Self {
             number: reader.i64()? as u64,
@@ -160,7 +156,7 @@ impl Manifest {
                 })
             })?
             .pop(),
-            claim: list(reader, |reader| Claim::read(reader, version))?.pop(),
+            claim: list(reader, Claim::read)?.pop(),
         })
     }
 }
@@ -214,7 +210,7 @@ impl Claim {
         out.put_i64(self.log_start);
     }
 
-    fn read(reader: &mut Reader<'_>, version: Version) -> Result<Self, FormatError> {
+    fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
         Ok(Self {
             journal: JournalId {
                 node_id: NodeId(reader.i32()?),
@@ -223,7 +219,6 @@ impl Claim {
             first: reader.i64()? as u64,
             moved: list(reader, Piece::read)?,
             log_start: reader.i64()?,
-            version,
         })
     }
 }

@@ -12,7 +12,7 @@ use ottla_wire::records::crc32c;
 use super::{Manifest, Piece, PieceWriter};
 use crate::batches::Chunk;
 use crate::error::{Error, Result};
-use crate::format::{FormatError, Version, body, frame, list, put_bytes, put_list};
+use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
 use crate::rebuild::BatchLocation;
 use crate::storage::LogStore;
 
@@ -86,12 +86,11 @@ fn encode(partition: &PartitionId, segments: Vec<RemoteSegment>) -> Result<Bytes
     let records: Vec<Bytes> = segments.into_iter().map(record).collect::<Result<_>>()?;
     let mut out = Vec::new();
     put_list(&mut out, &records, |record, out| put_bytes(out, record));
-    Ok(frame(MAGIC, Version::Initial, &out).into())
+    Ok(frame(MAGIC, &out).into())
 }
 
 fn decode(bytes: &Bytes) -> std::result::Result<Vec<RemoteSegment>, FormatError> {
-    let (_, body) = body(MAGIC, bytes)?;
-    list(&mut Reader::new(&body), |reader| {
+    list(&mut Reader::new(&body(MAGIC, bytes)?), |reader| {
         match SegmentEvent::decode(&reader.bytes(false)?).map_err(FormatError::Corrupt)? {
             Some(SegmentEvent { change: SegmentChange::Added(segment), .. }) => Ok(segment),
             _ => Err(FormatError::Corrupt(

@@ -7,7 +7,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use ottla_diskless::{
     ClusterView, Journal, JournalId, JournaledOffsets, Leader, LeaderLog, Leadership, LockedLog,
-    LogStore, LogStoreDependencies, PartitionId, UploadStats,
+    LogStore, LogStoreDependencies, PartitionId,
 };
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::{
@@ -48,8 +48,6 @@ pub struct World {
     pub kinds: Vec<Kind>,
     pub histories: Vec<Arc<Mutex<History>>>,
     pub object_bytes: usize,
-    /// The limit on uploads in flight for nodes that start from now on.
-    pub in_flight_max: u8,
     topic: Arc<Topic>,
     random: Arc<SeededRandom>,
     started_at: Instant,
@@ -112,7 +110,6 @@ impl World {
             kinds: kinds.to_vec(),
             histories: kinds.iter().map(|_| Arc::default()).collect(),
             object_bytes,
-            in_flight_max: 1,
             topic: Topic::new(!seed),
             random: Arc::new(SeededRandom::new(seed ^ 0xabc)),
             started_at: Instant::now(),
@@ -254,18 +251,13 @@ impl Node {
         Self {
             replicas: (0..world.kinds.len()).map(replica).collect(),
             remote: Arc::new(RemoteStorage::simulated(remote, 1000)),
-            journal: Arc::new(Journal::new(store, id, world.in_flight_max)),
+            journal: Arc::new(Journal::new(store, id)),
             world: world.clone(),
             id,
             disk,
             link,
             feed,
         }
-    }
-
-    /// Runs the journal until one upload completes.
-    pub async fn upload(&self) -> ottla_diskless::Result<Option<UploadStats>> {
-        self.journal.upload(Duration::ZERO).await
     }
 
     pub fn log<T>(&self, index: usize, work: impl FnOnce(&mut Log) -> T) -> T {

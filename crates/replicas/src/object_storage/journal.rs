@@ -1,11 +1,11 @@
-//! The task that uploads records from a broker's diskless partitions.
+//! The task that uploads records from a broker's diskless partitions, one object at a time.
 
 use std::fmt;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use ottla_diskless::{Journal, PartitionId};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::LogStoreManager;
 use super::jobs::{JOURNAL_TRIM, JOURNAL_UPLOAD};
@@ -54,13 +54,14 @@ impl LogStoreManager {
         let job = self.remote.jobs.job(&JOURNAL_UPLOAD);
         loop {
             self.journal.wait().await;
-            loop {
-                let interval = self.intervals.borrow().upload;
-                let failure = match self.journal.upload(interval).await {
-                    Ok(None) => break,
+            let due = loop {
+                let started_at = Instant::now();
+                let failure = match self.journal.upload().await {
+                    Ok(None) => break started_at,
                     Ok(Some(uploaded)) => {
-                        self.counts.lock().uploaded(uploaded.bytes, uploaded.duration);
-                        break;
+                        self.counts.lock().uploaded(uploaded.bytes, started_at.elapsed());
+                        let configured = self.intervals.borrow().upload;
+                        break started_at + self.journal.upload_interval(configured);
                     }
                     Err(failure) => failure,
                 };
@@ -74,12 +75,16 @@ impl LogStoreManager {
                     );
                 }
                 retries.back_off().await;
-            }
+            };
             job.succeeded("");
             if retries.on_success() {
                 tracing::info!("journal uploads have resumed");
             }
-            tokio::task::yield_now().await;
+            if due > Instant::now() {
+                sleep_until(due).await
+            } else {
+                tokio::task::yield_now().await
+            }
         }
     }
 

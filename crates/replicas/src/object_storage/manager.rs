@@ -8,8 +8,7 @@ use ottla_diskless::{Journal, JournalId, LogStore, LogStoreDependencies};
 use ottla_ids::BrokerEpoch;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::broker::{
-    OTTLA_DISKLESS_MAX_IN_FLIGHT_UPLOADS, OTTLA_DISKLESS_UPLOAD_INTERVAL_MS,
-    OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS,
+    OTTLA_DISKLESS_UPLOAD_INTERVAL_MS, OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS,
 };
 use ottla_object_store::ObjectStore;
 use parking_lot::Mutex;
@@ -84,10 +83,9 @@ impl ReplicaManager {
             catalog: Some(Arc::clone(remote.storage.catalog())),
         }));
         let id = JournalId { node_id: self.broker_id(), broker_epoch: parts.broker_epoch };
-        let in_flight_max = values.int(OTTLA_DISKLESS_MAX_IN_FLIGHT_UPLOADS) as u8;
         let manager = Arc::new(LogStoreManager {
             remote,
-            journal: Arc::new(Journal::new(Arc::clone(&store), id, in_flight_max)),
+            journal: Arc::new(Journal::new(Arc::clone(&store), id)),
             store,
             journal_started: Once::new(),
             intervals: watch::Sender::new(Intervals::from_config(values)),

@@ -19,8 +19,7 @@ use crate::trace;
 
 const LATENCY_MAX_MS: u64 = 15;
 const SLOW_LATENCY_MAX_MS: u64 = 1500;
-/// A healthy bucket also delays a few requests and responses, so that uploads are hedged and
-/// overtake each other.
+/// A healthy bucket also delays a few requests and responses, so that uploads are hedged.
 const OUTLIER_ONE_IN: u64 = 40;
 const OUTLIER_LATENCY_MAX_MS: u64 = 300;
 

@@ -24,7 +24,7 @@ async fn fencing_stops_acknowledgments_only_for_the_fenced_partition() {
     let _leader = fail_over(&second, 0, 1).await;
     produce(&first, 0, 0, 1);
     journal_one(&first, 1).await;
-    first.upload().await.unwrap();
+    first.journal.upload().await.unwrap();
     assert!(*handle.is_fenced.lock());
     assert_eq!((acknowledged(&world, 0), acknowledged(&world, 1)), (1, 1));
     assert!(matches!(
@@ -93,7 +93,7 @@ async fn the_partitions_of_a_dead_broker_share_one_fence_and_its_indexes() {
     }
     for _ in 0..OBJECTS {
         (0..PARTITIONS).for_each(|index| produce(&first, index, 0, 1));
-        first.upload().await.unwrap();
+        first.journal.upload().await.unwrap();
     }
     let objects = world.keys("wal/1/").len();
     let requests = world.store.requests();
@@ -149,7 +149,7 @@ async fn a_compacted_log_has_all_records_after_a_loss_of_power() {
         let node = broker(&world, 1);
         let _former = fail_over(&node, 0, 0).await;
         (0..30).for_each(|key| produce(&node, 0, key, 1));
-        node.upload().await.unwrap();
+        node.journal.upload().await.unwrap();
         node.disk.crash();
         let node = node.restart(BrokerEpoch(5));
         fail_over(&node, 0, 1).await;
@@ -163,7 +163,7 @@ async fn locally_acknowledged_records_survive_failover_of_a_compacted_log() {
     let node = broker(&world, 1);
     let former = fail_over(&node, 0, 0).await;
     produce(&node, 0, 0, 30);
-    node.upload().await.unwrap();
+    node.journal.upload().await.unwrap();
     produce(&node, 0, 1, 3);
     // With diskless mode disabled, the topic acknowledges records from the claimed epoch. It is
     // re-enabled before the next snapshot.
@@ -194,9 +194,9 @@ async fn deleted_records_stay_deleted() {
     let second = broker(&world, 2);
     let _former = fail_over(&first, 0, 0).await;
     produce(&first, 0, 0, 5);
-    first.upload().await.unwrap();
+    first.journal.upload().await.unwrap();
     first.delete_records(0, 3);
-    first.upload().await.unwrap();
+    first.journal.upload().await.unwrap();
     fail_over(&second, 0, 1).await;
     assert_eq!(second.log(0, |log| log.log_start_offset()), 3);
 }

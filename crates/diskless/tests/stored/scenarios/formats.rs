@@ -9,7 +9,7 @@ use crate::node::{Kind, World, partition};
 
 /// Returns an object's length and a checksum that excludes the trailing CRC. Including it would
 /// give every frame the same checksum.
-pub async fn fingerprint(world: &World, key: &str) -> (usize, u32) {
+async fn fingerprint(world: &World, key: &str) -> (usize, u32) {
     let bytes = world.store.get(key).await.unwrap();
     (bytes.len(), crc32c(&bytes[..bytes.len() - 4]))
 }
@@ -34,10 +34,10 @@ async fn manifests_entries_and_fences_keep_their_bytes() {
 #[tokio::test(start_paused = true)]
 async fn a_manifest_of_a_later_version_is_neither_read_nor_replaced() {
     let world = World::new(1, &[Kind::Plain], 1000);
-    let mut bytes = b"OTSM\0\x03\0\0\0\0".to_vec();
+    let mut bytes = b"OTSM\0\x02\0\0\0\0".to_vec();
     bytes.extend(crc32c(&bytes).to_be_bytes());
     let key = format!("snapshots/{}/0/manifest-{:020}", partition(0).topic_id, 1);
     world.store.put(&key, bytes.into()).await.unwrap();
     let outcome = lead(&broker(&world, 1), 0).snapshot().await;
-    assert!(matches!(outcome, Err(Error::UnsupportedVersion { version: 3, .. })));
+    assert!(matches!(outcome, Err(Error::UnsupportedVersion { version: 2, .. })));
 }

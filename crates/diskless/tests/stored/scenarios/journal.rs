@@ -22,12 +22,12 @@ async fn upload_without_a_response_is_retried_with_the_same_records() {
     let _leader = fail_over(&node, 0, 0).await;
     produce(&node, 0, 0, 1);
     world.store.set_faults(Faults { lost_response: 1, ..Faults::default() });
-    node.upload().await.unwrap_err();
+    node.journal.upload().await.unwrap_err();
     world.store.set_faults(Faults::default());
     assert_eq!(acknowledged(&world, 0), 0);
     journal_one(&node, 0).await;
     assert_eq!(acknowledged(&world, 0), 1);
-    node.upload().await.unwrap();
+    node.journal.upload().await.unwrap();
     assert_eq!(rebuilt(&world, 0).await.log_end_offset(), 2);
 }
 
@@ -39,7 +39,7 @@ async fn a_backlog_fills_objects_of_bounded_size_and_delays_no_other_partition()
     produce(&node, 0, 0, 100);
     for count in 1..4 {
         produce(&node, 1, 0, 1);
-        let bytes = node.upload().await.unwrap().unwrap().bytes;
+        let bytes = node.journal.upload().await.unwrap().unwrap().bytes;
         assert!((900..1200).contains(&bytes), "{bytes}");
         assert_eq!(acknowledged(&world, 1), count);
     }
@@ -90,7 +90,7 @@ async fn leader_paused_past_fence_retention_acknowledges_nothing() {
     world.log_store().sweep(&View { offset: 10, topics, brokers }, SWEEP_GRACE).await.unwrap();
     assert_eq!(world.keys("wal/1/"), [""; 0]);
     journal_one(&first, 0).await;
-    first.upload().await.unwrap();
+    first.journal.upload().await.unwrap();
     assert_eq!(acknowledged(&world, 0), 0);
     assert!(snapshot_requested(&handle).await);
     assert!(matches!(former.snapshot().await, Err(Error::Superseded { .. })));
@@ -103,7 +103,7 @@ async fn unreadable_next_object_forces_new_claims() {
     let (mut leader, handle) = fail_over(&node, 0, 0).await;
     world.store.put("wal/1/1/00000000000000000000", Bytes::from("a damaged fence")).await.unwrap();
     journal_one(&node, 0).await;
-    node.upload().await.unwrap();
+    node.journal.upload().await.unwrap();
     assert_eq!(acknowledged(&world, 0), 0);
     assert!(snapshot_requested(&handle).await);
     leader.snapshot().await.unwrap();

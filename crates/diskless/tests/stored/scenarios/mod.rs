@@ -3,7 +3,6 @@ mod failover;
 mod formats;
 mod journal;
 mod pacing;
-mod pipelining;
 mod snapshots;
 mod sweep;
 
@@ -52,7 +51,7 @@ fn produce(node: &Node, index: usize, key: u8, count: u64) {
 /// Appends a record and writes one journal object.
 async fn journal_one(node: &Node, index: usize) {
     produce(node, index, 0, 1);
-    node.upload().await.unwrap();
+    node.journal.upload().await.unwrap();
 }
 
 fn acknowledged(world: &World, index: usize) -> i64 {

@@ -3,9 +3,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use tokio::time::{Instant, sleep};
+use ottla_object_store::Faults;
+use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{acknowledged, broker, fail_over, produce};
+use super::{acknowledged, broker, fail_over, journal_one, produce};
 use crate::node::{Kind, World};
 
 const RUN_MS: u64 = 20_000;
@@ -13,15 +14,13 @@ const RECORD_INTERVAL_MS: u64 = 5;
 
 #[derive(Debug)]
 struct Measured {
-    p50_ms: u128,
     p99_ms: u128,
     writes: u64,
 }
 
 /// Produces continuously. `write_ms` returns the duration of the nth write.
-async fn measure(in_flight_max: u8, interval_ms: u64, write_ms: fn(u64) -> u64) -> Measured {
-    let mut world = World::new(1, &[Kind::Plain], 1 << 20);
-    world.in_flight_max = in_flight_max;
+async fn measure(interval_ms: u64, write_ms: fn(u64) -> u64) -> Measured {
+    let world = World::new(1, &[Kind::Plain], 1 << 20);
     let node = broker(&world, 1);
     let _leader = fail_over(&node, 0, 0).await;
     let writes = Arc::new(AtomicU64::new(0));
@@ -35,12 +34,15 @@ async fn measure(in_flight_max: u8, interval_ms: u64, write_ms: fn(u64) -> u64) 
     let uploads = async {
         loop {
             node.journal.wait().await;
-            node.journal.upload(Duration::from_millis(interval_ms)).await.unwrap();
+            let upload_started_at = Instant::now();
+            node.journal.upload().await.unwrap();
             for offset in latencies_ms.len() as u64..acknowledged(&world, 0) as u64 {
                 latencies_ms.push(
                     started_at.elapsed().as_millis() - u128::from(offset * RECORD_INTERVAL_MS),
                 );
             }
+            let interval = node.journal.upload_interval(Duration::from_millis(interval_ms));
+            sleep_until(upload_started_at + interval).await;
         }
     };
     let producer = async {
@@ -55,27 +57,39 @@ async fn measure(in_flight_max: u8, interval_ms: u64, write_ms: fn(u64) -> u64) 
         () = uploads => {}
     }
     latencies_ms.sort_unstable();
-    let percentile = |percent: usize| latencies_ms[latencies_ms.len() * percent / 100];
-    Measured {
-        p50_ms: percentile(50),
-        p99_ms: percentile(99),
-        writes: writes.load(Ordering::Relaxed),
-    }
+    let p99_ms = latencies_ms[latencies_ms.len() * 99 / 100];
+    Measured { p99_ms, writes: writes.load(Ordering::Relaxed) }
 }
 
 #[tokio::test(start_paused = true)]
-async fn hedges_shorten_the_tail_and_pipelining_shortens_the_median() {
-    let write_ms = |number| if number % 50 == 0 { 500 } else { 50 };
-    let serial = measure(1, 10, write_ms).await;
-    assert!(serial.p99_ms <= 150 && serial.writes <= RUN_MS / 50, "{serial:?}");
-    let pipelined = measure(3, 10, write_ms).await;
-    assert!(pipelined.p50_ms <= 65 && pipelined.p99_ms <= 150, "{pipelined:?}");
+async fn hedges_shorten_the_tail() {
+    let measured = measure(10, |number| if number % 50 == 0 { 500 } else { 50 }).await;
+    assert!(measured.p99_ms <= 150 && measured.writes <= RUN_MS / 50, "{measured:?}");
 }
 
 #[tokio::test(start_paused = true)]
 async fn uploads_and_hedges_together_respect_the_interval() {
-    let measured =
-        measure(4, 40, |number| if number > 20 && number % 3 == 0 { 100 } else { 5 }).await;
+    let measured = measure(40, |number| if number > 20 && number % 3 == 0 { 35 } else { 5 }).await;
     // Up to ten hedges have not been repaid.
     assert!(measured.writes <= RUN_MS / 40 + 11, "{measured:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_upload_does_not_wait_for_a_hanging_hedge() {
+    let world = World::new(1, &[Kind::Plain], 1 << 20);
+    let node = broker(&world, 1);
+    let _leader = fail_over(&node, 0, 0).await;
+    for _ in 0..10 {
+        journal_one(&node, 0).await;
+    }
+    let mut delays = [300, 30_000].map(Duration::from_millis).into_iter();
+    node.link.delay_journal_writes(move || (delays.next().unwrap_or_default(), Duration::ZERO));
+    world.store.set_faults(Faults { lost_response: 1, ..Faults::default() });
+    produce(&node, 0, 0, 1);
+    let started_at = Instant::now();
+    node.journal.upload().await.unwrap_err();
+    world.store.set_faults(Faults::default());
+    node.journal.upload().await.unwrap();
+    assert_eq!(acknowledged(&world, 0), 11);
+    assert!(started_at.elapsed() < Duration::from_secs(1), "{:?}", started_at.elapsed());
 }

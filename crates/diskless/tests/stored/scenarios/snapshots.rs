@@ -15,7 +15,7 @@ async fn an_unchanged_log_costs_no_request() {
     node.journal.trim().await.unwrap();
     let requests = world.store.requests();
     assert!(!leader.snapshot().await.unwrap().is_written);
-    assert_eq!(node.upload().await.unwrap(), None);
+    assert_eq!(node.journal.upload().await.unwrap(), None);
     node.journal.trim().await.unwrap();
     assert_eq!(world.store.requests(), requests);
 }

@@ -156,7 +156,6 @@ impl<'a> Cluster<'a> {
 
     fn start(&mut self, broker: usize) -> Process {
         let id = self.register(broker);
-        self.world.in_flight_max = self.rng.pick(&[1, 2, 4]);
         Process::new(Node::new(&self.world, id), &self.rng)
     }
 

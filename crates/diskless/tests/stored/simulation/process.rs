@@ -58,10 +58,10 @@ impl Process {
         let uploads = tokio::spawn(async move {
             loop {
                 journal.wait().await;
-                if let Err(error) = journal.upload(Duration::from_millis(10)).await {
-                    assert_expected_error(&error, None);
-                    advance_time(BACKOFF).await;
-                }
+                let outcome =
+                    journal.upload().await.inspect_err(|error| assert_expected_error(error, None));
+                advance_time(if outcome.is_ok() { Duration::from_millis(10) } else { BACKOFF })
+                    .await;
             }
         });
         Self { leaders: node.replicas.iter().map(|_| None).collect(), node, uploads, trim: None }

@@ -12,7 +12,6 @@ const ONE_TOPIC: &str = "remote segment metadata is always stored in __remote_lo
 
 pub(super) static KEYS: &[BrokerKey] = &[
     *FOLLOWER_FETCH_LAST_TIERED_OFFSET_ENABLE.entry(),
-    *OTTLA_DISKLESS_MAX_IN_FLIGHT_UPLOADS.entry(),
     *OTTLA_DISKLESS_UPLOAD_INTERVAL_MS.entry(),
     *OTTLA_ICEBERG_CONFIG.entry(),
     *OTTLA_ICEBERG_LISTENER.entry(),
@@ -117,18 +116,6 @@ pub const FOLLOWER_FETCH_LAST_TIERED_OFFSET_ENABLE: BrokerSetting<bool> = key(
     Effect::Full,
     "Whether an empty follower of a tiered partition replicates only the records that are \
      not yet in remote storage, instead of the leader's entire local log.",
-)
-.typed();
-
-pub const OTTLA_DISKLESS_MAX_IN_FLIGHT_UPLOADS: BrokerSetting<i64> = key(
-    "ottla.diskless.max.in.flight.uploads",
-    Kind::Int,
-    Some("1"),
-    Rule::Between(1, 4),
-    UpdateMode::ReadOnly,
-    Effect::Full,
-    "How many diskless uploads a broker may have in flight. A higher value means lower produce \
-     latency but more requests and bytes. Raise it only after every node supports this setting.",
 )
 .typed();
 

@@ -23,7 +23,6 @@ const SETTINGS: Choices = &[
 
 const BUCKET_SETTINGS: Choices = &[
     ("follower.fetch.last.tiered.offset.enable", &["false", "true"]),
-    ("ottla.diskless.max.in.flight.uploads", &["1", "2", "4"]),
     ("ottla.diskless.upload.interval.ms", &["10", "100"]),
     ("ottla.remote.snapshot.interval.ms", &["1000", "3000", "10000"]),
 ];
