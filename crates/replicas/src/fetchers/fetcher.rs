@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use ottla_connection::PeerConnection;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::EpochEnd;
@@ -254,11 +255,16 @@ impl Fetcher {
             for data in topic.partitions {
                 let id = TopicIdPartition::new(topic.topic_id, data.partition_index);
                 let Some((followed, position)) = partitions.get(&id) else { continue };
+                let records = data.records.as_ref().and_then(|records| records.bytes());
+                let bytes = records.map_or(0, Bytes::len);
                 match self.process_partition(id, followed, *position, data).await {
                     Ok(Some(advance)) => {
                         total += advance;
                         if advance.copied > 0 {
                             appended.push(&followed.partition);
+                            if self.is_paced() && self.pacer.is_flush_due_after(id, bytes) {
+                                followed.partition.request_flush();
+                            }
                         }
                     }
                     Ok(None) => {}

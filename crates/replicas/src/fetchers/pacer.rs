@@ -6,8 +6,10 @@
 //! the copy without a configured rate. The copy must still finish, so the pacing is relaxed step by
 //! step, and finally lifted, if the replicas do not gain on their leader fast enough.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_wire::TopicIdPartition;
 use tokio::time::Instant;
 
 /// Smallest response size limit.
@@ -29,6 +31,10 @@ const SPEED_RATIO_MIN: i64 = 3;
 
 /// The boost at which there is no pacing.
 const BOOST_MAX: u32 = 4;
+
+/// A copy is flushed in steps of this size. The kernel would otherwise write it back in one burst,
+/// which saturates the disk and stalls appends.
+const FLUSH_BYTES: usize = 4 << 20;
 
 /// The offsets by which replicas and their leader have advanced.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -54,6 +60,7 @@ pub(super) struct Pacer {
     advance: Advance,
     /// The fastest request since the last review.
     round_trip: Option<Duration>,
+    unflushed_bytes: BTreeMap<TopicIdPartition, usize>,
 }
 
 impl Pacer {
@@ -90,6 +97,15 @@ impl Pacer {
         ((now - sent_at) * PAUSE_FACTOR).min(PAUSE_MAX) / (1 << self.boost)
     }
 
+    /// Counts bytes that were appended to a replica, and returns true if it should now be flushed.
+    pub(super) fn is_flush_due_after(&mut self, id: TopicIdPartition, bytes: usize) -> bool {
+        let unflushed = self.unflushed_bytes.remove(&id).unwrap_or(0) + bytes;
+        if unflushed < FLUSH_BYTES {
+            self.unflushed_bytes.insert(id, unflushed);
+        }
+        unflushed >= FLUSH_BYTES
+    }
+
     fn review(&mut self, now: Instant) {
         let Advance { copied, produced } = self.advance;
         let required = produced.saturating_mul(SPEED_RATIO_MIN);
@@ -101,7 +117,10 @@ impl Pacer {
             // One step changes the speed by a factor of up to four.
             boost = boost.saturating_sub(1);
         }
-        *self = Self { boost, reviewed_at: Some(now), ..Self::default() };
+        self.boost = boost;
+        self.reviewed_at = Some(now);
+        self.advance = Advance::default();
+        self.round_trip = None;
     }
 }
 
@@ -151,5 +170,16 @@ mod tests {
     fn distant_leader_sends_larger_responses() {
         let (seconds, _) = copy(0, Duration::from_millis(30));
         assert!(seconds < 40.0, "{seconds}");
+    }
+
+    #[test]
+    fn each_replica_is_flushed_in_steps() {
+        let mut pacer = Pacer::default();
+        let flushes = [0, 1, 0, 0, 1, 0].map(|index| {
+            pacer.review(Instant::now());
+            let id = TopicIdPartition::new(ottla_wire::Uuid::default(), index);
+            pacer.is_flush_due_after(id, FLUSH_BYTES / 2)
+        });
+        assert_eq!(flushes, [false, false, true, false, true, true]);
     }
 }
