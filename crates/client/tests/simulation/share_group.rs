@@ -157,6 +157,7 @@ fn fetch_now(
             acquire(state, member, &mut data, &mut left, request.share_acquire_mode == 1)
         } else {
             data.error_code = ErrorCode::NotLeaderOrFollower.code();
+            data.records = Some(Records::Bytes(Bytes::new()));
         }
         data
     });
