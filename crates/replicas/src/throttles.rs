@@ -116,6 +116,12 @@ impl Throttle {
         *paid_until = (*paid_until).max(now).saturating_add(time.unwrap_or(Duration::MAX));
     }
 
+    /// Returns true if a rate is set and applies to the partition.
+    pub fn limits(&self, topic: &str, partition: i32) -> bool {
+        self.bytes_per_second_max.load(Ordering::Relaxed) != NO_LIMIT
+            && self.applies_to(topic, partition)
+    }
+
     fn applies_to(&self, topic: &str, partition: i32) -> bool {
         self.is_used.load(Ordering::Relaxed)
             && self.by_topic.read().get(topic).is_some_and(|throttled| match throttled {

@@ -309,7 +309,8 @@ impl Fetcher {
                 let epoch = data.diverging_epoch.epoch;
                 let end_offset = data.diverging_epoch.end_offset;
                 let leader = EpochEnd { leader_epoch: LeaderEpoch(epoch), end_offset };
-                let truncated = partition.truncate_to_leader(*leader_epoch, leader, now_ms);
+                let truncated =
+                    partition.truncate_to_leader(*leader_epoch, position, leader, now_ms);
                 truncated.map(|removed| match removed {
                     0 => tracing::debug!(%topic, partition = index, epoch, end_offset, "the leader's log continues from the local log end offset in a different \
                          epoch"),
@@ -348,7 +349,7 @@ impl Fetcher {
                 Ok((start, end)) => {
                     tracing::warn!(%topic, partition = index, from = position.fetch_offset, leader_start = start, leader_end = end, "the fetch offset is out of range on the leader: truncating the local log \
                          to match");
-                    partition.handle_out_of_range(*leader_epoch, start, end, now_ms)
+                    partition.handle_out_of_range(*leader_epoch, position, start, end, now_ms)
                 }
                 Err(detail) => {
                     tracing::debug!(%topic, partition = index, detail, "cannot get the leader's log start and end offsets");

@@ -58,7 +58,7 @@ enum Progress {
 impl FollowedPartition {
     /// Returns true if the next fetch only has to find out whether the replica is behind.
     pub(super) fn needs_probe(&self) -> bool {
-        self.progress == Progress::Unknown && !self.partition.is_needed_by_producers()
+        self.progress == Progress::Unknown && !self.partition.needs_live_fetcher()
     }
 
     fn lane(&self) -> Lane {
@@ -68,11 +68,7 @@ impl FollowedPartition {
             Progress::Behind => true,
             Progress::CaughtUp(_) => false,
         };
-        if is_behind && !self.partition.is_needed_by_producers() {
-            Lane::CatchUp
-        } else {
-            Lane::Live
-        }
+        if is_behind && !self.partition.needs_live_fetcher() { Lane::CatchUp } else { Lane::Live }
     }
 
     fn throttle_delay(&self) -> Option<Duration> {

@@ -33,6 +33,15 @@ pub(crate) struct FollowPosition {
     pub last_fetched_epoch: LeaderEpoch,
 }
 
+impl FollowPosition {
+    /// Returns false if the log has changed since the fetch. After a change of `num.replica.fetchers`,
+    /// another fetcher may have acknowledged records that the response knows nothing about.
+    fn is_end_of(self, log: &Log) -> bool {
+        self.fetch_offset == log.log_end_offset()
+            && self.last_fetched_epoch == log.latest_epoch().unwrap_or(LeaderEpoch::NONE)
+    }
+}
+
 /// The per-partition part of a fetch response.
 #[derive(Clone, Debug)]
 pub(crate) struct FetchedRecords {
@@ -105,10 +114,13 @@ impl Partition {
     }
 
     /// Returns true if `acks=all` depends on this replica, because it is in the ISR or the ISR is too
-    /// small.
-    pub(crate) fn is_needed_by_producers(&self) -> bool {
+    /// small. A throttled replica is an exception, because the catch-up fetchers would leave it none
+    /// of the throttle's rate.
+    pub(crate) fn needs_live_fetcher(&self) -> bool {
+        let is_throttled = self.cluster.throttles.follower.limits(self.topic(), self.index());
         let state = self.state.lock();
-        state.leadership.is_in_sync(self.identity.broker_id) || state.isr_len() < state.min_isr()
+        state.leadership.is_in_sync(self.identity.broker_id)
+            || (state.isr_len() < state.min_isr() && !is_throttled)
     }
 
     /// Returns how long to wait after a failed fetch, given `replica.fetch.backoff.ms`.
@@ -182,11 +194,15 @@ impl Partition {
     pub(crate) fn truncate_to_leader(
         &self,
         leader_epoch: LeaderEpoch,
+        position: FollowPosition,
         leader: EpochEnd,
         now_ms: i64,
     ) -> Result<i64, FollowerError> {
         self.with_follower_state(leader_epoch, |state| {
             let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
+            if !position.is_end_of(log) {
+                return Ok(0);
+            }
             let own = log.end_offset_for_epoch(leader.leader_epoch);
             let offset = match own {
                 Some(own) if own.leader_epoch == leader.leader_epoch => {
@@ -212,12 +228,16 @@ impl Partition {
     pub(crate) fn handle_out_of_range(
         &self,
         leader_epoch: LeaderEpoch,
+        position: FollowPosition,
         leader_start: i64,
         leader_end: i64,
         now_ms: i64,
     ) -> Result<(), FollowerError> {
         self.with_follower_state(leader_epoch, |state| {
             let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
+            if !position.is_end_of(log) {
+                return Ok(());
+            }
             let end = log.log_end_offset();
             if end < leader_start {
                 log.truncate_fully_and_start_at(leader_start, now_ms)?;
@@ -324,6 +344,16 @@ mod tests {
 
     fn fetched(fetch_offset: i64, records: Bytes, high_watermark: i64) -> FetchedRecords {
         FetchedRecords { fetch_offset, records, high_watermark, log_start_offset: 0 }
+    }
+
+    /// Returns the position of the next fetch, without requesting a checkpoint.
+    fn position_of(partition: &Partition) -> FollowPosition {
+        let position = partition.with_log(|log| FollowPosition {
+            fetch_offset: log.log_end_offset(),
+            log_start_offset: 0,
+            last_fetched_epoch: log.latest_epoch().unwrap_or(LeaderEpoch::NONE),
+        });
+        position.expect("the log is open")
     }
 
     /// A partition led by broker 2 in epoch 1, with two batches from epoch 0 and one from epoch 1.
@@ -442,7 +472,7 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         partition
-            .handle_out_of_range(LeaderEpoch(1), 11, 13, START_MS)
+            .handle_out_of_range(LeaderEpoch(1), position_of(&partition), 11, 13, START_MS)
             .expect("the replica should be a follower");
         let options =
             BatchOptions { base_offset: 10, partition_leader_epoch: 1, ..BatchOptions::default() };
@@ -476,7 +506,7 @@ mod tests {
         fixture.partitions().checkpoint_log_starts();
         is_checkpoint_requested(&fixture).await;
         partition
-            .handle_out_of_range(LeaderEpoch(1), 0, 0, START_MS)
+            .handle_out_of_range(LeaderEpoch(1), position_of(&partition), 0, 0, START_MS)
             .expect("the replica should be a follower");
         assert_eq!(
             partition
@@ -512,7 +542,7 @@ mod tests {
         fixture.move_leadership(id, 2);
         let empty = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 0 };
         partition
-            .truncate_to_leader(LeaderEpoch(1), empty, START_MS)
+            .truncate_to_leader(LeaderEpoch(1), position_of(&partition), empty, START_MS)
             .expect("the replica should be a follower");
         partition
             .append_fetched(LeaderEpoch(1), fetched(0, replicated(1, 0), 1), START_MS)
@@ -541,13 +571,39 @@ mod tests {
         let end = || partition.log_offsets().expect("open").log_end;
         let diverging = |leader_epoch, end_offset| EpochEnd { leader_epoch, end_offset };
         partition
-            .truncate_to_leader(LeaderEpoch(1), diverging(LeaderEpoch(1), 9), START_MS)
+            .truncate_to_leader(
+                LeaderEpoch(1),
+                position_of(&partition),
+                diverging(LeaderEpoch(1), 9),
+                START_MS,
+            )
             .expect("the replica should be a follower");
         assert_eq!(end(), 3, "the epoch ends later on the leader");
         partition
-            .truncate_to_leader(LeaderEpoch(1), diverging(LeaderEpoch(0), 1), START_MS)
+            .truncate_to_leader(
+                LeaderEpoch(1),
+                position_of(&partition),
+                diverging(LeaderEpoch(0), 1),
+                START_MS,
+            )
             .expect("the replica should be a follower");
         assert_eq!(end(), 1, "the epoch ends earlier on the leader");
+    }
+
+    #[tokio::test]
+    async fn response_to_an_outdated_position_truncates_nothing() {
+        let mut fixture = Fixture::new();
+        let partition = follower(&mut fixture);
+        let current = position_of(&partition);
+        for outdated in [
+            FollowPosition { fetch_offset: 2, ..current },
+            FollowPosition { last_fetched_epoch: LeaderEpoch(0), ..current },
+        ] {
+            let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
+            partition.truncate_to_leader(LeaderEpoch(1), outdated, end, START_MS).unwrap();
+            partition.handle_out_of_range(LeaderEpoch(1), outdated, 0, 1, START_MS).unwrap();
+            assert_eq!(position_of(&partition), current);
+        }
     }
 
     #[tokio::test]
@@ -570,11 +626,11 @@ mod tests {
         let mut fixture = Fixture::new();
         let partition = follower(&mut fixture);
         partition
-            .handle_out_of_range(LeaderEpoch(1), 0, 2, START_MS)
+            .handle_out_of_range(LeaderEpoch(1), position_of(&partition), 0, 2, START_MS)
             .expect("the replica should be a follower");
         assert_eq!(partition.log_offsets().expect("open").log_end, 2);
         partition
-            .handle_out_of_range(LeaderEpoch(1), 50, 90, START_MS)
+            .handle_out_of_range(LeaderEpoch(1), position_of(&partition), 50, 90, START_MS)
             .expect("the replica should be a follower");
         let offsets = partition.log_offsets().expect("open");
         assert_eq!((offsets.log_start, offsets.log_end, offsets.high_watermark), (50, 50, 50));

@@ -305,8 +305,9 @@ async fn records_that_the_next_leader_commits_are_acknowledged_by_the_former_one
     fixture.move_leadership(topic_id, FOLLOWER);
     assert!(partition.awaits_next_leader(&copied) && partition.awaits_next_leader(&lost));
     let end = EpochEnd { leader_epoch: LeaderEpoch(0), end_offset: 1 };
+    let position = partition.follow_position(LeaderEpoch(1)).unwrap();
     partition
-        .truncate_to_leader(LeaderEpoch(1), end, START_MS)
+        .truncate_to_leader(LeaderEpoch(1), position, end, START_MS)
         .expect("the replica should be a follower");
     assert!(partition.awaits_next_leader(&copied) && !partition.awaits_next_leader(&lost));
     let fetch = next_fetch(&partition, LeaderEpoch(1)).expect("the replica should be a follower");

@@ -155,6 +155,15 @@ async fn replica_is_fetched_live_while_the_isr_is_too_small() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn throttled_replica_shares_the_catch_up_fetcher_while_the_isr_is_too_small() {
+    let mut follower = Follower::new(&[("follower.replication.throttled.rate", "1000000")]);
+    let (_live, catch_up) = follower.fall_behind(100).await;
+    follower.fixture.apply([config("t", "min.insync.replicas", Some("2"))]);
+    catch_up.respond([record(MOVING, 0, 100)]);
+    assert_eq!(follower.next().await.positions(), [(MOVING, 1)]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn copy_is_paced_only_while_producers_make_progress() {
     let mut follower = Follower::new(&[]);
     let (_live, mut catch_up) = follower.fall_behind(100).await;
