@@ -29,8 +29,8 @@ const DELETION_RETENTION_MS: i64 = 60 * 60 * 1000;
 
 /// Returns the operator for a table scan. The input's origins are the rows' source partitions.
 ///
-/// Every change is emitted at once, and a key's times never decrease while it has a row. A one-time
-/// query gets only the final rows.
+/// Every change is emitted at once, and a key's times never decrease while it has a row or a
+/// remembered deletion. A one-time query gets only the final rows.
 pub(crate) fn latest(node: &Node, mode: QueryMode) -> OperatorFactory {
     let columns = node.columns.clone();
     let key = node.key.clone().expect("a table scan includes the table's key");
@@ -100,11 +100,10 @@ impl Operator for Latest {
                 if partition != old_partition && time < old_time {
                     continue;
                 }
-                if !old_row.is_empty() {
-                    time = time.max(old_time);
-                    if self.emits_changes {
-                        self.output.push(old_row, -1, time)?;
-                    }
+                // A row that is replayed after its deletion would otherwise exist twice until then.
+                time = time.max(old_time);
+                if !old_row.is_empty() && self.emits_changes {
+                    self.output.push(old_row, -1, time)?;
                 }
             }
 
@@ -229,5 +228,7 @@ mod tests {
         assert_eq!(send(0, NULL, 5), [(vec![7, 4], -1, 101)]);
         assert_eq!(send(3, 5, 100), [], "an older row does not undo a deletion");
         assert_eq!(send(3, 6, 102), [(vec![7, 6], 1, 102)]);
+        assert_eq!(send(3, NULL, 110), [(vec![7, 6], -1, 110)]);
+        assert_eq!(send(3, 6, 102), [(vec![7, 6], 1, 110)], "a replay follows the deletion");
     }
 }
