@@ -38,6 +38,8 @@ pub struct LogDirectory {
     pub(super) checkpointed: Mutex<CheckpointedNames>,
     pub(super) cleaner_checkpoint: Arc<CleanerCheckpoint>,
     pub(super) inventory: Arc<Inventory>,
+    /// True if a power failure could return a deleted or stray log to its former name.
+    has_unsynced_renames: Mutex<bool>,
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
     pub(super) clean_shutdown: Option<BrokerEpoch>,
     pub(super) descriptors: Arc<DescriptorCache>,
@@ -71,6 +73,7 @@ impl LogDirectory {
             path: path.to_owned(),
             high_watermarks: OffsetsByPartition::new(),
             checkpointed: Mutex::default(),
+            has_unsynced_renames: Mutex::new(false),
             clean_shutdown: None,
             wal: None,
             descriptors: Arc::default(),
@@ -205,7 +208,7 @@ impl LogDirectory {
         self.open_new_log(directory, Some(topic_id), config, now_ms)
     }
 
-    /// Returns the path for a new log, after removing the checkpoints of any earlier log there.
+    /// Returns the path for a new log, after durably removing every trace of an earlier log there.
     fn prepare_log_path(
         &self,
         partition: &TopicPartition,
@@ -215,8 +218,20 @@ impl LogDirectory {
         if !self.is_free_for(partition, topic_id)? {
             return Err(Error::Occupied { path: directory });
         }
+        self.sync_renames()?;
         self.remove_from_checkpoints(partition)?;
         Ok(directory)
+    }
+
+    /// Ensures that no removed log returns after a power failure. It could return without its
+    /// `partition.metadata`, and the inventory would then attribute its records to the new topic.
+    fn sync_renames(&self) -> Result<()> {
+        let mut has_unsynced_renames = self.has_unsynced_renames.lock();
+        if *has_unsynced_renames {
+            self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
+            *has_unsynced_renames = false;
+        }
+        Ok(())
     }
 
     fn open_new_log(
@@ -292,6 +307,7 @@ impl LogDirectory {
         let renamed = self.path.join(name_with_suffix(partition, unique, kind));
         self.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
         if directory == self.log_path(partition) {
+            *self.has_unsynced_renames.lock() = true;
             self.inventory.remove(partition);
             self.cleaner_checkpoint.forget(partition);
         }

@@ -173,6 +173,28 @@ async fn log_that_cannot_be_opened_is_a_failing_job_until_its_topic_is_deleted()
 }
 
 #[tokio::test]
+async fn power_failure_does_not_give_a_recreated_topic_the_old_records() {
+    for seed in 0..300 {
+        let clock = Arc::new(ManualClock::new(START_MS));
+        let disk = MemoryDisk::new(seed);
+        let mut fixture = Fixture::on(disk, clock, &["/a"], MetadataImage::empty());
+        let id = fixture.create("t", 1, &[]);
+        fixture.partition("t", 0).append(batch(&["old"; 3]), append(1)).expect("appended");
+        fixture.disk.sync_dir(Path::new("/a")).expect("synced");
+        fixture.delete(id);
+        fixture.create("t", 1, &[]);
+        fixture.partition("t", 0).append(batch(&["new"]), append(1)).expect("appended");
+        fixture.disk.crash();
+
+        let fixture = restarted(fixture, &["/a"], None);
+        // The unsynced replica may be lost as a whole.
+        let found = fixture.partitions().find("t", 0, &fixture.image);
+        let log_end = found.ok().and_then(|found| found.with_log(|log| log.log_end_offset()));
+        assert!(log_end <= Some(1), "seed {seed}: the log ends at {log_end:?}");
+    }
+}
+
+#[tokio::test]
 async fn log_with_a_torn_topic_id_stays_with_its_topic() {
     let (fixture, _) = with_old_topic(&["/a"]);
     damage_topic_id(&fixture);
