@@ -24,6 +24,9 @@ use tokio::time::Instant;
 
 use crate::partition::{FollowPosition, Partition};
 
+/// Time between checks of whether a new follower's log is synced.
+const SYNC_RECHECK_INTERVAL: Duration = Duration::from_millis(10);
+
 /// One of the two fetchers of a pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lane {
@@ -69,6 +72,17 @@ impl FollowedPartition {
             Progress::CaughtUp(_) => false,
         };
         if is_behind && !self.partition.needs_live_fetcher() { Lane::CatchUp } else { Lane::Live }
+    }
+
+    /// Delays the first fetch until the log is synced, because a fetch acknowledges the whole log.
+    /// This broker may have appended to it as the leader, or through another fetcher.
+    fn sync_delay(&self) -> Option<Duration> {
+        if self.high_watermark.is_some() {
+            return None;
+        }
+        self.partition.unsynced_end()?;
+        self.partition.request_flush();
+        Some(SYNC_RECHECK_INTERVAL)
     }
 
     fn throttle_delay(&self) -> Option<Duration> {
@@ -246,15 +260,13 @@ impl FollowedPartitions {
                 }
                 NextFetch::Paused => {}
                 NextFetch::Now | NextFetch::At(_) => {
-                    if let Some(wait) = followed.throttle_delay() {
+                    // A partition without a position is about to be removed.
+                    let position = followed.partition.follow_position(followed.leader_epoch);
+                    if let Some(wait) = followed.throttle_delay().or_else(|| followed.sync_delay())
+                    {
                         let at = now + wait;
                         ready.next_at = Some(ready.next_at.map_or(at, |next| next.min(at)));
-                        continue;
-                    }
-                    // A partition without a position is about to be removed.
-                    if let Some(position) =
-                        followed.partition.follow_position(followed.leader_epoch)
-                    {
+                    } else if let Some(position) = position {
                         ready.partitions.insert(*id, (followed.clone(), position));
                     }
                 }

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendError, Durability, EpochEnd, Log};
+use ottla_log::{AppendError, EpochEnd, Log};
 
 use super::Partition;
 use super::state::PartitionState;
@@ -249,21 +249,22 @@ impl Partition {
         })
     }
 
+    /// Returns the log end offset if the records before it do not satisfy `ottla.durability` yet.
+    pub(crate) fn unsynced_end(&self) -> Option<i64> {
+        self.with_log(|log| {
+            let end = log.log_end_offset();
+            (!log.is_offline() && log.durable_end() < end).then_some(end)
+        })?
+    }
+
     /// Waits until the records satisfy `ottla.durability`, because the next fetch acknowledges
     /// them.
     pub(crate) async fn synced(&self) {
-        let missing = || {
-            let end = |log: &mut Log| {
-                let waits = log.config().durability == Durability::Fsync && !log.is_offline();
-                (waits && log.durable_end() < log.log_end_offset()).then(|| log.log_end_offset())
-            };
-            self.with_log(end).flatten()
-        };
-        while let Some(end) = missing() {
+        while let Some(end) = self.unsynced_end() {
             let waiter = Waiter::for_commit();
             let _registration = self.waiters.register(&waiter, WakeCondition::Committed(end));
             // Check again, because a sync before the registration would not wake this waiter.
-            if missing().is_some() {
+            if self.unsynced_end().is_some() {
                 waiter.woken().await;
             }
         }

@@ -5,7 +5,7 @@ mod leader;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_ids::NodeId;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::BrokerValues;
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::messages::register_broker_record::BrokerEndpoint;
@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use self::leader::{PendingFetch, ScriptedLeader};
 use super::{BrokerListener, FetcherConfig};
-use crate::fixture::{BROKER, Fixture, batch_with, config};
+use crate::fixture::{BROKER, Fixture, START_MS, batch_with, config};
 
 const LEADER: i32 = 2;
 /// The partition whose replica is outside the ISR.
@@ -198,5 +198,22 @@ async fn new_leader_is_retried_quickly_unless_a_backoff_is_configured() {
             fetch = follower.next().await;
             assert_eq!(responded_at.elapsed(), backoff * MS);
         }
+    }
+}
+
+#[tokio::test]
+async fn first_fetch_does_not_acknowledge_unsynced_records() {
+    let mut follower = Follower::new(&[]);
+    follower.fixture.apply([config("t", "ottla.durability", Some("fsync"))]);
+    let partitions = [MOVING, IN_SYNC].map(|index| follower.fixture.partition("t", index));
+    for partition in &partitions {
+        let options = BatchOptions { partition_leader_epoch: 0, ..BatchOptions::default() };
+        let records = batch_with(options, &["v"]);
+        partition.with_log(|log| {
+            log.append_as_follower(records, LeaderEpoch(1), START_MS).expect("appended");
+        });
+    }
+    for (index, fetch_offset) in follower.next().await.positions() {
+        assert_eq!((fetch_offset, partitions[index as usize].unsynced_end()), (1, None));
     }
 }
