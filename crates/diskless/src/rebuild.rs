@@ -22,6 +22,8 @@ use crate::lineage::{Lineage, Repair, RepairContext};
 use crate::snapshot::{Manifest, Piece};
 use crate::storage::{ATTEMPTS_MAX, LogStore, REQUESTS_MAX, with_locked_log};
 
+pub(crate) const LOST_OBJECT_HINT: &str = "it may hold acknowledged records: put it back, or replace it with an empty object to continue without them";
+
 /// The state of a partition in object storage.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -48,6 +50,17 @@ pub(crate) struct BatchLocation {
     pub(crate) offsets: Range<i64>,
     /// The batches, if they were read along with the object's index.
     pub(crate) cached: Option<Bytes>,
+    /// What could explain an offset gap before these batches.
+    pub(crate) preceding_loss: Option<ObjectLoss>,
+}
+
+/// A journal object whose records are gone.
+#[derive(Clone, Debug)]
+pub(crate) enum ObjectLoss {
+    /// The object with this key is missing or corrupt.
+    Unresolved(String),
+    /// An operator has replaced the object with an empty one.
+    Accepted,
 }
 
 /// The part of a log that follows its snapshot.
@@ -201,8 +214,8 @@ impl LogStore {
         while let Some((source, bytes, _memory)) = downloads.try_next().await? {
             with_locked_log(log, |log| {
                 let end = log.log_end_offset();
-                if source.offsets.start > end && !allows_gaps {
-                    return Err(self.gap_error(&source, end));
+                if !allows_gaps {
+                    self.check_continuity(&source, end)?;
                 }
                 let missing = from_offset(&bytes, end);
                 if !missing.is_empty() {
@@ -218,11 +231,27 @@ impl LogStore {
         Ok(())
     }
 
-    pub(crate) fn gap_error(&self, source: &BatchLocation, end: i64) -> Error {
-        let last = source.offsets.start - 1;
-        let detail =
-            format!("the preceding object, with offsets {end} to {last}, is lost or damaged");
-        self.unreadable(&source.key, detail)
+    /// Fails if records are missing between `end` and `source`, unless their loss was accepted.
+    pub(crate) fn check_continuity(&self, source: &BatchLocation, end: i64) -> Result<()> {
+        if source.offsets.start <= end {
+            return Ok(());
+        }
+        let offsets = format!("offsets {end} to {}", source.offsets.start - 1);
+        let detail = format!("the preceding object, with {offsets}, is lost or damaged");
+        match &source.preceding_loss {
+            None => Err(self.unreadable(&source.key, detail)),
+            Some(ObjectLoss::Unresolved(key)) => {
+                let detail = format!("{detail}; its key is {key}, and {LOST_OBJECT_HINT}");
+                Err(self.unreadable(&source.key, detail))
+            }
+            Some(ObjectLoss::Accepted) => {
+                tracing::warn!(
+                    next_object = source.key,
+                    "continuing without {offsets}, because their journal object was emptied"
+                );
+                Ok(())
+            }
+        }
     }
 
     async fn download_within_memory(
@@ -254,7 +283,7 @@ impl BatchLocation {
         let Piece { id, bytes, crc, .. } = *piece;
         let key = piece_key(partition, id);
         let offsets = piece.offsets.clone();
-        Self { key, position: 0, bytes, crc, offsets, cached: None }
+        Self { key, position: 0, bytes, crc, offsets, cached: None, preceding_loss: None }
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! A missing or corrupt object may have contained acknowledged records. If a later object has
 //! records for the partition, any loss shows up as an offset gap when they are appended. Otherwise,
-//! loss cannot be ruled out, so failover stops until an operator restores the object or replaces it
-//! with an empty object.
+//! loss cannot be ruled out. In both cases, failover stops until an operator restores the object or
+//! replaces it with an empty object.
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::pin::pin;
@@ -20,7 +20,7 @@ use super::object::ObjectIndex;
 use crate::error::{Error, Result};
 use crate::format::{FormatError, frame_bytes};
 use crate::keys::JournalId;
-use crate::rebuild::{BatchLocation, JournalTail};
+use crate::rebuild::{BatchLocation, JournalTail, LOST_OBJECT_HINT, ObjectLoss};
 use crate::snapshot::{Claim, Manifest};
 use crate::storage::{LogStore, REQUESTS_MAX};
 
@@ -32,12 +32,11 @@ const CACHED_BYTES_MAX: usize = 64 << 20;
 /// cached.
 const CACHED_JOURNALS_MAX: usize = 4;
 
-const LOST_OBJECT_HINT: &str = "it may hold acknowledged records: put it back, or replace it with an empty object to continue without them";
-
 /// The first bytes of an object.
 #[derive(Debug)]
 pub(super) struct ObjectHead {
     pub(super) index: std::result::Result<ObjectIndex, FormatError>,
+    /// Zero for an empty object.
     index_bytes: u64,
     /// The batch data that was read along with the index.
     batches: Bytes,
@@ -166,6 +165,7 @@ impl LogStore {
         // later object has some too.
         let mut corrupt_object = None;
         let mut missing = None;
+        let mut accepted_loss = None;
         for number in numbers {
             let (head, index) = match heads.by_number.get(&number).map(|it| (it, &it.index)) {
                 Some((head, Ok(index))) => (head, index),
@@ -178,14 +178,17 @@ impl LogStore {
                     continue;
                 }
             };
+            if head.index_bytes == 0 {
+                accepted_loss = Some(ObjectLoss::Accepted);
+            }
             let Some(entry) = index.entry(key, manifest.fencing_token.leader_epoch) else {
                 continue;
             };
             tail.log_start = tail.log_start.max(entry.log_start);
             tail.time_ms = index.time_ms;
             if entry.bytes > 0 {
-                corrupt_object = None;
-                missing = None;
+                let lost = corrupt_object.take().map(|(number, _)| number).or(missing.take());
+                let unresolved = lost.map(|number| ObjectLoss::Unresolved(id.object_key(number)));
                 let within = entry.position as usize..entry.position as usize + entry.bytes;
                 tail.sources.push(BatchLocation {
                     key: id.object_key(number),
@@ -194,6 +197,7 @@ impl LogStore {
                     crc: entry.crc,
                     offsets: entry.offsets.clone(),
                     cached: (within.end <= head.batches.len()).then(|| head.batches.slice(within)),
+                    preceding_loss: unresolved.or(accepted_loss.take()),
                 });
             }
         }

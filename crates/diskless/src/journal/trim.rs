@@ -116,9 +116,7 @@ impl<L: LeaderLog> Journal<L> {
         let mut end = start;
         let mut batches = Vec::new();
         for (index, source) in tail.sources.iter().enumerate() {
-            if source.offsets.start > end {
-                return Err(store.gap_error(source, end));
-            }
+            store.check_continuity(source, end)?;
             if source.offsets.end > end {
                 batches.extend_from_slice(&from_offset(&store.download(source).await?, end));
                 end = source.offsets.end;

@@ -156,6 +156,35 @@ async fn lost_object_with_the_last_records_of_a_partition_is_reported_until_it_i
 }
 
 #[tokio::test(start_paused = true)]
+async fn records_after_lost_objects_are_kept_once_all_of_these_are_given_up() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let first = broker(&world, 1);
+    let second = broker(&world, 2);
+    let _former = fail_over(&first, 0, 0).await;
+    for _ in 0..4 {
+        journal_one(&first, 0).await;
+    }
+    let lost = ["wal/1/1/00000000000000000002", "wal/1/1/00000000000000000001"];
+    for key in lost {
+        world.store.delete(key).await.unwrap();
+    }
+
+    let (mut leader, _handle) = second.lead(0, LeaderEpoch(1), 10, true);
+    for key in lost {
+        let error = leader.fail_over().await.unwrap_err();
+        assert!(error.to_string().contains(key), "{error}");
+        world.store.put(key, Bytes::new()).await.unwrap();
+    }
+    leader.fail_over().await.unwrap();
+    assert_eq!(second.log(0, |log| log.log_end_offset()), 4);
+
+    leader.snapshot().await.unwrap();
+    let mut log = world.new_log(0);
+    world.log_store().rebuild(&partition(0), &mut log).await.unwrap();
+    assert_eq!((log.log_start_offset(), log.log_end_offset()), (0, 4));
+}
+
+#[tokio::test(start_paused = true)]
 async fn rebuilds_of_all_partitions_read_the_journal_once() {
     const PARTITIONS: usize = 8;
     const OBJECTS: u64 = 100;
