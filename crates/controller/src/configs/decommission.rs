@@ -70,7 +70,7 @@ impl Controller {
                     set(changes, EARLIER_CORDON, None);
                 }
             }
-            (Some(Stage::Leaving), Some(false)) if decommission::is_registered(&self.image, id) => {
+            (Some(Stage::Leaving), Some(false)) if !self.removes_last_traces(id, changes) => {
                 return Err(invalid_config(format!(
                     "Node {id} has already been told to exit. To add it again, wait until it is \
                      unregistered, and start it with empty directories."
@@ -79,6 +79,16 @@ impl Controller {
             _ => {}
         }
         Ok(is_running)
+    }
+
+    /// Returns true if only the node's retired directories remain after the changes. Nothing would
+    /// remove its other settings later, so a new node with the same ID would inherit them.
+    fn removes_last_traces(&self, id: NodeId, changes: &Changes) -> bool {
+        let is_deleted =
+            |key: &String| changes.iter().any(|(name, value)| name == key && value.is_none());
+        let settings = self.current_overrides(&ConfigResource::broker(id));
+        !decommission::is_registered(&self.image, id)
+            && settings.keys().all(|key| key == OTTLA_RETIRED_DIRECTORIES.name() || is_deleted(key))
     }
 
     /// Returns `id` and the other nodes that are being decommissioned.
@@ -250,7 +260,11 @@ mod tests {
         assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), Some("true")), "");
         assert_eq!(alter(&mut fixture, 2, OTTLA_RETIRED_DIRECTORIES.name(), Some("")), "");
         assert!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), None).contains("told to exit"));
+        let rate = "follower.replication.throttled.rate";
+        assert_eq!(alter(&mut fixture, 2, rate, Some("1")), "");
         fixture.call(UnregisterBrokerRequest { broker_id: 2, ..Default::default() }, 0);
+        assert!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), None).contains("told to exit"));
+        assert_eq!(alter(&mut fixture, 2, rate, None), "");
         assert_eq!(alter(&mut fixture, 2, OTTLA_DECOMMISSION.name(), None), "");
         assert_eq!(settings(&fixture, 2), [OTTLA_RETIRED_DIRECTORIES.name()]);
         // A new node with the same ID starts at the first stage.
