@@ -172,12 +172,18 @@ impl Schedule {
     /// log uncleanable.
     pub(super) fn on_failure(&self, partition: &Partition, error: &Error, now_ms: i64) {
         partition.report(error);
-        if !error.is_disk_full() {
-            return self.mark_uncleanable(partition, error);
+        if error.is_disk_full() {
+            self.defer(partition, error, now_ms);
+        } else {
+            self.mark_uncleanable(partition, error);
         }
+    }
+
+    /// Records a compaction that cannot run now, usually because the disk is full.
+    pub(super) fn defer(&self, partition: &Partition, error: &dyn std::fmt::Display, now_ms: i64) {
         let topic = partition.topic();
         let index = partition.index();
-        tracing::warn!(%topic, partition = index, %error, "not enough disk space to compact a log, will retry");
+        tracing::warn!(%topic, partition = index, %error, "cannot compact a log, will retry");
         let retry_ms = now_ms.saturating_add(DISK_FULL_BACKOFF_MS);
         self.job.failed(partition.name(), error);
         self.state.lock().deferred.insert(log_id(partition), retry_ms);

@@ -146,6 +146,31 @@ async fn cleanup_policy_changes_take_effect_at_once() {
 }
 
 #[tokio::test]
+async fn crash_during_the_last_compaction_of_a_topic_loses_no_records() {
+    for operations in 0.. {
+        let mut fixture = Fixture::new();
+        fixture.create("t", 1, &COMPACT);
+        write(&fixture, "t", 3, 12);
+        fixture.disk.stop_after(operations);
+        fixture.broker.cleaner.clean_once();
+        let is_complete = !fixture.disk.is_stopped();
+
+        let Fixture { disk, clock, image, broker } = fixture;
+        drop(broker);
+        disk.kill();
+        let mut image = image.as_ref().clone();
+        image.apply(&config("t", "cleanup.policy", Some("delete"))).expect("a valid record");
+        let fixture = Fixture::on(disk, clock, &["/data"], image);
+        let left = offsets(&fixture.partition("t", 0));
+        assert!(left.ends_with(&[9, 10, 11]), "after {operations} operations: {left:?}");
+        if is_complete {
+            assert!(left.len() < 12, "the log should be compacted");
+            break;
+        }
+    }
+}
+
+#[tokio::test]
 async fn damaged_logs_do_not_keep_others_from_being_compacted() {
     let mut fixture = Fixture::new();
     for topic in ["little", "much", "damaged"] {

@@ -91,6 +91,12 @@ async fn compact(
     let topic = partition.topic();
     let index = partition.index();
     let started_at = shared.clock.monotonic_time();
+    // Crash recovery can mistake a gap after the checkpointed recovery point for lost records. It
+    // would then truncate the log there, or refill the gap from the WAL.
+    if shared.partitions.checkpoint_recovery_points().contains(&partition.directory()) {
+        let reason = "the recovery point could not be checkpointed";
+        return shared.schedule.defer(partition, &reason, now_ms);
+    }
     yield_point().await;
     let cleaned = match plan.run_throttled(&shared.settings().memory(), now_ms, run_control).await {
         Ok(cleaned) => cleaned,
@@ -104,11 +110,6 @@ async fn compact(
     };
     let stats = cleaned.stats();
     let to = cleaned.cleaned_to();
-    if partition.with_log(|log| log.uses_wal()) == Some(true) {
-        // Crash recovery treats gaps after the recovery point as lost records and refills them from
-        // the WAL.
-        shared.partitions.checkpoint_recovery_points();
-    }
     yield_point().await;
     match partition.with_log(|log| log.install_compaction(cleaned, now_ms)) {
         Some(Ok(true)) => {}

@@ -149,9 +149,10 @@ impl ReplicaManager {
         self.checkpoint(Checkpoint::HighWatermarks, Log::high_watermark);
     }
 
-    /// Writes every directory's `recovery-point-offset-checkpoint`.
-    pub fn checkpoint_recovery_points(&self) {
-        self.checkpoint(Checkpoint::RecoveryPoints, Log::recovery_point);
+    /// Writes every directory's `recovery-point-offset-checkpoint`. Returns the directories where it
+    /// was not written.
+    pub fn checkpoint_recovery_points(&self) -> Vec<usize> {
+        self.checkpoint(Checkpoint::RecoveryPoints, Log::recovery_point)
     }
 
     /// Writes every directory's `log-start-offset-checkpoint`, which lists the logs that are tiered
@@ -200,8 +201,11 @@ impl ReplicaManager {
         (!end.is_shutting_down).then_some(end)
     }
 
-    fn checkpoint(&self, kind: Checkpoint, offset: impl Fn(&Log) -> i64) {
-        let Some(_checkpoint_guard) = self.begin_checkpoint() else { return };
+    /// Returns the directories where the checkpoint was not written.
+    fn checkpoint(&self, kind: Checkpoint, offset: impl Fn(&Log) -> i64) -> Vec<usize> {
+        let Some(_checkpoint_guard) = self.begin_checkpoint() else {
+            return (0..self.directories.len()).collect();
+        };
         // If a log finishes opening in the meantime, its current offset replaces the old entry.
         let mut by_directory = self.last_checkpoints(kind);
         for partition in self.all() {
@@ -209,7 +213,7 @@ impl ReplicaManager {
                 by_directory[partition.directory()].insert(partition.name(), offset);
             }
         }
-        self.write_checkpoints(kind, &by_directory);
+        self.write_checkpoints(kind, &by_directory)
     }
 
     /// Returns the previous process's checkpoint entries for unopened logs, by directory.

@@ -318,13 +318,10 @@ impl Simulation {
 
     /// Changes settings while the log is open.
     pub(super) fn reconfigure(&mut self, index: usize) -> Result<(), Interruption> {
-        let Partition { config, history, log, .. } = &self.partitions[index];
-        // The policy does not change between a compaction and its checkpoint.
-        let cleaned_to = log.as_ref().map_or(0, Log::cleaned_to);
-        let is_checkpointed = history.cleaned_to() <= cleaned_to && !history.has_holes;
+        let Partition { config, history, .. } = &self.partitions[index];
         let mut config = LogConfig::clone(config);
         config.segment_bytes = self.rng.pick(&[900, 2_000, 9_000]);
-        if self.scenario.ordered_directory_ops && is_checkpointed && self.rng.one_in(3) {
+        if self.scenario.ordered_directory_ops && !history.has_holes && self.rng.one_in(3) {
             let CleanupPolicy { delete, compact } = config.cleanup_policy;
             config.cleanup_policy = CleanupPolicy { delete: compact, compact: delete };
         }
