@@ -50,7 +50,7 @@ pub(crate) struct BatchLocation {
     pub(crate) offsets: Range<i64>,
     /// The batches, if they were read along with the object's index.
     pub(crate) cached: Option<Bytes>,
-    /// What could explain an offset gap before these batches.
+    /// The loss that could explain an offset gap before these batches.
     pub(crate) preceding_loss: Option<ObjectLoss>,
 }
 
