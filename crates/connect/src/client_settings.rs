@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use ottla_client::{ClientConfig, ConsumerConfig, ProducerConfig};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
+use ottla_connection::security::uses_iam;
 
 use crate::settings::{WorkerConfig, with_prefix};
 use crate::worker_keys::BOOTSTRAP_SERVERS;
@@ -57,6 +58,23 @@ pub const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
 pub const JAAS_FILE: &str = "java.security.auth.login.config";
 pub const TOKEN_URLS: &str = "org.apache.kafka.sasl.oauthbearer.allowed.urls";
 
+/// The entry in [`TOKEN_URLS`] that lets connectors send the worker's AWS identity to any broker.
+const MSK_IAM: &str = "aws:msk-iam";
+
+/// Returns an error message for the connector setting `key`, which affects Amazon MSK's IAM login,
+/// unless the worker allows its connectors to configure that login.
+pub fn iam_error(worker: &WorkerConfig, key: &str) -> Option<String> {
+    let allowed = worker.properties.get(TOKEN_URLS);
+    let is_allowed = allowed.is_some_and(|urls| urls.split(',').any(|url| url.trim() == MSK_IAM));
+    (!is_allowed).then(|| {
+        format!(
+            "Invalid value for configuration {key}: the worker does not allow its connectors to \
+             choose how its AWS identity is used; hint: add {MSK_IAM} to {TOKEN_URLS} in the \
+             worker's configuration"
+        )
+    })
+}
+
 /// Returns the worker's security settings, which its clients inherit.
 fn security(worker: &WorkerConfig) -> impl Iterator<Item = (String, String)> + '_ {
     let is_client_setting = |key: &str| {
@@ -91,7 +109,7 @@ fn layers(
     own: &[(&str, String)],
     prefix: &str,
     connector: Option<&Properties>,
-) -> BTreeMap<String, String> {
+) -> Result<BTreeMap<String, String>, ConnectError> {
     let servers = worker.properties.get(BOOTSTRAP_SERVERS).cloned().unwrap_or_default();
     let mut values = BTreeMap::from([(BOOTSTRAP_SERVERS.to_owned(), servers)]);
     let has_own_protocol = worker.properties.contains_key(&format!("{prefix}.security.protocol"));
@@ -111,7 +129,7 @@ fn layers(
     let own_url = values.get(TOKEN_URL).cloned();
     let mut token_urls = worker.properties.get(TOKEN_URLS).cloned();
     if let Some(connector) = connector {
-        values.extend(with_prefix(connector, &format!("{prefix}.override.")));
+        apply_overrides(worker, &mut values, connector, &format!("{prefix}.override."))?;
         // A connector must not be able to make the worker contact other hosts or read files.
         token_urls = token_urls.or(Some(own_url.unwrap_or_default()));
     }
@@ -122,7 +140,33 @@ fn layers(
             None => values.remove(key),
         };
     }
-    values
+    Ok(values)
+}
+
+/// Applies a connector's overrides. With Amazon MSK's IAM login, the worker must allow any change
+/// to the identity, the brokers or their verification.
+fn apply_overrides(
+    worker: &WorkerConfig,
+    values: &mut BTreeMap<String, String>,
+    connector: &Properties,
+    prefix: &str,
+) -> Result<(), ConnectError> {
+    const SENSITIVE: [&str; 4] = ["bootstrap.", "sasl.", "security.", "ssl."];
+    let mut changed_key = None;
+    for (key, value) in with_prefix(connector, prefix) {
+        if SENSITIVE.iter().any(|start| key.starts_with(start)) && values.get(&key) != Some(&value)
+        {
+            changed_key = Some(format!("{prefix}{key}"));
+        }
+        values.insert(key, value);
+    }
+    if let Some(key) = changed_key
+        && uses_iam(&|name| values.get(name).cloned())
+        && let Some(message) = iam_error(worker, &key)
+    {
+        return Err(ConnectError::config(message));
+    }
+    Ok(())
 }
 
 /// Builds the producer configuration for a task, or for the worker if `connector` is `None`.
@@ -138,7 +182,7 @@ pub fn producer(
         ("max.block.ms", MAX_TIMEOUT_MS.to_owned()),
         ("delivery.timeout.ms", MAX_TIMEOUT_MS.to_owned()),
     ];
-    let values = layers(worker, &own, "producer", connector);
+    let values = layers(worker, &own, "producer", connector)?;
     let configured = ProducerConfig::from_properties(&values);
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
 }
@@ -160,7 +204,7 @@ pub fn transactional(
         ("max.block.ms", MAX_TIMEOUT_MS.to_owned()),
         ("delivery.timeout.ms", MAX_TIMEOUT_MS.to_owned()),
     ];
-    let mut values = layers(worker, &own, "producer", connector);
+    let mut values = layers(worker, &own, "producer", connector)?;
     for (key, needed) in [("enable.idempotence", "true"), ("transactional.id", transactional_id)] {
         let previous = values.insert(key.to_owned(), needed.to_owned());
         if let Some(previous) = previous.filter(|previous| previous != needed) {
@@ -192,7 +236,7 @@ pub fn consumer(
         ("group.id", group_id.to_owned()),
         ("auto.offset.reset", "earliest".to_owned()),
     ];
-    let mut values = layers(worker, &own, "consumer", Some(connector));
+    let mut values = layers(worker, &own, "consumer", Some(connector))?;
     values.insert("enable.auto.commit".to_owned(), "false".to_owned());
     let configured = ConsumerConfig::from_properties(&values);
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
@@ -204,7 +248,7 @@ pub fn admin(
     worker: &WorkerConfig,
     connector: Option<&Properties>,
 ) -> Result<ClientConfig, ConnectError> {
-    let values = layers(worker, &[], "admin", connector);
+    let values = layers(worker, &[], "admin", connector)?;
     let configured = ClientConfig::from_properties(&values);
     configured.map(|configured| configured.with_logged_warnings()).map_err(invalid)
 }
@@ -217,6 +261,35 @@ fn invalid(error: ottla_client::config::ConfigError) -> ConnectError {
 mod tests {
     use super::*;
     use crate::settings::Mode;
+
+    #[test]
+    fn overrides_cannot_redirect_the_aws_identity_unless_the_worker_allows_it() {
+        let is_accepted = |own: &[(&str, &str)], (key, value): (&str, &str)| {
+            let common = [
+                ("bootstrap.servers", "a:1"),
+                ("key.converter", "JsonConverter"),
+                ("value.converter", "JsonConverter"),
+                ("offset.storage.file.filename", "/offsets"),
+            ];
+            let pairs = common.iter().chain(own);
+            let pairs = pairs.map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
+            let worker = WorkerConfig::read(Mode::Standalone, &pairs.collect()).expect("valid").0;
+            let connector = [(format!("admin.override.{key}"), value.to_owned())];
+            layers(&worker, &[], "admin", Some(&connector.into_iter().collect())).is_ok()
+        };
+        let iam = ("sasl.mechanism", "AWS_MSK_IAM");
+        let jaas = ("sasl.jaas.config", "software.amazon.msk.auth.iam.IAMLoginModule required;");
+        let principal = ("connector.client.config.override.policy", "Principal");
+        let elsewhere = ("bootstrap.servers", "b:1");
+        assert!(!is_accepted(&[], iam));
+        assert!(!is_accepted(&[iam], elsewhere));
+        assert!(!is_accepted(&[iam], ("ssl.endpoint.identification.algorithm", "")));
+        assert!(!is_accepted(&[iam, jaas, principal], jaas));
+        assert!(is_accepted(&[iam, jaas], jaas));
+        assert!(is_accepted(&[iam], ("client.id", "other")));
+        assert!(is_accepted(&[iam], ("sasl.mechanism", "PLAIN")));
+        assert!(is_accepted(&[iam, (TOKEN_URLS, "file:/token, aws:msk-iam")], elsewhere));
+    }
 
     #[test]
     fn connectors_use_only_allowed_token_endpoints() {
@@ -280,7 +353,7 @@ mod tests {
                 WorkerConfig::read(Mode::Standalone, &pairs.collect()).expect("valid");
             let connector = Properties::new();
             let connector = (prefix != "worker").then_some(&connector);
-            layers(&worker, &[], "producer", connector)
+            layers(&worker, &[], "producer", connector).expect("allowed")
         };
         let values = |policy: &str, prefix: &str| layers_with(policy, prefix, &[]);
         let task_settings = values("Principal", "task");

@@ -3,12 +3,13 @@
 //!
 //! Such a client sends its credentials to whichever broker the connector names, and anyone who can
 //! reach the worker can create a connector. Credentials may therefore be loaded only from files and
-//! URLs that the worker's configuration allows.
+//! URLs that the worker's configuration allows, and the same applies to the worker's AWS identity.
 
 use ottla_connect_api::config::Properties;
 use ottla_connect_api::{ConnectError, Connector};
+use ottla_connection::security::selects_iam;
 
-use crate::client_settings::{JAAS_FILE, TOKEN_URL, TOKEN_URLS, is_file};
+use crate::client_settings::{JAAS_FILE, TOKEN_URL, TOKEN_URLS, iam_error, is_file};
 use crate::plugins::Plugins;
 use crate::settings::WorkerConfig;
 
@@ -18,6 +19,9 @@ const OAUTH_FILE_SETTINGS: [&str; 3] = [
     "sasl.oauthbearer.assertion.private.key.file",
     "sasl.oauthbearer.assertion.template.file",
 ];
+
+const OVERRIDE_PREFIXES: [&str; 3] =
+    ["admin.override.", "consumer.override.", "producer.override."];
 
 /// Checks that a task's clients load credentials only from allowed locations.
 ///
@@ -49,6 +53,10 @@ pub fn disallowed_settings<'c>(
     let configured = config.iter().filter(|(_, value)| !value.trim().is_empty());
     let check_setting = |(key, value): (&'c String, &'c String)| {
         // Overrides apply to the clients that the worker creates.
+        let is_override = OVERRIDE_PREFIXES.iter().any(|prefix| key.starts_with(prefix));
+        if !is_override && selects_iam(key, value) {
+            return Some((key.as_str(), iam_error(worker, key)?));
+        }
         let is = |name: &str| {
             let prefix = key.strip_suffix(name);
             prefix.is_some_and(|prefix| prefix.ends_with('.') && !prefix.ends_with(".override."))
@@ -159,6 +167,8 @@ mod tests {
         let own = worker(&[(TOKEN_URL, "https://own.invalid/")]);
         let open = worker(&[(TOKEN_URLS, "https://a.invalid/, file:/run/token,file:/run/key")]);
         let with_token = worker(&[(TOKEN_URL, "file:/run/token")]);
+        let with_iam = worker(&[(TOKEN_URLS, "aws:msk-iam")]);
+        let handler = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler";
         for (worker, key, value, expected) in [
             (&strict, url.as_str(), "file:/run/secret", true),
             (&strict, &url, "https://a.invalid/", true),
@@ -172,6 +182,10 @@ mod tests {
             (&open, assertion, "/run/key", false),
             (&open, &jaas_file, "/run/key", true),
             (&strict, "source.cluster.sasl.mechanism", "OAUTHBEARER", false),
+            (&strict, "source.cluster.sasl.mechanism", " AWS_MSK_IAM", true),
+            (&open, "source.cluster.sasl.login.callback.handler.class", handler, true),
+            (&strict, "sasl.client.callback.handler.class", handler, true),
+            (&with_iam, "source.cluster.sasl.mechanism", "AWS_MSK_IAM", false),
             (&strict, "producer.override.java.security.auth.login.config", "/ignored", false),
         ] {
             assert_eq!(rejection(worker, key, value), expected, "{key} {value}");

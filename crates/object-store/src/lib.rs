@@ -27,8 +27,7 @@ mod upload;
 
 pub use memory::{Faults, MemoryStore};
 pub use open_error::OpenError;
-pub use settings::{
-    AzureCredentials, Credentials, Encryption, Environment, Secret, StoreSettings, URL_FORMS,
-};
+pub use ottla_aws::{Credentials, Secret};
+pub use settings::{AzureCredentials, Encryption, Environment, StoreSettings, URL_FORMS};
 pub use store::{Object, ObjectStore, Page, StoreError, list_all};
 pub use upload::{PART_BYTES_MIN, Upload};

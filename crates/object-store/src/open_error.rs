@@ -26,14 +26,8 @@ pub enum OpenError {
     InvalidPrefix(#[from] object_store::path::Error),
     #[error(transparent)]
     Client(#[from] object_store::Error),
-    #[error("there are no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY")]
-    NoS3Credentials,
-    #[error("the access key for S3 contains spaces or non-ASCII characters")]
-    InvalidAccessKey,
-    #[error("the profile {profile} has no aws_access_key_id and aws_secret_access_key in {path}")]
-    IncompleteProfile { profile: String, path: String },
-    #[error("cannot read {path}: {source}")]
-    UnreadableProfiles { path: String, source: io::Error },
+    #[error(transparent)]
+    AwsCredentials(#[from] ottla_aws::CredentialsError),
     #[error(
         "the URL of an Azure container must be \
          abfss://CONTAINER@ACCOUNT.dfs.core.windows.net/PREFIX"

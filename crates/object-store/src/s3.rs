@@ -1,7 +1,6 @@
 //! The backend for S3 and S3-compatible servers.
 
 mod credentials;
-mod profile;
 
 use async_trait::async_trait;
 use object_store::aws::{AmazonS3, AmazonS3Builder, AwsAuthorizer};
@@ -67,7 +66,7 @@ impl Service for S3 {
 /// Returns a bucket's HTTP URL.
 fn address(bucket: &str, settings: &StoreSettings) -> Result<String, OpenError> {
     let region = settings.effective_region();
-    let domain = if region.starts_with("cn-") { "amazonaws.com.cn" } else { "amazonaws.com" };
+    let domain = ottla_aws::domain(region);
     let amazon = format!("https://s3.{region}.{domain}");
     let (endpoint, is_virtual_hosted) = match settings.effective_endpoint() {
         Some(endpoint) => (endpoint.trim(), settings.is_virtual_hosted),

@@ -1,9 +1,10 @@
 //! The object storage location and the environment variables that supplement it.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
+
+use ottla_aws::{Credentials, Secret};
 
 use crate::ObjectStore;
 use crate::azure::{self, Azure};
@@ -20,24 +21,6 @@ pub const URL_FORMS: &str = "s3://BUCKET/PREFIX, gs://BUCKET/PREFIX, \
 /// Prefixes and names of the environment variables that cloud clients read.
 const VARIABLE_PREFIXES: [&str; 3] = ["AWS_", "AZURE_", "GOOGLE_"];
 const VARIABLES: [&str; 4] = ["HOME", "IDENTITY_ENDPOINT", "NO_GCE_CHECK", "STORAGE_EMULATOR_HOST"];
-
-/// A string that is hidden in `Debug` output.
-#[derive(Clone, Default, PartialEq, Eq)]
-pub struct Secret(pub String);
-
-impl fmt::Debug for Secret {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("[hidden]")
-    }
-}
-
-/// An access key for S3.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Credentials {
-    pub key_id: String,
-    pub secret: Secret,
-    pub session_token: Option<Secret>,
-}
 
 /// A shared secret for an Azure storage account.
 #[derive(Clone, Debug, PartialEq, Eq)]

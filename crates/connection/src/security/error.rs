@@ -29,6 +29,9 @@ pub enum SecurityError {
     /// `krb5.conf` or the keytab is unusable.
     #[error(transparent)]
     Kerberos(#[from] TicketError),
+    /// The settings or the AWS credentials for Amazon MSK's IAM login are unusable.
+    #[error("{0}")]
+    Iam(String),
     /// A file can't be read.
     #[error("cannot read {path}: {detail}")]
     File {

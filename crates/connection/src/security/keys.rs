@@ -30,12 +30,12 @@ pub const KEYS: Ranked = &[
         Key::new("ssl.truststore.password", Password, "Trust store password. Not used with PEM."),
     ]),
     ("MEDIUM", &[
-        Key::new("sasl.client.callback.handler.class", Class, "Built-in Kafka class that handles SASL client callbacks."),
+        Key::new("sasl.client.callback.handler.class", Class, "Kafka or Amazon MSK class that handles SASL client callbacks."),
         Key::new("sasl.jaas.config", Password, "Login module with its options, as in a JAAS file."),
         Key::new("sasl.kerberos.service.name", String, "First part of the brokers' Kerberos principals, such as `kafka`."),
-        Key::new("sasl.login.callback.handler.class", Class, "Built-in Kafka class that obtains the authentication token."),
+        Key::new("sasl.login.callback.handler.class", Class, "Kafka or Amazon MSK class that obtains the authentication token."),
         Key::new("sasl.login.class", Class, "Built-in Kafka class that manages the SASL login."),
-        Key::new("sasl.mechanism", String, "`PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER` or `GSSAPI`.").or("GSSAPI"),
+        Key::new("sasl.mechanism", String, "`PLAIN`, `SCRAM-SHA-256`, `SCRAM-SHA-512`, `OAUTHBEARER`, `GSSAPI` or `AWS_MSK_IAM`.").or("GSSAPI"),
         Key::new("sasl.oauthbearer.allow.unverified.audience", Boolean, "Accepts tokens for any audience.")
             .or("false").effect(TOKENS),
         Key::new("sasl.oauthbearer.allow.unverified.issuer", Boolean, "Accepts tokens from any issuer.")

@@ -29,7 +29,9 @@ pub(crate) async fn authenticate(
     login: &ClientLogin,
     timeout: Duration,
 ) -> Result<Option<Duration>, Error> {
-    let token = security.tokens.oauth.token(login).await.map_err(AuthenticationError::login)?;
+    let has_tls = security.tls.is_some();
+    let token = security.tokens.oauth.token(login, connection.address(), has_tls).await;
+    let token = token.map_err(AuthenticationError::login)?;
     let mechanism = login.mechanism().name();
     let handshake = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
     let response = call(connection, &handshake, &HANDSHAKE_VERSIONS, timeout).await?;

@@ -6,6 +6,9 @@ mod credential_cache;
 mod encryption;
 mod error;
 #[cfg(feature = "oauth")]
+mod iam;
+mod iam_settings;
+#[cfg(feature = "oauth")]
 mod issuer;
 pub mod kerberos;
 pub mod keys;
@@ -20,13 +23,14 @@ mod values;
 pub use credential_cache::Tokens;
 pub(crate) use encryption::encrypt;
 pub use error::{AuthenticationError, SecurityError};
+pub use iam_settings::{selects_iam, uses_iam};
 pub(crate) use login::authenticate;
 pub(crate) use reauthentication::Reauthenticator;
 
 use std::sync::Arc;
 
 use ottla_security::jaas::LoginFile;
-use ottla_security::sasl::ClientLogin;
+use ottla_security::sasl::{ClientLogin, Mechanism};
 use ottla_tls::{ClientTls, Settings};
 
 /// A connection's security configuration. The default is plaintext without authentication.
@@ -62,7 +66,16 @@ impl Security {
         }
         reject_java_classes(settings)?;
         let file = settings("java.security.auth.login.config").map(login_file).transpose()?;
-        let login = ClientLogin::new(settings, file.as_ref())?;
+        let login = if uses_iam(settings) {
+            iam_settings::check(settings, has_tls)?;
+            let as_oauth = |key: &str| match key {
+                iam_settings::MECHANISM_KEY => Some(Mechanism::OAuthBearer.name().to_owned()),
+                _ => settings(key),
+            };
+            ClientLogin::new(as_oauth, file.as_ref())?
+        } else {
+            ClientLogin::new(settings, file.as_ref())?
+        };
         let tokens = Tokens::new(&login, settings, file.as_ref())?;
         Ok(Self { tls, login: Some(Arc::new(login)), tokens })
     }
@@ -74,8 +87,8 @@ fn login_file(path: String) -> Result<LoginFile, SecurityError> {
     Ok(LoginFile::parse(&text)?.with_properties(kerberos::environment::jaas_property))
 }
 
-/// Rejects custom Java classes that would change authentication. Kafka's built-in classes are
-/// accepted, because this client implements the same behavior.
+/// Rejects custom Java classes that would change authentication. Kafka's built-in classes and
+/// Amazon MSK's callback handlers are accepted, because this client implements the same behavior.
 fn reject_java_classes(settings: Settings<'_>) -> Result<(), SecurityError> {
     const KEYS: [&str; 5] = [
         "sasl.client.callback.handler.class",
@@ -105,7 +118,8 @@ fn reject_java_classes(settings: Settings<'_>) -> Result<(), SecurityError> {
     for key in KEYS {
         let Some(class) = settings(key).filter(|class| !class.trim().is_empty()) else { continue };
         let name = class.trim().rsplit('.').next().unwrap_or_default();
-        if !KNOWN.contains(&name) || !class.trim().starts_with("org.apache.kafka.") {
+        let is_built_in = KNOWN.contains(&name) && class.trim().starts_with("org.apache.kafka.");
+        if !is_built_in && !selects_iam(key, &class) {
             return Err(SecurityError::JavaClass { key, class });
         }
     }

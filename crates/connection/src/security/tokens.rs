@@ -1,5 +1,5 @@
 //! OAUTHBEARER token sources. A token is supplied by the caller, read from a file, generated
-//! unsigned, or fetched from a token endpoint.
+//! unsigned, fetched from a token endpoint, or signed with AWS credentials.
 #![expect(clippy::disallowed_types, reason = "OAuth is not simulated")]
 
 use std::sync::Arc;
@@ -13,6 +13,8 @@ use ottla_settings::without_logins;
 use ottla_tls::{ClientTls, Settings};
 
 use super::error::SecurityError;
+use super::iam::IamSigner;
+use super::iam_settings::{NEEDS_TLS, uses_iam};
 use super::issuer::{Issuer, millis};
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
@@ -26,7 +28,13 @@ const READY_TOKEN: &str = "ottlaAccessToken";
 
 /// The token source for one set of credentials. Clones share the cached token.
 #[derive(Clone, Debug, Default)]
-pub(super) struct OAuthTokens(Option<Arc<Issuer>>);
+pub(super) enum OAuthTokens {
+    /// The login needs no token, or its [`TokenSource`] has no state.
+    #[default]
+    Stateless,
+    Issuer(Arc<Issuer>),
+    Iam(Arc<IamSigner>),
+}
 
 impl OAuthTokens {
     /// Reads `sasl.oauthbearer.token.endpoint.url` and related settings. As in Java, the login
@@ -36,6 +44,11 @@ impl OAuthTokens {
         settings: Settings<'_>,
         file: Option<&LoginFile>,
     ) -> Result<Self, SecurityError> {
+        if let Some(TokenSource::Unsecured(module)) = login.token_source()
+            && uses_iam(settings)
+        {
+            return Ok(Self::Iam(Arc::new(IamSigner::new(module)?)));
+        }
         let invalid = |url: &str, reason| {
             let value = without_logins(url);
             SecurityError::Invalid { key: URL, value, reason }
@@ -59,19 +72,31 @@ impl OAuthTokens {
             millis(settings, "sasl.login.read.timeout.ms", 30_000.0),
         )
         .map_err(|reason| invalid(url, reason))?;
-        Ok(Self(Some(Arc::new(Issuer::new(endpoint, credentials.clone(), settings)))))
+        Ok(Self::Issuer(Arc::new(Issuer::new(endpoint, credentials.clone(), settings))))
     }
 
-    /// Returns a token to authenticate with, or `None` if the mechanism does not use tokens.
-    pub(super) async fn token(&self, login: &ClientLogin) -> Result<Option<String>, String> {
+    /// Returns a token for the peer at `address`, or `None` if the mechanism does not use tokens.
+    pub(super) async fn token(
+        &self,
+        login: &ClientLogin,
+        address: &str,
+        has_tls: bool,
+    ) -> Result<Option<String>, String> {
         let Some(source) = login.token_source() else { return Ok(None) };
+        if let Self::Iam(signer) = self {
+            // The caller can change the fields of `Security` after the settings were checked.
+            if !has_tls {
+                return Err(NEEDS_TLS.to_owned());
+            }
+            return signer.token(address).await.map(Some);
+        }
         let token = match source {
             TokenSource::File(path) => std::fs::read_to_string(path)
                 .map_err(|error| format!("cannot read the access token in {path}: {error}"))
                 .and_then(|text| token_from_file(&text).map_err(|error| error.to_string())),
-            TokenSource::Endpoint { url, .. } => match &self.0 {
-                Some(issuer) => issuer.token().await,
-                None => Err(format!("no client is configured for the token endpoint {url}")),
+            TokenSource::Endpoint { url, .. } => match self {
+                Self::Issuer(issuer) => issuer.token().await,
+                _ => Err(format!("no client is configured for the token endpoint {url}")),
             },
             TokenSource::Unsecured(module) if module.option(READY_TOKEN).is_some() => {
                 return Ok(module.option(READY_TOKEN).map(str::to_owned));

@@ -31,7 +31,12 @@ impl OAuthTokens {
     }
 
     /// Fails if the login needs a token, which is possible when the caller set the fields of `Security` directly.
-    pub(super) async fn token(&self, login: &ClientLogin) -> Result<Option<String>, String> {
+    pub(super) async fn token(
+        &self,
+        login: &ClientLogin,
+        _address: &str,
+        _has_tls: bool,
+    ) -> Result<Option<String>, String> {
         match login.token_source() {
             Some(_) => Err(DISABLED.to_owned()),
             None => Ok(None),

@@ -1,87 +1,59 @@
-//! Selects S3 credentials in the same order as the AWS SDKs.
+//! Supplies the `object_store` library with the configured access key or the process's AWS identity.
 
 use std::sync::Arc;
 
-use object_store::StaticCredentialProvider;
-use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey as Key, AwsCredential};
+use async_trait::async_trait;
+use object_store::aws::{AmazonS3Builder, AwsCredential};
+use ottla_aws::{Credentials, CredentialsError, CredentialsProvider};
 
-use super::profile::Profile;
+use crate::StoreSettings;
+use crate::bucket::http::failure;
 use crate::open_error::OpenError;
-use crate::{Credentials, Secret, StoreSettings};
-
-/// Environment variables that configure a credential service.
-const SERVICES: [(&str, Key); 8] = [
-    ("AWS_WEB_IDENTITY_TOKEN_FILE", Key::WebIdentityTokenFile),
-    ("AWS_ROLE_ARN", Key::RoleArn),
-    ("AWS_ROLE_SESSION_NAME", Key::RoleSessionName),
-    ("AWS_ENDPOINT_URL_STS", Key::StsEndpoint),
-    ("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI", Key::ContainerCredentialsRelativeUri),
-    ("AWS_CONTAINER_CREDENTIALS_FULL_URI", Key::ContainerCredentialsFullUri),
-    ("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE", Key::ContainerAuthorizationTokenFile),
-    ("AWS_EC2_METADATA_SERVICE_ENDPOINT", Key::MetadataEndpoint),
-];
-
-/// Environment variables that indicate a web identity or container role.
-const ROLES: [&str; 3] = [
-    "AWS_WEB_IDENTITY_TOKEN_FILE",
-    "AWS_CONTAINER_CREDENTIALS_RELATIVE_URI",
-    "AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE",
-];
 
 pub(super) fn add(
-    mut builder: AmazonS3Builder,
+    builder: AmazonS3Builder,
     settings: &StoreSettings,
 ) -> Result<AmazonS3Builder, OpenError> {
-    let environment = &settings.environment;
-    let configured = settings.credentials.clone();
-    if let Some(fixed) = configured.or_else(|| access_key(|name| environment.get(name))) {
-        let provider = StaticCredentialProvider::new(for_signing(fixed)?);
-        return Ok(builder.with_credentials(Arc::new(provider)));
-    }
-    if let Some(profile) = Profile::open(environment)? {
-        return Ok(builder.with_credentials(Arc::new(profile)));
-    }
-    let is_instance_off = environment.get("AWS_EC2_METADATA_DISABLED");
-    if is_instance_off.is_some_and(|value| value.eq_ignore_ascii_case("true"))
-        && ROLES.iter().all(|name| environment.get(name).is_none())
-    {
-        return Err(OpenError::NoS3Credentials);
-    }
-    for (name, key) in SERVICES {
-        if let Some(value) = environment.get(name) {
-            builder = builder.with_config(key, value.trim_end_matches('/'));
-        }
-    }
-    Ok(builder)
+    let variables = |name: &str| settings.environment.get(name).map(str::to_owned);
+    let provider = match settings.credentials.clone() {
+        Some(credentials) => CredentialsProvider::from_credentials(credentials)?,
+        None => CredentialsProvider::from_environment(&variables)?,
+    };
+    let region = settings.effective_region().to_owned();
+    Ok(builder.with_credentials(Arc::new(RegionalProvider { provider, region })))
 }
 
-/// Reads an access key from the environment or from a profile, which use the same names.
-pub(super) fn access_key<'v>(value: impl Fn(&str) -> Option<&'v str>) -> Option<Credentials> {
-    let secret = |name| value(name).map(|text| Secret(text.to_owned()));
-    Some(Credentials {
-        key_id: value("AWS_ACCESS_KEY_ID")?.to_owned(),
-        secret: secret("AWS_SECRET_ACCESS_KEY")?,
-        session_token: secret("AWS_SESSION_TOKEN"),
-    })
+#[derive(Debug)]
+struct RegionalProvider {
+    provider: CredentialsProvider,
+    region: String,
 }
 
-/// Converts an access key for the library, checking that its ID and token are valid in HTTP
-/// headers.
-pub(super) fn for_signing(credentials: Credentials) -> Result<AwsCredential, OpenError> {
-    let Credentials { key_id, secret, session_token } = credentials;
-    let token = session_token.map(|token| token.0);
-    let mut in_headers = key_id.chars().chain(token.as_deref().unwrap_or_default().chars());
-    if !in_headers.all(|character| character.is_ascii_graphic()) {
-        return Err(OpenError::InvalidAccessKey);
+#[async_trait]
+impl object_store::CredentialProvider for RegionalProvider {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        let Credentials { key_id, secret, session_token } =
+            self.provider.credentials(&self.region).await.map_err(to_library_error)?;
+        let token = session_token.map(|token| token.0);
+        Ok(Arc::new(AwsCredential { key_id, secret_key: secret.0, token }))
     }
-    Ok(AwsCredential { key_id, secret_key: secret.0, token })
+}
+
+fn to_library_error(error: CredentialsError) -> object_store::Error {
+    if error.is_access_denied() {
+        object_store::Error::Unauthenticated { path: "/".to_owned(), source: error.into() }
+    } else {
+        failure(error)
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Environment;
     use crate::bucket::http::Connections;
+    use crate::{Environment, Secret};
 
     #[test]
     fn settings_override_environment_which_overrides_profile() {
@@ -94,8 +66,11 @@ mod tests {
             let path = ("AWS_SHARED_CREDENTIALS_FILE", file.path().to_str().expect("UTF-8"));
             let environment = Environment::new([path].iter().chain(variables).copied());
             let mut settings = StoreSettings::new("s3://bucket", environment);
-            settings.credentials =
-                configured.and_then(|configured| access_key(|_| Some(configured)));
+            settings.credentials = configured.map(|key_id| Credentials {
+                key_id: key_id.to_owned(),
+                secret: Secret::default(),
+                session_token: None,
+            });
             let builder =
                 add(AmazonS3Builder::new(), &settings).map_err(|error| error.to_string())?;
             let client =

@@ -1,6 +1,8 @@
 //! Tests TLS and SASL against an in-memory peer that uses the same server-side code as Ottla's
 //! listeners.
 
+mod iam;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;

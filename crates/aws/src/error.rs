@@ -1,0 +1,42 @@
+//! Failures to obtain credentials.
+
+use std::io;
+
+use ottla_http_client::HttpError;
+
+const HINT: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
+/// Why there are no usable credentials. No variant contains a secret.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum CredentialsError {
+    #[error("there are no AWS credentials: {HINT}")]
+    Missing,
+    #[error("the AWS access key contains spaces or non-ASCII characters")]
+    InvalidAccessKey,
+    #[error("the profile {profile} has no aws_access_key_id and aws_secret_access_key in {path}")]
+    IncompleteProfile { profile: String, path: String },
+    #[error("cannot read {path}: {source}")]
+    Unreadable { path: String, source: io::Error },
+    #[error("the URL or the token for {service} contains invalid characters")]
+    InvalidRequest { service: &'static str },
+    #[error("cannot get AWS credentials from {service}: {source}; hint: outside AWS, {HINT}")]
+    Unreachable { service: &'static str, source: HttpError },
+    /// `code` is AWS's error code, or else the name of the status.
+    #[error("cannot get AWS credentials from {service}: status {status} ({code})")]
+    Rejected { service: &'static str, status: u16, code: String },
+    #[error("the response of {service} contains no AWS credentials")]
+    InvalidResponse { service: &'static str },
+}
+
+impl CredentialsError {
+    /// Returns whether a policy forbids the process to assume its role.
+    #[must_use]
+    pub fn is_access_denied(&self) -> bool {
+        matches!(self, Self::Rejected { code, .. } if code == "AccessDenied")
+    }
+
+    pub(crate) fn is_transient(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Rejected { status: 408 | 429 | 500.., .. })
+    }
+}
