@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use futures_core::future::BoxFuture;
 use ottla_client::admin::IsolationLevel;
-use ottla_client::{Cluster, Consumer, ConsumerRecord, Error};
+use ottla_client::consumer::OffsetReset;
+use ottla_client::{Cluster, Consumer, ConsumerRecord, Error, ErrorCode, ErrorKind};
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 
@@ -20,6 +21,9 @@ const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A callback that applies records, in offset order within each partition.
 pub type ApplyFn = Box<dyn FnMut(&[ConsumerRecord]) + Send>;
+
+/// A callback that runs after the topic has been truncated, before its records are applied again.
+pub type RewindFn = Box<dyn FnMut() -> BoxFuture<'static, ()> + Send>;
 
 /// A handle to the task that consumes a topic. Dropping it stops the task.
 pub struct Follower {
@@ -44,12 +48,28 @@ impl Follower {
     /// # Errors
     /// Fails if the cluster is unreachable.
     pub fn start(topic: StateTopic, apply: ApplyFn) -> BoxFuture<'static, Result<Self, Error>> {
+        Self::start_with_rewind(topic, apply, None)
+    }
+
+    /// Like [`Self::start`]. With `rewind`, the topic is read again from the beginning whenever it
+    /// has lost records that were already applied.
+    ///
+    /// # Errors
+    /// Fails if the cluster is unreachable.
+    pub fn start_with_rewind(
+        topic: StateTopic,
+        apply: ApplyFn,
+        rewind: Option<RewindFn>,
+    ) -> BoxFuture<'static, Result<Self, Error>> {
         Box::pin(async move {
-            let consumer = topic.reader().await?;
+            // A consumer with a reset policy continues after a truncation without reporting it.
+            let reset = if rewind.is_some() { OffsetReset::None } else { OffsetReset::Earliest };
+            let consumer = topic.reader_with(reset).await?;
             let cluster = consumer.cluster().clone();
             let (reached, positions) = watch::channel(Positions::new());
             let waiting = Arc::new(Notify::new());
-            let task = follow(consumer, topic.clone(), apply, reached, Arc::clone(&waiting));
+            let task =
+                follow(consumer, topic.clone(), apply, rewind, reached, Arc::clone(&waiting));
             Ok(Self { topic, cluster, positions, waiting, task: tokio::spawn(task) })
         })
     }
@@ -108,6 +128,7 @@ async fn follow(
     mut consumer: Consumer,
     topic: StateTopic,
     mut apply: ApplyFn,
+    mut rewind: Option<RewindFn>,
     reached: watch::Sender<Positions>,
     waiting: Arc<Notify>,
 ) {
@@ -135,6 +156,16 @@ async fn follow(
         match polled {
             Ok(records) if records.is_empty() => {}
             Ok(records) => apply(&records),
+            Err(error) if is_position_lost(&error) => {
+                if let Some(rewind) = &mut rewind
+                    && topic.check_reader(&consumer).is_ok()
+                {
+                    reached.send_replace(Positions::new());
+                    rewind().await;
+                }
+                consumer.seek_to_beginning(&topic.partitions).expect("the partitions are assigned");
+                continue;
+            }
             Err(error) => {
                 let topic = topic.name.as_str();
                 tracing::warn!(%error, topic, "cannot read the service's state topic, will retry");
@@ -154,4 +185,8 @@ async fn follow(
             is_changed
         });
     }
+}
+
+fn is_position_lost(error: &Error) -> bool {
+    error.kind() == ErrorKind::NoPosition || error.code() == Some(ErrorCode::OffsetOutOfRange)
 }

@@ -14,5 +14,5 @@
 mod follower;
 mod topic;
 
-pub use follower::{ApplyFn, Follower};
+pub use follower::{ApplyFn, Follower, RewindFn};
 pub use topic::{Positions, StateTopic, cap_replication_factor, configs, create, is_deleted};

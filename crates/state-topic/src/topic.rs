@@ -207,12 +207,20 @@ impl StateTopic {
     /// # Errors
     /// Fails if the cluster is unreachable.
     pub fn reader(&self) -> BoxFuture<'_, Result<Consumer, Error>> {
+        self.reader_with(OffsetReset::Earliest)
+    }
+
+    /// Like [`Self::reader`], with a policy for positions that the log no longer has.
+    pub(crate) fn reader_with(
+        &self,
+        offset_reset: OffsetReset,
+    ) -> BoxFuture<'_, Result<Consumer, Error>> {
         Box::pin(async move {
             // Use dedicated connections, or other requests would be blocked by a long-polling
             // fetch.
             let mut consumer = Consumer::new(ConsumerConfig {
                 client: self.client.clone(),
-                offset_reset: OffsetReset::Earliest,
+                offset_reset,
                 isolation: self.isolation,
                 poll_records_max: RECORDS_MAX,
                 partition_bytes_max: BYTES_MAX,
@@ -221,6 +229,7 @@ impl StateTopic {
             })?;
             consumer.cluster().metadata_from_several(&[&self.name]).await?;
             consumer.assign(&self.partitions).await?;
+            consumer.seek_to_beginning(&self.partitions)?;
             Ok(consumer)
         })
     }
