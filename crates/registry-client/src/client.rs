@@ -622,10 +622,13 @@ impl RegistryClient {
         self.config.latest_ttl
     }
 
+    /// Sends any request of the REST API, bypassing the cache. `path` starts with a slash and is
+    /// percent-encoded, and `body` is JSON or empty.
+    ///
     /// Tries each registry instance in turn until one responds. A server error also moves on to the
     /// next instance, except for a DELETE, which may have taken effect and would then fail if
     /// repeated.
-    async fn send<T: DeserializeOwned>(
+    pub async fn send<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,

@@ -90,6 +90,15 @@ impl RegistrySource {
         self.set(Err(reason));
     }
 
+    /// Returns a separate client for the registry, once its address is known.
+    ///
+    /// # Errors
+    /// The registry did not start, or a setting is invalid.
+    pub async fn new_client(&self) -> Result<RegistryClient, String> {
+        let connection = self.connection.wait().await.as_ref()?;
+        new_client(&connection.settings).map_err(|ConfigError(message)| message)
+    }
+
     fn set(&self, connection: Result<Connection, String>) {
         assert!(self.connection.set(connection).is_ok(), "the registry is set only once");
     }
