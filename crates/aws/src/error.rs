@@ -22,9 +22,9 @@ pub enum CredentialsError {
     InvalidRequest { service: &'static str },
     #[error("cannot get AWS credentials from {service}: {source}; hint: outside AWS, {HINT}")]
     Unreachable { service: &'static str, source: HttpError },
-    /// `code` is AWS's error code, or else the name of the status.
-    #[error("cannot get AWS credentials from {service}: status {status} ({code})")]
-    Rejected { service: &'static str, status: u16, code: String },
+    /// `code` is AWS's error code, or else the name of the status. `detail` has STS's message.
+    #[error("cannot get AWS credentials from {service}: status {status} ({code}){detail}")]
+    Rejected { service: &'static str, status: u16, code: String, detail: String },
     #[error("the response of {service} contains no AWS credentials")]
     InvalidResponse { service: &'static str },
 }

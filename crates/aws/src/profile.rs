@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::sync::Once;
 use std::time::Duration;
 
 use tokio::sync::Mutex;
@@ -67,6 +68,12 @@ fn read(path: &str, name: &str) -> Result<Option<Credentials>, CredentialsError>
         Err(source) => return Err(CredentialsError::Unreadable { path: path.to_owned(), source }),
     };
     let values = section(&text, name);
+    if ["ROLE_ARN", "CREDENTIAL_PROCESS"].iter().any(|key| values.contains_key(*key)) {
+        static WARNING: Once = Once::new();
+        WARNING.call_once(|| {
+            tracing::warn!(profile = name, "role_arn and credential_process are not supported, so another AWS identity may be used");
+        });
+    }
     Credentials::from_variables(&|name| values.get(name).copied().map(str::to_owned))
         .map(Credentials::checked)
         .transpose()

@@ -19,7 +19,7 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_BACKOFFS: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
 
 /// No retry starts later than this after the first attempt.
-const RETRY_TIMEOUT: Duration = Duration::from_secs(4);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(crate) struct Role {
@@ -34,14 +34,16 @@ struct Cached {
 }
 
 impl Cached {
+    fn new(temporary: TemporaryCredentials) -> Self {
+        Self { temporary, attempted_at: Instant::now() }
+    }
+
     fn remaining_ms(&self) -> i64 {
         self.temporary.expires_at_ms - SystemClock::new().now_ms()
     }
 
     fn needs_renewal(&self) -> bool {
-        let remaining_ms = self.remaining_ms();
-        remaining_ms <= 0
-            || remaining_ms <= RENEWAL_MARGIN_MS && self.attempted_at.elapsed() >= RENEWAL_INTERVAL
+        self.remaining_ms() <= RENEWAL_MARGIN_MS && self.attempted_at.elapsed() >= RENEWAL_INTERVAL
     }
 }
 
@@ -51,24 +53,29 @@ impl Role {
     }
 
     pub(crate) async fn credentials(&self, region: &str) -> Result<Credentials, CredentialsError> {
-        // Hold the lock while fetching, so that concurrent callers share one request.
         let mut cached = self.cached.lock().await;
-        if let Some(cached) = cached.as_ref().filter(|cached| !cached.needs_renewal()) {
-            return Ok(cached.temporary.credentials.clone());
-        }
-        let temporary = match self.fetch(region).await {
-            Ok(temporary) => temporary,
-            Err(error) => {
-                let Some(old) = cached.take().filter(|old| old.remaining_ms() > 0) else {
-                    return Err(error);
-                };
-                tracing::warn!("using the old AWS credentials until they expire: {error}");
-                old.temporary
-            }
+        let Some(valid) = cached.as_mut().filter(|cached| cached.remaining_ms() > 0) else {
+            // Hold the lock while fetching, so that concurrent callers share one request.
+            let temporary = self.fetch(region).await?;
+            return Ok(cached.insert(Cached::new(temporary)).temporary.credentials.clone());
         };
-        let credentials = temporary.credentials.clone();
-        *cached = Some(Cached { temporary, attempted_at: Instant::now() });
-        Ok(credentials)
+        let old = valid.temporary.credentials.clone();
+        if !valid.needs_renewal() {
+            return Ok(old);
+        }
+        // Other callers keep using the old credentials in the meantime.
+        valid.attempted_at = Instant::now();
+        drop(cached);
+        match self.fetch(region).await {
+            Ok(temporary) => {
+                let mut cached = self.cached.lock().await;
+                Ok(cached.insert(Cached::new(temporary)).temporary.credentials.clone())
+            }
+            Err(error) => {
+                tracing::warn!("using the old AWS credentials until they expire: {error}");
+                Ok(old)
+            }
+        }
     }
 
     async fn fetch(&self, region: &str) -> Result<TemporaryCredentials, CredentialsError> {

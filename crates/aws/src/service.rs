@@ -1,7 +1,7 @@
 //! Requests temporary credentials from STS, a container agent or the instance metadata service.
 //!
-//! Only environment variables select the service and its URL. Errors never quote a response body,
-//! which can contain credentials or echo a token.
+//! Only environment variables select the service and its URL. Errors quote only the code and the
+//! message of a response, without the token that the message may echo.
 
 use std::time::Duration;
 
@@ -17,6 +17,7 @@ const INSTANCE_METADATA: &str = "http://169.254.169.254";
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Outside AWS nothing responds at the metadata address, and the user is waiting for that error.
+/// This applies only to the first request.
 const INSTANCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug)]
@@ -30,7 +31,7 @@ pub(crate) enum Service {
     /// STS's `AssumeRoleWithWebIdentity`, which EKS uses for the roles of service accounts.
     WebIdentity { endpoint: Option<String>, token_path: String, role: String, session: String },
     /// An ECS task role, whose URL is its secret, or an EKS Pod Identity, which has a token.
-    Container { url: Secret, token_path: Option<String> },
+    Container { url: Secret, token_path: Option<String>, token: Option<Secret> },
     /// Version 2 of EC2's instance metadata service.
     Instance { endpoint: String },
 }
@@ -49,12 +50,12 @@ impl Service {
         }
         if let Some(path) = url("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI") {
             let url = Secret(format!("{ECS_AGENT}{path}"));
-            return Some(Self::Container { url, token_path: None });
+            return Some(Self::Container { url, token_path: None, token: None });
         }
-        if let Some(url) = url("AWS_CONTAINER_CREDENTIALS_FULL_URI")
-            && let Some(path) = variables("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE")
-        {
-            return Some(Self::Container { url: Secret(url), token_path: Some(path) });
+        if let Some(url) = url("AWS_CONTAINER_CREDENTIALS_FULL_URI") {
+            let token_path = variables("AWS_CONTAINER_AUTHORIZATION_TOKEN_FILE");
+            let token = variables("AWS_CONTAINER_AUTHORIZATION_TOKEN").map(Secret);
+            return Some(Self::Container { url: Secret(url), token_path, token });
         }
         let disabled = variables("AWS_EC2_METADATA_DISABLED");
         if disabled.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
@@ -71,20 +72,24 @@ impl Service {
         let parsed = match self {
             Self::WebIdentity { endpoint, token_path, role, session } => {
                 let regional = format!("https://sts.{region}.{}", domain(region));
+                let token = read_token(token_path).await?;
                 let form = format!(
                     "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn={}\
-                     &RoleSessionName={}&WebIdentityToken={}",
+                     &DurationSeconds=3600&RoleSessionName={}&WebIdentityToken={}",
                     escaped(role),
                     escaped(session),
-                    escaped(&read_token(token_path)?),
+                    escaped(&token),
                 );
                 let url = endpoint.as_ref().unwrap_or(&regional);
                 let header = Some(("content-type", "application/x-www-form-urlencoded"));
                 let xml = self.send(Method::POST, url, header, &form).await?;
                 parse(|name| element(&xml, name), "SessionToken")
             }
-            Self::Container { url, token_path } => {
-                let token = token_path.as_deref().map(read_token).transpose()?;
+            Self::Container { url, token_path, token } => {
+                let token = match token_path {
+                    Some(path) => Some(read_token(path).await?),
+                    None => token.as_ref().map(|token| token.0.clone()),
+                };
                 let header = token.as_deref().map(|token| ("authorization", token));
                 parse_json(&self.send(Method::GET, &url.0, header, "").await?)
             }
@@ -120,8 +125,7 @@ impl Service {
         }
         let request = request.method(method).body(Bytes::from(body.to_owned()));
         let request = request.map_err(|_| CredentialsError::InvalidRequest { service })?;
-        let timeout =
-            if matches!(self, Self::Instance { .. }) { INSTANCE_TIMEOUT } else { TIMEOUT };
+        let timeout = if request.method() == Method::PUT { INSTANCE_TIMEOUT } else { TIMEOUT };
         // Requests are rare, so connections are not pooled.
         let response = HttpClient::default().exchange(request, timeout).await;
         let response =
@@ -132,7 +136,17 @@ impl Service {
             return Ok(text.into_owned());
         }
         let code = element(&text, "Code").or(status.canonical_reason()).unwrap_or("unknown");
-        Err(CredentialsError::Rejected { service, status: status.as_u16(), code: code.to_owned() })
+        let token = body.rsplit_once("WebIdentityToken=").map(|(_, token)| token);
+        let message = element(&text, "Message").and_then(|message| message.lines().next());
+        let detail = message
+            .zip(token)
+            .map(|(message, token)| format!(": {}", message.replace(token, "[hidden]")));
+        Err(CredentialsError::Rejected {
+            service,
+            status: status.as_u16(),
+            code: code.to_owned(),
+            detail: detail.unwrap_or_default(),
+        })
     }
 
     fn name(&self) -> &'static str {
@@ -145,8 +159,11 @@ impl Service {
 }
 
 /// Reads a token. It is not cached, because Kubernetes rotates the file.
-fn read_token(path: &str) -> Result<String, CredentialsError> {
-    std::fs::read_to_string(path)
+async fn read_token(path: &str) -> Result<String, CredentialsError> {
+    let owned = path.to_owned();
+    tokio::task::spawn_blocking(move || std::fs::read_to_string(owned))
+        .await
+        .unwrap_or_else(|error| Err(error.into()))
         .map(|token| token.trim().to_owned())
         .map_err(|source| CredentialsError::Unreadable { path: path.to_owned(), source })
 }

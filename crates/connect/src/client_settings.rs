@@ -70,7 +70,7 @@ pub fn iam_error(worker: &WorkerConfig, key: &str) -> Option<String> {
         format!(
             "Invalid value for configuration {key}: the worker does not allow its connectors to \
              choose how its AWS identity is used; hint: add {MSK_IAM} to {TOKEN_URLS} in the \
-             worker's configuration"
+             worker's configuration, along with the worker's own token URL if it has one"
         )
     })
 }

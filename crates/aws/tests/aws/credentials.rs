@@ -135,7 +135,7 @@ async fn container_role_is_renewed_early_and_survives_failures_until_it_expires(
 
 #[tokio::test]
 async fn web_identity_is_exchanged_and_never_quoted() {
-    let denied = "<Error><Code>AccessDenied</Code><Message>hush</Message></Error>";
+    let denied = "<Error><Code>AccessDenied</Code><Message>Bad hush</Message></Error>";
     let granted = "<Credentials><SessionToken>hush-session</SessionToken>\
         <SecretAccessKey>hush-key</SecretAccessKey><Expiration>2999-01-01T00:00:00Z</Expiration>\
         <AccessKeyId>web</AccessKeyId></Credentials>";
@@ -148,9 +148,24 @@ async fn web_identity_is_exchanged_and_never_quoted() {
     ]);
     let error = provider.credentials(REGION).await.expect_err("denied");
     assert!(error.is_access_denied() && !format!("{error} {error:?}").contains("hush"), "{error}");
+    assert!(error.to_string().ends_with("(AccessDenied): Bad [hidden]"), "{error}");
     assert_key(&provider, "web").await;
     let request = requests.try_recv().expect("a request");
     let form = "\nAction=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=arn%3Arole%2Fa%2Bb\
-        &RoleSessionName=WebIdentitySession&WebIdentityToken=hush";
+        &DurationSeconds=3600&RoleSessionName=WebIdentitySession&WebIdentityToken=hush";
     assert!(request.starts_with("POST / ") && request.ends_with(form), "{request}");
+}
+
+#[tokio::test]
+async fn valid_credentials_do_not_wait_for_a_renewal() {
+    let (url, requests) = serve(vec![issued("first", 4), issued("second", 60)]).await;
+    let provider = provider(&[
+        ("AWS_CONTAINER_CREDENTIALS_FULL_URI", &url),
+        ("AWS_CONTAINER_AUTHORIZATION_TOKEN", "hush"),
+        ("AWS_EC2_METADATA_DISABLED", "true"),
+    ]);
+    assert_key(&provider, "first").await;
+    assert!(requests.try_recv().expect("a request").contains("authorization: hush\r"));
+    skip_refresh_interval().await;
+    tokio::join!(biased; assert_key(&provider, "second"), assert_key(&provider, "first"));
 }

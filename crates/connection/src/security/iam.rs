@@ -9,22 +9,31 @@ use ottla_security::jaas::LoginModule;
 use super::error::SecurityError;
 
 const PROFILE_OPTION: &str = "awsProfileName";
+const STS_REGION_OPTION: &str = "awsStsRegion";
+
+/// The options that only tune AWS's Java library.
+const OPTIONS_WITHOUT_EFFECT: [&str; 3] = ["awsDebugCreds", "awsMaxBackOffTimeMs", "awsMaxRetries"];
 
 #[derive(Debug)]
 pub(super) struct IamSigner {
     provider: CredentialsProvider,
     /// The region for brokers whose host names contain none.
     default_region: Option<String>,
+    sts_region: Option<String>,
 }
 
 impl IamSigner {
     pub(super) fn new(module: &LoginModule) -> Result<Self, SecurityError> {
-        // Ignoring an option could authenticate the client as a different identity.
-        if let Some(option) = module.options.keys().find(|option| *option != PROFILE_OPTION) {
-            return Err(SecurityError::Iam(format!(
-                "the JAAS option {option} is not supported for Amazon MSK's IAM login; hint: \
-                 select the identity with {PROFILE_OPTION} or with AWS's environment variables"
-            )));
+        for option in module.options.keys().map(String::as_str) {
+            if OPTIONS_WITHOUT_EFFECT.contains(&option) {
+                tracing::warn!("the JAAS option {option} has no effect in this client");
+            } else if ![PROFILE_OPTION, STS_REGION_OPTION].contains(&option) {
+                // Ignoring this option could authenticate the client as a different identity.
+                return Err(SecurityError::Iam(format!(
+                    "the JAAS option {option} is not supported for Amazon MSK's IAM login; hint: \
+                     select the identity with {PROFILE_OPTION} or with AWS's environment variables"
+                )));
+            }
         }
         let provider = match module.option(PROFILE_OPTION) {
             Some(name) => CredentialsProvider::from_profile(name, &variable),
@@ -33,6 +42,7 @@ impl IamSigner {
         Ok(Self {
             provider: provider.map_err(|error| SecurityError::Iam(error.to_string()))?,
             default_region: variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION")),
+            sts_region: module.option(STS_REGION_OPTION).map(str::to_owned),
         })
     }
 
@@ -43,7 +53,8 @@ impl IamSigner {
         let region = region.ok_or_else(|| {
             format!("the host name {host} contains no AWS region; hint: set AWS_REGION")
         })?;
-        let credentials = self.provider.credentials(&region).await;
+        let sts_region = self.sts_region.as_ref().or(self.default_region.as_ref());
+        let credentials = self.provider.credentials(sts_region.unwrap_or(&region)).await;
         let credentials = credentials.map_err(|error| error.to_string())?;
         Ok(msk::token(&credentials, &region, SystemClock::new().now_ms()).0)
     }

@@ -79,7 +79,13 @@ impl Reauthenticator {
                 *self.due_at.lock() = lifetime.map(due_at);
                 Ok(())
             }
-            Err(error) => {
+            Err(mut error) => {
+                // A role's session name can change with its credentials, and Amazon MSK accepts
+                // another principal only on a new connection.
+                if self.security.tokens.oauth.is_iam() {
+                    let address = connection.address().to_owned();
+                    error = Error::Disconnected { address, detail: error.to_string() };
+                }
                 connection.close_with(error.clone());
                 Err(error)
             }

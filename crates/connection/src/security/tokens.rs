@@ -75,6 +75,10 @@ impl OAuthTokens {
         Ok(Self::Issuer(Arc::new(Issuer::new(endpoint, credentials.clone(), settings))))
     }
 
+    pub(super) fn is_iam(&self) -> bool {
+        matches!(self, Self::Iam(_))
+    }
+
     /// Returns a token for the peer at `address`, or `None` if the mechanism does not use tokens.
     pub(super) async fn token(
         &self,

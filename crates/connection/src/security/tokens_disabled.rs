@@ -30,6 +30,10 @@ impl OAuthTokens {
         Ok(Self::default())
     }
 
+    pub(super) fn is_iam(&self) -> bool {
+        false
+    }
+
     /// Fails if the login needs a token, which is possible when the caller set the fields of `Security` directly.
     pub(super) async fn token(
         &self,

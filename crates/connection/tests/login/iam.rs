@@ -42,7 +42,7 @@ fn isolated(default_region: &str, test: impl Future<Output = ()>) {
     assert!(report.contains("ok. 1 passed"), "{report}");
 }
 
-/// A broker that accepts and records every token. All host names lead to it.
+/// A broker that records every token, and accepts all keys but one. All host names lead to it.
 struct Msk {
     address: SocketAddr,
     urls: UnboundedReceiver<String>,
@@ -108,8 +108,11 @@ fn response(request: &bytes::Bytes, urls: &UnboundedSender<String>) -> Vec<u8> {
             let token = request.auth_bytes.strip_prefix(b"n,,\x01auth=Bearer ");
             let token = token.and_then(|rest| rest.strip_suffix(b"\x01\x01")).expect("a token");
             let url = URL_SAFE_NO_PAD.decode(token).expect("Base64");
-            urls.send(String::from_utf8(url).expect("UTF-8")).expect("the test is running");
+            let url = String::from_utf8(url).expect("UTF-8");
+            let error_code = if url.contains("=REJECTED") { 58 } else { 0 };
+            urls.send(url).expect("the test is running");
             let response = SaslAuthenticateResponse {
+                error_code,
                 session_lifetime_ms: 100_000,
                 ..SaslAuthenticateResponse::default()
             };
@@ -179,6 +182,14 @@ fn reauthentication_and_new_connections_use_the_current_key_of_the_named_profile
         msk.assert_login("SECOND", "eu-west-1");
         Connection::open(&msk, BROKER, &options).await.expect("a login");
         msk.assert_login("SECOND", "eu-west-1");
+
+        // Only a new connection can show whether a key is invalid or belongs to another principal.
+        rotate("REJECTED");
+        tokio::time::pause();
+        tokio::time::advance(Duration::from_secs(99)).await;
+        tokio::time::resume();
+        let error = heartbeat(&connection).await.expect_err("no new session");
+        assert!(matches!(error, ottla_connection::Error::Disconnected { .. }), "{error}");
     });
 }
 
@@ -186,6 +197,7 @@ fn reauthentication_and_new_connections_use_the_current_key_of_the_named_profile
 fn unsupported_settings_are_rejected_by_name() {
     isolated("", async {
         let jaas = |option| format!("{MODULE} required {option};");
+        client(&[IAM, ("sasl.jaas.config", &jaas("awsDebugCreds=true"))]).expect("only a warning");
         let url = "sasl.oauthbearer.token.endpoint.url";
         for (key, value, expected) in [
             ("sasl.jaas.config", jaas("awsRoleArn=hush"), "awsRoleArn"),
