@@ -3,6 +3,7 @@
 mod effects;
 mod enabling;
 mod events;
+mod mirrors;
 mod outages;
 mod protection;
 mod services;

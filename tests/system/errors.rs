@@ -9,11 +9,12 @@ use crate::harness::node::Setup;
 
 /// Complete command lines for each subcommand. `@` is a placeholder for the bootstrap server
 /// option.
-const COMPLETE: [&str; 20] = [
+const COMPLETE: [&str; 21] = [
     "acls @ --list",
     "broker-api-versions @",
     "client-metrics @ --list",
     "cluster cluster-id @",
+    "cluster-mirrors @ --list",
     "configs @ --describe --entity-type topics",
     "console-producer @ --topic a",
     "consumer-groups @ --list",

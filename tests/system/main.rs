@@ -38,6 +38,7 @@
 //! - `tiered`: old segments in object storage
 //! - `restore`: restoring a lost cluster from its bucket
 //! - `diskless`: diskless topics while brokers crash, hang and lose their disks
+//! - `mirrors`: cluster mirrors between two clusters
 //! - `kept`: state written by the last release
 //! - `life`: all components together, through a long series of failures and changes
 //! - `schemas`: registries that crash, hang and lose their brokers
@@ -102,6 +103,7 @@ mod life;
 mod logins;
 mod manual;
 mod membership;
+mod mirrors;
 mod moves;
 mod mutations;
 mod new_topics;

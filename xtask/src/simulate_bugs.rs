@@ -120,7 +120,7 @@ impl Scratch {
 
         let log = self.directory.join(format!("{name}.log"));
         let started_at = Instant::now();
-        simulator(&patched?, options.seed)
+        simulator(&patched?, name, options.seed)
             .args(["--minutes", &options.minutes.to_string()])
             .stdout(File::create(&log)?)
             .status()?;
@@ -131,7 +131,7 @@ impl Scratch {
             .find_map(parse_failure)
             .with_context(|| format!("no seed failed in {seconds} seconds"))?;
 
-        let status = simulator(unpatched, seed).output()?.status;
+        let status = simulator(unpatched, name, seed).output()?.status;
         ensure!(status.success(), "seed {seed} also fails without the patch");
         Ok(Finding { seconds, seed, property: property.to_owned() })
     }
@@ -145,9 +145,10 @@ fn git(directory: &Path, arguments: &[&str]) -> Result<String> {
     stdout_of(Command::new("git").args(arguments).current_dir(directory))
 }
 
-fn simulator(binary: &Path, first_seed: u64) -> Command {
+fn simulator(binary: &Path, bug: &str, first_seed: u64) -> Command {
     let mut command = Command::new(binary);
     command.args(["--jobs", "1", "--fail-fast", "--no-shrink", "--seed", &first_seed.to_string()]);
+    command.args(bug.starts_with("mirror-").then_some("--mirrors"));
     command
 }
 

@@ -11,8 +11,9 @@ use std::sync::{Arc, OnceLock};
 
 pub(crate) use changes::{Change, Changes, required_controller_operation};
 use events::{Events, truncate};
-use ottla_security::acl::ResourceType;
+use ottla_security::acl::{CLUSTER_NAME, ResourceType};
 use ottla_security::sasl::Claim;
+use ottla_wire::ErrorCode;
 use ottla_wire::additions::{Event, EventKind, NodeActivity};
 use ottla_world::Clock;
 use parking_lot::Mutex;
@@ -51,9 +52,33 @@ impl Activity {
     /// Records the changes that a client requested, and logs the successful ones.
     pub(crate) fn record_changes(&self, requester: Requester<'_>, changes: Changes) {
         let is_routine = changes.are_routine();
+        self.record_events(requester, changes.into_events(), is_routine);
+    }
+
+    /// Like [`Activity::record_changes`], for a `request` that has no Kafka API of its own.
+    pub(crate) fn record_cluster_change(
+        &self,
+        requester: Requester<'_>,
+        request: &str,
+        description: &str,
+        code: ErrorCode,
+    ) {
+        let event = Event {
+            kind: if code == ErrorCode::None { EventKind::Change } else { EventKind::Refusal },
+            error_code: code.code(),
+            resource_type: ResourceType::Cluster.code(),
+            resource: CLUSTER_NAME.to_owned(),
+            request: request.to_owned(),
+            detail: truncate(description),
+            ..Event::default()
+        };
+        self.record_events(requester, vec![event], false);
+    }
+
+    fn record_events(&self, requester: Requester<'_>, events: Vec<Event>, is_routine: bool) {
         let principal = requester.principal;
         let address = requester.host.trim_start_matches('/');
-        for event in changes.into_events() {
+        for event in events {
             if event.kind == EventKind::Change && !is_routine {
                 let kind =
                     ResourceType::from_code(event.resource_type).map_or("", ResourceType::title);

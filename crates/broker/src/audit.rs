@@ -29,7 +29,7 @@ use ottla_metadata::config::Values;
 use ottla_wire::codec::RawTaggedField;
 use ottla_wire::{ApiKey, Uuid};
 pub use protection::send_unless_protected;
-pub(crate) use rejection::rejection;
+pub(crate) use rejection::{NOT_RECORDED, rejection};
 pub use topic::TopicSettings;
 
 use crate::accounts::TokenFinder;

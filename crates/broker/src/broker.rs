@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::{ArcSwap, Guard};
 use ottla_connection::Network;
@@ -40,6 +40,7 @@ use crate::metrics::clients::ClientMetrics;
 use crate::metrics::history::{CertificateSource, History};
 use crate::metrics::jobs::ControllerJobs;
 use crate::metrics::requests::RequestMetrics;
+use crate::mirrors::MirrorService;
 use crate::quotas::Quotas;
 use crate::request::Interceptor;
 use crate::schema_validation::SchemaValidation;
@@ -102,6 +103,8 @@ pub struct Broker {
     pub interceptor: OnceLock<Arc<dyn Interceptor>>,
     /// Validates produced records against registered schemas.
     pub schema_validation: SchemaValidation,
+    /// Set once the broker serves clients.
+    pub mirrors: OnceLock<Weak<dyn MirrorService>>,
     /// Compacts logs.
     pub cleaner: Cleaner,
     /// Copies logs being moved to other directories.
@@ -189,6 +192,7 @@ impl Broker {
             log_levels: Logging::default(),
             config_validator: OnceLock::new(),
             interceptor: OnceLock::new(),
+            mirrors: OnceLock::new(),
             schema_validation: SchemaValidation::default(),
             cleaner,
             copiers,
@@ -239,6 +243,11 @@ impl Broker {
             self.shares.metadata_changed(image, has_deleted);
         }
         self.image.store(Arc::clone(image));
+        if let Some(mirrors) = self.mirror_service()
+            && !(changes.topics.is_empty() && changes.configs.is_empty())
+        {
+            mirrors.metadata_changed();
+        }
         self.publish_to_share_groups(changes, image);
         self.transactions.markers().publish(image);
         self.transactions.set_transaction_version(image.feature_level(TRANSACTION_VERSION));
@@ -412,6 +421,9 @@ impl Broker {
         metrics::quotas::write(metrics, &self.quotas, self.monotonic_time())?;
         self.client_metrics.write(metrics, self.monotonic_time())?;
         self.schema_validation.write_metrics(metrics)?;
+        if let Some(mirrors) = self.mirror_service() {
+            mirrors.write_metrics(metrics)?;
+        }
         metrics::text::cleaner(metrics, &self.cleaner.report())?;
         metrics::text::wals(metrics, &self.replicas)?;
         metrics::text::loading(metrics, &self.replicas)?;

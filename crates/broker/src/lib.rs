@@ -11,6 +11,8 @@
 //! - [`accounts`]: SCRAM credentials and delegation tokens, for authentication
 //! - [`activity`]: recent admin changes, rejected requests and authentication failures
 //! - [`audit`]: the events that requests cause in the audit log, and the audit topic
+//! - [`mirrors`]: the requests for cluster mirrors
+//! - [`mirrored_offsets`]: stores the group offsets that mirrors copy
 //! - `quotas`: client quotas and throttling
 //! - [`schema_validation`]: the topics whose records are validated against registered schemas
 //! - `shares`: the partition leader's side of share groups
@@ -33,6 +35,8 @@ pub mod forward;
 mod internal_topics;
 pub mod log_levels;
 pub mod metrics;
+pub mod mirrored_offsets;
+pub mod mirrors;
 mod on_demand;
 mod producer;
 mod quotas;

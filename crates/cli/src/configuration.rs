@@ -4,7 +4,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
 use ottla_metadata::config::properties::Property;
-use ottla_metadata::config::{Notice, ServerConfig, listener};
+use ottla_metadata::config::{Notice, ServerConfig, Values, listener};
 use ottla_tool_options::files::{self, FileError};
 
 const DIRECTORY_KEYS: [&str; 3] = ["log.dirs", "log.dir", "metadata.log.dir"];
@@ -32,13 +32,19 @@ pub(crate) fn read(
         value: value.clone(),
     }));
     // The last value of a setting wins.
-    let mut values = properties.into_iter().map(|one| (one.key, one.value)).collect();
+    let mut values: Values = properties.into_iter().map(|one| (one.key, one.value)).collect();
+    let mut providers = values.clone();
+    providers.retain(|key, _| key.starts_with("config.providers."));
     ottla_config_providers::look_up(&mut values)
         .map_err(|error| ConfigurationError::Invalid(vec![error]))?;
     let properties = values.into_iter().map(|(key, value)| Property { line: 0, key, value });
-    let (config, mut notices) = ServerConfig::new(properties).map_err(|invalid| {
+    let (mut config, mut notices) = ServerConfig::new(properties).map_err(|invalid| {
         ConfigurationError::Invalid(invalid.iter().map(ToString::to_string).collect())
     })?;
+    // The lookup removes the providers' settings, which cluster mirrors need while the node runs.
+    for (key, value) in &providers {
+        config.set_default(key, value);
+    }
     notices.extend(readable.into_iter().chain(moved).map(Notice::Warn));
     Ok((config, notices))
 }

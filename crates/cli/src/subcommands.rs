@@ -10,7 +10,7 @@ use ottla_console_tools::{
 use ottla_tool_options::mode::{Mode, set_subcommand};
 use ottla_tool_options::options::{EarlyExit, KAFKA_VERSION, finish, most_similar};
 use ottla_tools::{
-    acls, broker_api_versions, client_metrics, cluster, configs, consumer_groups,
+    acls, broker_api_versions, client_metrics, cluster, cluster_mirrors, configs, consumer_groups,
     delegation_tokens, delete_records, dump_log, features, get_offsets, groups, leader_election,
     log_dirs, metadata_quorum, reassign_partitions, replica_verification, share_groups,
     streams_application_reset, streams_groups, topics, transactions,
@@ -184,6 +184,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
                 "cluster",
                 "print the cluster ID and brokers, drain or unregister a broker",
                 cluster::run,
+            ),
+            subcommand(
+                "cluster-mirrors",
+                "copy another cluster with its offsets, and switch over",
+                cluster_mirrors::run,
             ),
             subcommand(
                 "features",

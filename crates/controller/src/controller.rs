@@ -7,6 +7,8 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::broker::topic_rules::is_topic_rule;
 use ottla_metadata::topic_rules::TopicRules;
 use ottla_metadata::{ApplyError, ConfigResource, MetadataImage, MetadataVersion, TopicImage};
+use ottla_mirror::Tagged;
+use ottla_mirror::command::Command;
 use ottla_security::Principal;
 use ottla_state_machine::{Decision, Machine, Millis, Offset, Token};
 use ottla_time::MonotonicMillis;
@@ -180,7 +182,10 @@ impl Controller {
             R::AlterPartition(request) if version == RAISE_EPOCHS_VERSION => {
                 self.raise_leader_epochs(*request)
             }
-            R::AlterPartition(request) => self.alter_partition(*request, version),
+            R::AlterPartition(request) => match Command::find(&request.unknown_tagged_fields) {
+                Some(command) => self.mirror_command(command, rng, now),
+                None => self.alter_partition(*request, version),
+            },
             R::AlterPartitionReassignments(request) => self.alter_reassignments(*request),
             R::ListPartitionReassignments(request) => self.list_reassignments(*request),
             R::AssignReplicasToDirs(request) => self.assign_replicas_to_dirs(*request),

@@ -13,6 +13,7 @@
 //! - `brokers`: registration, heartbeats and fencing
 //! - `configs`: configuration changes and their validation
 //! - `access`: ACLs, SCRAM credentials, client quotas and delegation tokens
+//! - `mirrors`: cluster mirrors, and the states of their topics
 //! - `mutation_quota`: quotas on creating and deleting partitions
 //! - `quorum`: bootstrap records, features, producer IDs and controller registration
 mod access;
@@ -23,6 +24,7 @@ mod configs;
 pub mod controller;
 mod duplicates;
 mod index;
+mod mirrors;
 mod mutation_quota;
 mod partitions;
 mod quorum;

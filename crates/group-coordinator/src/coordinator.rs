@@ -207,6 +207,8 @@ impl Machine for GroupCoordinator {
             }
             Body::TopicsDeleted(topics) => self.forget_topics(token, &topics, now),
             Body::ForgetMissingTopics => self.forget_missing_topics(token, now),
+            Body::CopyOffsets(request) => self.copy_offsets(token, &request, now),
+            Body::ListCopies => self.list_copies(token),
             Body::Disrupt { group_id, disruption } => {
                 self.disrupt(token, &group_id, disruption, now)
             }

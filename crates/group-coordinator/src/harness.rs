@@ -4,7 +4,10 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::Values;
+use ottla_mirror::state::{MirrorTopic, Origin, Status, Stored};
 use ottla_sim_support::Subject;
 use ottla_state_machine::{Millis, Token};
 use ottla_time::MonotonicMillis;
@@ -18,7 +21,7 @@ use ottla_wire::messages::{
     JoinGroupResponse, LeaveGroupRequest, LeaveGroupResponse, MetadataRecord, OffsetCommitRequest,
     OffsetFetchRequest, PartitionRecord, SyncGroupRequest, SyncGroupResponse, TopicRecord,
 };
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 
 use crate::classic::ClassicGroupState;
 use crate::consumer::ConsumerGroup;
@@ -26,8 +29,8 @@ use crate::group::Group;
 use crate::share::ShareGroup;
 use crate::streams::StreamsGroup;
 use crate::{
-    Body, Caller, CommittedOffset, Config, GroupCoordinator, Metadata, Record, Request, Response,
-    TopicChanges, VisibleTopics,
+    Body, Caller, CommittedOffset, Config, CopyOffsets, GroupCoordinator, Metadata, MirroredOffset,
+    Record, Request, Response, TopicChanges, VisibleTopics,
 };
 
 /// The group ID used by most tests.
@@ -134,6 +137,29 @@ impl Harness {
         let version = self.subject.metadata.version() + 1;
         let mut image = image_of(&[("__consumer_offsets", 1)], version);
         add_topic(&mut image, name, Uuid::from_halves(7, version.cast_unsigned()), 1);
+        self.set_image(image, TopicChanges::Created);
+    }
+
+    /// Replaces the cluster's topics with topics of a mirror.
+    pub(crate) fn mirror_topics(
+        &mut self,
+        topics: &[(&str, i32)],
+        status: Status,
+        started_ms: Millis,
+    ) {
+        let mut image = image_of(topics, self.subject.metadata.version() + 1);
+        for (name, _) in topics {
+            let entry = MirrorTopic {
+                mirror: Some("mirror".to_owned()),
+                status,
+                topic_id: topic_id(name),
+                source: Origin { cluster_id: "source".to_owned(), topic_id: Uuid::ZERO },
+                started_ms,
+                copied: Values::new(),
+                skipped: Values::new(),
+            };
+            image.apply(&entry.record(name)).expect("a configuration record");
+        }
         self.set_image(image, TopicChanges::Created);
     }
 
@@ -409,6 +435,18 @@ pub(crate) fn heartbeat_request(member_id: &str, generation: i32) -> HeartbeatRe
 /// Builds a request for all of the group's committed offsets.
 pub(crate) fn fetch_request() -> OffsetFetchRequest {
     OffsetFetchRequest { group_id: GROUP.to_owned(), topics: None, ..OffsetFetchRequest::default() }
+}
+
+/// Builds a mirror's request for partition 0.
+pub(crate) fn copy_request(topic: &str, offset: i64) -> CopyOffsets {
+    let offsets = vec![MirroredOffset {
+        partition: TopicPartition::new(topic, 0),
+        topic_id: topic_id(topic),
+        offset,
+        leader_epoch: LeaderEpoch::NONE,
+        metadata: String::new(),
+    }];
+    CopyOffsets { group_id: GROUP.to_owned(), is_share_group: false, only_compares: false, offsets }
 }
 
 pub(crate) fn commit_request(

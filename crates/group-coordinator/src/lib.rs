@@ -20,12 +20,14 @@
 //! - `modern`: membership, epochs and target assignment for all but classic groups
 //! - `assignor`: server-side assignors
 //! - `offsets`: committing, fetching, deleting and expiring offsets
+//! - `mirrored`: offsets that a cluster mirror copies
 mod assignor;
 mod classic;
 pub mod config;
 mod consumer;
 pub mod coordinator;
 mod group;
+mod mirrored;
 mod modern;
 mod offsets;
 pub mod record;
@@ -37,6 +39,7 @@ pub use assignor::Assignor;
 pub use config::{Config, ConsumerConfig, MigrationPolicy, ShareConfig, StreamsConfig};
 pub use coordinator::{CommittedOffset, GroupCoordinator, SoftStateUpdate};
 pub use group::{Disruption, GroupCounters, GroupFilter, GroupState, Metadata, TopicChanges};
+pub use mirrored::{CopiedPartitions, CopyOffsets, CopyOutcome, MirroredOffset};
 pub use record::{ConsumerRecord, Record, RecordError, ShareRecord, StreamsRecord};
 pub use request::{Body, Caller, DeletedTopic, Request, Response, SharePartitions, VisibleTopics};
 pub use share::INITIALIZATION_TIME_MIN;

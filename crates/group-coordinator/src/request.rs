@@ -27,6 +27,7 @@ use ottla_wire::records::EndedTransaction;
 use ottla_wire::{ErrorCode, GroupExplanation, Uuid};
 
 use crate::group::{Disruption, GroupFilter, Metadata};
+use crate::mirrored::{CopiedPartitions, CopyOffsets, CopyOutcome};
 use crate::streams::StreamsHeartbeat;
 
 /// A request to a group coordinator.
@@ -137,6 +138,10 @@ pub enum Body {
     /// Deletes the offsets of topics that are not in the metadata. Sent to a newly loaded
     /// coordinator, because a topic may have been deleted while the group had no coordinator.
     ForgetMissingTopics,
+    /// Stores or compares offsets from the source of a cluster mirror.
+    CopyOffsets(CopyOffsets),
+    /// Lists the offsets that mirrors have copied. Sent to every coordinator.
+    ListCopies,
     /// Forces an event on a group. Only a test cluster sends this.
     Disrupt {
         group_id: String,
@@ -195,6 +200,9 @@ pub enum Response {
     GroupExplained(Option<Box<GroupExplanation>>),
     MetadataApplied,
     TopicsDeleted,
+    /// Includes the share coordinator request that completes the operation.
+    CopyOffsets(Vec<CopyOutcome>, Option<InitializeShareGroupStateRequest>),
+    ListCopies(CopiedPartitions),
     Disrupted(Result<(), ErrorCode>),
     OffsetsExpired {
         /// True if the check stopped at the size limit of a batch.

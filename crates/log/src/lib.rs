@@ -48,7 +48,7 @@ pub use log::{
     AbortedTransaction, AppendInfo, ClosedSegment, EmptiedMarker, FileSlice, FlushedTo, Isolation,
     LeaderAppendOptions, Log, LogRead, Offsets, OpenLogOptions, PendingFlush, ProducersAt,
     RECOVERY_MARKER_FILE, ReadOptions, RecoveryProgress, RemotePart, SegmentIndexes,
-    SegmentSummary, SliceBatch, SliceBatches, TableHold, TablePosition, TieringConfig,
+    SegmentSummary, SetAside, SliceBatch, SliceBatches, TableHold, TablePosition, TieringConfig,
     TimestampOffset, UnopenedLog,
 };
 pub use names::parse_directory_name;
@@ -56,4 +56,5 @@ pub use ottla_wal::{CommitOutcome, DurablePosition, Replay, Wal, WalSize, WalSta
 pub use ottla_wire::records::TimestampType;
 pub use ottla_world::DescriptorCache;
 pub use producers::ActiveProducer;
+pub use producers::reset::producer_reset;
 pub use producers::verification::{Verification, VerificationGuard, VerificationRequest};

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
+use ottla_mirror::state::MirrorTopic;
 
 use crate::quorum::QuorumHandle;
 
@@ -39,9 +40,15 @@ impl KnownTopics {
         names.find(|name| name.ends_with(end)).map(str::to_owned)
     }
 
-    /// Waits until a topic exists.
+    /// Returns the mirror that makes a topic read-only, if there is one.
+    #[must_use]
+    pub fn mirror_of(&self, name: &str) -> Option<String> {
+        MirrorTopic::writer(&self.quorum.image(), name)
+    }
+
+    /// Waits until a topic exists and is not mirrored.
     pub async fn wait_for(&self, name: &str) {
-        while self.quorum.image().topics.by_name(name).is_none() {
+        while self.quorum.image().topics.by_name(name).is_none() || self.mirror_of(name).is_some() {
             tokio::time::sleep(LOOKUP_INTERVAL).await;
         }
     }

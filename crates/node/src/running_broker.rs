@@ -12,10 +12,11 @@ use ottla_coordinator_runtime::{
 };
 use ottla_metadata::config::{BrokerValues, ServerConfig, broker};
 use ottla_metadata::version::{
-    DISKLESS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES, TIERING_FEATURE,
-    TRANSACTION_VERSION,
+    DISKLESS_FEATURE, MIRRORS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES,
+    TIERING_FEATURE, TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_mirror_server::{AUTHORIZER_FEATURE, HostParts, RunningMirrors};
 use ottla_node_network::authentication::NodeAuthentication;
 use ottla_node_network::connections::{
     BoundListener, Endpoint, Network, NetworkOptions, NodeLimits,
@@ -102,6 +103,7 @@ pub(crate) struct RunningBroker {
     _isolation: JoinSet<()>,
     replication: Option<(InSyncChanges, LogStarts)>,
     tiering: Option<RunningTiering>,
+    mirrors: RunningMirrors,
     controlled_shutdown: bool,
     membership: Membership,
     quorum: Arc<QuorumHandle>,
@@ -163,8 +165,10 @@ impl RunningBroker {
             reject_tiered_topics(&image)?;
         }
         let storage_marks = tiering.is_some().then_some([&TIERING_FEATURE, &DISKLESS_FEATURE]);
-        let marks =
-            [&OTTLA_GROUP_CONFIGS_FEATURE].into_iter().chain(storage_marks.into_iter().flatten());
+        let marks = [&OTTLA_GROUP_CONFIGS_FEATURE, &MIRRORS_FEATURE]
+            .into_iter()
+            .chain(has_authorizer(config).then_some(&AUTHORIZER_FEATURE))
+            .chain(storage_marks.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),
@@ -269,6 +273,7 @@ impl RunningBroker {
         // This is usually enough for the first clients to find their partitions online. Longer
         // recoveries continue while the node serves the other partitions.
         partitions.wait_for_quick_logs(QUICK_LOGS_TIMEOUT).await;
+        let mirrors = start_mirrors(node, &broker, metadata.channel(), schema_registry.as_ref());
         authentication.apply(&image);
         let bound = authentication.secure(bound);
         let network = Network::for_broker(bound, &broker, &limits.broker, start.network_options);
@@ -286,6 +291,7 @@ impl RunningBroker {
             _isolation: watch_isolation(node, &broker),
             replication,
             tiering,
+            mirrors,
             controlled_shutdown: config.flag(broker::CONTROLLED_SHUTDOWN_ENABLE),
             membership,
             quorum: Arc::clone(&metadata.quorum),
@@ -304,7 +310,8 @@ impl RunningBroker {
     /// Hands over partition leadership, completes accepted requests and closes the listeners.
     pub(crate) async fn stop_serving(self) -> RunningLogs {
         let is_only_broker = self.membership.is_only_broker(&self.quorum.image());
-        let Self { network, heartbeats, replication, tiering, logs, .. } = self;
+        let Self { network, heartbeats, replication, tiering, mirrors, logs, .. } = self;
+        drop(mirrors);
         if !is_only_broker {
             logs.partitions.catch_up_snapshots().await;
         }
@@ -342,6 +349,23 @@ impl RunningLogs {
             tracing::error!(%error, "closing the logs panicked");
         }
     }
+}
+
+fn start_mirrors(
+    node: NodeContext<'_>,
+    broker: &Arc<Broker>,
+    controller: Arc<dyn ControllerChannel>,
+    registry: Option<&SchemaRegistry>,
+) -> RunningMirrors {
+    RunningMirrors::start(HostParts {
+        node_id: node.node_id,
+        broker: Arc::clone(broker),
+        controller,
+        clock: Arc::clone(&node.environment.clock),
+        random: Arc::clone(&node.environment.random),
+        network: Arc::clone(&node.environment.network) as _,
+        registry: registry.map(SchemaRegistry::source),
+    })
 }
 
 fn has_authorizer(config: &ServerConfig) -> bool {

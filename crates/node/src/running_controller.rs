@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use ottla_broker::{Broker, ControllerConfigs};
 use ottla_metadata::config::broker::UNSTABLE_API_VERSIONS_ENABLE;
-use ottla_metadata::version::{AUDIT_FEATURE, SUPPORTED_FEATURES};
+use ottla_metadata::version::{AUDIT_FEATURE, MIRRORS_FEATURE, SUPPORTED_FEATURES};
 use ottla_node_network::connections::{Limits, Network, NetworkOptions, SecuredListeners};
 use ottla_wire::messages::ControllerRegistrationRequest;
 use tokio::task::JoinHandle;
@@ -69,7 +69,10 @@ impl RunningController {
             ..registration_request!(
                 controller_registration_request::ControllerRegistrationRequest,
                 source.endpoints,
-                SUPPORTED_FEATURES.iter().chain(needs_collector.then_some(&AUDIT_FEATURE))
+                SUPPORTED_FEATURES
+                    .iter()
+                    .chain([&MIRRORS_FEATURE])
+                    .chain(needs_collector.then_some(&AUDIT_FEATURE))
             )
         };
         let departure = Departure::new(source.node, source.storage, quorum);

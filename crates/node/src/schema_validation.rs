@@ -54,6 +54,10 @@ impl SchemaRegistry {
         broker.schema_validation.install(Arc::new(validator));
     }
 
+    pub(crate) fn source(&self) -> Arc<RegistrySource> {
+        Arc::clone(&self.source)
+    }
+
     /// Returns the source if it is still waiting for the address of the embedded registry.
     pub(crate) fn embedded_source(&self) -> Option<&RegistrySource> {
         self.is_embedded.then_some(&*self.source)

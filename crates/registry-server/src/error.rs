@@ -42,6 +42,12 @@ impl RestError {
         Self { code: STORE_ERROR, ..Self::plain(500, message) }
     }
 
+    /// Logs why the topic cannot be loaded, and returns the response for it.
+    pub(crate) fn not_started(error: &StartError) -> Self {
+        tracing::error!("the schema registry cannot start: {error}");
+        Self::store(format!("Error in the backend data store: {error}"))
+    }
+
     pub(crate) fn forwarding_failed(message: impl Into<String>) -> Self {
         Self { code: FORWARDING_FAILED, ..Self::plain(500, message) }
     }

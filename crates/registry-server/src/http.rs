@@ -13,6 +13,7 @@ mod server_metadata;
 mod settings;
 mod subjects;
 mod tags;
+mod verbatim;
 
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -32,6 +33,7 @@ use crate::config::RegistryConfig;
 use crate::election::Identity;
 use crate::error::{RestError, StartError};
 use crate::service::Service;
+use crate::store::IfMissing;
 use access::AccessControl;
 
 type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
@@ -55,10 +57,10 @@ impl App {
     }
 
     async fn started(&self) -> Result<&Service, RestError> {
-        self.service().await.map_err(|error| {
-            tracing::error!("the schema registry cannot start: {error}");
-            RestError::store(format!("Error in the backend data store: {error}"))
-        })
+        let failed = |error| RestError::not_started(&error);
+        let service = self.service().await.map_err(failed)?;
+        service.store.load(IfMissing::StayEmpty).await.map_err(failed)?;
+        Ok(service)
     }
 }
 

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, OnceCell};
 use crate::config::RegistryConfig;
 use crate::election::{Election, Identity};
 use crate::error::{RestError, StartError};
-use crate::store::Store;
+use crate::store::{IfMissing, Store};
 use crate::topic;
 use crate::writer::{DecisionResult, Writer};
 
@@ -35,30 +35,18 @@ pub(crate) struct Service {
 }
 
 impl Service {
-    /// Creates or validates the topic and reads it to the end.
+    /// Validates the topic and reads it to the end, if it exists.
     pub(crate) async fn start(
         config: &RegistryConfig,
         identity: &Identity,
     ) -> Result<Self, StartError> {
-        let starting = tokio::time::timeout(config.start_timeout, Self::load(config, identity));
-        starting.await.unwrap_or_else(|_| {
-            let limit = config.start_timeout.as_millis();
-            let detail = format!("not done within kafkastore.init.timeout.ms={limit}");
-            Err(StartError::new(format!("cannot read the topic {}", config.topic), detail))
-        })
-    }
-
-    async fn load(config: &RegistryConfig, identity: &Identity) -> Result<Self, StartError> {
-        let failed = |error: Error| {
-            StartError::new(format!("cannot read the topic {}", config.topic), error)
-        };
+        let failed = |error: Error| topic::unreadable(config, error);
         let cluster = Cluster::new(config.client.clone()).map_err(failed)?;
         let admin = Admin::new(cluster.clone());
-        let topic = topic::prepare(&admin, config).await?;
+        let store = Arc::new(Store::new(admin.clone(), config));
+        store.load(IfMissing::StayEmpty).await?;
         let described = admin.describe_cluster(DescribeClusterOptions::default());
         let cluster_id = described.await.map_err(failed)?.cluster_id;
-        let store = Arc::new(Store::follow(topic, config).await.map_err(failed)?);
-        store.catch_up().await.map_err(failed)?;
         Ok(Self {
             config: config.clone(),
             cluster_id,
@@ -102,6 +90,7 @@ impl Service {
         &self,
         decide: impl FnOnce(&Registry) -> DecisionResult<T> + Send + 'static,
     ) -> Result<T, RestError> {
+        self.store.load(IfMissing::Create).await.map_err(|error| RestError::not_started(&error))?;
         let term = self.election().await.term().await?.number;
         let writer = Arc::clone(&self.writer);
         let change = tokio::spawn(async move { writer.lock().await.write(term, decide).await });

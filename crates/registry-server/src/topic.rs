@@ -3,13 +3,41 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::{IsolationLevel, NewTopic};
-use ottla_client::{Admin, Error};
+use ottla_client::wire::messages::DescribeClusterRequest;
+use ottla_client::{Admin, Cluster, Error, ErrorCode, Target};
+use ottla_mirror::Tagged;
+use ottla_mirror::protocol::{Call, Reply, Request, Response};
 use ottla_state_topic::StateTopic;
 
 use crate::config::RegistryConfig;
 use crate::error::StartError;
 
 const POLICY: &str = "cleanup.policy";
+
+/// Returns true if the brokers report that the topic does not exist.
+pub(crate) async fn is_missing(admin: &Admin, config: &RegistryConfig) -> Result<bool, StartError> {
+    let topic = config.topic.as_str();
+    let image = admin.cluster().metadata_from_several(&[topic]).await;
+    let image = image.map_err(|error| unreachable(config, error))?;
+    Ok(image.refused.get(topic) == Some(&ErrorCode::UnknownTopicOrPartition))
+}
+
+/// Returns false if the cluster confirms that no mirror has ever written to the topic.
+pub(crate) async fn may_be_mirrored(cluster: &Cluster, topic: &str) -> bool {
+    let request = Request::Lineage { topics: vec![topic.to_owned()] };
+    let request = DescribeClusterRequest {
+        unknown_tagged_fields: vec![Call { min_offset: -1, request }.field()],
+        ..DescribeClusterRequest::default()
+    };
+    let response = match cluster.send(&Target::Any, &request).await {
+        Ok(response) => response,
+        Err(error) => return error.code() != Some(ErrorCode::UnsupportedVersion),
+    };
+    match Reply::find(&response.unknown_tagged_fields) {
+        Some(Ok(Reply { result: Ok(Response::Lineage(topics)), .. })) => !topics.is_empty(),
+        reply => reply.is_some(),
+    }
+}
 
 /// Creates the topic if it does not exist. Rejects an existing topic whose configuration would lose
 /// schemas.
@@ -19,10 +47,7 @@ pub(crate) async fn prepare(
 ) -> Result<StateTopic, StartError> {
     let topic = &config.topic;
     let servers = config.client.bootstrap_servers.join(",");
-    let unreachable = |error: Error| {
-        StartError::new(format!("cannot create or read the topic {topic} at {servers}"), error)
-            .hint("check kafkastore.bootstrap.servers, and that a broker runs there")
-    };
+    let unreachable = |error| unreachable(config, error);
     let replicas =
         ottla_state_topic::cap_replication_factor(admin, config.replication_factor).await;
     let new = NewTopic {
@@ -63,4 +88,15 @@ pub(crate) async fn prepare(
         "ottla configs --bootstrap-server {servers} --alter --entity-type topics --entity-name {topic} \
          --add-config {POLICY}=compact"
     )))
+}
+
+fn unreachable(config: &RegistryConfig, error: Error) -> StartError {
+    let servers = config.client.bootstrap_servers.join(",");
+    StartError::new(format!("cannot create or read the topic {} at {servers}", config.topic), error)
+        .hint("check kafkastore.bootstrap.servers, and that a broker runs there")
+}
+
+/// Returns the error for a topic whose records cannot be loaded.
+pub(crate) fn unreadable(config: &RegistryConfig, detail: impl std::fmt::Display) -> StartError {
+    StartError::new(format!("cannot read the topic {}", config.topic), detail)
 }

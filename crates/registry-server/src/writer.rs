@@ -9,12 +9,16 @@
 //! fails. Every committed decision is therefore based on all earlier writes, and no ID is assigned
 //! twice, even if several instances believe that they are the leader. After a failed write or a
 //! leader change, the producer is discarded and the next write starts over with fencing.
+//!
+//! A cluster mirror writes to the topic without fencing anyone. A write therefore commits only if its
+//! records directly follow those on which it was decided.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use ottla_client::{Error, ErrorCode, ErrorKind, Producer, ProducerConfig};
-use ottla_registry::state::{Entry, Registry, RequestError};
+use ottla_registry::state::{self, Entry, Registry, RegistryError, RequestError};
+use ottla_state_topic::Positions;
 
 use crate::config::RegistryConfig;
 use crate::error::{RestError, RetryPolicy};
@@ -83,13 +87,14 @@ impl Writer {
                 self.begin().await.map_err(|error| write_error(error, RetryPolicy::Always))?;
             self.active = Some(ActiveProducer { producer, term, last_used_at: Instant::now() });
         }
+        let decided_at = offset(&self.store.position());
         let (response, entries) = self.decide(decide).await?;
         if !entries.is_empty() {
             // The producer is put back only after the store has applied the records. After a
             // failure, the next write therefore first reads what was actually written.
             let active =
                 self.active.take().expect("the producer is created before the first write");
-            self.append(&active.producer, &entries).await?;
+            self.append(&active.producer, &entries, decided_at).await?;
             self.active = Some(ActiveProducer { last_used_at: Instant::now(), ..active });
         }
         Ok(response)
@@ -125,7 +130,12 @@ impl Writer {
         Ok(decided?)
     }
 
-    async fn append(&self, producer: &Producer, entries: &[Entry]) -> Result<(), RestError> {
+    async fn append(
+        &self,
+        producer: &Producer,
+        entries: &[Entry],
+        decided_at: i64,
+    ) -> Result<(), RestError> {
         let records = self.store.read(|registry| {
             let ended = registry.unfinished_keys().into_iter().map(|key| (key, None));
             let written = entries.iter().flat_map(|entry| {
@@ -134,11 +144,22 @@ impl Writer {
             });
             ended.chain(written).collect::<Vec<_>>()
         });
+        let count = records.len() as i64;
         let written = async {
             producer.begin_transaction()?;
             self.store.write(producer, records).await
         };
         let end = written.await.map_err(|error| write_error(error, RetryPolicy::Always))?;
+        // The marker of the previous transaction may not have been read yet.
+        if !(decided_at..=decided_at + 1).contains(&(offset(&end) - count)) {
+            producer
+                .abort_transaction()
+                .await
+                .map_err(|error| write_error(error, RetryPolicy::Always))?;
+            let error =
+                RestError::store("Error while writing: the schemas topic has another writer");
+            return Err(RestError { retry: RetryPolicy::Always, ..error });
+        }
         let committed = async {
             producer.commit_transaction().await?;
             self.store.wait_until_applied(end).await
@@ -147,12 +168,21 @@ impl Writer {
     }
 }
 
+/// Returns the offset in the topic's only partition.
+fn offset(positions: &Positions) -> i64 {
+    positions.get(&0).copied().unwrap_or_default()
+}
+
 /// Converts a write failure, caused by fencing or by the cluster, to an error response.
 fn write_error(error: Error, retry: RetryPolicy) -> RestError {
     let is_too_large = error.kind() == ErrorKind::RecordTooLarge
         || error.code() == Some(ErrorCode::MessageTooLarge);
     if is_too_large {
         return RestError::too_large();
+    }
+    if error.code() == Some(ErrorCode::PolicyViolation) {
+        let message = format!("The registry is in read-only mode: {error}");
+        return RegistryError { code: state::ErrorCode::OperationNotPermitted, message }.into();
     }
     if ottla_state_topic::is_deleted(&error) {
         tracing::error!(%error, "a write to the schemas topic was rejected");

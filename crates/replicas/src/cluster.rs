@@ -110,6 +110,11 @@ impl Cluster {
         }
     }
 
+    /// Returns the wall-clock time in milliseconds.
+    pub fn now_ms(&self) -> i64 {
+        self.clock.now_ms()
+    }
+
     /// Returns the monotonic time, for measuring replica lag.
     pub fn now(&self) -> MonotonicTime {
         self.clock.monotonic_time()

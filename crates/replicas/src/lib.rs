@@ -43,7 +43,7 @@ pub use fetchers::{BrokerConnectionError, BrokerConnections, BrokerListener, Fet
 pub use object_storage::{LogStoreCounts, LogStoreParts, LogStoreReport, StoredTopicReport};
 pub use partition::{
     AppendOptions, Counters, Counts, DeleteRecordsOutcome, Fetch, FetchResult, FutureUsage,
-    IsrDecision, IsrProposal, LogUsage, OffsetQuery, Partition, PartitionAppendError,
+    IsrDecision, IsrProposal, LogUsage, MirrorEnd, OffsetQuery, Partition, PartitionAppendError,
     PartitionRequest, ReadableFollower, ReplicaRole, ReplicaStatus, SettingsSource, Tier,
     TopicSettings, Traffic, timestamp,
 };

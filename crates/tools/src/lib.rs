@@ -13,6 +13,7 @@
 //!   [`replica_verification`]: replica placement, leadership and consistency
 //! - [`consumer_groups`], [`share_groups`], [`streams_groups`], [`groups`], [`transactions`]:
 //!   groups and transactions
+//! - [`cluster_mirrors`]: copies of other clusters
 //! - [`client_metrics`]: metrics that clients push
 //! - [`streams_application_reset`]: resetting Kafka Streams applications
 //! - [`dump_log`]: the files in a log directory
@@ -21,6 +22,7 @@
 pub mod acls;
 mod brokers;
 pub mod client_metrics;
+pub mod cluster_mirrors;
 pub mod configs;
 pub mod consumer_groups;
 mod datetime;

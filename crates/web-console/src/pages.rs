@@ -8,6 +8,7 @@ mod brokers;
 mod connectors;
 mod groups;
 pub(crate) mod login;
+mod mirrors;
 mod overview;
 mod queries;
 mod schemas;
@@ -79,6 +80,7 @@ fn show(context: &RequestContext) -> BoxFuture<'_, PageResult> {
         ["queries"] => queries::show(context).boxed(),
         ["brokers"] => brokers::show(context).boxed(),
         ["brokers", "balancing"] => brokers::balancing::show(context).boxed(),
+        ["mirrors"] => mirrors::show(context).boxed(),
         ["transactions"] => transactions::show(context).boxed(),
         ["security"] => security::show(context).boxed(),
         ["activity"] => activity::show(context).boxed(),

@@ -328,7 +328,7 @@ test("schemas show their difference, and statements run", async () => {
 });
 
 test("brokers, transactions, security and activity are shown", async () => {
-  for (const name of ["Transactions", "Security", "Activity", "Brokers"]) {
+  for (const name of ["Mirrors", "Transactions", "Security", "Activity", "Brokers"]) {
     await section(name);
     await check(page, name.toLowerCase());
   }

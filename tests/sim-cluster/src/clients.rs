@@ -35,14 +35,7 @@ impl Clients {
 
     /// Creates the topics and starts the workloads.
     pub fn start(&mut self, scenario: Arc<Scenario>, network: &Network, seed: u64) {
-        let interface =
-            |index| Interface { network: network.clone(), host: HostId::Client(index), disk: None };
-        let environment = ClientEnvironment {
-            networks: (0..CLIENT_ADDRESSES).map(|index| Arc::new(interface(index)) as _).collect(),
-            clock: Arc::new(HostClock::new(&self.host, Arc::default())),
-            random: Arc::new(SeededRandom::new(seed)),
-            brokers: self.brokers.subscribe(),
-        };
+        let environment = self.environment(network, seed);
         let history = self.history.clone();
         let slot = Arc::clone(&self.workloads);
         self.spawn(async move {
@@ -50,6 +43,18 @@ impl Clients {
             slot.get_or_init(|| Arc::new(workloads));
             Ok(())
         });
+    }
+
+    pub fn environment(&self, network: &Network, seed: u64) -> ClientEnvironment {
+        let interface =
+            |index| Interface { network: network.clone(), host: HostId::Client(index), disk: None };
+        ClientEnvironment {
+            networks: (0..CLIENT_ADDRESSES).map(|index| Arc::new(interface(index)) as _).collect(),
+            clock: Arc::new(HostClock::new(&self.host, Arc::default())),
+            random: Arc::new(SeededRandom::new(seed)),
+            brokers: self.brokers.subscribe(),
+            next_id: Arc::default(),
+        }
     }
 
     /// Starts a task that cannot find a violation by itself.
@@ -96,7 +101,7 @@ impl Clients {
         Arc::clone(self.workloads.get().expect("the workloads have started"))
     }
 
-    fn spawn(
+    pub fn spawn(
         &mut self,
         task: impl Future<Output = Result<(), Violation>> + Send + 'static,
     ) -> AbortHandle {

@@ -119,6 +119,28 @@ const SELF_MANAGED_OBSERVED: &[&str] = &[
     "ThrottleBroker",
 ];
 
+/// The required branches of runs with mirrors.
+pub(crate) const MIRROR_BRANCHES: &[&str] = &[
+    "mirror converges",
+    "way back converges",
+    "way back truncates",
+    "records set aside",
+    "mirror paused",
+    "mirror fails",
+    "diverged mirror recovered",
+    "mirror follows an unclean election",
+    "deletion passes the mirror",
+    "stop during faults",
+    "stop during a truncation",
+    "stop aborts a transaction",
+    "promotion during faults",
+    "group continues after a promotion",
+    "commit on a mirror survives",
+    "write to a mirror attempted",
+    "application gets a mirrored producer ID",
+    "mirrored producer ID probed",
+];
+
 thread_local! {
     static COUNTS: RefCell<BTreeMap<&'static str, u64>> = RefCell::default();
 }

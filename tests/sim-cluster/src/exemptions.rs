@@ -30,6 +30,8 @@ pub(crate) enum Exemption {
     BatchMovedIntoGap,
     OnlyCandidateSurvives,
     TooManyDeadBrokers,
+    MirrorStartsLater,
+    StopDuringTruncation,
 }
 
 /// The reason for each exemption, which the summary prints.
@@ -127,6 +129,16 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
     (
         Exemption::TooManyDeadBrokers,
         "The balancer does not replace replicas while more than 40% of the brokers are down.",
+    ),
+    (
+        Exemption::MirrorStartsLater,
+        "A promotion may be refused while the source has records that the destination has deleted, \
+         so the operator stops the mirror instead.",
+    ),
+    (
+        Exemption::StopDuringTruncation,
+        "If a stop interrupts a mirror's truncation, the leader's log decides whether the records \
+         remain, as in an unclean election.",
     ),
 ];
 

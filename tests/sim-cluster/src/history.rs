@@ -17,6 +17,8 @@ use crate::{Violation, trace};
 #[derive(Clone)]
 pub struct History {
     state: Arc<Mutex<State>>,
+    /// Receives the events instead of the model.
+    journal: Option<Arc<Mutex<Vec<Event>>>>,
 }
 
 struct State {
@@ -38,7 +40,16 @@ impl History {
             model.topic_mut(&topic).is_compacted = true;
         }
         let state = State { model, violation: None };
-        Self { state: Arc::new(Mutex::new(state)) }
+        Self { state: Arc::new(Mutex::new(state)), journal: None }
+    }
+
+    /// Returns a history that shares only the violations, and leaves the checks to the caller.
+    pub(crate) fn journaled(&self) -> Self {
+        Self { state: Arc::clone(&self.state), journal: Some(Arc::default()) }
+    }
+
+    pub(crate) fn journal(&self) -> Vec<Event> {
+        self.journal.as_ref().expect("the history is journaled").lock().clone()
     }
 
     /// Adds an event at the current time.
@@ -46,6 +57,9 @@ impl History {
         let description = format!("{event:?}");
         tracing::debug!("{description}");
         trace::hash(description.as_bytes());
+        if let Some(journal) = &self.journal {
+            return journal.lock().push(event);
+        }
         if event.discards_evidence() {
             self.check();
         }

@@ -11,6 +11,7 @@
 //! - [`invariants`]: checks of the nodes' internal state
 //! - `exemptions`: the behaviors that the checks excuse, and why
 //! - `simulation`: the phases of a run
+//! - `mirrors`: a run with two clusters and mirrors between them
 //! - [`trace`], [`coverage`], `logging`: the hash, events, counters and logs of a run
 //! - [`runner`]: runs each seed in a child process, and shrinks and reports failures
 
@@ -22,6 +23,7 @@ mod faults;
 pub mod history;
 pub mod invariants;
 mod logging;
+mod mirrors;
 pub mod runner;
 pub mod scenario;
 mod simulation;

@@ -16,7 +16,7 @@ use ottla_world::memory::SeededRandom;
 
 use self::cut_off::Contacts;
 use crate::clients::Clients;
-use crate::cluster::{Cluster, Machine, Presence};
+use crate::cluster::{Cluster, Machine};
 use crate::exemptions::Exemption;
 use crate::faults::FaultInjector;
 use crate::invariants::{ExpiryBound, Invariants, Retention, SelfManagementHistory};
@@ -25,10 +25,10 @@ use crate::world::TICK;
 use crate::{Violation, coverage, trace};
 
 /// The number of ticks between checks of the invariants.
-const CHECK_TICKS: u64 = 10;
+pub(crate) const CHECK_TICKS: u64 = 10;
 
 /// The time that a cluster without faults gets for each stage of its recovery.
-const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
+pub(crate) const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The time until an idle cluster has a current snapshot of every partition in the bucket.
 const SNAPSHOT_WAIT: Duration = Duration::from_secs(15);
@@ -162,7 +162,9 @@ impl Simulation {
         }
         self.clients.run(|workloads| async move { workloads.remove_throttle().await });
         if scenario.permits_loss {
-            self.elect_unclean_leaders();
+            for election in unclean_elections(&self.cluster) {
+                self.clients.execute(election);
+            }
         }
         if scenario.volume_free_bytes.is_some() {
             self.free_volumes()?;
@@ -192,21 +194,6 @@ impl Simulation {
             self.come_to_rest(plan)?;
         }
         self.check_all()
-    }
-
-    /// An operator has to act if an internal topic's last in-sync replica lost its disk
-    /// (`docs/cluster.md`).
-    fn elect_unclean_leaders(&mut self) {
-        let image = self.cluster.image().expect("all nodes are running");
-        for topic in image.topics.iter().filter(|topic| topic.name.starts_with("__")) {
-            for (&partition, state) in &topic.partitions {
-                let is_lost = !state.has_leader() && state.directories.contains(&directory::LOST);
-                if Exemption::ManualElectionAfterLoss.applies_if(is_lost) {
-                    let topic = topic.name.to_string();
-                    self.clients.execute(AdminOperation::ElectUncleanLeader { topic, partition });
-                }
-            }
-        }
     }
 
     fn restore(&mut self) -> Result<(), Violation> {
@@ -294,13 +281,7 @@ impl Simulation {
     }
 
     fn nodes_healthy(&self) -> Result<(), String> {
-        let mut machines = self.cluster.machines.iter();
-        match machines
-            .find(|machine| machine.presence == Presence::Present && !machine.is_healthy())
-        {
-            Some(machine) => Err(format!("{} is still starting or stopping", machine.host())),
-            None => Ok(()),
-        }
+        self.cluster.healthy()
     }
 
     fn replicated(&self) -> Result<(), String> {
@@ -315,4 +296,21 @@ impl Simulation {
     fn clients_idle(&self) -> Result<(), String> {
         if self.clients.is_idle() { Ok(()) } else { Err("a client is still waiting".to_owned()) }
     }
+}
+
+/// An operator has to act if an internal topic's last in-sync replica lost its disk
+/// (`docs/cluster.md`).
+pub(crate) fn unclean_elections(cluster: &Cluster) -> Vec<AdminOperation> {
+    let mut elections = Vec::new();
+    let image = cluster.image().expect("all nodes are running");
+    for topic in image.topics.iter().filter(|topic| topic.name.starts_with("__")) {
+        for (&partition, state) in &topic.partitions {
+            let is_lost = !state.has_leader() && state.directories.contains(&directory::LOST);
+            if Exemption::ManualElectionAfterLoss.applies_if(is_lost) {
+                let topic = topic.name.to_string();
+                elections.push(AdminOperation::ElectUncleanLeader { topic, partition });
+            }
+        }
+    }
+    elections
 }

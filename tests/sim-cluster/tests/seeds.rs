@@ -25,6 +25,12 @@ fn a_seed_has_the_same_hash_with_and_without_logging() {
 }
 
 #[test]
+fn mirror_seeds_pass_and_repeat() {
+    assert_passes("--mirrors --seed 1 --check-determinism", "1 passed, 0 failed");
+    assert_passes("--mirrors --seed 2 --seeds 2", "2 passed, 0 failed");
+}
+
+#[test]
 fn options_that_would_test_nothing_or_be_ignored_are_rejected() {
     for options in [
         "--seeds=0",

@@ -1,6 +1,6 @@
 //! Tests the HTTP connectors against a test server.
 
-mod server;
+pub mod server;
 mod sink;
 mod source;
 

@@ -9,7 +9,7 @@ mod consumer_protocol;
 mod dns;
 mod group;
 mod group_diagnostics;
-mod http;
+pub mod http;
 mod https;
 mod jdbc;
 mod life;

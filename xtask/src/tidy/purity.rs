@@ -3,7 +3,8 @@
 use super::Finding;
 use super::source::{File, Tree};
 
-const PURE: [&str; 25] = [
+const PURE: [&str; 26] = [
+    "mirror",
     "file-formats",
     "iceberg",
     "iceberg-progress",

@@ -15,7 +15,7 @@ use ottla_wire::messages::{
 use crate::api::cluster::log_dirs_error_response;
 
 /// The error for a change that cannot be recorded, as in Redpanda.
-pub(super) const NOT_RECORDED: ErrorCode = ErrorCode::BrokerNotAvailable;
+pub(crate) const NOT_RECORDED: ErrorCode = ErrorCode::BrokerNotAvailable;
 
 /// Builds the response to a change that cannot be recorded. The responses to the most common
 /// changes include the reason.

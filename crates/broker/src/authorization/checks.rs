@@ -57,6 +57,15 @@ impl RequestContext {
         self.is_allowed(broker, operation, ResourceType::Cluster, CLUSTER_NAME)
     }
 
+    /// Like [`RequestContext::is_allowed_on_cluster`], but adds nothing to the audit topic.
+    pub(crate) fn is_allowed_on_cluster_unaudited(
+        &self,
+        broker: &Broker,
+        operation: Operation,
+    ) -> bool {
+        broker.permissions.allows(self.client(), &self.connection.groups, cluster_action(operation))
+    }
+
     /// Like `is_allowed`, but for a resource that the client did not request explicitly. A denial
     /// is not audited.
     #[must_use]
@@ -121,8 +130,7 @@ impl RequestContext {
     /// client may not describe the cluster.
     pub(crate) fn operations_on_cluster(&self, broker: &Broker) -> i32 {
         // The request succeeds either way, so the audit log has no denial to record.
-        let action = cluster_action(Operation::Describe);
-        if broker.permissions.allows(self.client(), &self.connection.groups, action) {
+        if self.is_allowed_on_cluster_unaudited(broker, Operation::Describe) {
             self.authorized_operations(broker, ResourceType::Cluster, CLUSTER_NAME)
         } else {
             0

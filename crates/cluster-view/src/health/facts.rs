@@ -8,6 +8,7 @@ use ottla_client::admin::{LogDirDescription, QuorumInfo};
 use ottla_client::cluster::{MetadataImage, PartitionMetadata, TopicMetadata};
 use ottla_client::wire::additions::JobFailure;
 use ottla_client::{Error, ErrorCode, ErrorKind, PerItem, TopicPartition};
+use ottla_mirror::protocol::PartitionStatus;
 
 use crate::activity::Event;
 use crate::format::{count, pluralize};
@@ -58,6 +59,8 @@ pub struct Facts {
     pub queries: Vec<Query>,
     /// Records that queries skipped recently, by query ID.
     pub(super) skipped_records: BTreeMap<String, SkippedRecords>,
+    /// The partitions of cluster mirrors, ordered by mirror.
+    pub(super) mirrors: Vec<PartitionStatus>,
     pub(super) events: Vec<Event>,
     /// Background jobs that keep failing, by name and node.
     pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,

@@ -32,6 +32,7 @@ pub enum Subject {
     /// Identified by transactional ID or, failing that, by producer ID.
     Transaction(String),
     Client(String),
+    Mirror(String),
 }
 
 /// A single problem. The strings are sentence fragments: lowercase, with no final period.
@@ -75,6 +76,7 @@ impl Subject {
             Self::Query(_) => "query",
             Self::Transaction(_) => "transaction",
             Self::Client(_) => "client",
+            Self::Mirror(_) => "mirror",
         }
     }
 
@@ -88,7 +90,8 @@ impl Subject {
             | Self::Connector(name)
             | Self::Query(name)
             | Self::Transaction(name)
-            | Self::Client(name) => name.clone(),
+            | Self::Client(name)
+            | Self::Mirror(name) => name.clone(),
         }
     }
 }
@@ -104,7 +107,9 @@ impl Finding {
     #[must_use]
     pub fn label(&self) -> &'static str {
         match (&self.subject, self.urgency) {
-            (Subject::Connector(_) | Subject::Query(_), Urgency::Now) => "failed",
+            (Subject::Connector(_) | Subject::Query(_) | Subject::Mirror(_), Urgency::Now) => {
+                "failed"
+            }
             (_, urgency) => urgency.name(),
         }
     }

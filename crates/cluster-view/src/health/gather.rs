@@ -11,6 +11,7 @@ use ottla_client::admin::{
 use ottla_client::cluster::{MetadataImage, Node, Topics};
 use ottla_client::wire::additions::JobFailures;
 use ottla_client::{Admin, Cluster, Error, TopicPartition};
+use ottla_mirror_client::MirrorClient;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::facts::{Deletion, Facts, Gap, NodeFacts};
@@ -191,6 +192,19 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
         let fenced =
             || NodeFacts { address: Some(String::new()), is_fenced: true, ..NodeFacts::default() };
         facts.nodes.entry(*id).or_insert_with(fenced);
+    }
+    add_mirrors(admin, facts).await;
+}
+
+/// Asks the brokers that have sent a report. The others are down, would deny the request, or are
+/// Apache Kafka's.
+async fn add_mirrors(admin: &Admin, facts: &mut Facts) {
+    let reporting = facts.nodes.iter().filter(|(_, node)| node.report.is_some());
+    let brokers: Vec<i32> = reporting.map(|(id, _)| *id).collect();
+    match MirrorClient::new(admin.cluster().clone()).describe_on(&brokers).await {
+        Ok(partitions) => facts.mirrors = partitions,
+        Err(ottla_mirror_client::Error::Unsupported) => {}
+        Err(error) => facts.gaps.push(Gap::fault("mirrors", error)),
     }
 }
 

@@ -5,6 +5,7 @@ mod balancer;
 mod clients;
 mod groups;
 mod jobs;
+mod mirrors;
 mod nodes;
 mod partitions;
 pub(super) mod servers;
@@ -21,7 +22,7 @@ pub(super) const JOB_RULE: &str = "job-failing";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 29] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 30] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
@@ -42,6 +43,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 29] = [
     servers::input_gaps,
     groups::expiring,
     balancer::stalled,
+    mirrors::problems,
     jobs::failing,
     nodes::certificates,
     groups::stopped,

@@ -54,24 +54,27 @@ impl Controller {
             .collect();
         let mut records = Vec::new();
         let mut responses = Vec::new();
+        let mut existing = BTreeSet::new();
         for creation in &request.creations {
             let entry = validate_creation(creation, self.metadata_version());
             responses.push(result(entry.as_ref().map(|_| ()).map_err(Clone::clone)));
-            if let Ok(entry) = entry
-                && known.insert(entry.clone())
-            {
+            let Ok(entry) = entry else { continue };
+            if known.insert(entry.clone()) {
                 records.push(MetadataRecord::AccessControlEntry(
                     entry.to_record(self.new_acl_id(rng)),
                 ));
+            } else {
+                existing.insert(entry);
             }
         }
+        records.extend(self.keep_acls(&existing));
         if records.len() > RECORDS_PER_REQUEST_MAX {
             return all(&ApiError::too_many_records());
         }
         ControllerResult::new(records, results(responses))
     }
 
-    fn new_acl_id(&self, rng: &mut SeededRng) -> Uuid {
+    pub(crate) fn new_acl_id(&self, rng: &mut SeededRng) -> Uuid {
         loop {
             let id = rng.uuid();
             if !self.image.security.acls.contains_key(&id) {
@@ -140,7 +143,10 @@ fn is_filter(creation: &AclCreation) -> bool {
 }
 
 /// Validates a requested ACL, running the checks in Kafka's order.
-fn validate_creation(creation: &AclCreation, version: MetadataVersion) -> Result<Acl, ApiError> {
+pub(crate) fn validate_creation(
+    creation: &AclCreation,
+    version: MetadataVersion,
+) -> Result<Acl, ApiError> {
     let reject = |message: String| Err(ApiError::invalid_request(message));
     let resource = ResourceType::from_code(creation.resource_type);
     if resource == Some(ResourceType::Cluster) && creation.resource_name != CLUSTER_NAME {

@@ -8,6 +8,7 @@ mod scram;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use acls::validate_creation;
 pub(crate) use delegation_tokens::without_requester_before_v3;
 use ottla_metadata::MetadataVersion;
 

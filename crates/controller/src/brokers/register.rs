@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::broker::CORDONED_LOG_DIRS;
-use ottla_metadata::version::METADATA_VERSION;
+use ottla_metadata::version::{METADATA_VERSION, MIRRORS_FEATURE};
 use ottla_metadata::{BrokerImage, ConfigResource, directory};
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
@@ -106,7 +106,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Rejects a broker that does not support a finalized feature level.
+    /// Rejects a broker that does not support a finalized feature level, or a running mirror.
     fn check_features(&self, features: &[Feature]) -> Result<(), ApiError> {
         for feature in features {
             let level = self.image.feature_level(&feature.name);
@@ -118,8 +118,10 @@ impl Controller {
         if !features.iter().any(|feature| feature.name == METADATA_VERSION) {
             return Err(ApiError::without_message(ErrorCode::InvalidRegistration));
         }
-        let missing = |name: &String| !features.iter().any(|feature| feature.name == *name);
-        if self.image.features.keys().any(missing) {
+        let missing = |name: &str| !features.iter().any(|feature| feature.name == name);
+        if self.image.features.keys().any(|name| missing(name))
+            || (missing(MIRRORS_FEATURE.0) && self.needs_mirror_support())
+        {
             return Err(ApiError::without_message(ErrorCode::UnsupportedVersion));
         }
         Ok(())

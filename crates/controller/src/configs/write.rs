@@ -36,7 +36,7 @@ impl Controller {
     }
 
     /// Checks changes (`None` deletes) and turns them into records.
-    pub(super) fn config_records(
+    pub(crate) fn config_records(
         &self,
         resource: &ConfigResource,
         mut changes: Vec<(String, Option<String>)>,
@@ -55,6 +55,7 @@ impl Controller {
         let mut new_epochs = Vec::new();
         if resource.kind == ResourceType::Topic {
             let before = self.current_overrides(resource);
+            self.check_mirror_storage(&resource.name, &values)?;
             self.check_object_storage(&before, &values)?;
             self.check_diskless(&resource.name, &before, &values)?;
             new_epochs = self.end_claims(&resource.name, &before, &values);
@@ -161,7 +162,7 @@ impl Controller {
 
     /// Returns records that clear the eligible leader replicas wherever `min.insync.replicas`
     /// changes.
-    pub(super) fn clear_elr_records(&self, records: &[MetadataRecord]) -> Vec<MetadataRecord> {
+    pub(crate) fn clear_elr_records(&self, records: &[MetadataRecord]) -> Vec<MetadataRecord> {
         if !self.elr_enabled() {
             return Vec::new();
         }

@@ -91,7 +91,7 @@ impl Controller {
         }
     }
 
-    fn create_topic(
+    pub(crate) fn create_topic(
         &self,
         topic: &CreatableTopic,
         rng: &mut SeededRng,

@@ -89,8 +89,9 @@ impl Controller {
         }
         let mut records = Vec::new();
         for (topic_id, name) in chosen {
-            if let Err(violation) = self.topic_rules.check_deletion(&name) {
-                responses.push(error_result(Some(&name), topic_id, violation.into()));
+            let allowed = self.topic_rules.check_deletion(&name).map_err(ApiError::from);
+            if let Err(error) = allowed.and_then(|()| self.check_not_mirrored(&name)) {
+                responses.push(error_result(Some(&name), topic_id, error));
                 continue;
             }
             if records.len() >= RECORDS_PER_REQUEST_MAX {
@@ -99,9 +100,8 @@ impl Controller {
                 responses.push(error_result(Some(&name), topic_id, error));
                 continue;
             }
-            let partitions =
-                self.image.topics.by_id(topic_id).map_or(0, |topic| topic.partitions.len());
-            if let Err(error) = mutations.record(partitions) {
+            let topic = self.image.topics.by_id(topic_id).expect("the chosen topics exist");
+            if let Err(error) = mutations.record(topic.partitions.len()) {
                 responses.push(error_result(Some(&name), topic_id, error));
                 continue;
             }
@@ -109,6 +109,7 @@ impl Controller {
                 topic_id,
                 ..Default::default()
             }));
+            records.extend(self.forget_mirrored_partitions(topic));
             let name = Some(name);
             responses.push(DeletableTopicResult { name, topic_id, ..Default::default() });
         }

@@ -30,7 +30,8 @@ impl Controller {
                 continue;
             }
             let outcome = self
-                .added_partitions(topic, records.len(), rng, &mut mutations)
+                .check_not_mirrored(name)
+                .and_then(|()| self.added_partitions(topic, records.len(), rng, &mut mutations))
                 .map(|added| records.extend(added));
             results.push(result(name, outcome));
         }
@@ -47,7 +48,7 @@ impl Controller {
 
     /// Builds the records for a topic's new partitions. `before` is the number of records that this
     /// request has already produced.
-    fn added_partitions(
+    pub(crate) fn added_partitions(
         &self,
         topic: &CreatePartitionsTopic,
         before: usize,

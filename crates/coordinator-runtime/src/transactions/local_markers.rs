@@ -162,7 +162,11 @@ impl LocalMarkers {
             transaction_version: ended.transaction_version,
             verification: Verification::NotRequired,
         };
-        let appended = partition.append(batch, append).map_err(|failure| failure.code)?;
+        let appended = match partition.append(batch, append).map_err(|failure| failure.code) {
+            // The partition has become a mirror, and its source has ended the transaction.
+            Err(ErrorCode::PolicyViolation) => return Ok(async { Ok(()) }.boxed().shared()),
+            appended => appended?,
+        };
         Ok(async move { wait_for_replication(&partition, &appended).await }.boxed().shared())
     }
 

@@ -6,6 +6,8 @@ use std::sync::Arc;
 use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerSetting, GroupSetting};
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
+use ottla_mirror::state::{MirrorPartition, MirrorTopic, Status};
+use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
 
@@ -98,6 +100,27 @@ impl Metadata {
     /// Returns a topic's partition count, or `None` if the topic does not exist.
     pub(crate) fn partition_count_of(&self, topic: &str) -> Option<i32> {
         self.id_of(topic).map(|topic| self.partition_count(topic))
+    }
+
+    /// Returns when the mirroring of a topic began, or `None` if it is not mirrored or has stopped.
+    pub(crate) fn mirrored_since(&self, topic: Uuid) -> Option<Millis> {
+        let entry = MirrorTopic::current(&self.image, self.name_of(topic)?)?;
+        (entry.status != Status::Stopped).then_some(entry.started_ms)
+    }
+
+    /// Returns true if a commit is from before its topic was mirrored back, and counts truncated records.
+    pub(crate) fn is_truncated(
+        &self,
+        topic: &str,
+        index: i32,
+        offset: i64,
+        committed_at: Millis,
+    ) -> bool {
+        let entry = MirrorTopic::current(&self.image, topic)
+            .filter(|entry| committed_at < entry.started_ms);
+        let id = entry.map(|entry| ottla_wire::TopicIdPartition::new(entry.topic_id, index));
+        id.and_then(|id| MirrorPartition::truncated_from(&self.image, id))
+            .is_some_and(|from| offset > from)
     }
 
     /// Returns a group's override for a setting.

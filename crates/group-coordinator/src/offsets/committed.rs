@@ -24,6 +24,8 @@ pub(crate) struct OffsetAndMetadata {
     pub(crate) topic_id: Uuid,
     /// The commit record's log offset. The later commit in the log wins.
     pub(crate) record_offset: Offset,
+    /// True if a cluster mirror has copied the offset from its source.
+    pub(crate) is_copy: bool,
     metadata: Option<Box<CommitMetadata>>,
     /// Earlier commits, for the consumption rate.
     samples: Option<Box<Samples>>,
@@ -47,6 +49,7 @@ impl OffsetAndMetadata {
             committed_at: value.commit_timestamp,
             topic_id: value.topic_id,
             record_offset,
+            is_copy: value.unknown_tagged_fields.iter().any(|field| field.tag == ottla_mirror::TAG),
             metadata: has_metadata.then(metadata),
             samples: None,
         }

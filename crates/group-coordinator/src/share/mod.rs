@@ -7,6 +7,7 @@
 mod describe;
 mod heartbeat;
 mod leave;
+mod mirrored;
 mod offsets;
 mod partitions;
 mod state;

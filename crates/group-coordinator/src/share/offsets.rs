@@ -57,8 +57,12 @@ impl GroupCoordinator {
         let mut offsets = Offsets::new();
         let responses =
             request.topics.iter().map(|topic| draft.accept(topic, &mut offsets)).collect();
-        // Without a new epoch, the share coordinator would take this for a repeated request.
-        if offsets.values().flat_map(BTreeMap::values).any(|offset| *offset == UNSET) {
+        draft.claim(offsets.iter().map(|(topic, partitions)| (*topic, partitions.keys().copied())));
+        let has_copies = draft.state_partitions().mirrored.partitions().next().is_some();
+        // Without a new epoch, the share coordinator would accept a mirror's delayed copy, or take an
+        // unset offset for a repeated request.
+        if has_copies || offsets.values().flat_map(BTreeMap::values).any(|offset| *offset == UNSET)
+        {
             draft.bump_epoch();
         }
         let initialize = (!offsets.is_empty()).then(|| draft.initialize(&offsets));

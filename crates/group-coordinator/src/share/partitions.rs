@@ -136,8 +136,12 @@ impl GroupCoordinator {
         };
         let state = group.and_then(|group| group.details.state_partitions.as_deref());
         let topics = state.into_iter().flat_map(|state| &state.initialized);
-        let partitions: SharePartitions =
+        let mut partitions: SharePartitions =
             topics.map(|(topic, state)| (*topic, state.partitions.clone())).collect();
+        // A partition stays visible while a mirror replaces its start offset.
+        for (topic, index) in state.into_iter().flat_map(|state| state.mirrored.partitions()) {
+            partitions.entry(topic).or_default().insert(index);
+        }
         Decision::answer(token, Response::SharePartitions(partitions))
     }
 
@@ -175,8 +179,11 @@ impl Draft<'_> {
     pub(super) fn initialize_subscribed(&mut self) -> Option<InitializeShareGroupStateRequest> {
         self.update_awaited();
         let topics = Share::subscribed_topics(&self.group);
-        let ids = topics.into_iter().filter_map(|name| self.metadata.id_of(name));
+        let metadata = self.metadata;
+        let ids: Vec<Uuid> = topics.into_iter().filter_map(|name| metadata.id_of(name)).collect();
+        self.claim(ids.iter().map(|topic| (*topic, 0..metadata.partition_count(*topic))));
         let offsets: Offsets = ids
+            .into_iter()
             .map(|topic| (topic, self.uninitialized(topic)))
             .filter(|(_, partitions)| !partitions.is_empty())
             .collect();
@@ -222,7 +229,8 @@ impl Draft<'_> {
         // Added partitions and awaited topics start at offset 0, because records may have been
         // written before the group discovered them.
         let start_offset = if initialized.is_some() || is_awaited { 0 } else { UNSET };
-        missing.map(|partition| (partition, start_offset)).collect()
+        let copied = |partition| state?.mirrored.copied(topic, partition);
+        missing.map(|partition| (partition, copied(partition).unwrap_or(start_offset))).collect()
     }
 
     /// Marks partitions as initializing and returns the request to send to the share coordinators.

@@ -1,5 +1,7 @@
 //! Tests share groups. The tests play the role of the share coordinators.
 
+mod mirrored;
+
 use std::collections::BTreeMap;
 
 use ottla_wire::ErrorCode;
@@ -234,7 +236,7 @@ fn recreated_topic_is_read_from_its_beginning() {
         harness.reload();
         harness.advance(30_000);
         assert_eq!(start_offsets(&mut harness, &["a"], ErrorCode::None), [0]);
-        assert_eq!(start_offsets(&mut harness, &["a"], ErrorCode::None), []);
+        assert_eq!(start_offsets(&mut harness, &["a"], ErrorCode::None), [0_i64; 0]);
     }
 }
 

@@ -8,6 +8,7 @@ use ottla_wire::records::{BatchError, BatchView, RecordView, retain};
 use super::offset_map::OffsetMap;
 use super::rewrite::LastSafeBatch;
 use super::transactions::CleanedTransactions;
+use crate::producers::reset::is_producer_reset;
 use crate::producers::{LastBatch, Marker};
 
 /// Filters records by key, transaction outcome and age.
@@ -50,6 +51,11 @@ impl Filter<'_> {
         batch: &BatchView<'_>,
         marker: Option<Marker>,
     ) -> Result<FilterOutcome, BatchError> {
+        // A new replica needs the reset for as long as any earlier batch remains.
+        if is_producer_reset(batch) {
+            self.enter_epoch(batch);
+            return Ok(FilterOutcome::Retained);
+        }
         let now_ms = self.now_ms;
         let horizon_passed = batch.delete_horizon_ms().is_some_and(|horizon| horizon <= now_ms);
         let (is_aborted, is_marker_obsolete) = if batch.is_control() {

@@ -369,6 +369,11 @@ fn name_with_suffix(partition: &TopicPartition, unique: &str, kind: &str) -> Str
     name + &suffix
 }
 
+/// Returns a name for a directory of a partition's records that no broker uses.
+pub(crate) fn stray_name(partition: &TopicPartition, unique: &str) -> String {
+    name_with_suffix(partition, unique, STRAY_SUFFIX)
+}
+
 /// Parses the number after `"brokerEpoch":`. Returns -1 if it is missing, as in markers written by
 /// older versions.
 fn parse_broker_epoch(contents: &[u8]) -> BrokerEpoch {

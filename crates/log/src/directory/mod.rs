@@ -20,3 +20,4 @@ pub use load::{DirectoryListing, LoadOptions, LoadedLogs};
 pub use log_directory::LogDirectory;
 
 pub(crate) use cleaner_checkpoint::CleanerCheckpoint;
+pub(crate) use log_directory::stray_name;

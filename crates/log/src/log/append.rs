@@ -305,8 +305,11 @@ impl Log {
         let (Some(first), Some(last)) = (kept.first(), kept.last()) else {
             return Ok(self.nothing_appended());
         };
-        for batch in kept {
-            self.check_fits_in_segment(batch.header.size())?;
+        // A copy must take what its leader took before `segment.bytes` was lowered.
+        if batches.origin != AppendOrigin::Replication {
+            for batch in kept {
+                self.check_fits_in_segment(batch.header.size())?;
+            }
         }
         if first.header.base_offset >= self.log_end {
             return Ok(self.append_batches(&batches, kept)?);

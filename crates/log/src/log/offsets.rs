@@ -177,6 +177,12 @@ impl Log {
             .map(TimestampOffset::from))
     }
 
+    /// Returns the timestamp by which retention judges the last records, or `None` for an empty log.
+    pub fn last_timestamp(&self) -> Result<Option<i64>> {
+        let last = self.segments.values().rfind(|segment| segment.bytes() > 0);
+        last.map(|segment| segment.retention_timestamp()).transpose()
+    }
+
     /// Returns the end of a leader epoch, or `None` if the epoch is unknown.
     pub fn end_offset_for_epoch(&self, leader_epoch: LeaderEpoch) -> Option<EpochEnd> {
         let end = self.epochs.end_of(leader_epoch, self.log_end)?;

@@ -6,6 +6,7 @@
 mod check;
 mod deferrals;
 mod entry;
+pub(crate) mod reset;
 mod snapshot;
 mod snapshots;
 mod state;

@@ -10,6 +10,7 @@ use ottla_world::Disk;
 use super::check::{self, ProducerAppend, ProducerCheck};
 use super::deferrals::Deferrals;
 use super::entry::Producer;
+use super::reset::is_producer_reset;
 use super::verification::{Verification, VerificationGuard, VerificationRequest, Verifications};
 use crate::error::Result;
 use crate::segment::AbortedRange;
@@ -196,6 +197,11 @@ impl Producers {
     ) -> Option<AbortedRange> {
         self.end_offset = header.next_offset();
         if !header.has_producer_id() {
+            if is_producer_reset(header) {
+                self.producers.clear();
+                self.ongoing.clear();
+                self.unread_before = None;
+            }
             return None;
         }
         self.deferrals.end(header.producer_id);

@@ -26,9 +26,9 @@ pub fn kafka_names() -> impl Iterator<Item = &'static str> {
     described_keys(None).map(|entry| entry.key.name).filter(|name| !name.starts_with("ottla."))
 }
 
-/// The prefixes of the settings for Iceberg tables, diskless topics and schema validation.
-const OPTIONAL_FEATURES: [&str; 5] =
-    ["ottla.iceberg.", "ottla.diskless.", "ottla.schema.", "confluent.", "redpanda."];
+/// The prefixes of the settings for Iceberg tables, diskless topics, schema validation and mirrors.
+const OPTIONAL_FEATURES: [&str; 6] =
+    ["mirror.", "ottla.iceberg.", "ottla.diskless.", "ottla.schema.", "confluent.", "redpanda."];
 
 /// Returns the settings that DescribeConfigs lists for a topic with these overrides. The settings
 /// of optional features and settings with no default are listed only if they are set.
@@ -45,7 +45,7 @@ pub fn described_keys(overrides: Option<&Values>) -> impl Iterator<Item = &'stat
 #[must_use]
 pub fn is_only_for_topics(name: &str) -> bool {
     let is_extension =
-        ["ottla.", "confluent.", "redpanda."].iter().any(|one| name.starts_with(one));
+        ["ottla.", "confluent.", "redpanda.", "mirror."].iter().any(|one| name.starts_with(one));
     is_extension && find(name).is_some() && super::broker::find(name).is_none()
 }
 
@@ -153,6 +153,7 @@ pub static TOPIC_KEYS: &[TopicKey] = &[
     *MIN_CLEANABLE_DIRTY_RATIO.entry(),
     *MIN_COMPACTION_LAG_MS.entry(),
     *MIN_INSYNC_REPLICAS.entry(),
+    *MIRROR_UNCLEAN_LEADER_ELECTION_ENABLE.entry(),
     *OTTLA_DISKLESS_ENABLE.entry(),
     *OTTLA_DURABILITY.entry(),
     TopicKey {
@@ -519,6 +520,16 @@ pub const MIN_INSYNC_REPLICAS: TopicSetting<i64> = topic(
     Rule::AtLeast(1),
     &[same("min.insync.replicas")],
     "How many in-sync replicas an acks=all write needs.",
+)
+.typed();
+
+pub const MIRROR_UNCLEAN_LEADER_ELECTION_ENABLE: TopicSetting<bool> = topic(
+    "mirror.unclean.leader.election.enable",
+    Kind::Boolean,
+    "false",
+    Rule::Any,
+    &[],
+    "Whether a mirrored topic removes the records that its source has lost, instead of failing.",
 )
 .typed();
 

@@ -12,6 +12,7 @@ use serde::Serialize;
 use super::entity::{OutputOptions, SchemaBody, SchemaEntity};
 use super::reply::JsonResponse;
 use super::request_context::RequestContext;
+use super::verbatim;
 use crate::error::RestError;
 
 /// A subject name prefix. It applies to one context, or to all contexts if it starts with `:*:`.
@@ -183,6 +184,9 @@ pub(super) async fn register(
     Path(name): Path<String>,
     call: RequestContext,
 ) -> Result<JsonResponse, RestError> {
+    if call.flag(verbatim::FLAG) {
+        return verbatim::import(&name, &call).await;
+    }
     let subject = call.resolved(&name)?;
     let (body, schema) = SchemaBody::parse(&call)?;
     // Clients send -1 for no ID and 0 for no version. Version -1 means the next version.
@@ -233,7 +237,8 @@ pub(super) async fn delete_version(
     Path((name, number)): Path<(String, String)>,
     call: RequestContext,
 ) -> Result<JsonResponse, RestError> {
-    let subject = call.resolved(&name)?;
+    let subject =
+        if call.flag(verbatim::FLAG) { call.subject(&name) } else { call.resolved(&name)? };
     let permanent = call.flag("permanent");
     let version = VersionNumber::parse(&number)?;
     match call.write(Request::DeleteVersion { subject, version, permanent }).await? {

@@ -6,6 +6,7 @@
 //! (`ottla.durability=fsync` or `flush.messages`), or an upload to object storage (diskless
 //! partitions).
 
+use std::ops::DerefMut;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -133,6 +134,7 @@ impl Partition {
         if leader_epoch.is_some_and(|epoch| epoch != state.leadership.leader_epoch()) {
             return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
         }
+        state.check_writable().map_err(|code| self.read_only_error(code))?;
         // Coordinators wait for the high watermark, so they cannot acknowledge anything either.
         if append.origin == AppendOrigin::Client && state.has_stood_down(&self.cluster) {
             return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
@@ -158,6 +160,16 @@ impl Partition {
             None => log.append_as_leader(batches, options),
             Some(rejection) => log.reject_unless_duplicate(&batches, options, rejection),
         };
+        self.complete_append(state, outcome)
+    }
+
+    /// Advances the high watermark after an append, releases the lock, and wakes the waiters.
+    pub(super) fn complete_append(
+        self: &Arc<Self>,
+        mut state: impl DerefMut<Target = PartitionState>,
+        outcome: Result<AppendInfo, AppendError>,
+    ) -> Result<AppendInfo, PartitionAppendError> {
+        let log = state.log.as_ref().expect("the caller has held the lock since its append");
         let appended = match outcome {
             Ok(appended) => appended,
             Err(AppendError::Rejected(error)) => {

@@ -177,7 +177,8 @@ impl Partition {
         let leader_epoch = state.leadership.leader_epoch();
         // A follower's latest epoch must come from its records, because the leader uses that epoch
         // to detect a divergent tail.
-        let has_epoch_started = state.leadership.has_led_since(leader_epoch);
+        let has_epoch_started =
+            state.leadership.has_led_since(leader_epoch) && !state.follows_source();
         let settings = Arc::clone(&state.settings);
         let Ok(log) = state.log_mut() else { return Ok(PromoteOutcome::Cancelled) };
         future.align_with(log, now_ms)?;

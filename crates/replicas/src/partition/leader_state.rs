@@ -305,6 +305,7 @@ mod tests {
             replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
             isr: NodeId::from_wire(isr),
             is_recovering: false,
+            mirror: None,
         }
     }
 

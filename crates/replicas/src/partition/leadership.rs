@@ -26,6 +26,7 @@ use tokio::time::Instant;
 use super::Partition;
 use super::consumers::ReadableFollower;
 use super::leader_state::{Follower, FollowerFetch, IsrProposal, LeaderState};
+use super::mirroring::MirrorRole;
 use super::state::PartitionState;
 use super::storage_state::Election;
 use crate::cluster::Cluster;
@@ -42,6 +43,8 @@ pub(crate) struct Assignment {
     /// True after an unclean election, or any election for a diskless partition, until the leader
     /// reports that it has recovered (KIP-704).
     pub is_recovering: bool,
+    /// `None` unless the partition is or was mirrored.
+    pub mirror: Option<Box<MirrorRole>>,
 }
 
 /// The role of this broker's replica.
@@ -328,6 +331,9 @@ impl Partition {
             let leads = leader == self.identity.broker_id;
             state.leadership.adding_count = self.count_adding(&assignment);
             state.leadership.assignment = assignment;
+            if is_new_epoch {
+                state.truncate_for_mirror(self.cluster.now_ms())?;
+            }
             let PartitionState { leadership, stored, .. } = &mut *state;
             match leadership {
                 leadership if !leads => {
@@ -396,8 +402,11 @@ impl Partition {
     pub(super) fn make_leader(&self, state: &mut PartitionState) -> Result<(), ottla_log::Error> {
         let epoch = state.leadership.leader_epoch();
         let epoch_start = state.log.as_ref().map(Log::log_end_offset);
-        if let Some(log) = &mut state.log {
+        if !state.follows_source()
+            && let Some(log) = &mut state.log
+        {
             log.assign_epoch_start(epoch)?;
+            state.repair_mirror_end(self.cluster.now_ms())?;
         }
         if state.leadership.leader_state().is_none() {
             state.leadership.led_since = epoch;

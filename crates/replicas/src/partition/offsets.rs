@@ -79,7 +79,7 @@ impl Partition {
         let highest_remote = || log.highest_remote_offset().ok_or(ErrorCode::OffsetNotAvailable);
         let found = match query.timestamp {
             timestamp::LATEST if is_lagging => return Err(ErrorCode::OffsetNotAvailable),
-            timestamp::LATEST => return Ok(at(readable_end, state.leadership.leader_epoch())),
+            timestamp::LATEST => return Ok(at(readable_end, state.end_epoch(log))),
             timestamp::EARLIEST => {
                 return Ok(at(
                     offsets.log_start,
@@ -131,19 +131,21 @@ impl Partition {
     ) -> Result<Option<EpochEnd>, ErrorCode> {
         let state = self.state.lock();
         let log = state.readable_log(current_leader_epoch, true, self.identity.broker_id)?;
-        Ok(log.end_offset_for_epoch(leader_epoch))
+        Ok(state.epoch_end(log, leader_epoch))
     }
 
     /// Advances the log start offset to `offset`, where -1 means the high watermark.
     ///
     /// # Errors
-    /// Returns `POLICY_VIOLATION` if the cleanup policy is only `compact`. Can also return
-    /// `OFFSET_OUT_OF_RANGE`, a leadership error or `KAFKA_STORAGE_ERROR`.
+    /// Returns `POLICY_VIOLATION` if the cleanup policy is only `compact` or the topic is mirrored.
+    /// Can also return `OFFSET_OUT_OF_RANGE`, a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn delete_records(&self, offset: i64) -> Result<DeleteRecordsOutcome, ErrorCode> {
         let mut state = self.state.lock();
         // DeleteRecords is allowed if the cleanup policy is empty (KIP-1161).
         let policy = state.settings.log.cleanup_policy;
+        let writable = state.check_writable();
         let log = state.leader_log_to_delete(self.identity.broker_id)?;
+        writable?;
         if policy.compact && !policy.delete {
             return Err(ErrorCode::PolicyViolation);
         }

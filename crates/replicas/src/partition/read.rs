@@ -197,7 +197,7 @@ impl PartitionState {
     ) -> Result<FetchResult, ErrorCode> {
         let log = self.log()?;
         if let Some(last_epoch) = request.last_fetched_epoch {
-            let end = log.end_offset_for_epoch(last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
+            let end = self.epoch_end(log, last_epoch).ok_or(ErrorCode::OffsetOutOfRange)?;
             let offsets = log.offsets();
             if request.fetch_offset < offsets.log_start {
                 return Err(ErrorCode::OffsetOutOfRange);

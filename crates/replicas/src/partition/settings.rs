@@ -12,6 +12,7 @@ use ottla_log::{
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{is_diskless, snapshots_enabled};
 use ottla_metadata::config::{BrokerValues, Layers, TopicSetting, Values, broker, resolve, topic};
+use ottla_mirror::state::MirrorTopic;
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::{TopicPartition, Uuid};
 
@@ -82,7 +83,14 @@ impl SettingsSource {
     pub fn topic(&self, image: &MetadataImage, topic: &str) -> TopicSettings {
         let overrides = image.configs.topic(topic).map(Arc::as_ref);
         let values = self.values(image);
-        EffectiveConfig { overrides, layers: values.layers() }.settings()
+        let mut settings = EffectiveConfig { overrides, layers: values.layers() }.settings();
+        // A mirror deletes exactly what its source deletes.
+        if MirrorTopic::writer(image, topic).is_some() {
+            let log = Arc::make_mut(&mut settings.log);
+            log.retention_ms = -1;
+            log.retention_bytes = -1;
+        }
+        settings
     }
 
     /// Returns a topic's effective tiered storage settings.
@@ -105,6 +113,7 @@ impl SettingsSource {
         let overrides = image.configs.topic(topic).map(Arc::as_ref);
         SnapshotSettings {
             snapshots_enabled: has_store
+                && MirrorTopic::writer(image, topic).is_none()
                 && snapshots_enabled(topic, overrides, self.values(image).layers()),
             is_diskless: overrides.is_some_and(is_diskless),
         }

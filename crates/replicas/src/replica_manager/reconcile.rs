@@ -18,7 +18,7 @@ use super::creation::{CreationMode, SYNCHRONOUS_CREATIONS_MAX};
 use super::deletion::UnclaimedLog;
 use super::{ReplicaManager, ReplicaState, TopicReplicas};
 use crate::partition::{
-    Assignment, Partition, PartitionIdentity, Services, SnapshotSettings, TopicSettings,
+    Assignment, MirrorRole, Partition, PartitionIdentity, Services, SnapshotSettings, TopicSettings,
 };
 
 /// The metadata and options for one reconciliation.
@@ -161,13 +161,13 @@ impl ReplicaManager {
                 if let ReplicaState::Online(partition) = &replica {
                     partition.set_tiering(*tiering);
                 }
-                self.assign(&replica, partition, keys);
+                self.assign(&replica, image, partition, keys);
                 if let ReplicaState::Online(partition) = &replica {
                     self.resume_move(partition, now_ms);
                 }
                 hosted.set(*index, replica);
             } else {
-                self.assign(&hosted.replica(*index), partition, keys);
+                self.assign(&hosted.replica(*index), image, partition, keys);
             }
         }
         self.reconcile_remote_tasks();
@@ -429,6 +429,7 @@ impl ReplicaManager {
     fn assign(
         &self,
         replica: &ReplicaState,
+        metadata: &MetadataImage,
         image: &PartitionImage,
         snapshot_settings: SnapshotSettings,
     ) {
@@ -443,8 +444,12 @@ impl ReplicaManager {
             replicas: image.replicas.clone(),
             isr: image.isr.clone(),
             is_recovering: image.leader_recovery == LeaderRecovery::Recovering,
+            mirror: MirrorRole::find(metadata, partition.key()),
         };
         let topic = partition.topic();
+        if assignment.mirror.is_some() {
+            partition.update_settings(Arc::new(self.settings.topic(metadata, topic)));
+        }
         let index = partition.index();
         let leader = image.leader;
         let leader_epoch = image.leader_epoch;

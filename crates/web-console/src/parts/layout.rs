@@ -12,7 +12,7 @@ use crate::request_context::{PageResult, RequestContext, WAIT_FOR_ALL};
 use crate::streams::ALERTS;
 
 /// Navigation links: label, path, and the shortcut key that follows `g`.
-const SECTIONS: [(&str, &str, &str); 10] = [
+const SECTIONS: [(&str, &str, &str); 11] = [
     ("Overview", "", "o"),
     ("Topics", "topics", "t"),
     ("Groups", "groups", "g"),
@@ -20,6 +20,7 @@ const SECTIONS: [(&str, &str, &str); 10] = [
     ("Connectors", "connectors", "c"),
     ("Queries", "queries", "q"),
     ("Brokers", "brokers", "b"),
+    ("Mirrors", "mirrors", "m"),
     ("Transactions", "transactions", "x"),
     ("Security", "security", "u"),
     ("Activity", "activity", "a"),

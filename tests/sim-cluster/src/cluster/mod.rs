@@ -6,6 +6,7 @@ mod machine;
 mod process;
 mod storage;
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,7 +23,7 @@ pub(crate) struct Cluster {
     pub machines: Vec<Machine>,
     pub network: Network,
     pub bucket: Bucket,
-    pub delays: WorkerDelays,
+    pub delays: Rc<WorkerDelays>,
 }
 
 impl Cluster {
@@ -31,19 +32,15 @@ impl Cluster {
     pub fn new(scenario: &Scenario, seeds: &dyn Random) -> Self {
         let network = Network::new(seeds.next_u64());
         let bucket = Bucket::new(seeds.next_u64());
-        let mut machines = Vec::new();
-        for node in &scenario.cluster.nodes {
-            let mut machine = Machine::new(scenario, node, &network, &bucket, seeds.next_u64());
-            if scenario.self_management.is_some() {
-                machine.presence = Presence::Pending;
-            } else {
-                storage::format_new(&machine.disk, &scenario.cluster, node);
-                // A machine may lose power before its node has ever run.
-                machine.disk.crash();
-            }
-            machines.push(machine);
-        }
-        Self { machines, network, bucket, delays: WorkerDelays::install(seeds.next_u64()) }
+        let machines = new_machines(scenario, &network, &bucket, seeds);
+        Self { machines, network, bucket, delays: Rc::new(WorkerDelays::install(seeds.next_u64())) }
+    }
+
+    /// Creates another cluster on the same network.
+    pub fn neighbor(&self, scenario: &Scenario, seeds: &dyn Random) -> Self {
+        let bucket = Bucket::new(seeds.next_u64());
+        let machines = new_machines(scenario, &self.network, &bucket, seeds);
+        Self { machines, network: self.network.clone(), bucket, delays: Rc::clone(&self.delays) }
     }
 
     pub fn tick(&mut self) -> Result<(), Violation> {
@@ -62,6 +59,17 @@ impl Cluster {
     pub fn present(&self) -> impl Iterator<Item = &NodeSpec> {
         let present = self.machines.iter().filter(|machine| machine.presence == Presence::Present);
         present.map(|machine| &machine.spec)
+    }
+
+    /// Succeeds if every present node is running without a fault.
+    pub fn healthy(&self) -> Result<(), String> {
+        let mut machines = self.machines.iter();
+        match machines
+            .find(|machine| machine.presence == Presence::Present && !machine.is_healthy())
+        {
+            Some(machine) => Err(format!("{} is still starting or stopping", machine.host())),
+            None => Ok(()),
+        }
     }
 
     pub fn running(&self) -> Vec<RunningNode<'_>> {
@@ -93,4 +101,25 @@ impl Cluster {
         self.machines.push(machine);
         restored
     }
+}
+
+fn new_machines(
+    scenario: &Scenario,
+    network: &Network,
+    bucket: &Bucket,
+    seeds: &dyn Random,
+) -> Vec<Machine> {
+    let mut machines = Vec::new();
+    for node in &scenario.cluster.nodes {
+        let mut machine = Machine::new(scenario, node, network, bucket, seeds.next_u64());
+        if scenario.self_management.is_some() {
+            machine.presence = Presence::Pending;
+        } else {
+            storage::format_new(&machine.disk, &scenario.cluster, node);
+            // A machine may lose power before its node has ever run.
+            machine.disk.crash();
+        }
+        machines.push(machine);
+    }
+    machines
 }

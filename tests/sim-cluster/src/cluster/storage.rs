@@ -10,11 +10,14 @@ use ottla_world::Disk as _;
 use ottla_world::disk::read_file;
 use ottla_world::memory::MemoryDisk;
 
-use crate::scenario::{CONTROLLER_PORT, ClusterSpec, DiskEvent, NodeSpec, host_name};
+use crate::scenario::{
+    CONTROLLER_PORT, ClusterSpec, DiskEvent, NodeSpec, SECOND_CLUSTER_BASE, host_name,
+};
 use crate::trace;
 use crate::world::START_MS;
 
 const CLUSTER_ID: &str = "c2ltdWxhdGVkQ2x1c3Rlcg";
+const SECOND_CLUSTER_ID: &str = "c2ltdWxhdGVkU3RhbmRieQ";
 
 /// Formats the directories of a node in a new cluster.
 pub(super) fn format_new(disk: &MemoryDisk, cluster: &ClusterSpec, node: &NodeSpec) {
@@ -81,7 +84,7 @@ pub(super) fn hash_files(disk: &MemoryDisk, path: &Path) -> io::Result<()> {
 
 fn format(disk: &MemoryDisk, node: &NodeSpec, index: usize, path: &Path, voters: &[Voter]) {
     let format = DirectoryFormat {
-        cluster_id: CLUSTER_ID,
+        cluster_id: if node.id > SECOND_CLUSTER_BASE { SECOND_CLUSTER_ID } else { CLUSTER_ID },
         node_id: NodeId(node.id),
         directory_id: directory_id(node, index),
         levels: &[],

@@ -34,9 +34,9 @@ impl FaultInjector {
     pub fn new(scenario: Arc<Scenario>, seed: u64) -> Self {
         Self {
             budget: Budget::new(&scenario),
+            previous: scenario.cluster.nodes[0].id,
             scenario,
             rng: SimRng::new(seed),
-            previous: 1,
             reassigned_to: BTreeSet::new(),
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
+use ottla_mirror::state::{MirrorPartition, Notice, Phase};
 use ottla_node::inspect::Inspector;
 use ottla_replicas::{Partition, ReplicaRole, ReplicaStatus};
 use ottla_wire::{TopicIdPartition, TopicPartition};
@@ -13,6 +14,7 @@ use super::partition::PartitionHistory;
 use super::quorum::QuorumHistory;
 use super::snapshot::ReplicaSnapshot;
 use super::{changes, recovery};
+use crate::exemptions::Exemption;
 use crate::scenario::{NodeSpec, Scenario};
 use crate::{Violation, coverage};
 
@@ -61,6 +63,10 @@ struct TrackedPartition {
     /// The nodes that have an online replica in the current sample.
     online: Vec<NodeId>,
     has_changed: bool,
+    /// Whether a mirror is removing committed records, which suspends the checks.
+    is_truncating: bool,
+    /// Whether a stop has interrupted that truncation.
+    is_partly_truncated: bool,
 }
 
 impl Invariants {
@@ -87,6 +93,31 @@ impl Invariants {
         self.nodes = nodes;
     }
 
+    /// Adds a mirrored partition's new state. The history starts again after a truncation.
+    pub fn observe_mirror(
+        &mut self,
+        key: TopicIdPartition,
+        before: &MirrorPartition,
+        state: &MirrorPartition,
+    ) {
+        let is_truncating = matches!(state.phase, Phase::Truncating { .. });
+        // A single node can complete a truncation within one tick.
+        let has_set_aside = state.notices.iter().any(|notice| {
+            matches!(notice, Notice::SetAside { .. }) && !before.notices.contains(notice)
+        });
+        let tracked = self.partitions.entry(key).or_default();
+        if tracked.is_truncating != is_truncating || has_set_aside {
+            let is_partly_truncated =
+                Exemption::StopDuringTruncation.applies_if(!state.phase.follows_source());
+            *tracked = TrackedPartition {
+                is_truncating,
+                is_partly_truncated,
+                ..TrackedPartition::default()
+            };
+        }
+        tracked.history.mirror_start = state.start_offset.unwrap_or(0);
+    }
+
     /// Checks the safety properties. An unchanged replica costs one comparison.
     pub fn check(&mut self, nodes: &[RunningNode]) -> Result<(), Violation> {
         let previous = self.quorum.newest().cloned();
@@ -101,13 +132,15 @@ impl Invariants {
         for (key, tracked) in &mut self.partitions {
             tracked.replicas.retain(|node, _| tracked.online.contains(node));
             tracked.online.clear();
-            if !std::mem::take(&mut tracked.has_changed) && previous.is_none() {
+            let has_changed = std::mem::take(&mut tracked.has_changed) || previous.is_some();
+            if !has_changed || tracked.is_truncating {
                 continue;
             }
             let Some(topic) = image.topics.by_id(key.topic_id) else { continue };
             let Some(metadata) = topic.partition(key.partition) else { continue };
             tracked.history.may_lose_records =
                 self.may_lose_records && !self.always_diskless_topics.contains(&*topic.name);
+            tracked.history.may_lose_records |= tracked.is_partly_truncated;
             tracked.history.is_diskless = image.diskless_topics().any(|it| it.id == topic.id);
             tracked.history.ledger.is_compacted |= self.compacted_topics.contains(&*topic.name);
             tracked.history.ledger.is_internal = topic.name.starts_with("__");
@@ -160,6 +193,17 @@ impl Invariants {
             }
         })?;
         nodes.iter().try_for_each(recovery::check_background_work)
+    }
+
+    /// Succeeds if the replicas of one topic are in sync and have equal offsets.
+    pub fn settled(&self, nodes: &[RunningNode], topic: &str) -> Result<(), String> {
+        let image = recovery::agreed_image(&self.nodes, nodes)?;
+        recovery::check_partitions(&image, nodes, |key, metadata, replicas| {
+            if image.topics.id_of(topic) != Some(key.topic_id) {
+                return Ok(());
+            }
+            recovery::check_settled(metadata, replicas, self.log_start_max(&image, key))
+        })
     }
 
     /// Succeeds if only the replicas in directories for which `is_full` holds are out of service.

@@ -38,7 +38,7 @@ impl Ledger {
             let key = (batch.partition_leader_epoch, batch.base_offset);
             let known = *self.written.entry(key).or_insert(*batch);
             require!(
-                self.is_same_batch(&known, batch),
+                is_same_batch(&known, batch, self.is_compacted),
                 "log matching",
                 "found {batch:?}, but the same epoch also wrote {known:?}"
             );
@@ -98,7 +98,7 @@ impl Ledger {
             && known.next_offset() > batch.base_offset
         {
             require!(
-                self.is_same_batch(known, batch),
+                is_same_batch(known, batch, self.is_compacted),
                 "consistent read",
                 "found {batch:?} in place of the committed {known:?}"
             );
@@ -106,7 +106,7 @@ impl Ledger {
         }
         let end = self.committed.values().next_back().map_or(0, BatchHeader::next_offset);
         self.committed.insert(batch.base_offset, *batch);
-        if batch.base_offset > end {
+        if batch.base_offset > end || is_producer_reset(batch) {
             self.producers.clear();
         }
         if batch.base_offset >= end { self.check_sequence(batch) } else { Ok(()) }
@@ -129,18 +129,24 @@ impl Ledger {
         }
         Ok(())
     }
+}
 
-    fn is_same_batch(&self, left: &BatchHeader, right: &BatchHeader) -> bool {
-        let is_rewritten = |batch: &BatchHeader| {
-            batch.count <= batch.last_offset_delta || batch.delete_horizon_ms().is_some()
-        };
-        if self.is_compacted && (is_rewritten(left) || is_rewritten(right)) {
-            left.base_offset == right.base_offset
-                && left.last_offset_delta == right.last_offset_delta
-                && left.partition_leader_epoch == right.partition_leader_epoch
-                && left.producer_id == right.producer_id
-        } else {
-            left == right
-        }
+/// Returns true if the batches are equal, or if compaction may have made them differ.
+pub(crate) fn is_same_batch(left: &BatchHeader, right: &BatchHeader, is_compacted: bool) -> bool {
+    let is_rewritten = |batch: &BatchHeader| {
+        batch.count <= batch.last_offset_delta || batch.delete_horizon_ms().is_some()
+    };
+    if is_compacted && (is_rewritten(left) || is_rewritten(right)) {
+        left.base_offset == right.base_offset
+            && left.last_offset_delta == right.last_offset_delta
+            && left.partition_leader_epoch == right.partition_leader_epoch
+            && left.producer_id == right.producer_id
+    } else {
+        left == right
     }
+}
+
+/// Returns true for the batch with which a stopping mirror discards the state of all producers.
+pub(crate) fn is_producer_reset(batch: &BatchHeader) -> bool {
+    batch.is_control() && !batch.has_producer_id()
 }

@@ -25,6 +25,7 @@ pub use compaction::{
     PendingCompactions, check_compacted_replicas, check_fully_compacted, has_expired_tombstones,
 };
 pub use expiry::ExpiryBound;
+pub(crate) use ledger::{is_producer_reset, is_same_batch};
 pub use placement::Racks;
 pub use retention::Retention;
 pub use self_management::SelfManagementHistory;
@@ -37,4 +38,4 @@ macro_rules! require {
         }
     };
 }
-use require;
+pub(crate) use require;

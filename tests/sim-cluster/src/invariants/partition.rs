@@ -24,6 +24,8 @@ pub(super) struct PartitionHistory {
     pub may_lose_records: bool,
     /// True if the topic is diskless in the newest metadata.
     pub is_diskless: bool,
+    /// The offset to which a mirror skips, without its followers, because the source starts there.
+    pub mirror_start: i64,
     leaders: BTreeMap<LeaderEpoch, NodeId>,
     /// The leader epoch of each replica in its latest sample.
     sampled_epochs: BTreeMap<NodeId, LeaderEpoch>,
@@ -150,7 +152,8 @@ impl PartitionHistory {
 
     /// Returns the end of the records that were committed in `epoch` or earlier.
     fn committed_end(&self, epoch: LeaderEpoch) -> i64 {
-        self.committed_ends.range(..=epoch).map(|(_, end)| *end).max().unwrap_or(0)
+        let ends = self.committed_ends.range(..=epoch).map(|(_, end)| *end);
+        ends.max().filter(|end| *end > self.mirror_start).unwrap_or(0)
     }
 
     /// Returns true if the replica could be elected.

@@ -9,9 +9,11 @@ use std::{env, panic, thread};
 use anyhow::{Context as _, Result, ensure};
 use tracing_subscriber::filter::Targets;
 
+use super::Options;
 use super::outcome::Outcome;
 use crate::logging::Logger;
-use crate::scenario::Scenario;
+use crate::mirrors::MirrorSimulation;
+use crate::scenario::{MirrorScenario, Scenario};
 use crate::simulation::{Simulation, TICKS};
 use crate::world::TICK;
 use crate::{Violation, trace};
@@ -26,30 +28,40 @@ const STACK_BYTES: usize = 64 << 20;
 #[derive(Clone)]
 pub(super) struct Case {
     pub seed: u64,
+    pub has_mirrors: bool,
     pub steps: Vec<usize>,
 }
 
 impl Case {
     /// Selects the given steps, or all steps.
-    pub fn new(seed: u64, selected: Option<&[usize]>) -> Result<Self> {
-        let all = 0..Scenario::generate(seed).steps.len();
+    pub fn new(seed: u64, options: &Options) -> Result<Self> {
+        let mut case = Self { seed, has_mirrors: options.mirrors, steps: Vec::new() };
+        let selected = options.steps.as_deref();
+        let all = 0..case.describe().1.len();
         for index in selected.unwrap_or_default() {
             ensure!(all.contains(index), "seed {seed} has no step {index}; its steps are {all:?}");
         }
-        let steps = all.filter(|index| selected.is_none_or(|steps| steps.contains(index)));
-        Ok(Self { seed, steps: steps.collect() })
+        case.steps.extend(all.filter(|index| selected.is_none_or(|steps| steps.contains(index))));
+        Ok(case)
     }
 
-    pub fn scenario(&self) -> Scenario {
-        let mut scenario = Scenario::generate(self.seed);
-        scenario.steps = self.steps.iter().map(|index| scenario.steps[*index].clone()).collect();
-        scenario
+    /// Returns the text of the scenario and of all its steps, whether or not they are selected.
+    pub fn describe(&self) -> (String, Vec<String>) {
+        if self.has_mirrors {
+            let scenario = MirrorScenario::generate(self.seed);
+            let steps = scenario.steps.iter().map(|(at, step)| format!("after {at:?}: {step:?}"));
+            (scenario.to_string(), steps.collect())
+        } else {
+            let scenario = Scenario::generate(self.seed);
+            (scenario.to_string(), scenario.steps.iter().map(ToString::to_string).collect())
+        }
     }
 
     /// Returns the command-line arguments that select this case.
     pub fn arguments(&self) -> String {
         let steps: Vec<_> = self.steps.iter().map(usize::to_string).collect();
-        format!("--seed {} --steps {}", self.seed, steps.join(","))
+        let mirrors = if self.has_mirrors { "--mirrors " } else { "" };
+        format!("{mirrors}--seed {} --steps {}", self.seed, steps.join(","))
     }
 
     pub fn run_in_child(&self, log: Option<&Targets>) -> Result<Outcome> {
@@ -87,11 +99,8 @@ impl Case {
                 format!("{host} {panic}"),
             ))));
         }));
-        let scenario = self.scenario();
-        let run = move || {
-            let mut simulation = Simulation::new(scenario);
-            exit_with(&Outcome::capture(simulation.run().err()));
-        };
+        let case = self.clone();
+        let run = move || case.simulate();
         thread::Builder::new().stack_size(STACK_BYTES).spawn(run).expect("a thread can be started");
         if has_watchdog {
             exit_with(&Outcome::aborted(wait_for_hang()));
@@ -99,6 +108,21 @@ impl Case {
         loop {
             thread::park();
         }
+    }
+
+    fn simulate(&self) {
+        if self.has_mirrors {
+            let mut scenario = MirrorScenario::generate(self.seed);
+            scenario.steps = self.select(&scenario.steps);
+            exit_with(&Outcome::capture(MirrorSimulation::new(scenario).run().err()));
+        }
+        let mut scenario = Scenario::generate(self.seed);
+        scenario.steps = self.select(&scenario.steps);
+        exit_with(&Outcome::capture(Simulation::new(scenario).run().err()));
+    }
+
+    fn select<T: Clone>(&self, steps: &[T]) -> Vec<T> {
+        self.steps.iter().map(|index| steps[*index].clone()).collect()
     }
 }
 

@@ -46,8 +46,7 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         None => SeededRandom::new(UNIX_EPOCH.elapsed()?.as_nanos() as u64).below(1 << 40),
     };
     if options.in_process {
-        Case::new(first_seed, options.steps.as_deref())?
-            .run_in_process(options.log.as_ref(), options.watchdog);
+        Case::new(first_seed, options)?.run_in_process(options.log.as_ref(), options.watchdog);
     }
     if !cfg!(target_os = "linux") {
         eprintln!("warning: seeds repeat exactly only on Linux");
@@ -64,14 +63,14 @@ pub fn run(options: &Options) -> Result<ExitCode> {
         let threads: Vec<_> = (0..jobs).map(|_| scope.spawn(|| runner.run_seeds())).collect();
         threads.into_iter().try_for_each(|thread| thread.join().expect("the runner does not panic"))
     })?;
-    let has_passed = runner.summary.into_inner().finish(options.self_managed);
+    let has_passed = runner.summary.into_inner().finish(options);
     Ok(if has_passed { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
 impl Runner<'_> {
     fn run_seeds(&self) -> Result<()> {
         while let Some(seed) = self.next_seed() {
-            let case = Case::new(seed, self.options.steps.as_deref())?;
+            let case = Case::new(seed, self.options)?;
             let outcome = self.run_case(&case)?;
             self.summary.lock().add(&outcome);
             let mut output = seed_line(seed, &outcome);
@@ -112,7 +111,7 @@ impl Runner<'_> {
         // Hangs take too long to repeat, and a single run cannot show nondeterminism.
         if !self.options.no_shrink && !failure.events.is_empty() {
             case.steps = shrink(case.steps, |steps| {
-                let candidate = Case { seed: case.seed, steps: steps.to_vec() };
+                let candidate = Case { steps: steps.to_vec(), ..case };
                 match candidate.run_in_child(None)?.failure {
                     Some(shorter) if shorter.property == failure.property => {
                         failure = shorter;

@@ -20,6 +20,9 @@ pub struct Options {
     /// Run only the seeds in which the cluster forms, balances and heals itself
     #[arg(long, conflicts_with_all = ["steps", "in_process"])]
     pub self_managed: bool,
+    /// Run two clusters with mirrors between them
+    #[arg(long, conflicts_with = "self_managed")]
+    pub mirrors: bool,
     /// Number of seeds to run in parallel [default: the number of CPUs]
     #[arg(long, value_name = "COUNT")]
     pub jobs: Option<NonZeroUsize>,

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::Options;
 use super::case::Case;
 use super::outcome::{Failure, Outcome};
-use crate::coverage::self_managed_branches;
+use crate::coverage::{MIRROR_BRANCHES, self_managed_branches};
 use crate::exemptions::REASONS;
 
 /// A run of this many seeds must reach every required branch.
@@ -23,12 +24,12 @@ pub(super) fn seed_line(seed: u64, outcome: &Outcome) -> String {
 }
 
 pub(super) fn failure_report(case: &Case, failure: &Failure, original_steps: usize) -> String {
-    let scenario = case.scenario();
-    let steps = case.steps.iter().zip(&scenario.steps);
-    let steps: Vec<_> = steps.map(|(index, step)| format!("{index:2} {step}")).collect();
+    let (scenario, steps) = case.describe();
+    let steps: Vec<_> =
+        case.steps.iter().map(|&index| format!("{index:2} {}", steps[index])).collect();
     [
         section(&format!("Violated property: {}", failure.property), &failure.detail),
-        section(&format!("Scenario of seed {}", case.seed), &scenario.to_string()),
+        section(&format!("Scenario of seed {}", case.seed), &scenario),
         section(&format!("Steps ({} of {original_steps})", steps.len()), &steps.join("\n")),
         section("Last events", &failure.events.join("\n")),
         section(
@@ -72,8 +73,13 @@ impl Summary {
 
     /// Prints the summary, and returns true if nothing failed. In a long run, each branch that was
     /// never reached counts as a failure.
-    pub fn finish(mut self, is_only_self_managed: bool) -> bool {
-        if is_only_self_managed {
+    pub fn finish(mut self, options: &Options) -> bool {
+        if options.mirrors {
+            self.branches.retain(|_, count| *count > 0);
+            for branch in MIRROR_BRANCHES {
+                self.branches.entry((*branch).to_owned()).or_default();
+            }
+        } else if options.self_managed {
             self.branches.retain(|branch, count| {
                 *count > 0 || self_managed_branches().any(|required| required == branch)
             });

@@ -5,12 +5,14 @@
 
 mod display;
 mod generate;
+mod mirrors;
 mod self_management;
 mod step;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+pub use mirrors::{MigrationPlan, MirrorScenario, MirrorStep, SECOND_CLUSTER_BASE, Switch};
 pub use self_management::{
     BalancerMode, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
 };
@@ -112,7 +114,7 @@ impl Scenario {
 /// The nodes and the settings that they share.
 #[derive(Clone, Debug)]
 pub struct ClusterSpec {
-    /// Node IDs are consecutive and start at 1.
+    /// Node IDs are consecutive and start at 1, or after [`SECOND_CLUSTER_BASE`].
     pub nodes: Vec<NodeSpec>,
     /// Whether voters can be added and removed (KIP-853).
     pub has_dynamic_quorum: bool,

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::{Admin, ClientConfig, Cluster};
@@ -27,8 +27,7 @@ pub(super) type IsDone<'a> = &'a (dyn Fn() -> bool + Sync);
 pub(super) struct Context {
     pub scenario: Arc<Scenario>,
     environment: ClientEnvironment,
-    history: History,
-    next_id: AtomicU64,
+    pub history: History,
     is_stopping: watch::Sender<bool>,
     /// A period without writes, which exposes bugs that the next append would hide.
     idle_period: Mutex<Range<Duration>>,
@@ -41,14 +40,7 @@ impl Context {
         let idle_from = trace::now() + percent * rng.between(20, 100) as u32;
         let idle_period = idle_from..idle_from + percent * rng.pick(&[0, 0, 0, 20, 50, 1000]);
         let is_stopping = watch::Sender::new(false);
-        Self {
-            scenario,
-            environment,
-            history,
-            next_id: AtomicU64::new(0),
-            is_stopping,
-            idle_period: Mutex::new(idle_period),
-        }
+        Self { scenario, environment, history, is_stopping, idle_period: Mutex::new(idle_period) }
     }
 
     pub fn pause_writes(&self, duration: Duration) {
@@ -97,7 +89,7 @@ impl Actor {
 
     /// Returns a number that is higher than all that any actor has received before.
     pub fn next_id(&self) -> u64 {
-        self.context.next_id.fetch_add(1, Ordering::Relaxed)
+        self.context.environment.next_id.fetch_add(1, Ordering::Relaxed)
     }
 
     /// Returns whether the faults have been healed and the regular workloads are over.

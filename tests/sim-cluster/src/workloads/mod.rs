@@ -18,16 +18,20 @@ mod recovery;
 mod restore;
 mod retry;
 mod share;
+mod site;
 mod topics;
 mod transactions;
 
+use std::ops::Range;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use ottla_client::admin::ConfigResourceKind;
 use ottla_client::connection::Network;
 use ottla_client::{TopicPartition, Uuid};
 use ottla_metadata::config::broker::OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND;
+use ottla_wire::records::BatchOptions;
 use ottla_world::{Clock, Random};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
@@ -37,6 +41,8 @@ use crate::history::{Event, GroupId, History};
 use crate::scenario::{Action, AdminOperation, ProducerMode, Scenario, WorkloadSpec};
 use crate::{Violation, coverage, trace};
 use actor::{Actor, Context};
+pub(crate) use retry::until_ok;
+pub(crate) use site::{Contents, Offsets, Site};
 use topics::Topics;
 
 /// The time between checks of the history while the workloads run.
@@ -51,6 +57,8 @@ pub struct ClientEnvironment {
     pub random: Arc<dyn Random>,
     /// The brokers that have joined and have not left permanently.
     pub brokers: watch::Receiver<Vec<i32>>,
+    /// Numbers the sessions, values and transactions of the run.
+    pub next_id: Arc<AtomicU64>,
 }
 
 /// The running clients of a scenario.
@@ -77,20 +85,7 @@ impl Workloads {
         }
         let topics = Topics::create(&actor).await;
 
-        let mut tasks = JoinSet::new();
-        for (index, spec) in context.scenario.workloads.iter().enumerate() {
-            let members = match *spec {
-                WorkloadSpec::Group { members, .. } | WorkloadSpec::ShareGroup { members, .. } => {
-                    members
-                }
-                WorkloadSpec::Copier { .. } => actor.rng.pick(&[1, 2]),
-                _ => 1,
-            };
-            for member in 0..members {
-                let actor = Actor::new(&context, client_name(index, member));
-                tasks.spawn(run_sessions(actor, index));
-            }
-        }
+        let mut tasks = spawn_sessions(&actor, 0..context.scenario.workloads.len());
         tasks.spawn(async move {
             while !actor.is_stopping() {
                 actor.sleep(CHECK_INTERVAL).await;
@@ -151,7 +146,8 @@ impl Workloads {
         partition: &TopicPartition,
     ) -> bool {
         let actor = Actor::new(&self.context, "probe");
-        probes::write_to_broker(&actor, broker, topic_id, partition).await.unwrap_or(false)
+        let options = BatchOptions::default();
+        matches!(probes::write_batch(&actor, broker, topic_id, partition, options).await, Ok(Ok(_)))
     }
 
     /// Reads all topics for `duration`, and ignores errors and wrong records.
@@ -218,6 +214,24 @@ impl Workloads {
 /// Returns the client ID of one member of a workload.
 fn client_name(workload: usize, member: usize) -> String {
     format!("client-{workload}-{member}")
+}
+
+fn spawn_sessions(actor: &Actor, workloads: Range<usize>) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    for index in workloads {
+        let members = match actor.scenario().workloads[index] {
+            WorkloadSpec::Group { members, .. } | WorkloadSpec::ShareGroup { members, .. } => {
+                members
+            }
+            WorkloadSpec::Copier { .. } => actor.rng.pick(&[1, 2]),
+            _ => 1,
+        };
+        for member in 0..members {
+            let actor = actor.with_name(&client_name(index, member));
+            tasks.spawn(run_sessions(actor, index));
+        }
+    }
+    tasks
 }
 
 async fn run_sessions(actor: Actor, index: usize) {

@@ -5,10 +5,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result};
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Consumer, ConsumerConfig, TopicPartition, Uuid};
-use ottla_wire::Records;
 use ottla_wire::messages::ProduceRequest;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_wire::records::{BatchBuilder, BatchOptions, HeaderView};
+use ottla_wire::{ErrorCode, Records};
 use tokio::time::{sleep, timeout};
 
 use super::actor::{Actor, POLL_TIMEOUT};
@@ -24,21 +24,22 @@ const SMALL_BYTE_RATE: f64 = 1000.0;
 
 const THROTTLED_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends one record with `acks=1` to this broker, whether or not it is the leader. Returns true if
-/// the broker acknowledges it.
-pub(super) async fn write_to_broker(
+/// Sends one record with `acks=1` to this broker, whether or not it is the leader. Returns the
+/// record's offset, or the broker's error.
+pub(super) async fn write_batch(
     actor: &Actor,
     broker: i32,
     topic_id: Uuid,
     partition: &TopicPartition,
-) -> Result<bool> {
+    options: BatchOptions,
+) -> Result<Result<i64, ErrorCode>> {
     let (session, cluster) = actor.connect_to(broker);
     let value = Value(actor.next_id());
     let record = payload::encode(value, partition);
     let headers = record.headers.iter();
     let headers: Vec<_> =
         headers.map(|it| HeaderView { key: &it.key, value: it.value.as_deref() }).collect();
-    let mut batch = BatchBuilder::new(BatchOptions::default());
+    let mut batch = BatchBuilder::new(options);
     batch.append(now_ms(), record.key.as_deref(), record.value.as_deref(), &headers)?;
     let partition_data = vec![PartitionProduceData {
         index: partition.partition,
@@ -57,7 +58,12 @@ pub(super) async fn write_to_broker(
     actor.history().record(Event::Sent(value, write));
     let response = cluster.call(broker, &request).await?;
     let mut results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    Ok(results.next().context("the response is empty")?.error_code == 0)
+    let result = results.next().context("the response is empty")?;
+    Ok(if result.error_code == 0 {
+        Ok(result.base_offset)
+    } else {
+        Err(ErrorCode::from_code(result.error_code))
+    })
 }
 
 /// Requires that a quota delays a consumer, but does not stop it. No partition may be empty.

@@ -10,7 +10,7 @@ use crate::trace;
 pub(super) const RETRY_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Repeats `attempt` until it succeeds. The trace shows why a run is stuck here.
-pub(super) async fn until_ok<T, F>(goal: &str, attempt: impl Fn() -> F) -> T
+pub(crate) async fn until_ok<T, F>(goal: &str, attempt: impl Fn() -> F) -> T
 where
     F: Future<Output = Result<T>>,
 {

@@ -16,6 +16,7 @@ use crate::scenario::TopicSpec;
 const DESCRIBE_PAGE_SIZE: i32 = 100;
 
 /// The current ID of each topic, which is locked while the topic is recreated.
+#[derive(Default)]
 pub(super) struct Topics {
     ids: Vec<Mutex<Uuid>>,
 }
@@ -69,7 +70,7 @@ pub(super) async fn agreed_layout(
 }
 
 /// Creates the topic, and returns its ID once every broker knows it.
-async fn create(actor: &Actor, spec: &TopicSpec, former_id: Option<Uuid>) -> Uuid {
+pub(super) async fn create(actor: &Actor, spec: &TopicSpec, former_id: Option<Uuid>) -> Uuid {
     let topics = [NewTopic {
         name: spec.name.clone(),
         partitions: Some(spec.partitions),

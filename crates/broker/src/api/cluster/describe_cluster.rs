@@ -4,7 +4,8 @@
 //! - v2: optionally includes fenced brokers
 //!
 //! A client with Describe permission on the cluster can also request this broker's [`NodeReport`],
-//! [`NodeActivity`] and [`JobFailures`]. Standalone servers report their audit events in this request.
+//! [`NodeActivity`] and [`JobFailures`]. Standalone servers report their audit events in this request,
+//! and tools send their requests for mirrors in it.
 
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
@@ -14,6 +15,7 @@ use ottla_wire::messages::{DescribeClusterRequest, DescribeClusterResponse};
 
 use super::metadata::{listener, random_active_broker};
 use crate::broker::Broker;
+use crate::mirrors;
 use crate::request::RequestContext;
 
 /// `EndpointType` codes.
@@ -26,6 +28,10 @@ pub(crate) async fn describe_cluster(
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
     let mut response = describe(broker, context, &request);
+    if let Some(reply) = mirrors::respond(broker, context, &request.unknown_tagged_fields).await {
+        response.unknown_tagged_fields.push(reply);
+        return response;
+    }
     match context.answer_audit_request(broker, &request.unknown_tagged_fields).await {
         // This field has the highest tag.
         Some(field) => response.unknown_tagged_fields.push(field),

@@ -1,8 +1,8 @@
-//! Looks up partition end offsets from local or remote leaders.
+//! Looks up partition start and end offsets from local or remote leaders.
 
 use std::collections::{BTreeMap, HashMap};
 
-use ottla_ids::NodeId;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::Isolation;
 use ottla_replicas::{OffsetQuery, timestamp};
 use ottla_wire::messages::ListOffsetsRequest;
@@ -17,12 +17,26 @@ const CONNECTION: &str = "end offsets";
 const CONSUMER_REPLICA_ID: i32 = -1;
 
 type EndOffsets = HashMap<TopicPartition, Result<i64, ErrorCode>>;
+type ListedOffsets = BTreeMap<TopicPartition, Result<(i64, LeaderEpoch), ErrorCode>>;
 
 /// Returns the high watermark of each partition.
 pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>) -> EndOffsets {
-    let mut ends = EndOffsets::new();
-    let mut remote: BTreeMap<NodeId, Vec<TopicPartition>> = BTreeMap::new();
-    for partition in partitions {
+    let partitions =
+        partitions.into_iter().map(|partition| (partition, LeaderEpoch::NONE)).collect();
+    let ends = list_offsets(broker, partitions, timestamp::LATEST).await;
+    ends.into_iter().map(|(partition, end)| (partition, end.map(|(offset, _)| offset))).collect()
+}
+
+/// Returns each partition's earliest or latest offset with its leader epoch. The leader must be in the
+/// given epoch, unless that is `NONE`.
+pub(crate) async fn list_offsets(
+    broker: &Broker,
+    partitions: Vec<(TopicPartition, LeaderEpoch)>,
+    timestamp: i64,
+) -> ListedOffsets {
+    let mut ends = ListedOffsets::new();
+    let mut remote: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+    for (partition, epoch) in partitions {
         let leader = {
             let image = broker.image();
             let known = image
@@ -34,19 +48,20 @@ pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>
         let end = match leader {
             None => Err(ErrorCode::UnknownTopicOrPartition),
             Some(leader) if leader == broker.node_id => {
-                local_end_offset(broker, &partition.topic, partition.partition)
+                local_offset(broker, &partition, epoch, timestamp)
             }
             Some(leader) if !leader.is_valid() => Err(ErrorCode::LeaderNotAvailable),
             Some(leader) => {
-                remote.entry(leader).or_default().push(partition);
+                remote.entry(leader).or_default().push((partition, epoch));
                 continue;
             }
         };
         ends.insert(partition, end);
     }
     for (leader, partitions) in remote {
-        let found = list_remote_offsets(broker, leader, &partitions).await.unwrap_or_default();
-        for partition in partitions {
+        let found =
+            list_remote_offsets(broker, leader, &partitions, timestamp).await.unwrap_or_default();
+        for (partition, _) in partitions {
             let end = found.get(&partition).copied();
             ends.insert(partition, end.unwrap_or(Err(ErrorCode::NetworkException)));
         }
@@ -54,29 +69,37 @@ pub(super) async fn end_offsets(broker: &Broker, partitions: Vec<TopicPartition>
     ends
 }
 
-fn local_end_offset(broker: &Broker, topic: &str, index: i32) -> Result<i64, ErrorCode> {
-    let partition = broker.replicas.get(topic, index).ok_or(ErrorCode::NotLeaderOrFollower)?;
+fn local_offset(
+    broker: &Broker,
+    name: &TopicPartition,
+    epoch: LeaderEpoch,
+    timestamp: i64,
+) -> Result<(i64, LeaderEpoch), ErrorCode> {
+    let partition =
+        broker.replicas.get(&name.topic, name.partition).ok_or(ErrorCode::NotLeaderOrFollower)?;
     let query = OffsetQuery {
-        timestamp: timestamp::LATEST,
-        current_leader_epoch: None,
+        timestamp,
+        current_leader_epoch: epoch.is_valid().then_some(epoch),
         isolation: Some(Isolation::HighWatermark),
         only_from_leader: true,
     };
     let found = partition.offset_for(&query)?;
-    found.map(|found| found.offset).ok_or(ErrorCode::OffsetNotAvailable)
+    found.map(|found| (found.offset, found.leader_epoch)).ok_or(ErrorCode::OffsetNotAvailable)
 }
 
 /// Sends ListOffsets to the partitions' leader. Returns `None` if there is no response.
 async fn list_remote_offsets(
     broker: &Broker,
     leader: NodeId,
-    partitions: &[TopicPartition],
-) -> Option<EndOffsets> {
+    partitions: &[(TopicPartition, LeaderEpoch)],
+    timestamp: i64,
+) -> Option<ListedOffsets> {
     let mut topics: BTreeMap<&str, Vec<ListOffsetsPartition>> = BTreeMap::new();
-    for partition in partitions {
+    for (partition, epoch) in partitions {
         topics.entry(&partition.topic).or_default().push(ListOffsetsPartition {
             partition_index: partition.partition,
-            timestamp: timestamp::LATEST,
+            current_leader_epoch: epoch.0,
+            timestamp,
             ..ListOffsetsPartition::default()
         });
     }
@@ -96,7 +119,7 @@ async fn list_remote_offsets(
         let name = topic.name;
         topic.partitions.into_iter().map(move |partition| {
             let end = match ErrorCode::from_code(partition.error_code) {
-                ErrorCode::None => Ok(partition.offset),
+                ErrorCode::None => Ok((partition.offset, LeaderEpoch(partition.leader_epoch))),
                 code => Err(code),
             };
             (TopicPartition::new(name.as_str(), partition.partition_index), end)

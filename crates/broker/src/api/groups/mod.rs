@@ -4,7 +4,7 @@
 //! - `explanations`: a protocol extension to the describe APIs
 //! - `share_group_state`: calls the share coordinators on behalf of the group coordinator
 //! - `share_initializations`: initializes share partitions in the background
-//! - `end_offsets`: looks up end offsets to compute share group lag
+//! - `end_offsets`: looks up the ends of logs, for share group lag and for mirrors
 mod alter_share_group_offsets;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
@@ -14,7 +14,7 @@ mod delete_groups;
 mod delete_share_group_offsets;
 mod describe_groups;
 mod describe_share_group_offsets;
-mod end_offsets;
+pub(crate) mod end_offsets;
 mod explanations;
 mod heartbeat;
 mod join_group;
@@ -25,7 +25,7 @@ pub(super) mod offset_delete;
 mod offset_fetch;
 mod share_group_describe;
 mod share_group_heartbeat;
-mod share_group_state;
+pub(crate) mod share_group_state;
 #[cfg(test)]
 mod share_group_tests;
 mod share_initializations;

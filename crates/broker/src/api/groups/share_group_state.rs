@@ -14,14 +14,14 @@ use crate::broker::Broker;
 use crate::shares::Persister;
 
 /// Returns true if share groups are enabled.
-pub(super) fn is_enabled(broker: &Broker) -> bool {
+pub(crate) fn is_enabled(broker: &Broker) -> bool {
     broker.image().feature_level(SHARE_VERSION) > 0
 }
 
 /// Initializes share partition state and reports the result to the group coordinator. If the report
 /// fails, the partitions are marked as failed too, because the coordinator would initialize them
 /// again and overwrite the offsets that were just set.
-pub(super) async fn initialize(
+pub(crate) async fn initialize(
     persister: &Persister,
     groups: &GroupCoordinators,
     request: InitializeShareGroupStateRequest,
@@ -37,6 +37,13 @@ pub(super) async fn initialize(
         }
     }
     response
+}
+
+/// Fails if any partition was not initialized.
+pub(crate) fn first_error(response: &InitializeShareGroupStateResponse) -> Result<(), ErrorCode> {
+    let results = response.results.iter().flat_map(|topic| &topic.partitions);
+    let mut codes = results.map(|result| ErrorCode::from_code(result.error_code));
+    codes.find(|code| *code != ErrorCode::None).map_or(Ok(()), Err)
 }
 
 /// Deletes share partition state and reports the fully deleted topics to the group coordinator.

@@ -7,11 +7,11 @@ use ottla_group_coordinator::INITIALIZATION_TIME_MIN;
 use ottla_metadata::config::broker::GROUP_SHARE_INITIALIZE_RETRY_INTERVAL_MS;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::ErrorCode;
-use ottla_wire::messages::{InitializeShareGroupStateRequest, InitializeShareGroupStateResponse};
+use ottla_wire::messages::InitializeShareGroupStateRequest;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::share_group_state::initialize;
+use super::share_group_state::{first_error, initialize};
 use crate::broker::Broker;
 
 /// How long a failure is remembered without a retry. Only a member's heartbeat starts a retry, so
@@ -71,10 +71,4 @@ impl ShareInitializations {
         *shared = Arc::downgrade(&job);
         job
     }
-}
-
-fn first_error(response: &InitializeShareGroupStateResponse) -> Result<(), ErrorCode> {
-    let results = response.results.iter().flat_map(|topic| &topic.partitions);
-    let mut codes = results.map(|result| ErrorCode::from_code(result.error_code));
-    codes.find(|code| *code != ErrorCode::None).map_or(Ok(()), Err)
 }

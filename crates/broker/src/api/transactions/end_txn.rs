@@ -6,6 +6,7 @@
 //!   (KIP-890)
 
 use ottla_ids::ProducerEpoch;
+use ottla_mirror::state::{Mirror, MirrorTopic, Stored};
 use ottla_security::acl::Operation;
 use ottla_transaction_coordinator::{Body, EPOCH_PER_TRANSACTION, Producer, Response};
 use ottla_wire::ErrorCode;
@@ -17,6 +18,7 @@ use crate::broker::Broker;
 use crate::request::RequestContext;
 
 const FIRST_VERSION_WITH_FENCED: i16 = 2;
+const FIRST_VERSION_WITH_ABORTABLE: i16 = 4;
 const FIRST_VERSION_WITH_EPOCHS: i16 = 5;
 
 pub(crate) async fn end_txn(
@@ -27,6 +29,15 @@ pub(crate) async fn end_txn(
     if !is_allowed(broker, context, Operation::Write, &request.transactional_id) {
         let error_code = ErrorCode::TransactionalIdAuthorizationFailed.code();
         return EndTxnResponse { error_code, ..EndTxnResponse::default() };
+    }
+    if request.committed && includes_mirrored_topic(broker, &request.transactional_id).await {
+        let is_new_client = context.version >= FIRST_VERSION_WITH_ABORTABLE;
+        let code = if is_new_client {
+            ErrorCode::TransactionAbortable
+        } else {
+            ErrorCode::InvalidTxnState
+        };
+        return EndTxnResponse { error_code: code.code(), ..EndTxnResponse::default() };
     }
     let has_epochs = context.version >= FIRST_VERSION_WITH_EPOCHS;
     let body = Body::End {
@@ -55,4 +66,22 @@ pub(crate) async fn end_txn(
         producer_epoch: producer.producer_epoch,
         ..EndTxnResponse::default()
     }
+}
+
+/// Returns true if a topic of an open transaction has been mirrored back, which has aborted or
+/// truncated the transaction's records in that topic.
+async fn includes_mirrored_topic(broker: &Broker, transactional_id: &str) -> bool {
+    if Mirror::all(&broker.image()).is_empty() {
+        return false;
+    }
+    let body = Body::Describe { transactional_id: transactional_id.to_owned() };
+    let Ok(Response::Described(state)) = call_coordinator(broker, transactional_id, body).await
+    else {
+        return false;
+    };
+    state.transaction_state == "Ongoing"
+        && state
+            .topics
+            .iter()
+            .any(|topic| MirrorTopic::writer(&broker.image(), &topic.topic).is_some())
 }

@@ -2,12 +2,13 @@
 
 use ottla_client::wire::additions::JobFailure;
 
-use super::{JOB_RULE, NAMES_MAX};
+use super::{JOB_RULE, NAMES_MAX, mirrors};
 use crate::format::{count, duration, pluralize};
 use crate::health::{Facts, Finding, Subject, Urgency};
 
 pub(super) fn failing(facts: &Facts) -> Vec<Finding> {
-    facts.failing_jobs.values().map(|job| finding(facts, job)).collect()
+    let jobs = facts.failing_jobs.values().filter(|job| !mirrors::covers(facts, job));
+    jobs.map(|job| finding(facts, job)).collect()
 }
 
 fn finding(facts: &Facts, job: &JobFailure) -> Finding {
@@ -46,7 +47,7 @@ fn subjects(job: &JobFailure) -> String {
 
 /// Converts sentences to a finding's style by dropping the final period and lowercasing the first
 /// letter, unless it starts a name or acronym.
-fn clause(sentences: &str) -> String {
+pub(super) fn clause(sentences: &str) -> String {
     let mut text = sentences.trim_end_matches('.').to_owned();
     let starts_with_name = text.starts_with("Iceberg") || text.starts_with("Kafka");
     let is_acronym = text.chars().nth(1).is_some_and(char::is_uppercase);

@@ -1,6 +1,7 @@
 //! Share group state and how records are applied to it.
 mod group;
 mod member;
+mod mirrored_topics;
 mod protocol;
 mod state_partitions;
 

@@ -5,13 +5,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_wire::Uuid;
 use ottla_wire::additions::Addition;
 use ottla_wire::codec::{DecodeError, EncodeError, Reader, Writer};
 use ottla_wire::messages::ShareGroupStatePartitionMetadataValue;
 use ottla_wire::messages::share_group_state_partition_metadata_value::{
     TopicInfo, TopicPartitionsInfo,
 };
+use ottla_wire::{TopicPartition, Uuid};
+
+use super::mirrored_topics::MirroredTopics;
 
 /// A topic's partitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -30,6 +32,7 @@ pub(in crate::share) struct StatePartitions {
     pub(in crate::share) deleting: BTreeMap<Uuid, String>,
     /// Names under which the group expects a new topic, until that topic has state.
     pub(in crate::share) awaited: BTreeSet<String>,
+    pub(in crate::share) mirrored: MirroredTopics,
 }
 
 /// The tagged field for [`StatePartitions::awaited`], which Apache Kafka ignores.
@@ -53,11 +56,13 @@ impl StatePartitions {
     pub(super) fn read(value: &ShareGroupStatePartitionMetadataValue) -> Self {
         let deleting = value.deleting_topics.iter();
         let awaited = AwaitedTopics::find(&value.unknown_tagged_fields).ok().flatten();
+        let mirrored = MirroredTopics::find(&value.unknown_tagged_fields).ok().flatten();
         Self {
             initializing: read_topics(&value.initializing_topics),
             initialized: read_topics(&value.initialized_topics),
             deleting: deleting.map(|topic| (topic.topic_id, topic.topic_name.clone())).collect(),
             awaited: awaited.map(|AwaitedTopics(names)| names).unwrap_or_default(),
+            mirrored: mirrored.unwrap_or_default(),
         }
     }
 
@@ -69,11 +74,13 @@ impl StatePartitions {
         });
         let awaited = (!self.awaited.is_empty())
             .then(|| AwaitedTopics(self.awaited.clone()).field().expect("topic names are short"));
+        let mirrored = (!self.mirrored.0.is_empty())
+            .then(|| self.mirrored.field().expect("the field has no strings"));
         ShareGroupStatePartitionMetadataValue {
             initializing_topics: write_topics(&self.initializing),
             initialized_topics: write_topics(&self.initialized),
             deleting_topics: deleting.collect(),
-            unknown_tagged_fields: awaited.into_iter().collect(),
+            unknown_tagged_fields: awaited.into_iter().chain(mirrored).collect(),
         }
     }
 
@@ -81,6 +88,18 @@ impl StatePartitions {
     pub(in crate::share) fn begin(&mut self, topic_id: Uuid, added: TopicState) {
         self.deleting.remove(&topic_id);
         add(&mut self.initializing, topic_id, added);
+    }
+
+    /// Marks a partition as initializing, and withholds it from members even if it has state.
+    pub(in crate::share) fn reinitialize(&mut self, topic_id: Uuid, partition: &TopicPartition) {
+        if let Some(topic) = self.initialized.get_mut(&topic_id) {
+            topic.partitions.remove(&partition.partition);
+            if topic.partitions.is_empty() {
+                self.initialized.remove(&topic_id);
+            }
+        }
+        let partitions = BTreeSet::from([partition.partition]);
+        self.begin(topic_id, TopicState { name: partition.topic.to_string(), partitions });
     }
 
     /// Moves partitions from `initializing` to `initialized`. Any others are ignored, because their
@@ -105,6 +124,7 @@ impl StatePartitions {
 
     /// Removes a topic. Returns true if it was present.
     pub(in crate::share) fn forget(&mut self, topic_id: Uuid) -> bool {
+        self.mirrored.0.remove(&topic_id);
         let is_known = [
             self.initializing.remove(&topic_id).is_some(),
             self.initialized.remove(&topic_id).is_some(),

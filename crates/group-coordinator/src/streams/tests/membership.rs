@@ -112,7 +112,7 @@ fn an_application_shuts_down_together() {
     harness.streams_heartbeat(two.short());
     assert_eq!(harness.describe_streams().group_state, "Empty");
     two.epoch = 0;
-    assert_eq!(harness.send_heartbeat(&mut two), []);
+    assert!(harness.send_heartbeat(&mut two).is_empty());
 }
 
 #[test]

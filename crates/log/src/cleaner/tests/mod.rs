@@ -508,3 +508,16 @@ fn compaction_survives_crashes() {
         assert_eq!(log.log_end_offset(), 41, "seed {seed}");
     }
 }
+
+#[test]
+fn producer_reset_is_never_removed() {
+    let mut log = open(&disk(1), true, 0);
+    let offset = append(&mut log, AppendOrigin::Coordinator, crate::producer_reset(NOW).freeze());
+    put(&mut log, &[pair("key", Some("value"))]);
+    log.roll(NOW).unwrap();
+    for now_ms in [NOW, NOW + 2000, NOW + 4000] {
+        compact(&mut log, now_ms).unwrap();
+    }
+    let bytes = log.read(everything(offset)).unwrap().slice.read().unwrap();
+    assert!(BatchViews::new(&bytes).next().unwrap().unwrap().is_control());
+}

@@ -232,3 +232,21 @@ fn damaged_records_do_not_block_producers() {
     assert_eq!(expect_rejection(&mut log, sent(1)).code, ErrorCode::OutOfOrderSequenceNumber);
     assert_eq!(append(&mut log, sent(6)).base_offset, 18);
 }
+
+#[test]
+fn producer_reset_frees_the_ids_also_after_recovery() {
+    for is_reopened in [false, true] {
+        let disk = disk(1);
+        let mut log = open(&disk);
+        write(&mut log, &[2]);
+        let reset = crate::producer_reset(NOW).freeze();
+        log.append(reset, AppendOrigin::Coordinator, leader(0)).unwrap();
+        if is_reopened {
+            drop(log);
+            log = open(&disk);
+        }
+        let first = append(&mut log, sent(0));
+        assert_eq!((first.duplicate, first.base_offset), (false, 19));
+        assert!(!append(&mut log, sent(1)).duplicate);
+    }
+}

@@ -64,6 +64,7 @@ pub fn all() -> impl Iterator<Item = &'static BrokerKey> {
         .chain(server::KEYS)
         .chain(client_metrics::KEYS)
         .chain(membership::KEYS)
+        .chain(super::mirrors::KEYS)
         .chain(super::topic_rules::KEYS)
         .chain(balancer::KEYS);
     let access = access::KEYS
@@ -103,7 +104,8 @@ pub fn dynamic() -> Vec<&'static str> {
     let own = all()
         .filter(|entry| entry.update != UpdateMode::ReadOnly)
         .map(|entry| entry.key.name)
-        .filter(|name| !name.starts_with("ottla.") && !balancer::is_balancer_setting(name));
+        .filter(|name| !name.starts_with("ottla.") && !name.starts_with("mirror."))
+        .filter(|name| !balancer::is_balancer_setting(name));
     let others = [unsupported::DYNAMIC, &DYNAMIC_IN_KAFKA, &QUOTAS].concat();
     let mut names: Vec<_> = own.chain(others).collect();
     names.sort_unstable();

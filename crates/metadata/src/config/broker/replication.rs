@@ -156,7 +156,8 @@ pub const NUM_REPLICA_FETCHERS: BrokerSetting<i64> = key(
     Rule::AtLeast(1),
     UpdateMode::ClusterWide,
     Effect::Full,
-    "The number of connections used to replicate from each source broker.",
+    "The number of connections used to replicate from each source broker. Each has a second \
+     connection while replicas catch up.",
 )
 .typed();
 
@@ -165,7 +166,7 @@ pub const REPLICA_FETCH_BACKOFF_MS: BrokerSetting<i64> = fixed(
     "1000",
     Rule::AtLeast(0),
     "The backoff before refetching a partition whose leader returned an error or was \
-     unreachable. If not set, the backoff is 50 ms.",
+     unreachable. If not set, the backoff is 50 ms, or less just after a leader change.",
 )
 .typed();
 

@@ -8,6 +8,7 @@ use ottla_diskless::{ClusterView, LogStore, SWEEP_GRACE, SweepStats};
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::{Layers, Values, tiering};
 use ottla_metadata::{ConfigResource, MetadataImage};
+use ottla_mirror::state::MirrorTopic;
 use ottla_supervision::{JobKind, JobMonitor};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::Uuid;
@@ -112,7 +113,8 @@ impl ClusterView for Cluster<'_> {
         let cluster = set(ConfigResource::all_brokers());
         let brokers = image.brokers.keys().map(|id| set(ConfigResource::broker(*id)));
         let mut layers = brokers.chain([None]).map(|broker| Layers { broker, cluster, file });
-        Some(layers.any(|layers| tiering::snapshots_enabled(name, own, layers)))
+        let is_mirrored = MirrorTopic::writer(&self.image, name).is_some();
+        Some(!is_mirrored && layers.any(|layers| tiering::snapshots_enabled(name, own, layers)))
     }
 
     fn broker_epoch(&self, node_id: NodeId) -> Option<BrokerEpoch> {

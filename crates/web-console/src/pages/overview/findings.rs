@@ -109,6 +109,7 @@ fn address(context: &RequestContext, subject: &Subject) -> PageUrl {
         Subject::Connector(name) => to.connector(name),
         Subject::Query(id) => to.query(id),
         Subject::Transaction(_) => to.page(&["transactions"]),
+        Subject::Mirror(name) => to.page(&["mirrors"]).with("filter", name),
         Subject::Client(_) => to.page(&["activity"]),
     }
 }

@@ -6,6 +6,7 @@
 mod cluster;
 mod focus;
 mod limits;
+mod mirrors;
 mod schedule;
 mod self_managed;
 mod topics;

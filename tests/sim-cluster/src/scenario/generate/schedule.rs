@@ -149,6 +149,18 @@ pub(super) fn add_joins(rng: &SimRng, scenario: &mut Scenario, first_count: usiz
     scenario.steps.sort_by_key(|step| step.at);
 }
 
+pub(super) fn crash_point(rng: &SimRng) -> CrashPoint {
+    use DiskEvent::{Checkpoint, Compaction, Replica, Segment};
+    match rng.below(4) {
+        0 => CrashPoint::Now,
+        1 => CrashPoint::AfterOperations(rng.below(rng.pick(&[8, 60]))),
+        _ => {
+            let event = rng.pick(&[Segment, Segment, Segment, Replica, Compaction, Checkpoint]);
+            CrashPoint::AfterEvent(event, rng.below(rng.pick(&[3, 12])))
+        }
+    }
+}
+
 fn enabled_faults(rng: &SimRng, scenario: &Scenario, focus: Focus) -> Vec<Kind> {
     use Kind::*;
     let cluster = &scenario.cluster;
@@ -256,12 +268,12 @@ impl<'a> Generator<'a> {
         match kind {
             Kind::Stop => self.fault(NodeFault::Stop),
             Kind::RollingRestart => self.rolling_restart(),
-            Kind::Kill => self.fault(NodeFault::Kill(self.crash_point())),
+            Kind::Kill => self.fault(NodeFault::Kill(crash_point(rng))),
             Kind::Blackout => {
                 let duration = self.duration_up_to(&[200, 1500]);
-                self.inject(Target::All, NodeFault::Kill(self.crash_point()), duration);
+                self.inject(Target::All, NodeFault::Kill(crash_point(rng)), duration);
             }
-            Kind::PowerLoss => self.fault(NodeFault::PowerLoss(self.crash_point())),
+            Kind::PowerLoss => self.fault(NodeFault::PowerLoss(crash_point(rng))),
             Kind::Failovers => self.failovers(),
             Kind::DisturbedStartup => self.disturbed_startup(),
             Kind::LoseIndexes => self.fault(NodeFault::LoseIndexes),
@@ -292,7 +304,7 @@ impl<'a> Generator<'a> {
             Kind::Bucket => self.bucket_fault(),
             Kind::LongOutage => {
                 let duration = self.duration_up_to(&[15_000]);
-                self.inject(Target::Node(self.node), NodeFault::Kill(self.crash_point()), duration);
+                self.inject(Target::Node(self.node), NodeFault::Kill(crash_point(rng)), duration);
             }
             Kind::Die => {
                 let change =
@@ -347,19 +359,6 @@ impl<'a> Generator<'a> {
             }
             Kind::ThrottleBroker => self.admin(AdminOperation::ThrottleBroker { node: self.node }),
             _ => unreachable!("faults are not operations"),
-        }
-    }
-
-    fn crash_point(&self) -> CrashPoint {
-        use DiskEvent::{Checkpoint, Compaction, Replica, Segment};
-        let rng = self.rng;
-        match rng.below(4) {
-            0 => CrashPoint::Now,
-            1 => CrashPoint::AfterOperations(rng.below(rng.pick(&[8, 60]))),
-            _ => {
-                let event = rng.pick(&[Segment, Segment, Segment, Replica, Compaction, Checkpoint]);
-                CrashPoint::AfterEvent(event, rng.below(rng.pick(&[3, 12])))
-            }
         }
     }
 

@@ -1,0 +1,291 @@
+//! Keeps a mirror's copies of ACLs equal to the source's ACLs.
+//!
+//! A copy has a [`CopiedAcl`] entry for each mirror that wants it, and is removed with the last entry.
+//! An ACL without entries belongs to this cluster, and no mirror adopts or removes it.
+//!
+//! A large change takes several batches, in this order: new denials, new grants, obsolete grants,
+//! obsolete denials. Every intermediate state has all the old or all the new ACLs, so no resource falls
+//! back to `allow.everyone.if.no.acl.found`. A grant is never in effect without the denials of its own
+//! state, so a request that is denied both before and after the change is denied throughout.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use ottla_mirror::acl_rules::SourceAcl;
+use ottla_mirror::command::Outcome;
+use ottla_mirror::state::{CopiedAcl, Mirror, Stored, scoped};
+use ottla_security::acl::{Acl, Permission};
+use ottla_wire::Uuid;
+use ottla_wire::messages::create_acls_request::AclCreation;
+use ottla_wire::messages::{MetadataRecord, RemoveAccessControlEntryRecord};
+
+use super::commands::RECORDS_PER_STEP;
+use crate::access::validate_creation;
+use crate::controller::Controller;
+use crate::rng::SeededRng;
+
+/// The number of invalid ACLs that a response lists.
+const ERRORS_MAX: usize = 20;
+
+/// A change whose records belong in the same batch.
+enum Step {
+    Create(Acl),
+    /// Adds an entry to another mirror's copy.
+    Share(Uuid),
+    /// Removes only the entry, because the ACL is shared or has been deleted.
+    Forget(Uuid),
+    Remove(Uuid, Permission),
+}
+
+impl Controller {
+    pub(super) fn sync_mirror_acls(
+        &self,
+        mirror: &str,
+        acls: &[SourceAcl],
+        rng: &mut SeededRng,
+        outcome: &mut Outcome,
+    ) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        if Mirror::is_stopped(&self.image, mirror) {
+            return records;
+        }
+        let Some(wanted) = self.valid_acls(acls, &mut outcome.errors) else { return records };
+        for step in self.acl_steps(mirror, wanted) {
+            if records.len() >= RECORDS_PER_STEP {
+                outcome.is_partial = true;
+                break;
+            }
+            match step {
+                Step::Create(acl) => {
+                    let id = self.new_acl_id(rng);
+                    records.push(CopiedAcl {}.record(&scoped(mirror, id)));
+                    records.push(MetadataRecord::AccessControlEntry(acl.to_record(id)));
+                }
+                Step::Share(id) => records.push(CopiedAcl {}.record(&scoped(mirror, id))),
+                Step::Forget(id) => records.push(CopiedAcl::removal(&scoped(mirror, id))),
+                Step::Remove(id, _) => {
+                    let removal = RemoveAccessControlEntryRecord { id, ..Default::default() };
+                    records.push(MetadataRecord::RemoveAccessControlEntry(removal));
+                    records.push(CopiedAcl::removal(&scoped(mirror, id)));
+                }
+            }
+        }
+        records
+    }
+
+    /// Makes a mirror's copies this cluster's own, including those that other mirrors share. The
+    /// mirror's entries come last, so the records can be split into batches.
+    pub(super) fn keep_mirror_acls(&self, mirror: &str) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for (id, mut owners) in self.acl_owners() {
+            if owners.remove(mirror) {
+                let owners = owners.into_iter().chain([mirror]);
+                records.extend(owners.map(|owner| CopiedAcl::removal(&scoped(owner, id))));
+            }
+        }
+        records
+    }
+
+    /// Makes any copies of these ACLs this cluster's own, because a client has created them here.
+    pub(crate) fn keep_acls(&self, acls: &BTreeSet<Acl>) -> Vec<MetadataRecord> {
+        let mut records = Vec::new();
+        for (id, owners) in self.acl_owners() {
+            let copy = self.image.security.acls.get(&id).and_then(|copy| Acl::from_record(copy));
+            if copy.is_some_and(|copy| acls.contains(&copy)) {
+                records.extend(owners.iter().map(|owner| CopiedAcl::removal(&scoped(owner, id))));
+            }
+        }
+        records
+    }
+
+    /// Returns `None` if a denial is invalid, because the grants would allow too much without it.
+    fn valid_acls(&self, acls: &[SourceAcl], errors: &mut Vec<String>) -> Option<BTreeSet<Acl>> {
+        let mut valid = BTreeSet::new();
+        for creation in acls.iter().map(AclCreation::from) {
+            let reason = match validate_creation(&creation, self.metadata_version()) {
+                Ok(acl) => {
+                    valid.insert(acl);
+                    continue;
+                }
+                Err(error) => error.message.unwrap_or_default(),
+            };
+            let error = format!(
+                "An ACL for {} on '{}' cannot be copied: {}. Correct it, or add it to acls.exclude.",
+                creation.principal,
+                creation.resource_name,
+                reason.trim_end_matches('.')
+            );
+            if creation.permission_type != Permission::Allow.code() {
+                *errors =
+                    vec![format!("{error} It is a denial, so no ACLs are updated until then.")];
+                return None;
+            }
+            if errors.len() < ERRORS_MAX {
+                errors.push(error);
+            }
+        }
+        Some(valid)
+    }
+
+    fn acl_steps(&self, mirror: &str, mut wanted: BTreeSet<Acl>) -> Vec<Step> {
+        let mut all_owners = self.acl_owners();
+        let mut steps = Vec::new();
+        for (id, record) in &self.image.security.acls {
+            let Some(acl) = Acl::from_record(record) else { continue };
+            let is_wanted = wanted.remove(&acl);
+            let Some(owners) = all_owners.remove(id) else { continue };
+            match (is_wanted, owners.contains(mirror)) {
+                (true, false) => steps.push(Step::Share(*id)),
+                (false, true) if owners.len() > 1 => steps.push(Step::Forget(*id)),
+                (false, true) => steps.push(Step::Remove(*id, acl.permission)),
+                _ => {}
+            }
+        }
+        let deleted = all_owners.iter().filter(|(_, owners)| owners.contains(mirror));
+        steps.extend(deleted.map(|(id, _)| Step::Forget(*id)));
+        steps.extend(wanted.into_iter().map(Step::Create));
+        steps.sort_by_key(|step| match step {
+            Step::Share(_) | Step::Create(Acl { permission: Permission::Deny, .. }) => 0,
+            Step::Create(_) => 1,
+            Step::Remove(_, Permission::Allow) => 2,
+            Step::Remove(_, Permission::Deny) | Step::Forget(_) => 3,
+        });
+        steps
+    }
+
+    /// Returns the mirrors that have an entry for each copy.
+    fn acl_owners(&self) -> BTreeMap<Uuid, BTreeSet<&str>> {
+        let mut owners: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (name, _) in CopiedAcl::all(&self.image) {
+            if let Some((mirror, id)) = name.split_once('/')
+                && let Ok(id) = id.parse()
+            {
+                owners.entry(id).or_default().insert(mirror);
+            }
+        }
+        owners
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_mirror::Tagged;
+    use ottla_mirror::command::{Change, Command, CommandResult};
+    use ottla_mirror::config::Properties;
+    use ottla_security::acl::{Operation, PatternType, ResourceType};
+    use ottla_wire::messages::{AlterPartitionRequest, CreateAclsRequest, ResponseBody};
+
+    use super::*;
+    use crate::fixture::TestController;
+
+    /// A controller with the mirrors `a` and `b`.
+    struct Destination(TestController);
+
+    impl Destination {
+        fn new() -> Self {
+            let mut destination = Self(TestController::new());
+            destination.change("a", Change::Create(Properties::default()));
+            destination.change("b", Change::Create(Properties::default()));
+            destination
+        }
+
+        fn change(&mut self, mirror: &str, change: Change) -> Outcome {
+            let field = Command { mirror: mirror.to_owned(), id: 1, change }.field();
+            let request =
+                AlterPartitionRequest { unknown_tagged_fields: vec![field], ..Default::default() };
+            let ResponseBody::AlterPartition(response) = self.0.call(request, 3).1 else {
+                panic!()
+            };
+            CommandResult::find(&response.unknown_tagged_fields).unwrap().unwrap().0.unwrap()
+        }
+
+        fn sync<'a>(&mut self, mirror: &str, acls: impl IntoIterator<Item = &'a Acl>) -> Outcome {
+            self.change(mirror, Change::SyncAcls(acls.into_iter().map(SourceAcl::from).collect()))
+        }
+
+        fn create(&mut self, acl: &Acl) {
+            let creations = vec![AclCreation::from(&SourceAcl::from(acl))];
+            self.0.call(CreateAclsRequest { creations, ..Default::default() }, 3);
+        }
+
+        fn acls(&self) -> BTreeSet<Acl> {
+            let records = &self.0.controller.image.security.acls;
+            let acls: BTreeSet<_> =
+                records.values().filter_map(|acl| Acl::from_record(acl)).collect();
+            assert_eq!(acls.len(), records.len(), "no ACL is stored twice");
+            acls
+        }
+    }
+
+    fn allow(name: &str) -> Acl {
+        Acl {
+            resource: ResourceType::Topic,
+            name: name.into(),
+            pattern: PatternType::Literal,
+            principal: "User:alice".into(),
+            host: "*".into(),
+            operation: Operation::Read,
+            permission: Permission::Allow,
+        }
+    }
+
+    fn deny(name: &str) -> Acl {
+        Acl { permission: Permission::Deny, ..allow(name) }
+    }
+
+    #[test]
+    fn acls_created_here_before_or_after_the_copy_are_never_removed() {
+        let mut destination = Destination::new();
+        destination.create(&allow("before"));
+        destination.sync("a", &["before", "after", "copy"].map(allow));
+        destination.create(&allow("after"));
+        assert_eq!(destination.acls().len(), 3);
+        destination.sync("a", []);
+        assert_eq!(destination.acls(), ["before", "after"].map(allow).into());
+    }
+
+    #[test]
+    fn shared_copy_is_removed_only_when_both_sources_have_removed_it() {
+        let mut destination = Destination::new();
+        let both = ["kept", "revoked"].map(allow);
+        destination.sync("a", &both);
+        destination.sync("b", &both);
+        destination.sync("a", &[allow("kept")]);
+        assert_eq!(destination.acls(), both.into());
+        destination.change("a", Change::Delete);
+        destination.sync("b", []);
+        assert_eq!(destination.acls(), [allow("kept")].into());
+        assert_eq!(CopiedAcl::all(&destination.0.controller.image), []);
+    }
+
+    #[test]
+    fn grants_are_never_in_effect_without_their_denials() {
+        let states = ["old", "new"].map(|prefix| {
+            let names = (0..RECORDS_PER_STEP * 2 / 5).map(|index| format!("{prefix}-{index}"));
+            names.flat_map(|name| [allow(&name), deny(&name)]).collect::<BTreeSet<_>>()
+        });
+        let mut destination = Destination::new();
+        while destination.sync("a", &states[0]).is_partial {}
+        let mut partial_batches = 0;
+        while destination.sync("a", &states[1]).is_partial {
+            partial_batches += 1;
+            let current = destination.acls();
+            assert!(states.iter().any(|state| state.is_subset(&current)));
+            for state in &states {
+                let is_grant = |acl: &Acl| acl.permission == Permission::Allow;
+                let has_denials = state.difference(&current).all(is_grant);
+                assert!(has_denials || !state.intersection(&current).any(is_grant));
+            }
+        }
+        assert_eq!(partial_batches, 3);
+        assert_eq!(destination.acls(), states[1]);
+    }
+
+    #[test]
+    fn invalid_denial_holds_back_the_grants() {
+        for (invalid, copied) in [(allow(""), 1), (deny(""), 0)] {
+            let mut destination = Destination::new();
+            assert_eq!(destination.sync("a", &[allow("t"), invalid]).errors.len(), 1);
+            assert_eq!(destination.acls().len(), copied);
+        }
+    }
+}

@@ -1,0 +1,361 @@
+//! Fetches from one source broker as a `read_uncommitted` consumer, and appends the batches.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use bytes::Bytes;
+use ottla_client_core::connection::Connection;
+use ottla_metadata::config::resolve;
+use ottla_metadata::config::topic::DELETE_RETENTION_MS;
+use ottla_mirror::command::Event;
+use ottla_mirror::state::{MirrorTopic, Notice, Stored};
+use ottla_replicas::timestamp;
+use ottla_wire::messages::FetchRequest;
+use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
+use ottla_wire::messages::fetch_response::PartitionData;
+use ottla_wire::records::BatchError;
+use ottla_wire::{ErrorCode, Uuid};
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
+use tokio::time::Instant;
+
+use super::alignment::Alignment;
+use super::offsets::{LeaderClient, Routed};
+use super::partition::{Interruption, PartitionCopy, Progress, Step};
+use super::{Throttle, batches};
+use crate::link::Link;
+use crate::source::{MirrorError, check};
+
+/// The first Fetch version with the log start offset.
+const FETCH_VERSION_MIN: i16 = 5;
+
+/// The last Fetch version that identifies topics by name.
+const LAST_VERSION_WITH_NAMES: i16 = 12;
+
+/// The partitions that the router has passed to a fetcher since its last request.
+#[derive(Default)]
+pub(super) struct Inbox {
+    partitions: Mutex<Vec<Routed>>,
+    filled: Notify,
+}
+
+/// One connection to a source broker, and the partitions that are fetched on it.
+pub(super) struct Fetcher {
+    link: Arc<Link>,
+    throttle: Arc<Throttle>,
+    address: String,
+    connection: Option<Connection>,
+    /// In the order of the next request. A partition moves to the end when it receives records.
+    partitions: VecDeque<Aligned>,
+}
+
+/// A partition whose log the source's log continues.
+struct Aligned {
+    routed: Routed,
+    /// The first offset and the time of the last append. The next fetch waits until the records
+    /// before that offset are committed, so that the followers stay in sync.
+    last_append: (i64, Instant),
+}
+
+/// A topic's name or ID, whichever the Fetch version has, and a partition index.
+type FetchKey = (String, Uuid, i32);
+
+impl Inbox {
+    pub fn push(&self, routed: Routed) {
+        self.partitions.lock().push(routed);
+        self.filled.notify_one();
+    }
+}
+
+impl Routed {
+    /// Locks the partition's progress, unless the partition has been taken from this fetcher.
+    fn lock(&self) -> Option<MutexGuard<'_, Progress>> {
+        let progress = self.copy.progress.lock();
+        matches!(&progress.step, Step::Fetching(leader) if Arc::ptr_eq(leader, &self.leader))
+            .then_some(progress)
+    }
+
+    fn interrupt(&self, link: &Link, cause: Interruption) {
+        if let Some(mut progress) = self.lock() {
+            self.copy.interrupt(link, &mut progress, cause);
+        }
+    }
+
+    fn key(&self, version: i16) -> FetchKey {
+        let partition = &self.copy.partition;
+        if version <= LAST_VERSION_WITH_NAMES {
+            (partition.topic().to_string(), Uuid::ZERO, partition.index())
+        } else {
+            (String::new(), self.copy.source_topic_id, partition.index())
+        }
+    }
+}
+
+impl Fetcher {
+    pub fn new(link: &Arc<Link>, throttle: &Arc<Throttle>, address: &str) -> Self {
+        Self {
+            link: Arc::clone(link),
+            throttle: Arc::clone(throttle),
+            address: address.to_owned(),
+            connection: None,
+            partitions: VecDeque::new(),
+        }
+    }
+
+    pub async fn run(mut self, inbox: Arc<Inbox>) {
+        loop {
+            let mut added = std::mem::take(&mut *inbox.partitions.lock());
+            added.retain(|routed| routed.lock().is_some());
+            self.partitions.retain(|aligned| aligned.routed.lock().is_some());
+            if added.is_empty() && self.partitions.is_empty() {
+                inbox.filled.notified().await;
+                self.connection.take_if(|connection| connection.is_closed());
+            } else if let Err(error) = self.step(&added).await {
+                self.connection = None;
+                for routed in self.partitions.drain(..).map(|aligned| aligned.routed).chain(added) {
+                    routed.interrupt(&self.link, error.clone().into());
+                }
+            }
+        }
+    }
+
+    async fn step(&mut self, added: &[Routed]) -> Result<(), MirrorError> {
+        let link = Arc::clone(&self.link);
+        let connection = match &self.connection {
+            Some(connection) => connection.clone(),
+            None => self.connection.insert(link.source.connect(&self.address).await?).clone(),
+        };
+        let client = LeaderClient { source: &link.source, connection: &connection };
+        if !added.is_empty() {
+            self.align(client, added).await?;
+        }
+        if self.partitions.is_empty() {
+            // After brokers have exchanged addresses, the connection may lead to the wrong broker.
+            self.connection = None;
+            return Ok(());
+        }
+        self.fetch(client, added.is_empty()).await
+    }
+
+    async fn align(
+        &mut self,
+        client: LeaderClient<'_>,
+        added: &[Routed],
+    ) -> Result<(), MirrorError> {
+        let starts = client.offsets(added, timestamp::EARLIEST).await?;
+        let epochs: Vec<_> =
+            added.iter().map(|each| (each.clone(), each.copy.last_epoch())).collect();
+        let ends = client.epoch_ends(&epochs).await?;
+        for (routed, _) in epochs {
+            let alignment = Alignment { link: &self.link, client, routed: &routed };
+            let copy = &routed.copy;
+            let checked = async { alignment.check(starts.get(copy)?, ends.get(copy)?).await }.await;
+            match checked {
+                Ok(()) => {
+                    self.partitions.push_front(Aligned { routed, last_append: (0, Instant::now()) })
+                }
+                Err(cause) => routed.interrupt(&self.link, cause),
+            }
+        }
+        Ok(())
+    }
+
+    /// Sends one fetch. The first fetch of a partition does not wait, because it confirms the alignment.
+    async fn fetch(&mut self, client: LeaderClient<'_>, may_wait: bool) -> Result<(), MirrorError> {
+        let lacks_ids =
+            self.partitions.iter().any(|each| each.routed.copy.source_topic_id.is_zero());
+        let versions =
+            FETCH_VERSION_MIN..=if lacks_ids { LAST_VERSION_WITH_NAMES } else { i16::MAX };
+        let version =
+            client.connection.versions().newest::<FetchRequest>(&self.address, &versions)?;
+        let allowed_bytes = self.throttle.wait(&self.link.host).await;
+        let mut request = self.request(version, allowed_bytes);
+        if !may_wait {
+            request.max_wait_ms = 0;
+        }
+        let wait = Duration::from_millis(request.max_wait_ms.unsigned_abs().into());
+        if request.topics.is_empty() {
+            tokio::time::sleep(wait).await;
+            return Ok(());
+        }
+        let response =
+            client.connection.call(&request, version, wait + client.source.timeout()?).await?;
+        check(response.error_code)?;
+
+        let mut results = BTreeMap::new();
+        for topic in response.responses {
+            for data in topic.partitions {
+                results.insert((topic.topic.clone(), topic.topic_id, data.partition_index), data);
+            }
+        }
+        let mut served = Vec::new();
+        for mut aligned in std::mem::take(&mut self.partitions) {
+            let outcome = match results.remove(&aligned.routed.key(version)) {
+                Some(data) => self.process(client, &mut aligned, data).await,
+                None => Ok(false),
+            };
+            match outcome {
+                Ok(true) => served.push(aligned),
+                Ok(false) => self.partitions.push_back(aligned),
+                Err(cause) => aligned.routed.interrupt(&self.link, cause),
+            }
+        }
+        self.partitions.extend(served);
+        Ok(())
+    }
+
+    fn request(&self, version: i16, allowed_bytes: i32) -> FetchRequest {
+        let config = &self.link.config;
+        let mut request = FetchRequest {
+            max_wait_ms: config.wait_max_ms,
+            min_bytes: 1,
+            max_bytes: config.response_bytes_max.min(allowed_bytes),
+            ..FetchRequest::default()
+        };
+        for Aligned { routed, last_append: (appended_from, appended_at) } in &self.partitions {
+            let offsets = match routed.copy.offsets() {
+                Ok(offsets) => offsets,
+                Err(error) => {
+                    routed.interrupt(&self.link, error.into());
+                    continue;
+                }
+            };
+            if offsets.high_watermark < *appended_from {
+                // The wait doubles for as long as the partition is held back.
+                let held_ms = i32::try_from(appended_at.elapsed().as_millis()).unwrap_or(i32::MAX);
+                request.max_wait_ms = request.max_wait_ms.min(held_ms.max(1));
+                continue;
+            }
+            let (topic, topic_id, partition) = routed.key(version);
+            if request
+                .topics
+                .last()
+                .is_none_or(|last| last.topic != topic || last.topic_id != topic_id)
+            {
+                request.topics.push(FetchTopic { topic, topic_id, ..FetchTopic::default() });
+            }
+            request.topics.last_mut().expect("it was just added").partitions.push(FetchPartition {
+                partition,
+                current_leader_epoch: routed.leader.epoch,
+                fetch_offset: offsets.log_end,
+                partition_max_bytes: config.partition_bytes_max,
+                ..FetchPartition::default()
+            });
+        }
+        request
+    }
+
+    /// Handles a partition's part of a response. Returns true if it had records.
+    async fn process(
+        &self,
+        client: LeaderClient<'_>,
+        aligned: &mut Aligned,
+        data: PartitionData,
+    ) -> Result<bool, Interruption> {
+        let routed = &aligned.routed;
+        if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+            Alignment { link: &self.link, client, routed }.check_end().await?;
+            // The next alignment skips the records that the source has deleted.
+            let message = "The next offset is out of range on the source.".to_owned();
+            return Err(MirrorError::Unavailable(message).into());
+        }
+        check(data.error_code)?;
+        if data.preferred_read_replica >= 0 && data.preferred_read_replica != routed.leader.node_id
+        {
+            let message =
+                "The source's replica.selector.class does not let its leaders serve consumers.";
+            return Err(MirrorError::Failed(message.to_owned()).into());
+        }
+        let records =
+            data.records.as_ref().and_then(|records| records.bytes()).cloned().unwrap_or_default();
+        self.throttle.record(records.len());
+        self.link.copies.fetched_bytes.fetch_add(records.len() as u64, Ordering::Relaxed);
+
+        // The lock keeps another fetcher from aligning the log before this append.
+        let Some(mut progress) = routed.lock() else { return Ok(false) };
+        let now_ms = self.link.host.clock.now_ms();
+        let log_end = routed.copy.offsets()?.log_end;
+        progress.source_end = Some(data.high_watermark);
+        let prepared = prepare(&self.link, &routed.copy, &progress, &records, log_end, now_ms)?;
+        let PartitionCopy { partition, leader_epoch, stored, .. } = routed.copy.as_ref();
+        let has_moved = Some(data.log_start_offset) > stored.reversed_start;
+        let source_start = if has_moved { data.log_start_offset } else { 0 };
+        partition
+            .append_mirrored(*leader_epoch, prepared, source_start, now_ms)
+            .map_err(MirrorError::from)?;
+
+        // An empty log has no values that a missed tombstone would delete.
+        if routed.copy.offsets()?.log_end >= data.high_watermark
+            || Some(log_end) == routed.copy.stored.start_offset
+        {
+            progress.caught_up_ms = Some(now_ms);
+        }
+        progress.fetched_from = Some(Arc::clone(&routed.leader));
+        progress.error = None;
+        progress.errors = 0;
+        progress.attempts = 0;
+        if !records.is_empty() {
+            aligned.last_append = (log_end, Instant::now());
+        }
+        Ok(!records.is_empty())
+    }
+}
+
+/// Returns the batches to append, unless the controller has to record something first.
+fn prepare(
+    link: &Link,
+    copy: &PartitionCopy,
+    progress: &Progress,
+    records: &Bytes,
+    log_end: i64,
+    now_ms: i64,
+) -> Result<Bytes, Interruption> {
+    if records.is_empty() {
+        return Ok(Bytes::new());
+    }
+    let fetched = batches::inspect(records, log_end, copy.last_epoch()).map_err(|error| match error {
+        BatchError::OldMagic { magic } => Interruption::permanent(format!(
+            "The source has records in message format {magic} at or after offset {log_end}, which \
+             cannot be mirrored. Delete them there or let them expire, and run --recover."
+        )),
+        error => MirrorError::Failed(format!("The source sent an invalid batch: {error}")).into(),
+    })?;
+    if fetched.last_epoch > copy.leader_epoch.0 {
+        return Err(Interruption::Report(Event::SourceEpoch(fetched.last_epoch), None));
+    }
+    if fetched.has_gap && may_miss_tombstones(link, copy, progress, now_ms) {
+        return Err(Interruption::Report(
+            Event::Noticed,
+            Some(Notice::Compacted { from: log_end }),
+        ));
+    }
+    Ok(fetched.records)
+}
+
+/// Returns true if the log has been behind for longer than the source keeps tombstones, unless that
+/// has been recorded. A new leader judges by the age of its last records.
+fn may_miss_tombstones(
+    link: &Link,
+    copy: &PartitionCopy,
+    progress: &Progress,
+    now_ms: i64,
+) -> bool {
+    if copy.stored.notices.iter().any(|notice| matches!(notice, Notice::Compacted { .. })) {
+        return false;
+    }
+    let Some(Ok(Some(last_ms))) = copy.partition.with_log(|log| log.last_timestamp()) else {
+        return false;
+    };
+    let Some(topic) = MirrorTopic::get(&link.host.image(), copy.partition.topic()) else {
+        return false;
+    };
+    let oldest_ms =
+        if copy.stored.reversed_start.is_some() { last_ms } else { last_ms.max(topic.started_ms) };
+    let behind_ms = now_ms.saturating_sub(progress.caught_up_ms.unwrap_or(oldest_ms));
+    let values = link.host.broker.values();
+    let retention =
+        resolve::topic_value(DELETE_RETENTION_MS.entry(), Some(&topic.copied), values.layers());
+    copy.is_compacted() && retention.parse().is_ok_and(|retention_ms: i64| behind_ms > retention_ms)
+}

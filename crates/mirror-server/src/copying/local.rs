@@ -1,0 +1,115 @@
+//! Completes truncations and stops, which need the followers but not the source.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_ids::LeaderEpoch;
+use ottla_mirror::command::Event;
+use ottla_mirror::state::{Notice, Phase};
+use ottla_replicas::MirrorEnd;
+use ottla_wire::TopicIdPartition;
+
+use super::partition::{Interruption, PartitionCopy, Step, blocking};
+use crate::link::Link;
+use crate::source::MirrorError;
+
+/// Time between checks of the followers' progress.
+const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The number of aborted transactions that a partition's notice lists.
+const TRANSACTIONS_LISTED_MAX: usize = 100;
+
+/// The stops whose control records have been written, by partition and leader epoch.
+type Written = BTreeMap<(TopicIdPartition, LeaderEpoch), MirrorEnd>;
+
+pub(super) async fn run(link: Arc<Link>) {
+    let mut changed = link.copies.subscribe();
+    let mut written = Written::new();
+    loop {
+        let mut is_waiting = false;
+        let mut complete = Vec::new();
+        for (id, copy) in link.copies.all().iter() {
+            if !matches!(copy.progress.lock().step, Step::Local) {
+                continue;
+            }
+            let outcome = match copy.stored.phase {
+                Phase::Stopping { epoch, .. } => stop(&link, *id, copy, epoch, &mut written).await,
+                _ => finish_truncation(copy),
+            };
+            copy.progress.lock().error = outcome.as_ref().err().cloned();
+            is_waiting = true;
+            complete.extend(outcome.map(|report| (Arc::clone(copy), report)));
+        }
+        if !complete.is_empty() {
+            report(&link, complete).await;
+        }
+        if is_waiting {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        } else {
+            written.clear();
+            let _ = changed.changed().await;
+        }
+    }
+}
+
+/// Reports the partitions whose log start offsets can be checkpointed. The source no longer corrects
+/// that offset after a stop, and a truncation may have lowered it.
+async fn report(link: &Link, complete: Vec<(Arc<PartitionCopy>, Interruption)>) {
+    let replicas = Arc::clone(&link.host.broker.replicas);
+    let Ok(unwritten) = blocking(move || replicas.checkpoint_log_starts()).await else { return };
+    for (copy, report) in complete {
+        let mut progress = copy.progress.lock();
+        if unwritten.contains(&copy.partition.directory()) {
+            let message = "The log start offset cannot be checkpointed.".to_owned();
+            progress.error = Some(MirrorError::Unavailable(message));
+        } else {
+            copy.interrupt(link, &mut progress, report);
+        }
+    }
+}
+
+async fn stop(
+    link: &Link,
+    id: TopicIdPartition,
+    copy: &PartitionCopy,
+    stop_epoch: i32,
+    written: &mut Written,
+) -> Result<Interruption, MirrorError> {
+    let leader_epoch = copy.leader_epoch;
+    let end = match written.entry((id, leader_epoch)) {
+        Entry::Occupied(entry) => entry.into_mut(),
+        Entry::Vacant(entry) => {
+            let partition = Arc::clone(&copy.partition);
+            let now_ms = link.host.clock.now_ms();
+            let ending =
+                move || partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), now_ms);
+            entry.insert(blocking(ending).await??)
+        }
+    };
+    if copy.offsets()?.high_watermark < end.log_end {
+        let message =
+            "The stop is waiting for enough in-sync replicas to copy its control records.";
+        return Err(MirrorError::Unavailable(message.to_owned()));
+    }
+    let count = end.aborted.len();
+    let mut transactions = end.aborted.clone();
+    transactions.sort_by_key(|transaction| transaction.first_offset);
+    transactions.truncate(TRANSACTIONS_LISTED_MAX);
+    let notice = (count > 0).then_some(Notice::Aborted { count, transactions });
+    Ok(Interruption::Report(Event::Stopped(end.mirrored_end), notice))
+}
+
+/// Waits for every replica, even outside the ISR. The source may use the epochs of the truncated
+/// records for other records, so a replica that returned later could not detect that it diverges.
+fn finish_truncation(copy: &PartitionCopy) -> Result<Interruption, MirrorError> {
+    let silent = copy.partition.silent_followers(copy.leader_epoch)?;
+    if silent.is_empty() {
+        return Ok(Interruption::Report(Event::Truncated, None));
+    }
+    Err(MirrorError::Unavailable(format!(
+        "The replicas on the brokers {silent:?} have not truncated their logs yet. Start these \
+         brokers, or reassign the partition."
+    )))
+}

@@ -1,0 +1,270 @@
+//! The leader's side of a mirrored partition (`docs/adr/0014`).
+//!
+//! Until the mirror stops, the log has only the source's leader epochs, and a leader starts no epoch
+//! in it. Every replica holds a prefix of the source's committed records, so replicas can differ only
+//! in length. No batch is newer than the partition's own leader epoch. The first epoch of the stop is
+//! therefore new to every replica, and ordinary replication takes over from there.
+
+use std::sync::Arc;
+
+use bytes::{Bytes, BytesMut};
+use ottla_ids::LeaderEpoch;
+use ottla_log::{AppendError, AppendInfo, EpochEnd, Log, producer_reset};
+use ottla_metadata::MetadataImage;
+use ottla_mirror::state::{
+    MirrorPartition, MirrorTopic, OpenTransaction, Phase, read_only_message,
+};
+use ottla_wire::records::{BatchMut, EndTransactionMarker};
+use ottla_wire::{ErrorCode, TopicIdPartition};
+
+use super::state::PartitionState;
+use super::{Partition, PartitionAppendError};
+
+/// A replica's view of a partition that is or was mirrored.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct MirrorRole {
+    phase: Phase,
+    /// See [`MirrorPartition::start_offset`].
+    start_offset: i64,
+}
+
+/// The result of writing the control records of a stop.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MirrorEnd {
+    /// The offset after the last mirrored record.
+    pub mirrored_end: i64,
+    /// The offset after the control records.
+    pub log_end: i64,
+    pub aborted: Vec<OpenTransaction>,
+}
+
+impl MirrorRole {
+    pub(crate) fn find(image: &MetadataImage, id: TopicIdPartition) -> Option<Box<Self>> {
+        let MirrorPartition { phase, start_offset, .. } = MirrorPartition::find(image, id)?;
+        Some(Box::new(Self { phase, start_offset: start_offset.unwrap_or(0) }))
+    }
+}
+
+impl PartitionState {
+    fn mirror_phase(&self) -> Option<Phase> {
+        self.leadership.assignment.mirror.as_ref().map(|role| role.phase)
+    }
+
+    /// Returns true while the log's leader epochs are those of a mirror's source.
+    pub(super) fn follows_source(&self) -> bool {
+        self.mirror_phase().is_some_and(Phase::follows_source)
+    }
+
+    /// Fails while only a mirror may change the log. The error during a stop is retriable.
+    pub(super) fn check_writable(&self) -> Result<(), ErrorCode> {
+        match self.mirror_phase() {
+            None | Some(Phase::Stopped(_)) => Ok(()),
+            Some(Phase::Stopping { .. }) => Err(ErrorCode::NotLeaderOrFollower),
+            Some(_) => Err(ErrorCode::PolicyViolation),
+        }
+    }
+
+    /// Returns the end of a leader epoch. A mirrored log responds as if the current leader epoch
+    /// started at its end.
+    pub(super) fn epoch_end(&self, log: &Log, epoch: LeaderEpoch) -> Option<EpochEnd> {
+        log.end_offset_for_epoch(epoch).or_else(|| {
+            (self.follows_source() && epoch.is_valid()).then(|| EpochEnd {
+                leader_epoch: log.latest_epoch().unwrap_or(epoch),
+                end_offset: log.log_end_offset(),
+            })
+        })
+    }
+
+    /// Returns the leader epoch that goes with the latest offset.
+    pub(super) fn end_epoch(&self, log: &Log) -> LeaderEpoch {
+        if self.follows_source() {
+            log.latest_epoch().unwrap_or(LeaderEpoch::NONE)
+        } else {
+            self.leadership.leader_epoch()
+        }
+    }
+
+    /// Removes what the source does not have, before a leader epoch begins on any replica. Even if
+    /// there are no such records, this drops a last epoch without records.
+    pub(super) fn truncate_for_mirror(&mut self, now_ms: i64) -> Result<(), ottla_log::Error> {
+        match (self.mirror_phase(), &mut self.log) {
+            (Some(Phase::Truncating { offset, .. }), Some(log)) => {
+                log.truncate_as_follower(offset.min(log.log_end_offset()), now_ms)
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Writes the control records of a stop again if a new leader has lost them in a power failure or
+    /// an unclean election.
+    pub(super) fn repair_mirror_end(&mut self, now_ms: i64) -> Result<(), ottla_log::Error> {
+        let leader_epoch = self.leadership.leader_epoch();
+        let (Some(Phase::Stopped(handover)), Some(log)) = (self.mirror_phase(), &mut self.log)
+        else {
+            return Ok(());
+        };
+        let last_epoch = log.epoch_for_offset(log.log_end_offset() - 1);
+        let ends_with_mirrored = last_epoch.is_some_and(|epoch| epoch.0 < handover.epoch);
+        if !ends_with_mirrored && (last_epoch.is_some() || log.log_end_offset() > handover.offset) {
+            return Ok(());
+        }
+        match end_mirrored_producers(log, leader_epoch, now_ms) {
+            Err(AppendError::Storage(error)) if !error.is_disk_full() => return Err(error),
+            Err(error) => {
+                tracing::error!(partition = %log.partition(), %error, "cannot reset the producers of a stopped mirror");
+            }
+            Ok(_) => {}
+        }
+        Ok(())
+    }
+}
+
+impl Partition {
+    /// Appends the source's batches unchanged, and adopts its log start offset. Batches from an epoch
+    /// after `leader_epoch` are left out.
+    ///
+    /// # Errors
+    /// Returns `NOT_LEADER_OR_FOLLOWER` in another epoch, `KAFKA_STORAGE_ERROR`, or why the batches
+    /// are invalid.
+    pub fn append_mirrored(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        records: Bytes,
+        source_start: i64,
+        now_ms: i64,
+    ) -> Result<(), PartitionAppendError> {
+        let mut state = self.state.lock();
+        let (log, role) = self.mirrored_log(&mut state, leader_epoch)?;
+        assert_eq!(role.phase, Phase::Mirroring, "a phase lasts for a whole leader epoch");
+        let outcome = match log.increment_log_start_offset(source_start.min(log.high_watermark())) {
+            Ok(_) if records.is_empty() => return Ok(()),
+            Ok(_) => log.append_fetched(records, leader_epoch, now_ms),
+            Err(error) => Err(error),
+        };
+        self.complete_append(state, outcome).map(drop)
+    }
+
+    /// Restarts the log at the recorded start of the source's log, if it ends before that offset.
+    /// This syncs files.
+    ///
+    /// # Errors
+    /// Returns `NOT_LEADER_OR_FOLLOWER` in another epoch, or `KAFKA_STORAGE_ERROR`.
+    pub fn skip_to_source_start(
+        &self,
+        leader_epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> Result<(), PartitionAppendError> {
+        let mut state = self.state.lock();
+        let (log, role) = self.mirrored_log(&mut state, leader_epoch)?;
+        if log.log_end_offset() >= role.start_offset {
+            return Ok(());
+        }
+        let skipped = log.truncate_fully_and_start_at(role.start_offset, now_ms);
+        drop(state);
+        self.waiters.changed();
+        skipped.map_err(|error| {
+            self.on_failure(&error);
+            PartitionAppendError::from_code(ErrorCode::KafkaStorageError)
+        })
+    }
+
+    /// Writes the control records of a stop whose first leader epoch is `stop_epoch`. Repeating this
+    /// is harmless, because the partition accepts no other records until the stop is complete.
+    ///
+    /// # Errors
+    /// The same as for [`Partition::skip_to_source_start`].
+    pub fn end_mirror(
+        self: &Arc<Self>,
+        leader_epoch: LeaderEpoch,
+        stop_epoch: LeaderEpoch,
+        now_ms: i64,
+    ) -> Result<MirrorEnd, PartitionAppendError> {
+        // A follower that has skipped ahead would never fetch records at lower offsets.
+        self.skip_to_source_start(leader_epoch, now_ms)?;
+        let mut state = self.state.lock();
+        let (log, role) = self.mirrored_log(&mut state, leader_epoch)?;
+        assert!(matches!(role.phase, Phase::Stopping { .. }), "a phase lasts for a whole epoch");
+        let mirrored = log.end_offset_for_epoch(LeaderEpoch(stop_epoch.0 - 1));
+        let mirrored_end = mirrored.map_or(log.log_end_offset(), |end| end.end_offset);
+        let open = log.active_producers().into_iter().map(|producer| OpenTransaction {
+            producer_id: producer.producer_id,
+            first_offset: producer.current_transaction_start_offset,
+        });
+        let aborted = open.filter(|transaction| transaction.first_offset >= 0).collect();
+        let outcome = end_mirrored_producers(log, leader_epoch, now_ms);
+        let appended = self.complete_append(state, outcome)?;
+        self.request_flush();
+        Ok(MirrorEnd { mirrored_end, log_end: appended.last_offset + 1, aborted })
+    }
+
+    /// Returns the followers that have not fetched in `leader_epoch`.
+    ///
+    /// # Errors
+    /// The same as for [`Partition::skip_to_source_start`].
+    pub fn silent_followers(
+        &self,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<Vec<i32>, PartitionAppendError> {
+        let mut state = self.state.lock();
+        self.mirrored_log(&mut state, leader_epoch)?;
+        let leader = state.leadership.leader_state();
+        let replicas = state.leadership.assignment.replicas.iter().copied();
+        Ok(replicas
+            .filter(|id| *id != self.identity.broker_id)
+            .filter(|id| leader.and_then(|leader| leader.follower(*id)).is_none())
+            .map(|id| id.0)
+            .collect())
+    }
+
+    /// Returns the error for an append that [`PartitionState::check_writable`] has rejected.
+    pub(super) fn read_only_error(&self, code: ErrorCode) -> PartitionAppendError {
+        let mut error = PartitionAppendError::from_code(code);
+        if let Some(mirror) = MirrorTopic::writer(&self.cluster.image(), self.topic()) {
+            error.message = read_only_message(self.topic(), &mirror);
+            error.includes_message = true;
+        }
+        error
+    }
+
+    fn mirrored_log<'a>(
+        &self,
+        state: &'a mut PartitionState,
+        leader_epoch: LeaderEpoch,
+    ) -> Result<(&'a mut Log, MirrorRole), PartitionAppendError> {
+        let is_current = state.leadership.leader_epoch() == leader_epoch
+            && state.leadership.leader_state().is_some();
+        let role = state.leadership.assignment.mirror.as_deref().filter(|_| is_current).cloned();
+        role.ok_or(ErrorCode::NotLeaderOrFollower)
+            .and_then(|role| Ok((state.leader_log(self.identity.broker_id)?, role)))
+            .map_err(PartitionAppendError::from_code)
+    }
+}
+
+/// Aborts the open transactions, whose coordinators are in the source cluster, and then resets the
+/// producers.
+fn end_mirrored_producers(
+    log: &mut Log,
+    leader_epoch: LeaderEpoch,
+    now_ms: i64,
+) -> Result<AppendInfo, AppendError> {
+    let mut batches = Vec::new();
+    for producer in log.active_producers() {
+        if producer.current_transaction_start_offset >= 0 {
+            let coordinator_epoch = producer.coordinator_epoch.0.max(0);
+            let marker = EndTransactionMarker { is_commit: false, coordinator_epoch };
+            let epoch = producer.producer_epoch.0.max(0);
+            let batch = marker.batch(producer.producer_id, epoch, now_ms.max(0));
+            batches.push(batch.expect("the producer and the timestamp are valid"));
+        }
+    }
+    batches.push(producer_reset(now_ms));
+
+    let mut records = BytesMut::new();
+    for (mut bytes, offset) in batches.into_iter().zip(log.log_end_offset()..=i64::MAX) {
+        let mut batch = BatchMut::first(&mut bytes).expect("the batch was just built");
+        batch.set_base_offset(offset);
+        batch.set_partition_leader_epoch(leader_epoch.0);
+        records.extend_from_slice(&bytes);
+    }
+    log.append_as_follower(records.freeze(), leader_epoch, now_ms)
+}
