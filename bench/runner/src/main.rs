@@ -17,6 +17,7 @@ mod groups;
 mod http;
 mod live;
 mod many;
+mod mirrors;
 mod nexmark;
 mod produce;
 mod queues;
@@ -141,6 +142,10 @@ enum Workload {
     K1,
     /// Kafka Connect: change data capture from MariaDB, compared with Debezium
     K2,
+    /// A cluster mirror's destination, compared with producing the same batches
+    D1,
+    /// A cluster mirror's destination, compared with Apache's MirrorMaker and its target broker
+    D2,
     /// Applications on ottla-streams, compared with Kafka Streams
     X1,
     /// SQL queries, compared with equivalent handwritten topologies
@@ -262,6 +267,8 @@ fn measure(suite: &mut Suite, workload: Workload) -> Result<()> {
         Workload::Q1 => queues::share_groups(suite),
         Workload::K1 => connect::files(suite),
         Workload::K2 => connect::changes::table(suite),
+        Workload::D1 => mirrors::compare(suite, mirrors::Method::Producer),
+        Workload::D2 => mirrors::compare(suite, mirrors::Method::MirrorMaker),
         Workload::X1 => streams::applications(suite),
         Workload::X2 => sql::queries(suite),
         Workload::X3 => nexmark::queries(suite),

@@ -26,7 +26,7 @@ and the method. In the P7 cases named `kafka vs. baseline`, the Ottla column sho
 ";
 
 /// The workloads that compare Ottla with a lower bound or with itself, instead of another product.
-const REFERENCE_WORKLOADS: [&str; 6] = ["B1", "O1", "O2", "P7", "P8", "X2"];
+const REFERENCE_WORKLOADS: [&str; 7] = ["B1", "D1", "O1", "O2", "P7", "P8", "X2"];
 /// M4 compares two sizes, so its times are expected to differ by the same factor.
 const SCALING_WORKLOAD: &str = "M4";
 

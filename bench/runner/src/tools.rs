@@ -3,6 +3,7 @@
 use super::Options;
 use super::clients::Library;
 use super::server::Side;
+use super::streams::output;
 use anyhow::{Context, Result, bail, ensure};
 use harness::{Clients, cache_directory, target_directory};
 use serde_json::Value;
@@ -31,6 +32,9 @@ const SERVER_OPTIONS: [&str; 8] = [
     "-XX:+ExplicitGCInvokesConcurrent",
     "-Djava.awt.headless=true",
 ];
+
+/// The heap size from the scripts that start a Connect worker or MirrorMaker.
+const WORKER_HEAP: [&str; 2] = ["-Xms256M", "-Xmx2G"];
 
 /// Paths and addresses used by the run.
 pub struct Tools {
@@ -101,9 +105,16 @@ impl Tools {
         let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
         let classpath = clients.compiled(&[self.root.join("bench/connect")])?;
         let mut command = Command::new("java");
-        command.args(["-Xms256M", "-Xmx2G"]).args(&SERVER_OPTIONS[2..]);
+        command.args(WORKER_HEAP).args(&SERVER_OPTIONS[2..]);
         command.args(["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp"]).arg(classpath);
         Ok(command)
+    }
+
+    /// Returns the command that runs Apache's MirrorMaker with the options from its script.
+    pub fn mirror_maker(&self) -> Result<Command> {
+        let clients = Clients { root: self.root.clone(), cache: cache_directory()? };
+        let logging = ["-Dorg.slf4j.simpleLogger.defaultLogLevel=warn"];
+        clients.mirror_maker_with(&[&WORKER_HEAP[..], &SERVER_OPTIONS[2..], &logging].concat())
     }
 
     /// Returns a `plugin.path` that contains Debezium's connectors.
@@ -195,6 +206,16 @@ impl Tools {
         command.arg(&self.jars).arg(class).args(arguments);
         RunningTool::spawn(command)
     }
+}
+
+/// Runs an `ottla get-offsets` command, and returns the sum of a topic's end offsets.
+pub fn sum_end_offsets(get_offsets: &mut Command, topic: &str) -> Result<u64> {
+    let mut sum = 0;
+    for line in output(get_offsets.args(["--topic", topic]))?.lines() {
+        let offset = line.rsplit_once(':').and_then(|(_, offset)| offset.parse::<u64>().ok());
+        sum += offset.with_context(|| format!("cannot parse the end offset in {line}"))?;
+    }
+    Ok(sum)
 }
 
 /// Builds the programs given by kind and name, and returns their directory. A smoke test

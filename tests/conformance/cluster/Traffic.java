@@ -80,13 +80,13 @@ final class Traffic {
         return committed;
     }
 
-    private static KafkaProducer<String, String> producer(String bootstrap, Map<String, Object> more) {
+    static KafkaProducer<String, String> producer(String bootstrap, Map<String, Object> more) {
         Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", bootstrap, "acks", "all", "reconnect.backoff.max.ms", "200"));
         settings.putAll(more);
         return new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer());
     }
 
-    private static KafkaConsumer<String, String> consumer(String bootstrap, Map<String, Object> more) {
+    static KafkaConsumer<String, String> consumer(String bootstrap, Map<String, Object> more) {
         Map<String, Object> settings = new HashMap<>(Map.of("bootstrap.servers", bootstrap, "auto.offset.reset", "earliest", "enable.auto.commit", "false"));
         settings.putAll(more);
         return new KafkaConsumer<>(settings, new StringDeserializer(), new StringDeserializer());

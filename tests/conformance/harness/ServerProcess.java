@@ -34,6 +34,7 @@ public abstract class ServerProcess {
 
   public String classpath = System.getenv("OTTLA_KAFKA_CLASSPATH");
   public final Path folder;
+  protected String mainClass = "kafka.Kafka";
   protected final Path properties;
   protected final int port = freePort();
   private final int startupSeconds;
@@ -77,7 +78,7 @@ public abstract class ServerProcess {
     List<String> command = new ArrayList<>(kind == Kind.OTTLA
         ? List.of(System.getenv("OTTLA_BINARY"), "start")
         : List.of("java", "-Xmx400m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1",
-            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, "kafka.Kafka"));
+            "-Dorg.slf4j.simpleLogger.defaultLogLevel=warn", "-cp", classpath, mainClass));
     command.add(properties.toString());
     List.of(overrides).forEach(setting -> command.addAll(List.of("--override", setting)));
     launch(kind.name().toLowerCase(), command);

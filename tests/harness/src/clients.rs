@@ -230,10 +230,16 @@ impl Clients {
         self.compiled_with(&jars, &[self.sources("kafka-tests"), self.sources(SOURCES)])
     }
 
-    /// Returns a class path with Apache Kafka, Kafka Streams and the mixed-cluster tests.
+    /// Returns a class path with Apache Kafka, Kafka Streams and the tests of mixed clusters and
+    /// of cluster mirrors.
     pub fn cluster(&self) -> Result<String> {
         let jars = format!("{}:{}", self.jars()?, self.jars_for("streams", "streams")?);
-        self.compiled_with(&jars, &[self.sources("cluster"), self.sources("java")])
+        self.compiled_with(&jars, &["cluster", "mirrors", "java"].map(|name| self.sources(name)))
+    }
+
+    /// Returns a class path with Apache Kafka 3.9 and ZooKeeper.
+    pub fn zookeeper_jars(&self) -> Result<String> {
+        self.jars_for("mirrors", "kafka-zookeeper")
     }
 
     /// Like `compile`, with the Java harness and without warnings.

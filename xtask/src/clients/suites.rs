@@ -73,6 +73,12 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         TestSuite::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
         TestSuite::new("iceberg", 3.5, &["conformance", "iceberg"]),
         TestSuite::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
+        TestSuite::new("mirrors", 4.0, &["conformance", "mirrors"]),
+        TestSuite::new(
+            "mirrors-zookeeper",
+            3.0,
+            &["conformance", "mirrors", "--only", "zookeeper"],
+        ),
         TestSuite::xtask("life", 4.5, &["life", "--minutes", "3"]),
         TestSuite::xtask("life-upgrade", 20.0, &["life", "--minutes", "3", "--upgrade"]),
         TestSuite::new("mixed-cluster", 5.0, &["conformance", "cluster"]),
@@ -150,6 +156,8 @@ fn simulations() -> Vec<TestSuite> {
     let client = "--test simulation -- --skip every_record_is_delivered_until_it_is_done";
     let share = "--test simulation every_record_is_delivered_until_it_is_done";
     let cluster = TestSuite::xtask("simulator-seeds", 15.0, &["simulate", "--seeds", "2000"]);
+    let mirrors = ["simulate", "--mirrors", "--seeds", "2000"];
+    let mirrors = TestSuite::xtask("simulator-mirrors", 20.0, &mirrors);
     let properties = "--lib -- acl::tests batches:: assignor::tests::properties foreign_key_tests";
     let tables = "--lib -- tests::seeded tests::unchanged two_writers_that_are_killed \
                   --skip unchanged_toast_values";
@@ -157,6 +165,7 @@ fn simulations() -> Vec<TestSuite> {
         disk("os"),
         disk("fsync"),
         TestSuite { seed_input: SeedInput::SeedOption, ..cluster },
+        TestSuite { seed_input: SeedInput::SeedOption, ..mirrors },
         // This suite always starts at the same seed, so that it does not miss a rare bug by chance.
         TestSuite::xtask("simulator-bugs", 60.0, &["simulate-bugs"]),
         TestSuite::tests("client-seeds", 2.0, client).with_seed(1000).env(ROUNDS, 4000),

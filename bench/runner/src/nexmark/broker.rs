@@ -3,8 +3,8 @@
 use super::generator::{self, Topic};
 use crate::server::{Process, ServerDirectory, Side};
 use crate::streams::output;
-use crate::tools::Tools;
-use anyhow::{Context, Result, ensure};
+use crate::tools::{Tools, sum_end_offsets};
+use anyhow::{Result, ensure};
 use std::cell::Cell;
 use std::fs::{self, File};
 use std::io::{BufWriter, Write as _};
@@ -109,12 +109,7 @@ impl Broker {
     }
 
     pub fn record_count(&self, topic: &str) -> Result<u64> {
-        let mut count = 0;
-        for line in output(self.tool("get-offsets").args(["--topic", topic]))?.lines() {
-            let offset = line.rsplit_once(':').and_then(|(_, offset)| offset.parse::<u64>().ok());
-            count += offset.with_context(|| format!("cannot parse the end offset in {line}"))?;
-        }
-        Ok(count)
+        sum_end_offsets(&mut self.tool("get-offsets"), topic)
     }
 
     /// Returns a line for each record in the topic: the key, a tab and the value.

@@ -49,6 +49,9 @@ pub enum Suite {
     /// A share group and a streams group, while leadership moves between an Apache Kafka broker and
     /// an Ottla broker
     MovingGroups,
+    /// The steps of `docs/replace-kafka.md`, with cluster mirrors whose source is Apache Kafka 4.4.
+    /// With `--only zookeeper`, the source is Apache Kafka 3.9
+    Mirrors,
     /// Apache Kafka Connect workers and Ottla workers in the same group
     Connect,
     /// Authentication, certificates, ACLs and quotas, with clients and tools on a fully secured
@@ -93,7 +96,7 @@ impl std::fmt::Display for Suite {
 impl Suite {
     /// The suites that run by default. Apache Kafka's own tests, `change-data` and `debezium` take
     /// too long to include.
-    pub const DEFAULT: [Suite; 22] = [
+    pub const DEFAULT: [Suite; 23] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
         Suite::KafkaPython,
@@ -110,6 +113,7 @@ impl Suite {
         Suite::Exchange,
         Suite::Cluster,
         Suite::MovingGroups,
+        Suite::Mirrors,
         Suite::Connect,
         Suite::Security,
         Suite::Manual,
@@ -247,6 +251,7 @@ impl Suite {
             Suite::Exchange => exchange(clients, against, choice),
             Suite::Cluster => cluster(clients, against, choice, "MixedCluster"),
             Suite::MovingGroups => cluster(clients, against, choice, "MovingGroups"),
+            Suite::Mirrors => mirrors(clients, against, choice),
         }
     }
 }
@@ -380,6 +385,18 @@ fn cluster(clients: &Clients, against: &Target, choice: Choice<'_>, main: &str) 
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     command.env("OTTLA_JUDGED", against.to_string());
+    Ok(command)
+}
+
+/// This suite starts a Kafka cluster and an Ottla cluster. Its tests depend on each other.
+fn mirrors(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if *against != Target::Ottla {
+        bail!("it tests only Ottla");
+    }
+    let mut command = cluster(clients, against, choice, "Mirrors")?;
+    command.env("OTTLA_ZOOKEEPER_CLASSPATH", clients.zookeeper_jars()?);
+    command.env("OTTLA_PYTHON", clients.python()?);
+    command.current_dir(&clients.root);
     Ok(command)
 }
 

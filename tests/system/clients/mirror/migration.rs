@@ -14,7 +14,7 @@ const FASTER: &str = "emit.checkpoints.interval.seconds=1\nsync.group.offsets.in
     new.offset.flush.interval.ms=100\nnew->old.emit.heartbeats.enabled=false";
 
 fn manual_file(old: &str, new: &str) -> String {
-    let manual = include_str!("../../../../docs/replace-kafka.md");
+    let manual = include_str!("../../../../docs/migrate-with-mirrormaker.md");
     let block = manual.split("```").find(|block| block.contains("clusters=old,new"));
     let block = block.expect("the manual has the file");
     block.trim_start_matches("properties").replace("kafka-1:9092", old).replace("ottla-1:9092", new)
