@@ -352,12 +352,13 @@ fn visible_value(key: &Key, value: String) -> Option<String> {
 }
 
 /// Returns false for the settings that are listed only when they are set: Kafka's broker quotas,
-/// which are dynamic-only, and Confluent's synonyms, which Apache Kafka does not have.
+/// which are dynamic-only, and Confluent's synonyms and the mirror settings, which Kafka 4.4 lacks.
 fn is_listed(name: &str, values: &BrokerValues) -> bool {
     if broker_keys::QUOTAS.contains(&name) {
         return values.is_dynamic(name);
     }
-    !name.starts_with("confluent.") || values.layers().first_value(name).is_some()
+    let is_extension = name.starts_with("confluent.") || name.starts_with("mirror.");
+    !is_extension || values.layers().first_value(name).is_some()
 }
 
 /// Describes the cluster-wide dynamic broker settings that have been set explicitly.
