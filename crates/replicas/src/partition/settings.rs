@@ -351,7 +351,7 @@ mod tests {
 
     /// Compression levels, which need a codec (see above), and settings for the controller,
     /// replication, share groups, tiering, tables and schema validation.
-    const ELSEWHERE: [&str; 33] = [
+    const ELSEWHERE: [&str; 34] = [
         "compression.gzip.level",
         "compression.lz4.level",
         "compression.zstd.level",
@@ -364,6 +364,7 @@ mod tests {
         "leader.replication.throttled.replicas",
         "local.retention.bytes",
         "local.retention.ms",
+        "mirror.unclean.leader.election.enable",
         "ottla.diskless.enable",
         "ottla.iceberg.avro.legacy.bytes",
         "ottla.iceberg.commit.interval.ms",
