@@ -120,6 +120,15 @@ pub(super) static KEYS: &[BrokerKey] = &[
     ),
     *OTTLA_CONSOLE_OPENID_URL.entry(),
     key(
+        "ottla.console.read.only",
+        Kind::Boolean,
+        Some("false"),
+        Rule::Any,
+        UpdateMode::ReadOnly,
+        Effect::Full,
+        "Whether the console rejects all changes, regardless of the user's permissions.",
+    ),
+    key(
         "ottla.console.registry.url",
         Kind::String,
         None,
