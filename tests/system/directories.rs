@@ -240,7 +240,7 @@ fn the_directory_of_the_metadata_log_ends_the_node() {
 }
 
 #[test]
-fn a_failure_that_the_controller_does_not_hear_of_ends_the_node() {
+fn node_exits_if_it_cannot_report_a_failure_to_the_controller() {
     let disks = Disks::new().set("log.dir.failure.timeout.ms", "700");
     let node = disks.setup.start();
     let mut client = Client::connect(node.address);

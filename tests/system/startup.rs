@@ -224,7 +224,7 @@ fn a_file_of_zookeeper_days_starts_and_each_old_key_is_explained() {
 }
 
 #[test]
-fn a_file_of_kraft_days_starts_as_it_is() {
+fn kraft_configuration_starts_unchanged() {
     let setup = Setup::new();
     let host = setup.address().ip().to_string();
     let data = setup.data.display().to_string();
@@ -292,7 +292,7 @@ fn run(launcher: &str, arguments: &[&str], input: &str) -> Output {
 }
 
 #[test]
-fn clients_come_by_the_advertised_name_and_are_sent_on_by_it() {
+fn clients_connect_through_the_advertised_host_name() {
     let Some((name, address)) = own_name() else {
         println!("skipped: the name of this machine stands for no loopback address");
         return;

@@ -1,7 +1,7 @@
 //! Reports syntax errors in user-written JSON, with line and column numbers.
 
 use ottla_connect_api::json::Json;
-use ottla_text_files::Mistake;
+use ottla_text_files::SyntaxError;
 
 /// A function that parses JSON, such as [`Json::parse`].
 pub type Parser = fn(&[u8]) -> Result<Json, String>;
@@ -18,14 +18,14 @@ pub fn parse(text: &[u8], parser: Parser) -> Result<Json, String> {
     })
 }
 
-fn locate(text: &[u8]) -> Option<Mistake> {
+fn locate(text: &[u8]) -> Option<SyntaxError> {
     let error = serde_json::from_slice::<serde_json::Value>(text).err()?;
     let line = text.split(|byte| *byte == b'\n').nth(error.line().checked_sub(1)?)?;
     // The library counts bytes, but editors count characters.
     let before = String::from_utf8_lossy(line.get(..error.column()).unwrap_or(line));
     let message = error.to_string();
     let cause = message.split(" at line ").next()?.to_owned();
-    Some(Mistake { line: error.line(), column: before.chars().count().max(1), cause })
+    Some(SyntaxError { line: error.line(), column: before.chars().count().max(1), cause })
 }
 
 #[cfg(test)]

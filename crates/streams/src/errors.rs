@@ -90,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn outages_are_told_from_refusals() {
+    fn outages_are_distinguished_from_rejections() {
         let expired =
             || ClientError::Expired { partition: TopicPartition::new("t", 0), count: 1, age_ms: 2 };
         let transaction_error = |cause: ClientError| ClientError::TransactionFailed {

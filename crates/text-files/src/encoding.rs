@@ -3,7 +3,7 @@
 
 use std::borrow::Cow;
 
-use crate::Mistake;
+use crate::SyntaxError;
 
 /// The Windows-1252 characters for bytes 0x80 to 0x9F. Latin-1 maps these to control characters,
 /// which never appear in text files.
@@ -19,10 +19,10 @@ const WINDOWS_1252: [char; 32] = [
 ///
 /// # Errors
 /// Rejects UTF-32, invalid UTF-16, and NUL characters, which indicate a binary or corrupt file.
-pub fn decode(bytes: &[u8]) -> Result<String, Mistake> {
+pub fn decode(bytes: &[u8]) -> Result<String, SyntaxError> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, ..] | [0, 0, 0xfe, 0xff, ..] => {
-            return Err(Mistake::after("", "the file is UTF-32; save it as UTF-8"));
+            return Err(SyntaxError::after("", "the file is UTF-32; save it as UTF-8"));
         }
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes)?,
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes)?,
@@ -33,14 +33,14 @@ pub fn decode(bytes: &[u8]) -> Result<String, Mistake> {
     let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n").replace('\r', "\n");
     match text.split_once('\0') {
         None => Ok(text),
-        Some((before, _)) => Err(Mistake::after(
+        Some((before, _)) => Err(SyntaxError::after(
             before,
             "unexpected NUL character; the file is damaged or not a text file",
         )),
     }
 }
 
-fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Mistake> {
+fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, SyntaxError> {
     let (pairs, rest) = bytes.as_chunks::<2>();
     let mut text = String::with_capacity(pairs.len());
     for decoded in char::decode_utf16(pairs.iter().map(|pair| unit(*pair))) {
@@ -52,8 +52,8 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, Mistake> {
     if rest.is_empty() { Ok(text) } else { Err(damaged_utf16(&text)) }
 }
 
-fn damaged_utf16(before: &str) -> Mistake {
-    Mistake::after(before, "incomplete character; the file is damaged UTF-16, save it as UTF-8")
+fn damaged_utf16(before: &str) -> SyntaxError {
+    SyntaxError::after(before, "incomplete character; the file is damaged UTF-16, save it as UTF-8")
 }
 
 fn utf8_or_latin1(bytes: &[u8]) -> String {

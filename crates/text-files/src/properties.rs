@@ -2,7 +2,7 @@
 //! `key value` lines, comments that start with `#` or `!`, line continuations with a trailing
 //! backslash, and `\n`, `\t` and `\uXXXX` escapes.
 
-use crate::Mistake;
+use crate::SyntaxError;
 
 /// Length of `\uXXXX`.
 const ESCAPE_LEN: usize = 6;
@@ -28,7 +28,7 @@ struct PositionedChar {
 ///
 /// # Errors
 /// Rejects a malformed `\u` escape, as Java does.
-pub fn parse(text: &str) -> Result<Vec<Property>, Mistake> {
+pub fn parse(text: &str) -> Result<Vec<Property>, SyntaxError> {
     let mut properties = Vec::new();
     let mut lines = text.split('\n').enumerate();
     while let Some((index, line)) = lines.next() {
@@ -94,7 +94,7 @@ fn trim_start(line: &[PositionedChar]) -> &[PositionedChar] {
     &line[start.unwrap_or(line.len())..]
 }
 
-fn unescape(mut rest: &[PositionedChar]) -> Result<String, Mistake> {
+fn unescape(mut rest: &[PositionedChar]) -> Result<String, SyntaxError> {
     let mut plain = String::with_capacity(rest.len());
     while let [first, after @ ..] = rest {
         let (character, length) = match (first.character, after.first()) {
@@ -133,10 +133,10 @@ fn code_unit(rest: &[PositionedChar]) -> Option<u16> {
     u16::from_str_radix(digits, 16).ok().filter(|_| is_hexadecimal)
 }
 
-fn malformed(rest: &[PositionedChar]) -> Mistake {
+fn malformed(rest: &[PositionedChar]) -> SyntaxError {
     let escape: String =
         rest.iter().take(ESCAPE_LEN).map(|positioned| positioned.character).collect();
-    Mistake {
+    SyntaxError {
         line: rest[0].line,
         column: rest[0].column,
         cause: format!("{escape} is not a Unicode character; write \\\\ for a backslash"),

@@ -10,13 +10,13 @@ use serde::de::DeserializeOwned;
 
 use crate::mode::Mode;
 
-pub use ottla_text_files::Mistake;
+pub use ottla_text_files::SyntaxError;
 
 /// A file that cannot be read, or whose content is malformed.
 #[derive(Debug)]
 pub enum FileError {
     Unreadable { path: String, source: io::Error },
-    Malformed { path: String, error: Mistake },
+    Malformed { path: String, error: SyntaxError },
 }
 
 impl fmt::Display for FileError {
@@ -68,7 +68,7 @@ pub fn json<T: DeserializeOwned>(path: impl AsRef<Path>) -> Result<String, FileE
     })
 }
 
-fn read<T>(path: &Path, parse: impl Fn(String) -> Result<T, Mistake>) -> Result<T, FileError> {
+fn read<T>(path: &Path, parse: impl Fn(String) -> Result<T, SyntaxError>) -> Result<T, FileError> {
     // Windows has neither of these devices, but commands shown in the manual and the web console
     // use them.
     let bytes = match path.to_str() {
@@ -88,14 +88,14 @@ fn stdin_bytes() -> io::Result<Vec<u8>> {
 fn parse_bytes<T>(
     path: &str,
     bytes: io::Result<Vec<u8>>,
-    parse: impl Fn(String) -> Result<T, Mistake>,
+    parse: impl Fn(String) -> Result<T, SyntaxError>,
 ) -> Result<T, FileError> {
     let bytes = bytes.map_err(|source| FileError::Unreadable { path: path.to_owned(), source })?;
     let parsed = decode(&bytes).and_then(parse);
     parsed.map_err(|error| FileError::Malformed { path: path.to_owned(), error })
 }
 
-fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {
+fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), SyntaxError> {
     let mut source = serde_json::Deserializer::from_str(text);
     let shape = serde_path_to_error::deserialize::<_, T>(&mut source);
     let (key, error) = match shape {
@@ -112,7 +112,7 @@ fn check_json<T: DeserializeOwned>(text: &str) -> Result<(), Mistake> {
         "" => message.to_owned(),
         key => format!("{key}: {message}"),
     };
-    Err(Mistake { line: error.line().max(1), column: column(text, &error), cause })
+    Err(SyntaxError { line: error.line().max(1), column: column(text, &error), cause })
 }
 
 /// Returns the column of the error in characters; `serde_json` counts bytes.

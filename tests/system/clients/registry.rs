@@ -502,7 +502,7 @@ async fn node_has_a_registry_that_rejects_other_machines_and_pages() {
 }
 
 #[tokio::test]
-async fn registry_beside_a_secured_node_has_a_login_of_its_own_and_users() {
+async fn registry_of_a_secured_node_has_separate_credentials_and_users() {
     let directory = tempfile::TempDir::new().expect("temp dir is created");
     let write = |name: &str, text: &str| {
         let path = directory.path().join(name);

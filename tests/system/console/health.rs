@@ -103,7 +103,7 @@ fn status_and_overview_follow_brokers_that_die_and_come_back() {
 }
 
 #[test]
-fn status_says_what_it_could_not_look_at() {
+fn status_lists_the_checks_that_it_skipped() {
     let setup = with_logins(with_console(Setup::new()));
     let node = setup.start();
     assert!(

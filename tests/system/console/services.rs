@@ -235,7 +235,7 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
 }
 
 #[test]
-fn a_registry_with_logins_of_its_own_asks_for_them() {
+fn registry_with_separate_users_requires_their_credentials() {
     let setup = with_address("ottla.console.registry.url", 8081);
     let _node = setup.start();
     let [users, logins, settings] =

@@ -118,7 +118,7 @@ fn changes_need_the_origin_and_the_token_of_the_console() {
 }
 
 #[test]
-fn console_of_its_own_never_acts_by_the_login_of_its_file_and_survives_the_cluster() {
+fn standalone_console_never_uses_its_configured_credentials_and_survives_an_outage() {
     let setup = with_logins(Setup::new());
     let node = setup.start();
     // This leaves the administrator's properties file in the directory.

@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn each_client_under_a_default_has_a_counter_of_its_own() {
+    fn each_client_under_a_default_has_a_separate_counter() {
         let mut quotas = ClientQuotas::of_bytes(Windows::default());
         assert_eq!(quotas.record("u", "a", 1e9, 0), 0, "no limits");
         quotas.set_limits(limits(QuotaKey::ProducerByteRate, &[USER], 100.0));

@@ -2,7 +2,7 @@
 //! there are several groups. Performs no I/O.
 
 use ottla_client::TopicPartition;
-use ottla_tool_options::files::Mistake;
+use ottla_tool_options::files::SyntaxError;
 
 /// Longer fields are always quoted.
 const UNQUOTED_MAX: usize = 24;
@@ -45,7 +45,7 @@ fn quoted(text: &str) -> String {
 
 /// Parses a file. Lines start with a group column, unless `single_group` is true and the first line
 /// has none. Empty lines are skipped, including the comma-only lines that spreadsheets export.
-pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake> {
+pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, SyntaxError> {
     let rows: Vec<Row<'_>> = text
         .split('\n')
         .enumerate()
@@ -56,7 +56,7 @@ pub(super) fn read(text: &str, single_group: bool) -> Result<Vec<Line>, Mistake>
         return Err(Row { number: 1, text: "" }.error_at("", "the file has no offsets"));
     };
     let has_group_column = !(single_group && first.fields().is_ok_and(|fields| fields.len() == 3));
-    let lines: Result<Vec<Line>, Mistake> =
+    let lines: Result<Vec<Line>, SyntaxError> =
         rows.iter().map(|row| parse_line(row, has_group_column)).collect();
     lines.map_err(|error| {
         if first.is_header() && error.line == first.number {
@@ -76,9 +76,9 @@ struct Row<'a> {
 
 impl<'a> Row<'a> {
     /// Creates an error located at the start of `rest`, which is a suffix of the line.
-    fn error_at(&self, rest: &str, cause: impl Into<String>) -> Mistake {
+    fn error_at(&self, rest: &str, cause: impl Into<String>) -> SyntaxError {
         let before = &self.text[..self.text.len() - rest.len()];
-        Mistake { line: self.number, column: before.chars().count() + 1, cause: cause.into() }
+        SyntaxError { line: self.number, column: before.chars().count() + 1, cause: cause.into() }
     }
 
     /// Returns true if the line looks like a header, meaning that no field is a number.
@@ -88,7 +88,7 @@ impl<'a> Row<'a> {
     }
 
     /// Returns each field together with the rest of the line from that field onward.
-    fn fields(&self) -> Result<Vec<(String, &'a str)>, Mistake> {
+    fn fields(&self) -> Result<Vec<(String, &'a str)>, SyntaxError> {
         let mut fields = Vec::new();
         let mut rest = self.text;
         loop {
@@ -115,7 +115,7 @@ fn is_number(text: &str) -> bool {
     text.parse::<f64>().is_ok_and(f64::is_finite)
 }
 
-fn parse_line(row: &Row<'_>, has_group_column: bool) -> Result<Line, Mistake> {
+fn parse_line(row: &Row<'_>, has_group_column: bool) -> Result<Line, SyntaxError> {
     let fields = row.fields()?;
     let (group, rest) = match (has_group_column, fields.as_slice()) {
         (true, [(group, _), rest @ ..]) => (Some(group.clone()), rest),

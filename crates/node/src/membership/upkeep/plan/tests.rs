@@ -194,7 +194,7 @@ fn decommission_stays_cancelable_while_the_quorum_needs_the_voter() {
 }
 
 #[test]
-fn controller_that_cannot_be_added_is_passed_over() {
+fn controller_that_cannot_be_added_is_skipped() {
     let mut cluster = Cluster::new(5, true);
     cluster.voters.remove(&key(3, 1));
     cluster.running.remove(&key(3, 1));
