@@ -6,7 +6,7 @@ replicas: 3
 
 image:
   repository: ottla
-  # The default is the chart's appVersion.
+  # The default is the chart's appVersion. Put a numeric tag in quotes.
   tag: ""
   pullPolicy: IfNotPresent
 imagePullSecrets: []
