@@ -4,6 +4,8 @@ use std::io;
 
 use ottla_http_client::HttpError;
 
+pub(crate) const INSTANCE_SERVICE: &str = "the instance metadata service";
+
 const HINT: &str = "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
 
 /// Why there are no usable credentials. No variant contains a secret.
@@ -36,7 +38,20 @@ impl CredentialsError {
         matches!(self, Self::Rejected { code, .. } if code == "AccessDenied")
     }
 
+    /// Returns whether a service that issues credentials is temporarily unavailable. An unreachable
+    /// instance metadata service is excluded, because it usually means that the process runs outside
+    /// AWS without credentials.
+    #[must_use]
+    pub fn is_outage(&self) -> bool {
+        self.is_transient() && !matches!(self, Self::Unreachable { service: INSTANCE_SERVICE, .. })
+    }
+
     pub(crate) fn is_transient(&self) -> bool {
-        matches!(self, Self::Unreachable { .. } | Self::Rejected { status: 408 | 429 | 500.., .. })
+        match self {
+            Self::Unreachable { .. } | Self::Rejected { status: 408 | 429 | 500.., .. } => true,
+            // STS reports these conditions with status 400.
+            Self::Rejected { code, .. } => code == "Throttling" || code == "IDPCommunicationError",
+            _ => false,
+        }
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use ottla_http_client::{HttpClient, Method, Request, escaped};
 use ottla_java::calendar;
 
+use crate::error::INSTANCE_SERVICE;
 use crate::{Credentials, CredentialsError, Secret, Variables, domain};
 
 const ECS_AGENT: &str = "http://169.254.170.2";
@@ -153,7 +154,7 @@ impl Service {
         match self {
             Self::WebIdentity { .. } => "STS",
             Self::Container { .. } => "the container agent",
-            Self::Instance { .. } => "the instance metadata service",
+            Self::Instance { .. } => INSTANCE_SERVICE,
         }
     }
 }

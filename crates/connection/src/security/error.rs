@@ -1,11 +1,15 @@
 //! Security configuration errors and authentication errors.
 
+use std::sync::Arc;
+use std::{fmt, io};
+
 use ottla_security::jaas::JaasError;
 use ottla_security::sasl::client_config::ClientLoginError;
 use ottla_tls::TlsError;
 use ottla_wire::ErrorCode;
 
 use super::kerberos::TicketError;
+use crate::error::Error;
 
 /// An invalid security configuration. The message never contains secrets.
 #[derive(Clone, Debug, thiserror::Error)]
@@ -88,4 +92,11 @@ impl AuthenticationError {
     pub(super) fn login(message: impl Into<String>) -> Self {
         Self::Sasl { code: ErrorCode::SaslAuthenticationFailed, message: message.into() }
     }
+}
+
+/// Reports a login failure that a new connection can overcome as a connection error, which callers
+/// retry.
+pub(super) fn retriable(address: &str, reason: &dyn fmt::Display) -> Error {
+    let source = Arc::new(io::Error::other(reason.to_string()));
+    Error::Connect { address: address.to_owned(), source }
 }

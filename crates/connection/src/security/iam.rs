@@ -6,7 +6,8 @@ use ottla_aws::{CredentialsProvider, msk};
 use ottla_clock::{Clock as _, SystemClock};
 use ottla_security::jaas::LoginModule;
 
-use super::error::SecurityError;
+use super::error::{AuthenticationError, SecurityError, retriable};
+use crate::error::Error;
 
 const PROFILE_OPTION: &str = "awsProfileName";
 const STS_REGION_OPTION: &str = "awsStsRegion";
@@ -47,15 +48,23 @@ impl IamSigner {
     }
 
     /// Signs a token for the broker at `address` (`host:port`).
-    pub(super) async fn token(&self, address: &str) -> Result<String, String> {
+    pub(super) async fn token(&self, address: &str) -> Result<String, Error> {
         let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
         let region = msk::region_of_host(host).or_else(|| self.default_region.clone());
         let region = region.ok_or_else(|| {
-            format!("the host name {host} contains no AWS region; hint: set AWS_REGION")
+            AuthenticationError::login(format!(
+                "the host name {host} contains no AWS region; hint: set AWS_REGION"
+            ))
         })?;
         let sts_region = self.sts_region.as_ref().or(self.default_region.as_ref());
         let credentials = self.provider.credentials(sts_region.unwrap_or(&region)).await;
-        let credentials = credentials.map_err(|error| error.to_string())?;
+        let credentials = credentials.map_err(|error| {
+            if error.is_outage() {
+                retriable(address, &error)
+            } else {
+                AuthenticationError::login(error.to_string()).into()
+            }
+        })?;
         Ok(msk::token(&credentials, &region, SystemClock::new().now_ms()).0)
     }
 }

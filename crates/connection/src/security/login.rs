@@ -1,7 +1,6 @@
 //! SASL authentication: a SaslHandshake request, followed by SaslAuthenticate requests until the
 //! exchange is complete.
 
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,7 +12,7 @@ use ottla_wire::api::Request;
 use ottla_wire::messages::{SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse};
 
 use super::Security;
-use super::error::AuthenticationError;
+use super::error::{AuthenticationError, retriable};
 use super::kerberos::KerberosClient;
 use crate::connection::Connection;
 use crate::error::Error;
@@ -30,8 +29,7 @@ pub(crate) async fn authenticate(
     timeout: Duration,
 ) -> Result<Option<Duration>, Error> {
     let has_tls = security.tls.is_some();
-    let token = security.tokens.oauth.token(login, connection.address(), has_tls).await;
-    let token = token.map_err(AuthenticationError::login)?;
+    let token = security.tokens.oauth.token(login, connection.address(), has_tls).await?;
     let mechanism = login.mechanism().name();
     let handshake = SaslHandshakeRequest { mechanism: mechanism.to_owned() };
     let response = call(connection, &handshake, &HANDSHAKE_VERSIONS, timeout).await?;
@@ -43,29 +41,24 @@ pub(crate) async fn authenticate(
     }
 }
 
-/// Authenticates with a Kerberos ticket for the peer's host. Failures that a new connection can
-/// overcome are reported as connection errors, which callers retry.
+/// Authenticates with a Kerberos ticket for the peer's host.
 async fn exchange_with_ticket(
     connection: &Connection,
     kerberos: &Arc<KerberosClient>,
     timeout: Duration,
 ) -> Result<Option<Duration>, Error> {
     let address = connection.address();
-    let retriable = |reason: String| Error::Connect {
-        address: address.to_owned(),
-        source: Arc::new(io::Error::other(reason)),
-    };
     let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
     let ticket = match kerberos.ticket(host).await {
         Ok(ticket) => ticket,
-        Err(error) if kerberos.is_retriable(&error) => return Err(retriable(error.to_string())),
+        Err(error) if kerberos.is_retriable(&error) => return Err(retriable(address, &error)),
         Err(error) => return Err(AuthenticationError::login(error.to_string()).into()),
     };
     match exchange(connection, ticket.start(), timeout).await {
         Err(error) if error.authentication().is_some() => {
             kerberos.reject(&ticket);
             // The server's key may have changed since the ticket was issued.
-            Err(if ticket.is_reused { retriable(error.to_string()) } else { error })
+            Err(if ticket.is_reused { retriable(address, &error) } else { error })
         }
         outcome => outcome,
     }

@@ -12,10 +12,11 @@ use ottla_security::sasl::{ClientLogin, TokenSource};
 use ottla_settings::without_logins;
 use ottla_tls::{ClientTls, Settings};
 
-use super::error::SecurityError;
+use super::error::{AuthenticationError, SecurityError};
 use super::iam::IamSigner;
 use super::iam_settings::{NEEDS_TLS, uses_iam};
 use super::issuer::{Issuer, millis};
+use crate::error::Error;
 
 const URL: &str = "sasl.oauthbearer.token.endpoint.url";
 
@@ -85,12 +86,12 @@ impl OAuthTokens {
         login: &ClientLogin,
         address: &str,
         has_tls: bool,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, Error> {
         let Some(source) = login.token_source() else { return Ok(None) };
         if let Self::Iam(signer) = self {
             // The caller can change the fields of `Security` after the settings were checked.
             if !has_tls {
-                return Err(NEEDS_TLS.to_owned());
+                return Err(AuthenticationError::login(NEEDS_TLS).into());
             }
             return signer.token(address).await.map(Some);
         }
@@ -110,6 +111,6 @@ impl OAuthTokens {
                 None => return Ok(None),
             },
         };
-        token.map(Some)
+        Ok(Some(token.map_err(AuthenticationError::login)?))
     }
 }

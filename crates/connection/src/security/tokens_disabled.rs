@@ -4,7 +4,8 @@ use ottla_security::jaas::LoginFile;
 use ottla_security::sasl::ClientLogin;
 use ottla_tls::Settings;
 
-use super::error::SecurityError;
+use super::error::{AuthenticationError, SecurityError};
+use crate::error::Error;
 
 const DISABLED: &str =
     "this build does not support OAUTHBEARER; hint: enable the Cargo feature `oauth`";
@@ -40,9 +41,9 @@ impl OAuthTokens {
         login: &ClientLogin,
         _address: &str,
         _has_tls: bool,
-    ) -> Result<Option<String>, String> {
+    ) -> Result<Option<String>, Error> {
         match login.token_source() {
-            Some(_) => Err(DISABLED.to_owned()),
+            Some(_) => Err(AuthenticationError::login(DISABLED).into()),
             None => Ok(None),
         }
     }

@@ -1,6 +1,7 @@
 //! Tests Amazon MSK's IAM login against a mock broker on the loopback interface. The client reads
 //! the process's environment, so each test runs in a child process with fictitious credentials.
 
+use std::io::Write as _;
 use std::net::SocketAddr;
 
 use base64::Engine as _;
@@ -18,8 +19,19 @@ const HANDLER: &str = "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackH
 const IAM: (&str, &str) = ("sasl.mechanism", "AWS_MSK_IAM");
 const OAUTH: (&str, &str) = ("sasl.mechanism", "OAUTHBEARER");
 
-/// Runs `test` in a child process that repeats the calling test.
+/// Runs `test` with an access key in the environment.
 fn isolated(default_region: &str, test: impl Future<Output = ()>) {
+    let variables = [
+        ("AWS_ACCESS_KEY_ID", "VARIABLE"),
+        ("AWS_SECRET_ACCESS_KEY", "hush-key"),
+        ("AWS_SESSION_TOKEN", "hush-session"),
+        ("AWS_REGION", default_region),
+    ];
+    with_variables(&variables, test);
+}
+
+/// Runs `test` in a child process that repeats the calling test.
+fn with_variables(variables: &[(&str, &str)], test: impl Future<Output = ()>) {
     const MARKER: &str = "OTTLA_IAM_TEST";
     if std::env::var_os(MARKER).is_some() {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -32,10 +44,7 @@ fn isolated(default_region: &str, test: impl Future<Output = ()>) {
         .env(MARKER, "1")
         .env(FILE, file.path())
         .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("AWS_ACCESS_KEY_ID", "VARIABLE")
-        .env("AWS_SECRET_ACCESS_KEY", "hush-key")
-        .env("AWS_SESSION_TOKEN", "hush-session")
-        .env("AWS_REGION", default_region)
+        .envs(variables.iter().copied())
         .output()
         .expect("the test starts");
     let report = String::from_utf8_lossy(&output.stdout);
@@ -224,5 +233,48 @@ fn no_token_is_sent_without_a_region_or_without_tls() {
         let error = Connection::open(&broker, BROKER, &options).await.expect_err("no TLS");
         assert!(error.to_string().contains("requires SASL_SSL"), "{error}");
         assert_eq!(broker.handshakes.load(Ordering::Relaxed), 0);
+    });
+}
+
+/// Starts a mock of STS that sends one response per connection, and returns its URL.
+fn start_sts(responses: Vec<(u16, &'static str)>) -> String {
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
+    let url = format!("http://{}", listener.local_addr().expect("bound"));
+    std::thread::spawn(move || {
+        for (status, body) in responses {
+            let (mut stream, _) = listener.accept().expect("a client");
+            stream.peek(&mut [0]).expect("a request");
+            let length = body.len();
+            write!(stream, "HTTP/1.1 {status} -\r\ncontent-length: {length}\r\n\r\n{body}")
+                .expect("a client");
+            // Closing the socket with an unread request would reset the connection.
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
+        }
+    });
+    url
+}
+
+#[test]
+fn sts_outage_is_retriable_and_a_denial_is_not() {
+    let granted = "<AccessKeyId>WEB</AccessKeyId><SecretAccessKey>hush</SecretAccessKey>\
+        <SessionToken>hush</SessionToken><Expiration>2999-01-01T00:00:00Z</Expiration>";
+    let throttled = (400, "<Code>Throttling</Code>");
+    let url = start_sts(vec![(503, ""), throttled, (503, ""), (403, ""), (200, granted)]);
+    let token = tempfile::NamedTempFile::new().expect("a file");
+    let variables = [
+        ("AWS_ENDPOINT_URL_STS", url.as_str()),
+        ("AWS_WEB_IDENTITY_TOKEN_FILE", token.path().to_str().expect("UTF-8")),
+        ("AWS_ROLE_ARN", "role"),
+    ];
+    with_variables(&variables, async {
+        let mut msk = Msk::start().await;
+        let options = client(&[IAM]).expect("valid");
+        let error = Connection::open(&msk, BROKER, &options).await.expect_err("an outage");
+        assert!(matches!(error, ottla_connection::Error::Connect { .. }), "{error}");
+        assert!(error.to_string().contains("STS: status 503"), "{error}");
+        let error = Connection::open(&msk, BROKER, &options).await.expect_err("a denial");
+        assert!(error.authentication().is_some(), "{error}");
+        Connection::open(&msk, BROKER, &options).await.expect("a login");
+        msk.assert_login("WEB", "eu-west-1");
     });
 }
