@@ -19,7 +19,7 @@ use crate::service::Service;
 use crate::source::{MirrorError, Source, SourceMetadata};
 use crate::{compare, copying, describe, rounds, schemas};
 
-/// How long a change waits for the source. The change is made even if the source is away.
+/// How long a change waits for the source. The change is made even if the source is down.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) async fn handle(service: &Service, call: Call) -> Result<Response, RequestError> {
@@ -92,7 +92,8 @@ fn lineage(host: &HostParts, topics: Vec<String>) -> BTreeMap<String, Lineage> {
     let image = host.image();
     let known = topics.into_iter().filter_map(|name| {
         let entry = MirrorTopic::current(&image, &name)?;
-        Some((name, Lineage { handovers: entry.handovers(&image), origin: entry.source }))
+        let writer = MirrorTopic::writer(&image, &name);
+        Some((name, Lineage { handovers: entry.handovers(&image), origin: entry.source, writer }))
     });
     known.collect()
 }
@@ -147,6 +148,7 @@ fn check_settings(
     let (_, warnings) = source.new_client()?;
     let mut warnings: Vec<_> =
         warnings.iter().map(ToString::to_string).map(Finding::note).collect();
+    warnings.extend(schemas::warning(&resolved));
     for (name, value) in &resolved.0 {
         if value.contains("${") && properties.0.get(name) == Some(value) {
             let text = format!(

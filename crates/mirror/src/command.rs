@@ -77,6 +77,8 @@ pub struct Lineage {
     pub origin: Origin,
     /// The handover of each partition, or `None` if the topic has not stopped.
     pub handovers: Option<Vec<Handover>>,
+    /// The mirror that writes the topic, unless the topic is being stopped.
+    pub writer: Option<String>,
 }
 
 /// A leader's request to change its partition's state. It is ignored in any other leader epoch.

@@ -40,15 +40,12 @@ impl KnownTopics {
         names.find(|name| name.ends_with(end)).map(str::to_owned)
     }
 
-    /// Returns the mirror that makes a topic read-only, if there is one.
-    #[must_use]
-    pub fn mirror_of(&self, name: &str) -> Option<String> {
-        MirrorTopic::writer(&self.quorum.image(), name)
-    }
-
     /// Waits until a topic exists and is not mirrored.
     pub async fn wait_for(&self, name: &str) {
-        while self.quorum.image().topics.by_name(name).is_none() || self.mirror_of(name).is_some() {
+        let is_writable = |image: &MetadataImage| {
+            image.topics.by_name(name).is_some() && MirrorTopic::writer(image, name).is_none()
+        };
+        while !is_writable(&self.quorum.image()) {
             tokio::time::sleep(LOOKUP_INTERVAL).await;
         }
     }

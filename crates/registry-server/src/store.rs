@@ -97,7 +97,7 @@ impl Store {
             let topic = config.topic.clone();
             let empty = empty_registry(&config);
             Box::pin(async move {
-                if topic::may_be_mirrored(&cluster, &topic).await {
+                if ottla_state_topic::may_have_been_mirrored(&cluster, &topic).await {
                     tracing::warn!(topic, "the schemas topic was truncated, reloading all schemas");
                     *registry.write() = empty;
                 } else {

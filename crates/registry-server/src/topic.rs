@@ -3,10 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_client::admin::{IsolationLevel, NewTopic};
-use ottla_client::wire::messages::DescribeClusterRequest;
-use ottla_client::{Admin, Cluster, Error, ErrorCode, Target};
-use ottla_mirror::Tagged;
-use ottla_mirror::protocol::{Call, Reply, Request, Response};
+use ottla_client::{Admin, Error, ErrorCode};
 use ottla_state_topic::StateTopic;
 
 use crate::config::RegistryConfig;
@@ -20,23 +17,6 @@ pub(crate) async fn is_missing(admin: &Admin, config: &RegistryConfig) -> Result
     let image = admin.cluster().metadata_from_several(&[topic]).await;
     let image = image.map_err(|error| unreachable(config, error))?;
     Ok(image.refused.get(topic) == Some(&ErrorCode::UnknownTopicOrPartition))
-}
-
-/// Returns false if the cluster confirms that no mirror has ever written to the topic.
-pub(crate) async fn may_be_mirrored(cluster: &Cluster, topic: &str) -> bool {
-    let request = Request::Lineage { topics: vec![topic.to_owned()] };
-    let request = DescribeClusterRequest {
-        unknown_tagged_fields: vec![Call { min_offset: -1, request }.field()],
-        ..DescribeClusterRequest::default()
-    };
-    let response = match cluster.send(&Target::Any, &request).await {
-        Ok(response) => response,
-        Err(error) => return error.code() != Some(ErrorCode::UnsupportedVersion),
-    };
-    match Reply::find(&response.unknown_tagged_fields) {
-        Some(Ok(Reply { result: Ok(Response::Lineage(topics)), .. })) => !topics.is_empty(),
-        reply => reply.is_some(),
-    }
 }
 
 /// Creates the topic if it does not exist. Rejects an existing topic whose configuration would lose

@@ -197,7 +197,15 @@ impl Server {
         let cluster = admin.describe_cluster(DescribeClusterOptions::default());
         let cluster_id = cluster.await.map_err(failed)?.cluster_id;
         let opened = match &config.queries_file {
-            None => Some(CommandLog::open(config, &admin).await.map_err(failed)?),
+            None => {
+                let topic = config.command_topic();
+                let found = ottla_state_topic::find_mirror(admin.cluster(), &topic).await;
+                if let Some(mirrored) = found.map_err(failed)? {
+                    let error = StartError::new("cannot run SQL statements yet", &mirrored);
+                    return Err(error.hint(mirrored.hint()));
+                }
+                Some(CommandLog::open(config, &admin).await.map_err(failed)?)
+            }
             Some(_) => None,
         };
         let (log, consumer) = opened.unzip();

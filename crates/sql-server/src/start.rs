@@ -29,11 +29,7 @@ struct Attempt {
     outcome: watch::Receiver<Option<StartError>>,
 }
 
-/// Returns the reason why the server must not start now, if there is one.
-type Obstacle = Box<dyn Fn() -> Option<String> + Send + Sync>;
-
 pub(crate) struct Startup {
-    pub obstacle: OnceLock<Obstacle>,
     server: OnceLock<Arc<Server>>,
     last: Mutex<Option<Attempt>>,
     is_stopped: watch::Sender<bool>,
@@ -42,12 +38,7 @@ pub(crate) struct Startup {
 impl Startup {
     pub fn new() -> Arc<Self> {
         let is_stopped = watch::Sender::new(false);
-        Arc::new(Self {
-            obstacle: OnceLock::new(),
-            server: OnceLock::new(),
-            last: Mutex::default(),
-            is_stopped,
-        })
+        Arc::new(Self { server: OnceLock::new(), last: Mutex::default(), is_stopped })
     }
 
     /// Returns the server if it is running.
@@ -59,9 +50,6 @@ impl Startup {
     pub async fn server(self: &Arc<Self>, config: &SqlConfig) -> Result<&Arc<Server>, StartError> {
         if let Some(server) = self.get() {
             return Ok(server);
-        }
-        if let Some(reason) = self.obstacle.get().and_then(|obstacle| obstacle()) {
-            return Err(StartError::new("the SQL server is not running yet", reason));
         }
         let mut outcome = self.attempt(config);
         // A successful attempt drops the sender.

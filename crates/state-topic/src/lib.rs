@@ -11,8 +11,11 @@
 //! # Layout
 //! - `topic`: creates, verifies and writes to the topic, and fetches its end offsets
 //! - `follower`: consumes the topic continuously from the beginning
+//! - `mirrors`: finds out whether a cluster mirror writes the topic
 mod follower;
+mod mirrors;
 mod topic;
 
 pub use follower::{ApplyFn, Follower, RewindFn};
+pub use mirrors::{Mirrored, find_mirror, may_have_been_mirrored};
 pub use topic::{Positions, StateTopic, cap_replication_factor, configs, create, is_deleted};

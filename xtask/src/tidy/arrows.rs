@@ -109,6 +109,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "time",
             "ids",
             "wire",
+            "java",
             "world",
             "connection",
             "log",
@@ -218,14 +219,13 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("producer", &["wire", "client-core"]),
     ("consumer", &["wire", "java", "client-core"]),
     ("client", &["client-core", "producer", "consumer"]),
-    ("state-topic", &["client"]),
+    ("state-topic", &["mirror", "client"]),
     ("audit-client", &["audit", "time", "client"]),
     ("registry-client", &["text-files", "registry", "security", "tls", "http-client"]),
     (
         "registry-server",
         &[
             "audit",
-            "mirror",
             "settings",
             "registry",
             "http-client",

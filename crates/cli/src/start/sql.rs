@@ -141,16 +141,6 @@ pub(super) async fn start_embedded(
     embedded::start(node, values).await
 }
 
-/// The queries in a mirrored command topic still run on the source. Here they could not write, and
-/// their group members would keep the mirror from copying their offsets.
-fn defer_while_mirrored(server: &SqlServer, topics: KnownTopics) {
-    let topic = server.command_topic();
-    server.defer_start(move || {
-        let mirror = topics.mirror_of(&topic)?;
-        Some(format!("the mirror '{mirror}' copies {topic}; promote or stop that topic first"))
-    });
-}
-
 /// Resumes existing queries when the node starts, without waiting for a request. If SQL is
 /// disabled, stopped queries would go unnoticed, so a warning is logged unless the listener is
 /// explicitly set to an empty value.
@@ -160,7 +150,6 @@ pub(super) fn start_queries(
     topics: KnownTopics,
 ) {
     if let Some(server) = server {
-        defer_while_mirrored(server, topics.clone());
         let topic = server.command_topic();
         server.start_queries(async move { topics.wait_for(&topic).await });
         return;

@@ -39,7 +39,7 @@ impl TopicLog {
     /// connector setting that names the topic.
     ///
     /// # Errors
-    /// Fails if the cluster is unreachable or the topic is not compacted.
+    /// Fails if the cluster is unreachable or the topic is mirrored or not compacted.
     pub async fn open(
         worker: &WorkerConfig,
         connector: Option<&Properties>,
@@ -58,6 +58,7 @@ impl TopicLog {
         } else {
             check_present(&admin, topic, key).await?;
         }
+        check_not_mirrored(&admin, &topic.name, key).await?;
         check_compacted(&admin, &topic.name, key).await?;
         let failed = |error: Error| {
             ConnectError::connect(format!("cannot read topic {}: {error}", topic.name))
@@ -245,6 +246,15 @@ async fn check_present(
          'false', so automatic creation of internal topics is disabled. Either enable automatic creation or create the \
          topics manually."
     )))
+}
+
+async fn check_not_mirrored(admin: &Admin, name: &str, key: &str) -> Result<(), ConnectError> {
+    let problem = match ottla_state_topic::find_mirror(admin.cluster(), name).await {
+        Ok(None) => return Ok(()),
+        Ok(Some(mirrored)) => format!("{mirrored}\n  hint: {}", mirrored.hint()),
+        Err(error) => error.to_string(),
+    };
+    Err(setup_error(name, key, &problem))
 }
 
 async fn check_compacted(admin: &Admin, name: &str, key: &str) -> Result<(), ConnectError> {

@@ -8,7 +8,7 @@ use ottla_mirror::command::{
 };
 use ottla_mirror::config::Properties;
 use ottla_mirror::state::{
-    Handover, Mirror, MirrorPartition, MirrorTopic, Origin, Phase, Stored, resource,
+    Handover, Mirror, MirrorPartition, MirrorTopic, Origin, Phase, Stored, Truncation, resource,
 };
 use ottla_wire::messages::{AlterPartitionRequest, DeleteTopicsRequest, ResponseBody};
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
@@ -95,7 +95,11 @@ fn source(configs: &[(&str, &str)]) -> SourceTopic {
 fn taken_over(topic_id: Uuid, stop_epoch: Option<i32>) -> SourceTopic {
     let origin = Origin { cluster_id: "cluster".to_owned(), topic_id };
     let handovers = stop_epoch.map(|epoch| vec![Handover { epoch, offset: 5 }]);
-    SourceTopic { topic_id, lineage: Some(Lineage { origin, handovers }), ..source(&[]) }
+    SourceTopic {
+        topic_id,
+        lineage: Some(Lineage { origin, handovers, writer: None }),
+        ..source(&[])
+    }
 }
 
 #[test]
@@ -167,6 +171,16 @@ fn only_valid_changes_to_the_sources_settings_are_copied() {
 }
 
 #[test]
+fn ineffective_settings_of_the_source_are_copied() {
+    let mut destination = Destination::new();
+    for mode in ["content", "value-content"] {
+        let settings = [("ottla.schema.validation.mode", mode)];
+        destination.sync(source(&settings));
+        assert_eq!(**destination.0.controller.image.configs.topic("t").unwrap(), values(&settings));
+    }
+}
+
+#[test]
 fn broker_without_mirror_support_joins_only_after_the_stop() {
     let mut destination = Destination::new();
     destination.sync(source(&[]));
@@ -204,4 +218,19 @@ fn stored_format_is_version_1() {
         ),
     ]);
     assert_eq!(**destination.0.controller.image.configs.get(&resource()).unwrap(), expected);
+}
+
+#[test]
+fn truncations_are_bounded_and_keep_the_lowest_offset_after_each_time() {
+    let mut state = MirrorPartition::default();
+    for (offset, now_ms) in [(10, 100), (30, 200), (20, 150)] {
+        state.add_truncation(offset, now_ms);
+    }
+    let expected = [Truncation { offset: 10, at_ms: 100 }, Truncation { offset: 20, at_ms: 201 }];
+    assert_eq!(state.truncations, expected);
+    for step in 300..315 {
+        state.add_truncation(step, step);
+    }
+    assert_eq!(state.truncations.len(), 16);
+    assert_eq!(state.truncations[0], Truncation { offset: 10, at_ms: 201 });
 }

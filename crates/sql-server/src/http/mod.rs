@@ -110,11 +110,6 @@ impl SqlServer {
         Box::pin(async { self.app.load().await.map(drop) })
     }
 
-    /// Keeps the server from starting, even for a request, for as long as `obstacle` returns a reason.
-    pub fn defer_start(&self, obstacle: impl Fn() -> Option<String> + Send + Sync + 'static) {
-        self.app.start.obstacle.get_or_init(|| Box::new(obstacle));
-    }
-
     /// Starts the stored statements' queries once `when` completes, without waiting for a request.
     /// Failures are logged and retried until the server stops.
     pub fn start_queries(&self, when: impl Future<Output = ()> + Send + 'static) {
