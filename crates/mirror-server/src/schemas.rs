@@ -9,9 +9,11 @@
 //! - `mode`: keeps the destination in the mode `IMPORT` until the mirror stops
 //! - `catalog`: lists a registry's versions
 //! - `versions`: compares and imports versions
+//! - `ids`: protects the source's IDs, even if their versions cannot be imported
 //! - `settings`: compares and copies compatibility settings
 
 mod catalog;
+mod ids;
 mod mode;
 mod registry;
 mod settings;
@@ -59,6 +61,17 @@ pub(crate) fn check_settings(host: &HostParts, resolved: &Properties) -> Result<
         )),
         None => Ok(()),
     }
+}
+
+/// Returns the warning for an operator who configures an import.
+pub(crate) fn warning(properties: &Properties) -> Option<Finding> {
+    has_url(properties).then(|| {
+        Finding::note(
+            "The source's global compatibility level and its other global settings replace those of \
+             this cluster's schema registry. To keep the level of a subject that exists only here, \
+             set it on that subject.",
+        )
+    })
 }
 
 /// Imports what is new on the source, or makes the destination writable if the mirror has stopped.
@@ -119,9 +132,10 @@ pub(crate) fn has_url(properties: &Properties) -> bool {
 
 async fn import(link: &Link, destination: &Registry) -> Result<Vec<Finding>, MirrorError> {
     let (source, destination) = read(link, destination).await?;
+    let mut findings = ids::reserve(&source.catalog, &destination).await?;
     let plan = versions::compare(&source, &destination).await?;
     let changed = plan.changed_subjects();
-    let mut findings = plan.apply(&destination.registry).await?;
+    findings.extend(plan.apply(&source.catalog, &destination).await?);
     findings.extend(settings::copy(&source, &destination, &changed, &link.schemas).await?);
     Ok(findings)
 }

@@ -210,6 +210,7 @@ fn read_routes(app: &Arc<App>) -> Router<Arc<App>> {
 fn write_routes(app: &Arc<App>) -> Router<Arc<App>> {
     Router::new()
         .route("/contexts/{context}", delete(subjects::delete_context))
+        .route("/schemas/reserved-ids", put(schemas::reserve_ids))
         .route("/subjects/{subject}", delete(subjects::delete))
         .route("/subjects/{subject}/versions", post(subjects::register))
         .route("/subjects/{subject}/versions/{version}", delete(subjects::delete_version))

@@ -1077,3 +1077,40 @@ fn old_avro_schemas_may_have_names_that_are_rejected_today() {
     assert_eq!(run(&mut registry, register("t", &text("my_app", "Order", more))), "409");
     assert_eq!(run(&mut registry, register("t", &text("my_app", "Order", ""))), "3/2");
 }
+
+#[test]
+fn schema_that_inherited_metadata_is_found_in_every_mode() {
+    let properties = BTreeMap::from([("owner".to_owned(), "billing".to_owned())]);
+    let metadata = Some(Metadata { properties, ..Metadata::default() });
+    for mode in [Mode::Import, Mode::Readonly] {
+        let schema = SchemaRequest { metadata: metadata.clone(), ..avro(A) };
+        let config = Config { default_metadata: metadata.clone(), ..Config::default() };
+        check(vec![
+            (
+                Request::Register { subject: Subject::parse("s"), schema, id: None, version: None },
+                "1/1",
+            ),
+            (register("s", A_B), "2/2"),
+            (
+                Request::UpdateConfig { subject: Some(Subject::parse("t")), change: config.into() },
+                "done",
+            ),
+            (register("t", A), "1/1"),
+            (Request::SetMode { subject: None, mode, force: true }, "done"),
+            (register("s", A_B), "2/2"),
+            (register("t", A), "1/1"),
+            (register("t", A_B), "42205"),
+        ]);
+    }
+}
+
+#[test]
+fn latest_reservation_covers_the_ids_of_all_contexts() {
+    let mut registry = Registry::default();
+    registry.apply(&registry.reserve_ids_up_to(".", 7).expect("a record"));
+    assert_eq!(registry.reserve_ids_up_to(".", 7), None);
+    let mut compacted = Registry::default();
+    compacted.apply(&registry.reserve_ids_up_to(".eu", 3).expect("a record"));
+    assert_eq!(run(&mut compacted, register("s", A)), "8/1");
+    assert_eq!(run(&mut compacted, register(":.eu:s", A)), "4/1");
+}

@@ -7,12 +7,14 @@ use serde_json::{Value, json};
 
 use super::fixture::{Pair, start_cluster};
 use crate::clients::http::server::{HttpServer, RecordedRequest};
+use crate::harness::child::ChildProcess;
 use crate::harness::cluster::Cluster;
 use crate::harness::node::unique_host;
 use crate::harness::service::{Service, request};
 use crate::harness::wait::{WAIT_TIMEOUT, retry, until, until_true};
 
 const REGISTRY_PORT: u16 = 8081;
+const CONNECT_PORT: u16 = 8083;
 const SQL_PORT: u16 = 8088;
 
 const PROMOTE: &str = "--promote --mirror m --topics .*";
@@ -140,9 +142,32 @@ fn running_registries_follow_a_mirrored_topic_there_and_back() {
     assert_eq!(old.register("stray", "Stray")["id"], 4);
 }
 
+#[track_caller]
+fn assert_exits_while_mirrored(pair: &Pair, subcommand: &str, settings: &str) {
+    let setup = pair.destination.setup(1);
+    let file = setup.directory().join(format!("{subcommand}.properties"));
+    let text = format!("listeners=http://{}:0\n{settings}", unique_host());
+    std::fs::write(&file, text).expect("the directory is writable");
+    let mut child =
+        ChildProcess::spawn(setup.command().arg(subcommand).arg(file)).expect("the server starts");
+    let status = child.wait_for_exit(WAIT_TIMEOUT).expect("the server exits");
+    let output = child.output();
+    assert!(!status.success() && output.contains("the mirror 'm' still copies"), "{output}");
+    assert!(output.contains("--promote"), "{output}");
+}
+
 #[test]
-fn embedded_sql_starts_only_after_its_command_topic_has_stopped() {
+fn sql_and_connect_start_only_after_their_state_topics_have_stopped() {
     let (pair, ..) = start();
+    let servers = format!("bootstrap.servers={}\n", pair.destination.bootstrap());
+    let converter = "org.apache.kafka.connect.json.JsonConverter";
+    let worker = format!(
+        "{servers}group.id=connect\nkey.converter={converter}\nvalue.converter={converter}\n\
+         config.storage.topic=configs\noffset.storage.topic=offsets\nstatus.storage.topic=statuses\n"
+    );
+    for topic in ["configs", "offsets", "statuses"] {
+        pair.source.client(1).create_topic(topic, 1, &[("cleanup.policy", "compact")]);
+    }
     let statement = json!({ "ksql": "CREATE TYPE amount AS INT;" });
     Rest::embedded(&pair.source, SQL_PORT).change("POST", "/ksql", &statement);
     pair.create("");
@@ -150,8 +175,13 @@ fn embedded_sql_starts_only_after_its_command_topic_has_stopped() {
     let sql = Rest::embedded(&pair.destination, SQL_PORT);
     let types = || sql.send("POST", "/ksql", &json!({ "ksql": "SHOW TYPES;" })).to_string();
     assert!(types().contains("the mirror 'm'"), "{}", types());
+    assert_exits_while_mirrored(&pair, "sql-server", &servers);
+    assert_exits_while_mirrored(&pair, "connect-distributed", &worker);
+
     pair.run(STOP).success();
     assert!(types().contains("AMOUNT"), "{}", types());
+    let directory = pair.destination.setup(1).directory().join("connect");
+    Service::connect(&directory, SocketAddrV4::new(unique_host(), CONNECT_PORT), &worker).start();
 }
 
 #[test]
@@ -171,8 +201,10 @@ fn import_copies_a_registry_and_locks_the_destination_until_a_failover() {
     source.change("PUT", "/config/:.eu:", &json!({ "compatibility": "FORWARD" }));
     source.change("PUT", "/config/nickname", &json!({ "alias": "b" }));
 
-    pair.create(&source.as_source());
+    pair.create(&source.as_source()).prints("global compatibility level");
     destination.wait_until_equal(source);
+    let warning = r#"compatibility level from "BACKWARD" to "NONE""#;
+    pair.destination.wait_for_output(1, warning);
     for path in ["/config", "/config/b", "/config/:.eu:", "/config/nickname"] {
         until_true(path, || destination.get(path) == source.get(path));
     }
@@ -210,6 +242,7 @@ fn conflicting_ids_and_versions_are_never_overwritten_and_block_the_promotion() 
     pair.create(&source.as_source());
     pair.wait_until_copied("orders");
     until_true("the rest is imported", || destination.get("/schemas/ids/3")["subject"] == "c");
+    until_true("the fallback", || destination.get("/schemas/ids/2")["schema"] == record("B"));
     pair.run(VERIFY).failure().prints("uses this ID for another schema").prints("has ID 1");
     pair.run(&format!("{PROMOTE} --timeout 2")).failure();
     assert_eq!(destination.get("/subjects/own/versions/1")["schema"], record("Own"));
@@ -219,6 +252,45 @@ fn conflicting_ids_and_versions_are_never_overwritten_and_block_the_promotion() 
     pair.run(PROMOTE).success();
     assert_eq!(destination.versions(), source.versions());
     assert_eq!(destination.register("d", "D")["id"], 4);
+}
+
+#[test]
+fn failover_never_reassigns_the_ids_of_conflicting_versions() {
+    let (pair, source, destination) = start();
+    let references = json!([{ "name": "Part", "subject": "own", "version": 1 }]);
+    let referrer = json!({ "schema": r#"["null","Part"]"#, "references": references });
+    for context in ["", ":.eu:"] {
+        assert_eq!(destination.register(&format!("{context}own"), "Own")["id"], 1);
+        assert_eq!(source.register(&format!("{context}a"), "Own")["id"], 1);
+        assert_eq!(source.register(&format!("{context}own"), "Part")["id"], 2);
+        source.change("POST", &format!("/subjects/{context}referrer/versions"), &referrer);
+    }
+    pair.create(&source.as_source());
+    pair.wait_until_copied("orders");
+    let by_id = |context, id| destination.get(&format!("/schemas/ids/{id}?subject={context}own"));
+    until_true("the ID resolves", || by_id(":.eu:", 2)["schema"] == record("Part"));
+    pair.run(VERIFY).failure().prints("has ID 1");
+    pair.run(STOP).success();
+    for context in ["", ":.eu:"] {
+        assert_eq!(destination.register(&format!("{context}new"), "New")["id"], 4);
+        assert_eq!(by_id(context, 2)["schema"], record("Part"));
+        assert_eq!(by_id(context, 3)["error_code"], 40403, "its reference means another schema");
+    }
+}
+
+#[test]
+fn version_that_the_source_deleted_and_registered_again_is_soft_deleted() {
+    let (pair, source, destination) = start();
+    // The destination has the state of a round before the deletion.
+    for registry in [source, destination] {
+        assert_eq!(registry.register("a", "A")["version"], 1);
+    }
+    source.change("DELETE", "/subjects/a/versions/1", &Value::Null);
+    assert_eq!(source.register("a", "A")["version"], 2);
+    pair.create(&source.as_source());
+    until_true("the deletion", || {
+        destination.get("/subjects/a/versions?deletedAsNegative=true") == json!([-1, 2])
+    });
 }
 
 /// Acts as an older hosted registry, with a login, a rate limit, pages of one version, no `deleted`

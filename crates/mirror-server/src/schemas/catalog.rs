@@ -8,6 +8,7 @@ use ottla_registry::state::Subject;
 use ottla_registry::state::content::{Metadata, Reference, RuleSet};
 use ottla_registry::state::subject::DEFAULT_CONTEXT;
 use serde::{Deserialize, Serialize};
+use serde_json::json;
 
 use super::registry::{Registry, RegistryError};
 
@@ -26,20 +27,17 @@ pub(super) struct VersionKey {
     pub number: i32,
 }
 
-/// A version as the REST API returns it. It serializes to the request that imports it.
-#[derive(Serialize, Deserialize)]
+/// A version as the REST API returns it.
+#[derive(Deserialize)]
 pub(super) struct Version {
     pub id: i32,
     #[serde(rename = "version")]
     number: i32,
     #[serde(flatten)]
     pub content: Content,
-    #[serde(skip_serializing)]
     subject: String,
     /// Older registries omit this field.
-    #[serde(skip_serializing)]
     deleted: Option<bool>,
-    #[serde(skip_serializing)]
     aliases: Option<Vec<String>>,
 }
 
@@ -107,7 +105,7 @@ impl Catalog {
         scopes
     }
 
-    fn versions_of(&self, subject: &Subject) -> impl Iterator<Item = &Version> {
+    pub fn versions_of(&self, subject: &Subject) -> impl Iterator<Item = &Version> {
         let key = |number| VersionKey { subject: subject.clone(), number };
         self.versions.range(key(i32::MIN)..=key(i32::MAX)).map(|(_, version)| version)
     }
@@ -141,6 +139,11 @@ impl VersionKey {
     pub fn subject_path(&self) -> String {
         format!("/subjects/{}", escaped(&self.subject.to_string()))
     }
+
+    /// Returns the REST path of the version, with a query that disregards aliases.
+    pub fn path(&self) -> String {
+        format!("{}/versions/{}?verbatim=true", self.subject_path(), self.number)
+    }
 }
 
 impl fmt::Display for VersionKey {
@@ -156,6 +159,19 @@ impl Version {
 
     pub fn is_deleted(&self) -> bool {
         self.deleted == Some(true)
+    }
+
+    /// Registers the schema with its ID as the version `key`.
+    pub async fn import_as(
+        &self,
+        key: &VersionKey,
+        registry: &Registry,
+    ) -> Result<(), RegistryError> {
+        let mut body = json!(self.content);
+        body["id"] = self.id.into();
+        body["version"] = key.number.into();
+        let path = format!("{}/versions?verbatim=true", key.subject_path());
+        registry.post(&path, &body).await.map(drop)
     }
 
     /// Returns the versions that the schema refers to.

@@ -34,6 +34,8 @@ pub(super) struct Difference {
     /// The source's value of each setting that differs, or null if it is not set.
     changes: Settings,
     is_set_on_source: bool,
+    /// The level on the destination.
+    former_level: Option<Value>,
 }
 
 /// Copies this round's share of the settings, and returns what could not be copied.
@@ -108,7 +110,13 @@ impl Difference {
             .filter(|name| wanted.get(*name) != current.get(*name))
             .map(|name| (name.clone(), wanted.get(name).cloned().unwrap_or_default()))
             .collect();
-        Ok((!changes.is_empty()).then(|| Self { scope: scope.clone(), changes, is_set_on_source }))
+        let former_level = current.remove(LEVEL);
+        Ok((!changes.is_empty()).then(|| Self {
+            scope: scope.clone(),
+            changes,
+            is_set_on_source,
+            former_level,
+        }))
     }
 
     /// Names the settings without their values, because rules and metadata can hold secrets.
@@ -134,7 +142,17 @@ impl Difference {
         if let Some(level) = changes.remove(LEVEL) {
             changes.insert("compatibility".to_owned(), level);
         }
-        destination.put(&path, &Value::Object(changes)).await
+        destination.put(&path, &Value::Object(changes)).await?;
+        if self.scope.is_context()
+            && let Some(from) = &self.former_level
+            && let Some(to) = self.changes.get(LEVEL)
+        {
+            tracing::warn!(
+                context = self.scope.context,
+                "a mirror has changed the schema registry's compatibility level from {from} to {to}"
+            );
+        }
+        Ok(())
     }
 }
 

@@ -6,24 +6,26 @@ use ottla_mirror::protocol::Finding;
 use ottla_registry::state::Subject;
 use serde_json::json;
 
-use super::Side;
 use super::catalog::{Catalog, Version, VersionKey};
 use super::registry::{Registry, RegistryError};
+use super::{Side, ids};
 
 const REMEDY: &str = "If no record needs it, delete that version permanently on the destination.";
 
-/// The differences between the registries. Both lists have referenced versions before their referrers.
+/// The differences between the registries. The lists have referenced versions before their referrers.
 #[derive(Default)]
 pub(super) struct Plan<'a> {
     imports: Vec<&'a Version>,
     soft_deletions: Vec<&'a VersionKey>,
+    /// The conflicting versions whose references mean the same on the destination.
+    blocked: Vec<&'a Version>,
     /// The differences that a mirror does not resolve.
     findings: Vec<Finding>,
 }
 
 pub(super) async fn compare<'a>(
     source: &'a Side,
-    destination: &Side,
+    destination: &'a Side,
 ) -> Result<Plan<'a>, RegistryError> {
     let existing = &destination.catalog.versions;
     let by_id: BTreeMap<_, _> = existing
@@ -35,6 +37,7 @@ pub(super) async fn compare<'a>(
     for (key, version) in references_first(&source.catalog) {
         let id = version.id;
         let copy = existing.get(key);
+        let conflicting_target = version.references().find(|target| conflicts.contains(target));
         let conflict = if let Some(holder) = by_id.get(&(&key.subject.context, id))
             && !is_same_schema(&destination.registry, holder, version).await?
         {
@@ -45,11 +48,15 @@ pub(super) async fn compare<'a>(
         } else if let Some(copy) = copy.filter(|copy| copy.id != id) {
             Some(format!("this version has ID {} on the destination. {REMEDY}", copy.id))
         } else {
-            let target = version.references().find(|target| conflicts.contains(target));
-            target.map(|target| format!("it refers to {target}, which cannot be imported."))
+            conflicting_target
+                .as_ref()
+                .map(|target| format!("it refers to {target}, which cannot be imported."))
         };
         if let Some(reason) = conflict {
             conflicts.insert(key);
+            if conflicting_target.is_none() {
+                plan.blocked.push(version);
+            }
             let text = format!("Schema ID {id} ({key}) cannot be imported: {reason}");
             plan.findings.push(Finding::difference(text));
             continue;
@@ -61,7 +68,20 @@ pub(super) async fn compare<'a>(
             plan.soft_deletions.push(key);
         }
     }
-    plan.findings.extend(only_on_destination(&source.catalog, &destination.catalog));
+    for (key, copy) in existing {
+        if copy.is_deleted() || ids::is_fallback(key) || source.catalog.versions.contains_key(key) {
+            continue;
+        }
+        // A registry drops a soft-deleted version when its schema is registered again.
+        let is_replaced = source.catalog.versions_of(&key.subject).any(|version| {
+            version.id == copy.id && version.key() > *key && !conflicts.contains(&version.key())
+        });
+        if is_replaced {
+            plan.soft_deletions.push(key);
+        } else {
+            plan.findings.push(only_on_destination(&source.catalog, key, copy.id));
+        }
+    }
     Ok(plan)
 }
 
@@ -72,13 +92,18 @@ impl Plan<'_> {
     }
 
     /// Changes the destination, and returns the remaining differences.
-    pub async fn apply(mut self, destination: &Registry) -> Result<Vec<Finding>, RegistryError> {
+    pub async fn apply(
+        mut self,
+        source: &Catalog,
+        destination: &Side,
+    ) -> Result<Vec<Finding>, RegistryError> {
+        let mut imported = Vec::new();
         for version in self.imports {
             let key = version.key();
-            let path = format!("{}/versions?verbatim=true", key.subject_path());
-            match destination.post(&path, &json!(version)).await {
-                Ok(_) => {}
+            match version.import_as(&key, &destination.registry).await {
+                Ok(()) => imported.push(version),
                 Err(error) if error.is_rejection() => {
+                    self.blocked.push(version);
                     let text =
                         format!("Schema ID {} ({key}) cannot be imported. {error}", version.id);
                     self.findings.push(Finding::difference(text));
@@ -86,9 +111,9 @@ impl Plan<'_> {
                 Err(error) => return Err(error),
             }
         }
+        ids::update_fallbacks(source, destination, &imported, &self.blocked).await?;
         for key in self.soft_deletions.into_iter().rev() {
-            let path = format!("{}/versions/{}?verbatim=true", key.subject_path(), key.number);
-            match destination.delete(&path).await {
+            match destination.registry.delete(&key.path()).await {
                 // A registry accepts references to a deleted version, but does not delete a referenced one.
                 Err(error) if error.is_rejection() => {
                     self.findings.push(Finding::note(format!("{} {error}", not_deleted(key))));
@@ -154,21 +179,15 @@ async fn is_same_schema(
     }
 }
 
-/// Reports the versions that were registered on the destination, or permanently deleted on the source.
-fn only_on_destination(source: &Catalog, destination: &Catalog) -> Vec<Finding> {
-    let versions = destination.versions.iter();
-    versions
-        .filter(|(key, version)| !version.is_deleted() && !source.versions.contains_key(key))
-        .map(|(key, version)| {
-            let text = format!("Schema ID {} ({key}) exists only on the destination", version.id);
-            if source.latest(&key.subject).is_some_and(|latest| latest < key.number) {
-                Finding::difference(format!(
-                    "{text}, so clients get another latest version there. Soft-delete it unless that \
-                     is intended."
-                ))
-            } else {
-                Finding::note(format!("{text}."))
-            }
-        })
-        .collect()
+/// Reports a version that was registered on the destination, or permanently deleted on the source.
+fn only_on_destination(source: &Catalog, key: &VersionKey, id: i32) -> Finding {
+    let text = format!("Schema ID {id} ({key}) exists only on the destination");
+    if source.latest(&key.subject).is_some_and(|latest| latest < key.number) {
+        Finding::difference(format!(
+            "{text}, so clients get another latest version there. Soft-delete it unless that is \
+             intended."
+        ))
+    } else {
+        Finding::note(format!("{text}."))
+    }
 }

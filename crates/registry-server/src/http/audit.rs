@@ -108,6 +108,7 @@ fn name_change(method: &Method, path: &[&str]) -> (&'static str, Resource) {
     };
     match path {
         ["contexts", name] => ("delete_context", Resource::new("context", name)),
+        ["schemas", "reserved-ids"] => ("reserve_schema_ids", scope(&[])),
         ["subjects", name] => ("delete_subject", subject(name)),
         ["subjects", name, "versions"] => (REGISTER, subject(name)),
         ["subjects", name, "versions", number] => ("delete_schema_version", version(name, number)),

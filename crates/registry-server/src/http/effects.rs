@@ -70,7 +70,15 @@ fn describe_record(registry: &Registry, record: &Record) -> Vec<Resource> {
             let change = if value.is_some() { "set mode" } else { "remove mode" };
             (subject.as_ref(), change.to_owned())
         }
-        Record::Noop | Record::LastIds(_) => return Vec::new(),
+        Record::LastIds(last_ids) => {
+            let raised = last_ids.iter().filter(|(name, id)| **id > registry.last_id(name));
+            return raised
+                .map(|(name, id)| {
+                    Resource::new("context", name).with_change(format!("reserve IDs up to {id}"))
+                })
+                .collect();
+        }
+        Record::Noop => return Vec::new(),
     };
     vec![scope(subject).with_change(change)]
 }

@@ -1,11 +1,11 @@
-//! The `/schemas` endpoints, which list schemas and look them up by ID or GUID.
+//! The `/schemas` endpoints, which list schemas, look them up by ID or GUID, and reserve IDs.
 
 use std::collections::BTreeSet;
 
 use axum::extract::Path;
 use ottla_registry::state::content::{Content, RuleSet};
-use ottla_registry::state::{ErrorCode, Registry, RegistryError, Subject, VersionNumber};
-use serde::Serialize;
+use ottla_registry::state::{Entry, ErrorCode, Registry, RegistryError, Subject, VersionNumber};
+use serde::{Deserialize, Serialize};
 
 use super::associations::{AssociationEntity, SubjectFilter};
 use super::entity::{OutputOptions, SchemaEntity};
@@ -134,6 +134,24 @@ fn ids<'a>(registry: &'a Registry, guid: &str) -> Result<Vec<(&'a str, i32)>, Re
 fn not_found(guid: &str) -> RestError {
     let message = format!("Schema {guid} not found");
     RegistryError { code: ErrorCode::SchemaNotFound, message }.into()
+}
+
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Reservation {
+    max_id: i32,
+}
+
+/// Keeps a context from assigning IDs up to `maxId`, in any mode. They can still be imported.
+/// Cluster mirrors use this extension for the IDs of their source.
+pub(super) async fn reserve_ids(call: RequestContext) -> Result<JsonResponse, RestError> {
+    let Reservation { max_id } = call.body()?;
+    let context = call.subject("").context;
+    let reserved = call.change(move |registry| {
+        let entry = registry.reserve_ids_up_to(&context, max_id).map(Entry::from);
+        Ok((max_id.max(registry.last_id(&context)), Vec::from_iter(entry)))
+    });
+    JsonResponse::new(&Reservation { max_id: reserved.await? })
 }
 
 pub(super) async fn list(call: RequestContext) -> Result<JsonResponse, RestError> {

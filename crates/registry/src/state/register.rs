@@ -73,10 +73,19 @@ impl Registry {
             return Err(RegistryError::new(ErrorCode::InvalidRuleSet, reason));
         }
         let config = self.config_in_scope(Some(subject));
-        if let Some(known) = self.already_registered(subject, &request, &config, id, version)? {
+        if !modifies_schemas(&config)
+            && let Some(known) = self.already_registered(subject, &request, &config, id, version)?
+        {
             return Ok((known, Vec::new()));
         }
-        self.check_mode(subject, id)?;
+        if let Err(error) = self.check_mode(subject, id) {
+            // Serializers register their schemas without the metadata and rules that these inherited.
+            let inherited = self.with_inherited(subject, request, &config);
+            return match self.already_registered(subject, &inherited, &config, id, version) {
+                Ok(Some(known)) if id.is_none() => Ok((known, Vec::new())),
+                _ => Err(error),
+            };
+        }
         let stored = self.stored(subject);
         let next = self.next_version(subject);
         let imports = self.mode_in_scope(Some(subject)).is_import();
@@ -158,8 +167,8 @@ impl Registry {
     }
 
     /// Returns the existing version that matches the request. This succeeds in every mode. The
-    /// lookup is skipped if tags or settings would modify the schema, because the request then
-    /// differs from what is stored.
+    /// lookup is skipped if tags would modify the schema, because the request then differs from
+    /// what is stored.
     fn already_registered(
         &self,
         subject: &Subject,
@@ -168,12 +177,7 @@ impl Registry {
         id: Option<i32>,
         version: Option<i32>,
     ) -> Result<Option<Registered>, RegistryError> {
-        let is_changed = !request.tags.is_empty()
-            || request.propagate_tags
-            || config.default_metadata.is_some()
-            || config.override_metadata.is_some()
-            || config.default_rule_set.is_some()
-            || config.override_rule_set.is_some();
+        let is_changed = !request.tags.is_empty() || request.propagate_tags;
         if is_changed || request.schema.trim().is_empty() || self.stored(subject).is_none() {
             return Ok(None);
         }
@@ -606,6 +610,14 @@ impl Registry {
         }
         Ok(())
     }
+}
+
+/// Returns true if the settings add metadata or rules to new schemas.
+fn modifies_schemas(config: &Config) -> bool {
+    config.default_metadata.is_some()
+        || config.override_metadata.is_some()
+        || config.default_rule_set.is_some()
+        || config.override_rule_set.is_some()
 }
 
 /// Returns the incompatibilities caused by names reserved in this schema or the previous version.

@@ -335,8 +335,24 @@ impl Registry {
     /// Returns a record that preserves the highest ID in each context, even after the context's
     /// schemas are deleted.
     pub(super) fn last_ids(&self) -> Record {
+        Record::LastIds(self.last_id_by_context())
+    }
+
+    /// Returns a record after which the context assigns only IDs above `id`, or `None` if that is
+    /// already the case.
+    #[must_use]
+    pub fn reserve_ids_up_to(&self, context: &str, id: i32) -> Option<Record> {
+        (id > self.last_id(context)).then(|| {
+            // Compaction keeps only the latest of these records, so each has to cover all contexts.
+            let mut last_ids = self.last_id_by_context();
+            last_ids.insert(context.to_owned(), id);
+            Record::LastIds(last_ids)
+        })
+    }
+
+    fn last_id_by_context(&self) -> BTreeMap<String, i32> {
         let used = self.contexts.iter().filter(|(_, context)| context.last_id() > 0);
-        Record::LastIds(used.map(|(name, context)| (name.clone(), context.last_id())).collect())
+        used.map(|(name, context)| (name.clone(), context.last_id())).collect()
     }
 
     /// Returns true if the context has records whose IDs are unreadable.
