@@ -4,7 +4,9 @@
 //! file, and then replaces itself with an ordinary `ottla start`, so that signals reach the node
 //! directly. The subcommand is not listed in the help, because only the image calls it.
 
+mod bitnami;
 mod load_balancer;
+mod origin;
 mod pod;
 mod properties;
 mod settings;

@@ -94,7 +94,8 @@ pub async fn can_authenticate(client: &Cluster) -> Result<bool, Error> {
 }
 
 /// Quotes a value in JAAS syntax.
-fn quoted(text: &str) -> String {
+#[must_use]
+pub fn quoted(text: &str) -> String {
     let text = text.replace('\\', r"\\").replace('"', r#"\""#);
     format!("\"{}\"", text.replace('\n', r"\n").replace('\r', r"\r"))
 }

@@ -1,5 +1,5 @@
-//! Combines the node's settings. Variables override the mounted file, and the image's defaults
-//! apply to the listeners and the log directory if neither sets them.
+//! Combines the node's settings. Variables override the mounted file, and the defaults of the
+//! image that they were written for apply to the settings that neither specifies.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -11,9 +11,10 @@ use ottla_metadata::config::{Values, list_items};
 use ottla_tool_options::files;
 use ottla_tool_options::java_options::JAAS_FILE_PROPERTY;
 
-use super::properties;
+use super::origin::Origin;
 use super::variables::{BITNAMI_PREFIX, CLUSTER_ID, JAVA_OPTIONS, Meaning, Variables, meaning};
 use super::volumes::Volumes;
+use super::{bitnami, properties};
 
 /// Configuration files that users mount: Apache's path, then Bitnami's.
 const MOUNTED_FILES: [&str; 2] =
@@ -36,17 +37,24 @@ const ADDRESS_SETTINGS: [&str; 6] = [
 
 /// Defaults for a node without configured addresses. Any other node may use TLS or SASL, or share
 /// its network with other nodes, so it serves the console only on request.
-const SINGLE_NODE_DEFAULTS: [(&str, &str); 4] = [
+const SINGLE_NODE_DEFAULTS: [(&str, &str); 3] = [
     ("listeners", "PLAINTEXT://:9092"),
-    ("advertised.listeners", "PLAINTEXT://localhost:9092"),
     ("group.initial.rebalance.delay.ms", "0"),
     (OTTLA_CONSOLE_LISTENER.name(), "0.0.0.0:9021"),
+];
+
+const INTERNAL_REPLICATION_FACTORS: [&str; 3] = [
+    "offsets.topic.replication.factor",
+    "share.coordinator.state.topic.replication.factor",
+    "transaction.state.log.replication.factor",
 ];
 
 /// The node's settings, and a warning for each input that has no effect.
 #[derive(Default)]
 pub(super) struct Settings {
     pub(super) values: Values,
+    /// The arguments for `--add-scram` when new storage is formatted.
+    pub(super) scram_credentials: Vec<String>,
     pub(super) warnings: Vec<String>,
 }
 
@@ -56,7 +64,10 @@ pub(super) fn collect(variables: &Variables, volumes: &Volumes) -> Result<Settin
     settings.add_mounted_file(volumes)?;
     settings.add_variables(variables)?;
     settings.add_secrets(variables, Path::new(SECRETS_DIRECTORY))?;
-    settings.add_default_listeners();
+    settings.add_defaults(Origin::from_variables(variables));
+    if bitnami::applies(variables) {
+        bitnami::add_security(&mut settings, variables, &bitnami::DIRECTORIES.map(Path::new))?;
+    }
     if !settings.values.contains_key("log.dirs") && !settings.values.contains_key("log.dir") {
         let directory = volumes.default_log_directory()?;
         settings.values.insert("log.dirs".to_owned(), directory.display().to_string());
@@ -68,6 +79,11 @@ pub(super) fn collect(variables: &Variables, volumes: &Volumes) -> Result<Settin
 }
 
 impl Settings {
+    /// Sets a value unless the setting already has one.
+    pub(super) fn set_default(&mut self, setting: &str, value: &str) {
+        self.values.entry(setting.to_owned()).or_insert_with(|| value.to_owned());
+    }
+
     fn add_mounted_file(&mut self, volumes: &Volumes) -> Result<()> {
         // A file in an unreadable directory is selected, so that the error is reported.
         let mut paths = MOUNTED_FILES.into_iter().map(Path::new);
@@ -91,10 +107,16 @@ impl Settings {
         Ok(())
     }
 
-    fn add_variables(&mut self, variables: &Variables) -> Result<()> {
-        // Bitnami's names come last, so that they take precedence.
+    pub(super) fn add_variables(&mut self, variables: &Variables) -> Result<()> {
+        let origin = Origin::from_variables(variables);
+        // Variables with the preferred prefix come last, so that they take precedence.
         let mut ordered: Vec<(&str, &str)> = variables.iter().collect();
-        ordered.sort_by_key(|(name, _)| name.starts_with(BITNAMI_PREFIX));
+        ordered.sort_by_key(|(name, text)| match meaning(name, text) {
+            Meaning::Setting(setting) => {
+                name.starts_with(BITNAMI_PREFIX) == origin.prefers_bitnami_prefix(&setting)
+            }
+            _ => false,
+        });
         let mut sources = BTreeMap::new();
         for (name, text) in ordered {
             let setting = match meaning(name, text) {
@@ -103,7 +125,10 @@ impl Settings {
                     self.warnings.push(format!("{name} has no effect; hint: {hint}"));
                     continue;
                 }
-                Meaning::SecretPath(_) | Meaning::SecretContent(_) | Meaning::Other => continue,
+                Meaning::SecretPath(_)
+                | Meaning::SecretContent(_)
+                | Meaning::BitnamiSecurity
+                | Meaning::Other => continue,
             };
             if text.trim().is_empty() && UNSET_IF_EMPTY.contains(&setting.as_str()) {
                 continue;
@@ -115,6 +140,14 @@ impl Settings {
                 self.warnings.push(format!("{earlier} is ignored, because {name} overrides it"));
             }
             self.values.insert(setting, value);
+        }
+        if origin == Origin::Apache {
+            for name in sources.values().filter(|name| name.starts_with(BITNAMI_PREFIX)) {
+                self.warnings.push(format!(
+                    "{name} is applied, although the Apache and Confluent images ignore it; hint: \
+                     remove the variable, or remove CFG_ from its name"
+                ));
+            }
         }
         Ok(())
     }
@@ -160,15 +193,40 @@ impl Settings {
         Ok(())
     }
 
-    fn add_default_listeners(&mut self) {
+    fn add_defaults(&mut self, origin: Origin) {
+        self.add_default_listeners(origin);
+        if origin.has_unreplicated_internal_topics(&self.values) {
+            for setting in INTERNAL_REPLICATION_FACTORS {
+                if !self.values.contains_key(setting) {
+                    self.set_default(setting, "1");
+                    self.warnings.push(format!(
+                        "{setting} defaults to 1, as in Bitnami's image; hint: raise it if the \
+                         cluster has several brokers"
+                    ));
+                }
+            }
+        }
+    }
+
+    fn add_default_listeners(&mut self, origin: Origin) {
         if !ADDRESS_SETTINGS.iter().any(|setting| self.values.contains_key(*setting)) {
             for (setting, value) in SINGLE_NODE_DEFAULTS {
-                self.values.entry(setting.to_owned()).or_insert_with(|| value.to_owned());
+                self.set_default(setting, value);
+            }
+            if origin.advertises_host_name(&self.values) {
+                self.warnings.push(
+                    "the node advertises the container's host name, which usually only other \
+                     containers can resolve; hint: for clients on the host, set \
+                     KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092"
+                        .to_owned(),
+                );
+            } else {
+                self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092");
             }
         }
         if let Some(advertised) = self.values.get("advertised.listeners") {
             let listeners: Vec<String> = list_items(advertised).map(on_all_interfaces).collect();
-            self.values.entry("listeners".to_owned()).or_insert_with(|| listeners.join(","));
+            self.set_default("listeners", &listeners.join(","));
         }
     }
 
@@ -236,7 +294,7 @@ mod tests {
     fn settings(pairs: &[(&str, &str)]) -> Settings {
         let mut settings = Settings::default();
         settings.add_variables(&variables(pairs)).expect("valid values");
-        settings.add_default_listeners();
+        settings.add_defaults(Origin::from_variables(&variables(pairs)));
         settings.check_java_options(&variables(pairs));
         settings.check_cluster_ids(&variables(pairs));
         settings.check_zookeeper();
@@ -250,6 +308,47 @@ mod tests {
         assert_eq!(default[OTTLA_CONSOLE_LISTENER.name()], "0.0.0.0:9021");
         let custom = settings(&[("KAFKA_LISTENERS", "SSL://:9093")]).values;
         assert_eq!(custom.keys().collect::<Vec<_>>(), ["listeners"]);
+    }
+
+    #[test]
+    fn default_address_is_that_of_the_image_that_the_variables_belong_to() {
+        for (variable, is_localhost) in [
+            (("KAFKA_CFG_ZOOKEEPER_CONNECT", "zookeeper:2181"), false),
+            (("ALLOW_PLAINTEXT_LISTENER", "yes"), false),
+            (("KAFKA_PROCESS_ROLES", "broker"), false),
+            (("KAFKA_PROCESS_ROLES", "broker,controller"), true),
+            (("KAFKA_CFG_NUM_PARTITIONS", "3"), true),
+        ] {
+            let values = settings(&[variable]).values;
+            assert_eq!(values.contains_key("advertised.listeners"), is_localhost, "{variable:?}");
+        }
+    }
+
+    #[test]
+    fn plain_prefix_wins_only_for_new_topics_in_the_file_of_another_image() {
+        let pairs = [
+            ("KAFKA_PROCESS_ROLES", "broker"),
+            ("KAFKA_DEFAULT_REPLICATION_FACTOR", "1"),
+            ("KAFKA_CFG_DEFAULT_REPLICATION_FACTOR", "3"),
+            ("KAFKA_LOG_DIRS", "/unused"),
+            ("KAFKA_CFG_LOG_DIRS", "/data"),
+        ];
+        assert_eq!(settings(&pairs).values["default.replication.factor"], "1");
+        assert_eq!(settings(&pairs).values["log.dirs"], "/data");
+        assert_eq!(settings(&pairs[1..]).values["default.replication.factor"], "3");
+    }
+
+    #[test]
+    fn only_small_bitnami_clusters_have_unreplicated_internal_topics() {
+        for (roles, voters, expected) in [
+            ("KAFKA_CFG_PROCESS_ROLES", "1@a:1", true),
+            ("KAFKA_CFG_PROCESS_ROLES", "1@a:1,2@b:1,3@c:1", false),
+            ("KAFKA_PROCESS_ROLES", "1@a:1", false),
+        ] {
+            let values =
+                settings(&[(roles, "broker"), ("KAFKA_CONTROLLER_QUORUM_VOTERS", voters)]).values;
+            assert_eq!(values.contains_key("offsets.topic.replication.factor"), expected);
+        }
     }
 
     #[test]
@@ -275,6 +374,7 @@ mod tests {
             "KAFKA_HEAP_OPTS has no effect",
             "a backslash in KAFKA_SSL_KEY_PASSWORD",
             "KAFKA_NODE_ID is ignored",
+            "KAFKA_CFG_NODE_ID is applied",
             "a JVM: -javaagent:b",
             "KAFKA_KRAFT_CLUSTER_ID is ignored",
             "single-node cluster",

@@ -18,7 +18,8 @@ use ottla_world::RealDisk;
 use rustix::fs::{Access, access};
 
 use super::variables::{INITIAL_CONTROLLERS, Variables};
-use super::{ottla, warn};
+use super::volumes::Volumes;
+use super::{bitnami, ottla, settings, warn};
 use crate::configuration::{self, ConfigurationError};
 use crate::storage::{directories, metadata_directory};
 
@@ -96,6 +97,12 @@ impl Storage {
             // A node that is the only configured controller makes itself the first voter.
             format.arg("--no-initial-controllers");
             self.warn_about_missing_voters();
+        }
+        if bitnami::applies(variables) {
+            // Another process may have written the file, which does not hold these credentials.
+            for credential in settings::collect(variables, &Volumes::read()?)?.scram_credentials {
+                format.arg("--add-scram").arg(credential);
+            }
         }
         let output = format.output()?;
         ensure!(

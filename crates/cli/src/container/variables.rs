@@ -17,6 +17,9 @@ pub(super) const CLUSTER_ID: [&str; 3] =
 /// Bitnami's variable for the `--initial-controllers` option of `storage format`.
 pub(super) const INITIAL_CONTROLLERS: &str = "KAFKA_INITIAL_CONTROLLERS";
 
+/// A variable that older versions of Bitnami's image require. Here, it only identifies that image.
+pub(super) const ALLOW_PLAINTEXT: &str = "ALLOW_PLAINTEXT_LISTENER";
+
 pub(super) const JAVA_OPTIONS: &str = "KAFKA_OPTS";
 
 /// Variables that name a file in the secrets directory, and the settings that receive its path.
@@ -34,11 +37,9 @@ const SECRET_CONTENTS: [(&str, &str); 3] = [
 
 const NO_JVM: &str = "Ottla does not run on a JVM";
 const LOG_LEVELS: &str = "set log levels with OTTLA_LOG, for example OTTLA_LOG=warn";
-const SASL_USERS: &str = "define SASL users in a JAAS file or in a sasl.jaas.config setting";
-const TLS_SETTINGS: &str = "configure TLS with Kafka's ssl.* settings";
 
 /// Prefixes of variables that configure other parts of those images, each with a hint.
-const WITHOUT_EFFECT: [(&str, &str); 18] = [
+const WITHOUT_EFFECT: [(&str, &str); 11] = [
     ("KAFKA_HEAP_OPTS", NO_JVM),
     ("KAFKA_JVM_PERFORMANCE_OPTS", NO_JVM),
     ("KAFKA_GC_LOG_OPTS", NO_JVM),
@@ -49,14 +50,22 @@ const WITHOUT_EFFECT: [(&str, &str); 18] = [
     ("KAFKA_ENABLE_KRAFT", "Ottla always uses KRaft"),
     ("KAFKA_REST_", "the image has no REST proxy"),
     ("KAFKA_CREATE_TOPICS", "create topics with kafka-topics.sh"),
-    ("KAFKA_CLIENT_USERS", SASL_USERS),
-    ("KAFKA_CLIENT_PASSWORDS", SASL_USERS),
-    ("KAFKA_INTER_BROKER_USER", SASL_USERS),
-    ("KAFKA_INTER_BROKER_PASSWORD", SASL_USERS),
-    ("KAFKA_CONTROLLER_USER", SASL_USERS),
-    ("KAFKA_CONTROLLER_PASSWORD", SASL_USERS),
-    ("KAFKA_CERTIFICATE_PASSWORD", TLS_SETTINGS),
-    ("KAFKA_TLS_", TLS_SETTINGS),
+    ("KAFKA_CLIENT_LISTENER", "the image writes no client settings; mount a file for the tools"),
+];
+
+/// Prefixes of Bitnami's variables for users and certificates.
+const BITNAMI_SECURITY: [&str; 11] = [
+    "KAFKA_BROKER_PASSWORD",
+    "KAFKA_BROKER_USER",
+    "KAFKA_CERTIFICATE_PASSWORD",
+    "KAFKA_CFG_SASL_ENABLED_MECHANISMS_FILE",
+    "KAFKA_CLIENT_PASSWORDS",
+    "KAFKA_CLIENT_USERS",
+    "KAFKA_CONTROLLER_PASSWORD",
+    "KAFKA_CONTROLLER_USER",
+    "KAFKA_INTER_BROKER_PASSWORD",
+    "KAFKA_INTER_BROKER_USER",
+    "KAFKA_TLS_",
 ];
 
 /// The meaning of a variable.
@@ -68,13 +77,15 @@ pub(super) enum Meaning {
     SecretPath(&'static str),
     /// The name of a secret file whose content is the value of this setting.
     SecretContent(&'static str),
+    /// One of Bitnami's variables for users and certificates, whose effect depends on the listeners.
+    BitnamiSecurity,
     /// An option of another image that has no equivalent, with a hint for the user.
     WithoutEffect(&'static str),
     /// Not a setting: the variable is read elsewhere, or Kubernetes added it.
     Other,
 }
 
-/// The `KAFKA_*` variables and `CLUSTER_ID`.
+/// The `KAFKA_*` variables, `CLUSTER_ID` and [`ALLOW_PLAINTEXT`].
 pub(super) struct Variables(BTreeMap<String, String>);
 
 impl Variables {
@@ -86,7 +97,10 @@ impl Variables {
         let mut variables = BTreeMap::new();
         for (name, value) in all {
             let name = name.to_string_lossy().into_owned();
-            if !name.starts_with(PREFIX) && !CLUSTER_ID.contains(&name.as_str()) {
+            if !name.starts_with(PREFIX)
+                && !CLUSTER_ID.contains(&name.as_str())
+                && name != ALLOW_PLAINTEXT
+            {
                 continue;
             }
             let Ok(value) = value.into_string() else {
@@ -128,7 +142,13 @@ pub(super) fn meaning(name: &str, value: &str) -> Meaning {
     if let Some((_, hint)) = WITHOUT_EFFECT.iter().find(|(prefix, _)| name.starts_with(prefix)) {
         return Meaning::WithoutEffect(hint);
     }
-    let suffix = name.strip_prefix(BITNAMI_PREFIX).or_else(|| name.strip_prefix(PREFIX));
+    if BITNAMI_SECURITY.iter().any(|prefix| name.starts_with(prefix)) {
+        return Meaning::BitnamiSecurity;
+    }
+    if let Some(suffix) = name.strip_prefix(BITNAMI_PREFIX) {
+        return Meaning::Setting(bitnami_setting_name(suffix));
+    }
+    let suffix = name.strip_prefix(PREFIX);
     suffix.map_or(Meaning::Other, |suffix| Meaning::Setting(setting_name(suffix)))
 }
 
@@ -161,6 +181,14 @@ fn setting_name(suffix: &str) -> String {
     name.replace("scram.sha.", "scram-sha-")
 }
 
+/// Also applies Bitnami's rule that the listener names `SASL_SSL` and `SASL_PLAINTEXT` keep their
+/// underscore, unless the variable is a TLS setting of a listener named `SASL`.
+fn bitnami_setting_name(suffix: &str) -> String {
+    let name = setting_name(suffix);
+    let joined = name.replace("sasl.ssl", "sasl_ssl").replace("sasl.plaintext", "sasl_plaintext");
+    if listener::key_of(&joined).is_some() { joined } else { name }
+}
+
 /// Returns true for the variables that Kubernetes and Docker's links add for a service whose name
 /// starts with `kafka`, such as `KAFKA_PORT=tcp://10.0.0.1:9092` and `KAFKA_UI_SERVICE_HOST`.
 fn is_service_link(name: &str, value: &str) -> bool {
@@ -189,6 +217,11 @@ mod tests {
             ("KAFKA_LISTENER_NAME_A___B_SSL_CLIENT_AUTH", "listener.name.a-b.ssl.client.auth"),
             ("KAFKA_SCRAM-SHA-512_SASL_JAAS_CONFIG", "scram-sha-512.sasl.jaas.config"),
             ("KAFKA_CFG_SCRAM_SHA_256_SASL_JAAS_CONFIG", "scram-sha-256.sasl.jaas.config"),
+            (
+                "KAFKA_CFG_LISTENER_NAME_SASL_SSL_SSL_CLIENT_AUTH",
+                "listener.name.sasl_ssl.ssl.client.auth",
+            ),
+            ("KAFKA_CFG_LISTENER_NAME_SASL_SSL_CLIENT_AUTH", "listener.name.sasl.ssl.client.auth"),
             ("KAFKA_PORT", "port"),
         ] {
             assert_eq!(meaning(name, "9092"), Meaning::Setting(setting.to_owned()), "{name}");
