@@ -87,10 +87,14 @@ fn has_files(directory: &Path, files: &[&str]) -> Result<()> {
 fn test_archive(mut machine: Machine, built: &BuildOutput<'_>) -> Result<()> {
     let directory = unpack(built.archive, &machine.root)?;
     let settings = directory.join("config/server.properties");
-    machine.adapt_file(&settings)?;
+    let enabled = fs::read_to_string(&settings)?
+        .replace("#ottla.registry.listener", "ottla.registry.listener")
+        .replace("#ottla.sql.listener", "ottla.sql.listener");
+    fs::write(&settings, machine.adapt(&enabled))?;
     machine.programs = directory.join("bin");
     let mut start = Command::new(directory.join("bin/kafka-server-start.sh"));
     machine.start(start.arg(settings).current_dir(&machine.root))?;
     machine.follow_readme()?;
+    machine.run_readme_query()?;
     machine.check_console_lists("greetings")
 }

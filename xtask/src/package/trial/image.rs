@@ -8,6 +8,8 @@ mod commands;
 mod compose;
 mod container;
 mod containerfile;
+mod corpus;
+mod credentials;
 mod network;
 mod testcontainers;
 
@@ -28,5 +30,8 @@ pub fn run(scratch: &Path, context: &Path, report: &mut impl FnMut(&str, Result<
     };
     for (name, scenario) in [commands::ALL, compose::ALL, testcontainers::ALL].concat() {
         report(&format!("image ({name})"), scenario(&image));
+    }
+    for (name, steps) in corpus::all() {
+        report(&format!("image ({name})"), corpus::test(&image, steps));
     }
 }

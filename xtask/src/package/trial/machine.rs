@@ -97,23 +97,32 @@ impl Machine {
         command
     }
 
-    /// Runs the README's first commands. The last command prints `hello` and keeps running until it
-    /// is killed.
+    /// Runs the README's first commands. The last command prints `hello`.
     pub fn follow_readme(&self) -> Result<()> {
         let mut blocks = self.readme.split("```").skip(1).step_by(2);
         let block = blocks.find(|block| block.contains("greetings"));
-        let mut lines: Vec<String> = block
+        let lines: Vec<String> = block
             .context("the README has no commands for the greetings topic")?
             .lines()
             .skip(1)
             .filter(|line| line.contains("greetings"))
             .map(|line| self.adapt_command(line))
             .collect();
-        let last = format!("exec {}", lines.pop().context("the README's code block is empty")?);
-        self.run(&lines.join("\n"))?;
-        let mut reader = self.command("sh");
-        reader.args(["-c", &self.adapt(&last)]);
-        ChildProcess::spawn(&mut reader)?.wait_for_output("hello")
+        let output = self.run(&lines.join("\n"))?;
+        ensure!(output.contains("hello"), "the consumer did not print the record:\n{output}");
+        Ok(())
+    }
+
+    /// Runs the README's SQL example, and compares its output with the next code block.
+    pub fn run_readme_query(&self) -> Result<()> {
+        let blocks = self.readme.split("```").skip(1).step_by(2);
+        let contents = blocks.filter_map(|block| Some(block.split_once('\n')?.1));
+        let mut example = contents.skip_while(|content| !content.starts_with("ottla sql"));
+        let command = example.next().context("the README has no SQL example")?;
+        let expected = example.next().context("the README's SQL example has no output")?;
+        let output = self.run(&command.replace("ottla sql", "ottla sql http://localhost:8088"))?;
+        ensure!(output.contains(expected.trim()), "the README's query printed:\n{output}");
+        Ok(())
     }
 
     /// Adapts a README command to this package's command names, and adds `--bootstrap-server` if it

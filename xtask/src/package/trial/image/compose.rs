@@ -2,16 +2,14 @@
 //! Kafka's `docker/examples`, and typical variables for the Confluent and Bitnami images.
 
 use std::fs;
-use std::path::PathBuf;
-use std::process::Command;
 
 use anyhow::{Result, ensure};
 
 use super::Scenario;
 use super::container::{Container, Options};
 use super::containerfile::Image;
+use super::credentials::{PLAIN_MODULE, certificates, client_options};
 use super::network::Network;
-use crate::commands::stdout_of;
 
 pub const ALL: &[Scenario] = &[
     ("Apache, single node", single_node),
@@ -82,7 +80,7 @@ fn three_nodes(image: &Image) -> Result<()> {
 }
 
 fn isolated_controller(image: &Image) -> Result<()> {
-    let network = Network::new(image, &["controller", "kafka-2"])?;
+    let network = Network::new(image, &["controller", "kafka-2", "client"])?;
     let voters = "KAFKA_CONTROLLER_QUORUM_VOTERS=1@controller:9093";
     let options = Options::new("controller").variables(APACHE).variables(voters).variables(
         "KAFKA_PROCESS_ROLES=controller
@@ -93,8 +91,8 @@ fn isolated_controller(image: &Image) -> Result<()> {
         "KAFKA_PROCESS_ROLES=broker
         KAFKA_LISTENERS=PLAINTEXT://:19092,PLAINTEXT_HOST://:9092",
     );
-    let broker = Container::start_node(&network, options)?;
-    broker.produce_and_consume("--bootstrap-server kafka-2:19092")
+    let _broker = Container::start_node(&network, options)?;
+    Container::start_client(&network)?.produce_and_consume("--bootstrap-server kafka-2:19092")
 }
 
 fn cluster_broker(id: u32) -> Options {
@@ -107,8 +105,8 @@ fn cluster_broker(id: u32) -> Options {
 }
 
 fn tls(image: &Image) -> Result<()> {
-    let network = Network::new(image, &["broker"])?;
-    let secrets = create_tls_secrets(image)?;
+    let network = Network::new(image, &["broker", "client"])?;
+    let secrets = certificates(image)?;
     let mounted = image.new_directory()?;
     fs::write(mounted.join("server.properties"), "process.roles=broker\nnum.partitions=2\n")?;
     let options = Options::new("broker").variables(APACHE).variables(
@@ -116,46 +114,24 @@ fn tls(image: &Image) -> Result<()> {
         KAFKA_LISTENERS=SSL://:9093,CONTROLLER://:29093,SSL-INTERNAL://:19093
         KAFKA_ADVERTISED_LISTENERS=SSL://localhost:9093,SSL-INTERNAL://broker:19093
         KAFKA_INTER_BROKER_LISTENER_NAME=SSL-INTERNAL
-        KAFKA_SSL_KEYSTORE_FILENAME=keystore.jks
+        KAFKA_SSL_KEYSTORE_FILENAME=kafka.keystore.jks
         KAFKA_SSL_KEYSTORE_CREDENTIALS=password
         KAFKA_SSL_KEY_CREDENTIALS=password
-        KAFKA_SSL_TRUSTSTORE_FILENAME=truststore.jks
+        KAFKA_SSL_TRUSTSTORE_FILENAME=kafka.truststore.jks
         KAFKA_SSL_TRUSTSTORE_CREDENTIALS=password
         KAFKA_SSL_CLIENT_AUTH=required
         KAFKA_SSL_ENDPOINT_IDENTIFICATION_ALGORITHM=",
     );
     let options = options.volume(&secrets, SECRETS).volume(&mounted, "/mnt/shared/config");
     let node = Container::start_node(&network, options)?;
-    node.produce_and_consume(&format!(
-        "--bootstrap-server localhost:9093 --command-config {SECRETS}/client.properties"
-    ))?;
+    let client = Container::start_client(&network)?;
+    client.produce_and_consume(&client_options(image, &client, "broker:19093", "SSL")?)?;
     // The mounted file sets the number of partitions, and a variable overrides its roles.
     node.exec("test -d /tmp/kraft-combined-logs/greetings-1").map(drop)
 }
 
-/// Creates a self-signed certificate that both the node and the client use.
-fn create_tls_secrets(image: &Image) -> Result<PathBuf> {
-    let directory = image.new_directory()?;
-    let script = r"store='-storetype JKS -storepass:file password -alias kafka'
-        keytool -genkeypair $store -keystore keystore.jks -keypass:file password -keyalg EC \
-            -dname CN=kafka -ext san=dns:localhost
-        keytool -exportcert $store -keystore keystore.jks -file certificate
-        keytool -importcert $store -keystore truststore.jks -file certificate -noprompt";
-    fs::write(directory.join("password"), "a \\ $password\n")?;
-    stdout_of(Command::new("sh").args(["-ec", script]).current_dir(&directory))?;
-    let client = format!(
-        r"security.protocol=SSL
-        ssl.keystore.location={SECRETS}/keystore.jks
-        ssl.keystore.password=a \\ $password
-        ssl.truststore.location={SECRETS}/truststore.jks
-        ssl.truststore.password=a \\ $password"
-    );
-    fs::write(directory.join("client.properties"), client)?;
-    Ok(directory)
-}
-
 fn sasl(image: &Image) -> Result<()> {
-    let network = Network::new(image, &["broker"])?;
+    let network = Network::new(image, &["broker", "client"])?;
     let secrets = image.new_directory()?;
     let users = r#"username="admin" password="one" user_admin="one" user_alice="two""#;
     let jaas = format!("KafkaServer {{ {PLAIN_MODULE} required {users}; }};");
@@ -169,26 +145,15 @@ fn sasl(image: &Image) -> Result<()> {
         KAFKA_SASL_MECHANISM_INTER_BROKER_PROTOCOL=PLAIN
         KAFKA_OPTS=-Djava.security.auth.login.config=/etc/kafka/secrets/broker_jaas.conf",
     );
-    let node = Container::start_node(&network, options)?;
-    node.produce_and_consume(&authenticate(&node, "localhost:9094", "two")?)
-}
-
-const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
-
-/// Writes the client settings of the user `alice`, and returns the tools' options.
-fn authenticate(container: &Container, address: &str, password: &str) -> Result<String> {
-    let settings = format!(
-        r#"security.protocol=SASL_PLAINTEXT
-        sasl.mechanism=PLAIN
-        sasl.jaas.config={PLAIN_MODULE} required username="alice" password="{password}";"#
-    );
-    container.copy_in("/tmp/client.properties", &settings, 0o644)?;
-    Ok(format!("--bootstrap-server {address} --command-config /tmp/client.properties"))
+    let _node = Container::start_node(&network, options)?;
+    let client = Container::start_client(&network)?;
+    let login = "SASL_PLAINTEXT PLAIN alice two";
+    client.produce_and_consume(&client_options(image, &client, "broker:19094", login)?)
 }
 
 /// A ZooKeeper-era configuration that relies on the image's listeners and log directory.
 fn confluent(image: &Image) -> Result<()> {
-    let network = Network::new(image, &["kafka"])?;
+    let network = Network::new(image, &["kafka", "client"])?;
     let volume = image.new_volume("/var/lib/kafka/data")?;
     let options = Options::new("kafka").volume(&volume, "/var/lib/kafka/data").variables(
         "KAFKA_BROKER_ID=7
@@ -207,7 +172,13 @@ fn confluent(image: &Image) -> Result<()> {
     let jaas = format!("{PLAIN_MODULE} required \\\n  user_bob=\"b\"\n  user_alice=\"a $b#c\";\n");
     let options = options.variable("KAFKA_LISTENER_NAME_MY__HOST_PLAIN_SASL_JAAS_CONFIG", &jaas);
     let mut node = Container::start_node(&network, options)?;
-    node.produce_and_consume(&authenticate(&node, "localhost:9092", "a $b#c")?)?;
+    Container::start_client(&network)?.produce_and_consume("--bootstrap-server kafka:29092")?;
+    node.consume(&client_options(
+        image,
+        &node,
+        "localhost:9092",
+        "SASL_PLAINTEXT PLAIN alice a $b#c",
+    )?)?;
     ensure!(volume.join("greetings-0").is_dir(), "the data is not in the volume");
     node.wait_for_output("KAFKA_JMX_PORT has no effect")?;
     node.wait_for_output("unknown setting confluent.support.metrics.enable")?;
@@ -219,7 +190,7 @@ fn confluent(image: &Image) -> Result<()> {
 }
 
 fn bitnami(image: &Image) -> Result<()> {
-    let network = Network::new(image, &["kafka-0", "kafka-1"])?;
+    let network = Network::new(image, &["kafka-0", "kafka-1", "client"])?;
     let mut nodes = Vec::new();
     let mut volumes = Vec::new();
     for id in 0..2 {
@@ -240,7 +211,7 @@ fn bitnami(image: &Image) -> Result<()> {
         volumes.push(volume);
     }
     nodes.iter_mut().try_for_each(Container::wait_until_ready)?;
-    nodes[0].produce_and_consume("--bootstrap-server localhost:9092")?;
+    Container::start_client(&network)?.produce_and_consume("--bootstrap-server kafka-0:9092")?;
     for volume in volumes {
         let identity = fs::read_to_string(volume.join("kafka/data/meta.properties"))?;
         ensure!(identity.contains("cluster.id=abcdefghijklmnopqrstuv"), "{identity}");

@@ -31,7 +31,12 @@ pub struct Options {
 
 impl Options {
     pub fn new(host_name: &str) -> Self {
-        Self { host_name: host_name.to_owned(), ..Self::default() }
+        Self::default().host_name(host_name)
+    }
+
+    pub fn host_name(mut self, host_name: &str) -> Self {
+        host_name.clone_into(&mut self.host_name);
+        self
     }
 
     /// Sets a variable for each line of the form `NAME=VALUE`.
@@ -199,7 +204,7 @@ impl Container {
     /// Creates a topic, and produces and consumes a record. `connection` holds the tools' options.
     pub fn produce_and_consume(&self, connection: &str) -> Result<()> {
         self.exec(&format!(
-            "/opt/kafka/bin/kafka-topics.sh {connection} --create --topic greetings
+            "/opt/kafka/bin/kafka-topics.sh {connection} --create --if-not-exists --topic greetings
             echo hello | kafka-console-producer {connection} --topic greetings"
         ))?;
         self.consume(connection)
