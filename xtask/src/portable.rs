@@ -8,7 +8,8 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use harness::{TestCounts, cargo};
 
-const PACKAGES: [&str; 16] = [
+const PACKAGES: [&str; 17] = [
+    "ottla-aws",
     "ottla-client",
     "ottla-client-core",
     "ottla-clock",
@@ -30,6 +31,8 @@ const PACKAGES: [&str; 16] = [
 /// Runs both checks, and fails if either does.
 pub fn run(root: &Path) -> Result<()> {
     let mut tests = cargo(root, &["test", "--locked", "--no-fail-fast", "--lib"]);
+    // The tests of ottla-aws are in an integration test, which `--lib` does not select.
+    tests.args(["--test", "aws"]);
     for package in PACKAGES {
         tests.args(["--package", package]);
     }
