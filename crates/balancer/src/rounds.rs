@@ -9,6 +9,7 @@ mod filling;
 mod history;
 mod pause;
 mod progress;
+mod rate;
 mod running;
 mod schedule;
 
@@ -23,6 +24,7 @@ use self::failures::Failures;
 use self::filling::Filling;
 use self::history::History;
 use self::progress::Progress;
+use self::rate::RateMeter;
 use self::running::Running;
 use crate::blocker::{Blocker, Cause};
 use crate::cluster::Cluster;
@@ -43,6 +45,7 @@ pub struct Rounds {
     failures: Failures,
     history: History,
     progress: Progress,
+    rate: RateMeter,
     /// Since when a pause has been postponing moves, and its grace period.
     postponed_since: Option<(MonotonicTime, Duration)>,
 }
@@ -106,6 +109,7 @@ impl Rounds {
     ) -> BalancerStatus {
         self.failures.observe_fenced(fenced, now);
         self.progress = Progress::default();
+        self.rate = RateMeter::default();
         self.postponed_since = None;
         let mut status = BalancerStatus::idle(settings);
         self.add_dead_brokers(&mut status, settings, now);
@@ -152,6 +156,7 @@ impl Rounds {
         let running = Running::new(&cluster, &self.progress.stuck_brokers(), round);
         let mut actions = schedule::actions(&cluster, &plan, &running, round);
         let mut status = running.status(&cluster, &plan, &actions, round);
+        status.rate = self.rate.measure(&status, !actions.cancels.is_empty(), round.now);
         let mut blockers = running.blockers(&plan);
         let is_idle = plan.is_empty() && running.is_idle();
         if is_idle && round.is_active() {
@@ -243,6 +248,7 @@ impl BalancerStatus {
             mode: settings.mode,
             excluded_topics: settings.exclusions.patterns().to_vec(),
             disk_max_load: settings.disk_max_load,
+            throttle: Some(settings.throttle),
             ..Self::default()
         }
     }

@@ -5,6 +5,7 @@
 //! - AlterPartitionReassignments carries a [`BalanceRequest`] and returns a [`BalanceProgress`].
 
 use std::fmt;
+use std::time::Duration;
 
 use ottla_wire::additions::Addition;
 use ottla_wire::codec::{DecodeError, EncodeError, Reader, Writer};
@@ -43,6 +44,10 @@ pub struct BalancerStatus {
     pub excluded_topics: Vec<String>,
     /// The effective `ottla.balancer.disk.max.load`.
     pub disk_max_load: f64,
+    /// The throttle that the balancer sets on each broker, in bytes per second.
+    pub throttle: Option<i64>,
+    /// The recent decrease of `bytes_left` per second, once it has been measured.
+    pub rate: Option<i64>,
 }
 
 /// The balancer's overall state.
@@ -104,6 +109,13 @@ impl BalancerStatus {
     #[must_use]
     pub fn moves(&self) -> usize {
         self.running_moves + self.remaining_moves
+    }
+
+    /// Estimates the time until all moves have finished. Returns `None` without recent progress.
+    #[must_use]
+    pub fn time_left(&self) -> Option<Duration> {
+        let rate = self.rate.filter(|rate| *rate > 0)?.unsigned_abs();
+        Some(Duration::from_secs(u64::try_from(self.bytes_left).ok()?.div_ceil(rate)))
     }
 }
 
@@ -193,6 +205,8 @@ impl Addition for BalancerStatus {
         })?;
         writer.array(true, &self.excluded_topics, |writer, topic| writer.string(true, topic))?;
         writer.f64(self.disk_max_load);
+        writer.i64(self.throttle.unwrap_or(-1));
+        writer.i64(self.rate.unwrap_or(-1));
         Ok(())
     }
 
@@ -210,6 +224,8 @@ impl Addition for BalancerStatus {
             leaving_brokers: reader.array(true, 4, |reader| reader.i32())?,
             excluded_topics: reader.array(true, 1, |reader| reader.string(true))?,
             disk_max_load: reader.f64()?,
+            throttle: read_rate(reader)?,
+            rate: read_rate(reader)?,
         })
     }
 }
@@ -241,6 +257,14 @@ impl Addition for BalanceProgress {
     }
 }
 
+/// Reads a rate that may be unknown, and that earlier releases do not send.
+fn read_rate(reader: &mut Reader<'_>) -> Result<Option<i64>, DecodeError> {
+    if reader.remaining() == 0 {
+        return Ok(None);
+    }
+    Ok(Some(reader.i64()?).filter(|rate| *rate >= 0))
+}
+
 fn write_count(writer: &mut Writer, count: usize) {
     writer.unsigned_varint(u32::try_from(count).unwrap_or(u32::MAX));
 }
@@ -269,7 +293,15 @@ mod tests {
             leaving_brokers: vec![5],
             excluded_topics: vec!["e.*".to_owned()],
             disk_max_load: 0.5,
+            throttle: Some(6),
+            rate: Some(2),
         };
+        assert_eq!(status.time_left(), Some(Duration::from_secs(2)));
+        let mut earlier = status.field().expect("the strings are short");
+        earlier.data.truncate(earlier.data.len() - 16);
+        let without_rates = BalancerStatus { throttle: None, rate: None, ..status.clone() };
+        assert_eq!(BalancerStatus::find(&[earlier]), Ok(Some(without_rates)));
+
         let progress = BalanceProgress { is_finished: true, status };
         let field = progress.field().expect("the strings are short");
         assert_eq!(BalanceProgress::find(&[field]), Ok(Some(progress)));

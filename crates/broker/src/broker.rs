@@ -15,7 +15,9 @@ use ottla_coordinator_runtime::{
 };
 use ottla_group_coordinator::{DeletedTopic, TopicChanges};
 use ottla_ids::NodeId;
-use ottla_metadata::config::{BrokerValues, ignored_values};
+use ottla_metadata::config::BrokerValues;
+use ottla_metadata::config::preconditions::IneffectiveSettings;
+use ottla_metadata::topic_report::TableReport;
 use ottla_metadata::version::TRANSACTION_VERSION;
 use ottla_metadata::{
     Changes, ConfigResource, MetadataDelta, MetadataImage, ResourceType, TopicChangeKind,
@@ -47,6 +49,9 @@ use crate::schema_validation::SchemaValidation;
 use crate::settings::Settings;
 use crate::shares::{DeadLetterWriter, Persister, PersisterParts, ShareGroups};
 use crate::streams_topics::StreamsTopics;
+
+/// Returns the state of a topic's Iceberg table, if this broker leads any of its partitions.
+pub type TableReportSource = Box<dyn Fn(&str) -> Option<TableReport> + Send + Sync>;
 
 /// The inputs for creating a [`Broker`].
 pub struct BrokerParts {
@@ -105,6 +110,8 @@ pub struct Broker {
     pub schema_validation: SchemaValidation,
     /// Set once the broker serves clients.
     pub mirrors: OnceLock<Weak<dyn MirrorService>>,
+    /// Set once the node follows the progress of Iceberg tables.
+    pub table_reports: OnceLock<TableReportSource>,
     /// Compacts logs.
     pub cleaner: Cleaner,
     /// Copies logs being moved to other directories.
@@ -118,6 +125,9 @@ pub struct Broker {
     pub certificates: OnceLock<CertificateSource>,
     /// Set once the broker is registered.
     pub controller_jobs: OnceLock<ControllerJobs>,
+    /// Lists the ineffective settings that this node and the active controller know of. Set once
+    /// the broker is registered.
+    pub ineffective_settings: OnceLock<Box<dyn Fn() -> IneffectiveSettings + Send + Sync>>,
     /// Recent admin changes and rejected requests.
     pub activity: Arc<Activity>,
     pub(crate) quotas: Quotas,
@@ -193,6 +203,7 @@ impl Broker {
             config_validator: OnceLock::new(),
             interceptor: OnceLock::new(),
             mirrors: OnceLock::new(),
+            table_reports: OnceLock::new(),
             schema_validation: SchemaValidation::default(),
             cleaner,
             copiers,
@@ -201,6 +212,7 @@ impl Broker {
             history,
             certificates: OnceLock::new(),
             controller_jobs: OnceLock::new(),
+            ineffective_settings: OnceLock::new(),
             activity,
             quotas,
             permissions,
@@ -215,9 +227,6 @@ impl Broker {
     /// Handlers see the change once this returns.
     pub fn publish(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
         let changes = delta.changes();
-        for warning in ignored_values::warnings(delta) {
-            tracing::warn!("{warning}");
-        }
         if changes.configs.iter().any(|resource| resource.kind == ResourceType::Broker) {
             let file = Arc::clone(self.settings().values.file());
             let values = BrokerValues::new(file, self.node_id, image);

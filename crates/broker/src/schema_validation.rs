@@ -13,9 +13,14 @@ use ottla_coordinator_runtime::metrics::MetricsWriter;
 pub use ottla_log::RecordError;
 use ottla_metadata::config::schema_validation::ValidationRules;
 use ottla_metadata::config::topic::ERRORS_DEADLETTERQUEUE_GROUP_ENABLE;
+use ottla_metadata::topic_report::{Rejection, ValidationReport};
 use ottla_metadata::{Changes, MetadataImage, ResourceType};
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_wire::records::Batch;
+use parking_lot::Mutex;
+
+/// The reason for a topic's last rejection is truncated to this length.
+const REASON_CHARACTERS_MAX: usize = 500;
 
 /// The topic setting that opts in to dead-letter records from share groups.
 const DEAD_LETTERS: &str = ERRORS_DEADLETTERQUEUE_GROUP_ENABLE.name();
@@ -91,8 +96,28 @@ pub(crate) struct ValidatedTopic {
 #[derive(Debug, Default)]
 pub(crate) struct BatchCounts {
     pub valid: AtomicU64,
-    pub invalid: AtomicU64,
+    invalid: AtomicU64,
     pub unavailable: AtomicU64,
+    last_rejection: Mutex<Option<Rejection>>,
+}
+
+impl BatchCounts {
+    /// Counts an invalid batch, and keeps it as the last rejection.
+    pub(crate) fn add_rejection(&self, partition: i32, errors: &[RecordError], at_ms: i64) {
+        let reason =
+            errors.first().map(|error| error.message.chars().take(REASON_CHARACTERS_MAX).collect());
+        self.invalid.fetch_add(1, Ordering::Relaxed);
+        *self.last_rejection.lock() = Some(Rejection { at_ms, partition, reason });
+    }
+
+    pub(crate) fn report(&self) -> ValidationReport {
+        ValidationReport {
+            valid: self.valid.load(Ordering::Relaxed),
+            invalid: self.invalid.load(Ordering::Relaxed),
+            unavailable: self.unavailable.load(Ordering::Relaxed),
+            last_rejection: self.last_rejection.lock().clone(),
+        }
+    }
 }
 
 type Topics = HashMap<Arc<str>, Arc<ValidatedTopic>, foldhash::fast::RandomState>;
@@ -183,7 +208,7 @@ impl SchemaValidation {
             return Ok(());
         }
         let batches = topics.iter().flat_map(|(name, topic)| {
-            let BatchCounts { valid, invalid, unavailable } = &*topic.counts;
+            let BatchCounts { valid, invalid, unavailable, .. } = &*topic.counts;
             let counts = [("valid", valid), ("invalid", invalid), ("unavailable", unavailable)];
             counts.map(|(result, count)| {
                 ([("topic", &**name), ("result", result)], count.load(Ordering::Relaxed))

@@ -20,6 +20,9 @@ pub struct Progress {
     pub batch: String,
     #[serde(default)]
     pub history: History,
+    /// The table's name in its catalog, as `NAMESPACE.TABLE`. Only the published copy has it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub table: Option<String>,
 }
 
 /// The events leading up to the stored next offsets. Empty if the table was rolled back or written

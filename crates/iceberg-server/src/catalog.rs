@@ -25,6 +25,9 @@ pub(crate) struct TableVersion {
 
 #[async_trait]
 pub(crate) trait Catalog: Send + Sync {
+    /// Returns the namespace that contains the tables.
+    fn namespace(&self) -> &str;
+
     /// Returns the current version of a table, creating the table if it does not exist.
     async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error>;
 

@@ -40,6 +40,7 @@ fn read(properties: &Properties) -> Option<Progress> {
         next_offsets: serde_json::from_str(properties.get(OFFSETS)?).ok()?,
         batch: properties.get(BATCH)?.clone(),
         history: History::default(),
+        table: None,
     })
 }
 

@@ -16,7 +16,9 @@ pub mod delta;
 pub mod image;
 pub mod replayer;
 pub mod replica_storage;
+pub mod share_progress;
 pub mod topic_name;
+pub mod topic_report;
 pub mod topic_rules;
 pub mod version;
 

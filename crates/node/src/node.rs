@@ -304,6 +304,8 @@ impl Node {
         let table_progress = serving.map(|broker| {
             let quorum = Arc::clone(&metadata.quorum);
             let store = bucket.as_ref().and_then(|bucket| bucket.table_store(node));
+            let reports = tables.clone();
+            broker.table_reports.get_or_init(|| Box::new(move |topic: &str| reports.find(topic)));
             TableProgress::start(node, quorum, Arc::clone(&broker.replicas), store, tables.clone())
         });
         let health = NodeHealth {

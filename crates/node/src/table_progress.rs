@@ -234,6 +234,7 @@ fn apply<'a>(
     let usage = partition.usage().filter(|usage| usage.is_leader && progress.is_some())?;
     Some(Observation {
         topic: partition.topic(),
+        table: progress.and_then(|progress| progress.table.as_deref()),
         partition: index,
         table_offset,
         end_offset: usage.offsets.last_stable,

@@ -8,6 +8,9 @@ use ottla_wire::messages::{
     write_share_group_state_request,
 };
 
+/// The delivery states of finished records: acknowledged and archived.
+const FINISHED_STATES: [i8; 2] = [2, 4];
+
 /// A range of offsets with the same delivery state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StateBatch {
@@ -46,6 +49,18 @@ pub(crate) struct StateBatches(Vec<StateBatch>);
 impl StateBatches {
     pub(crate) fn iter(&self) -> impl ExactSizeIterator<Item = &StateBatch> {
         self.0.iter()
+    }
+
+    /// Returns the first offset from `start` on that is not in a finished batch.
+    pub(crate) fn first_unfinished(&self, start: i64) -> i64 {
+        let mut next = start;
+        for batch in &self.0 {
+            if batch.first_offset > next || !FINISHED_STATES.contains(&batch.delivery_state) {
+                break;
+            }
+            next = batch.last_offset.saturating_add(1);
+        }
+        next
     }
 
     /// Removes everything before `start`. Does nothing if `start` is −1.
@@ -154,6 +169,19 @@ mod tests {
     use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
     use super::*;
+
+    #[test]
+    fn first_unfinished_offset_stops_at_a_gap_or_an_unfinished_batch() {
+        let first = |ranges: &[(i64, i64, i8)]| {
+            let batches = ranges.iter().map(|&(first_offset, last_offset, delivery_state)| {
+                StateBatch { first_offset, last_offset, delivery_state, delivery_count: 1 }
+            });
+            StateBatches(batches.collect()).first_unfinished(5)
+        };
+        assert_eq!(first(&[]), 5);
+        assert_eq!(first(&[(6, 9, 2)]), 5);
+        assert_eq!(first(&[(5, 6, 2), (7, 7, 4), (8, 8, 0), (9, 9, 2)]), 8);
+    }
 
     fn batch(first_offset: i64, last_offset: i64, state: i8, count: i16) -> StateBatch {
         StateBatch { first_offset, last_offset, delivery_state: state, delivery_count: count }

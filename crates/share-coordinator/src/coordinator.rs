@@ -56,7 +56,9 @@ impl Machine for ShareCoordinator {
             Request::Read(key, part) => self.read(token, key, &part, now),
             Request::Write(key, part) => self.write(token, key, &part, now),
             Request::Delete(key) => self.delete(token, key),
-            Request::ReadSummary(key) => self.read_summary(token, &key),
+            Request::ReadSummary { key, includes_first_unfinished } => {
+                self.read_summary(token, &key, includes_first_unfinished)
+            }
             Request::Metadata(image) => Decision {
                 touches: vec![SoftStateUpdate(SoftChange::Metadata(image))],
                 ..Decision::answer(token, Response::Done)

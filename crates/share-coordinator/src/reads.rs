@@ -1,9 +1,11 @@
 //! Handles ReadShareGroupState and ReadShareGroupStateSummary.
 
 use ottla_ids::LeaderEpoch;
+use ottla_metadata::share_progress::FirstUnfinished;
 use ottla_state_machine::{Decision, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::{
     read_share_group_state_request, read_share_group_state_response,
     read_share_group_state_summary_response,
@@ -81,7 +83,12 @@ impl ShareCoordinator {
     }
 
     /// Summarizes a partition's progress. A partition without state is reported as not started.
-    pub(super) fn read_summary(&self, token: Token, key: &PartitionKey) -> Decision<Self> {
+    pub(super) fn read_summary(
+        &self,
+        token: Token,
+        key: &PartitionKey,
+        includes_first_unfinished: bool,
+    ) -> Decision<Self> {
         let error = self.check_partition(key).err();
         let (error_code, error_message) = outcome(error);
         let mut response = read_share_group_state_summary_response::PartitionResult {
@@ -97,6 +104,10 @@ impl ShareCoordinator {
             response.start_offset = known.map_or(-1, |known| known.start_offset);
             response.delivery_complete_count =
                 known.map_or(-1, |known| known.delivery_complete_count);
+            if let Some(known) = known.filter(|_| includes_first_unfinished) {
+                let first = FirstUnfinished(known.batches.first_unfinished(known.start_offset));
+                response.unknown_tagged_fields.extend(first.field().ok());
+            }
         }
         Decision::answer(token, Response::Summary(response))
     }

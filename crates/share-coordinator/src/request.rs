@@ -39,7 +39,10 @@ pub enum Request {
     Read(PartitionKey, read_share_group_state_request::PartitionData),
     Write(PartitionKey, write_share_group_state_request::PartitionData),
     Delete(PartitionKey),
-    ReadSummary(PartitionKey),
+    ReadSummary {
+        key: PartitionKey,
+        includes_first_unfinished: bool,
+    },
     /// New metadata after topics have changed.
     Metadata(Arc<MetadataImage>),
     /// Like [`Request::Metadata`], but also removes the state of deleted topics.

@@ -1,6 +1,8 @@
 //! A common interface to Kafka's five share state requests. Each request has a group and one part
 //! per partition, and each response has one outcome per part.
 
+use ottla_metadata::share_progress::FirstUnfinished;
+use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::{
     DeleteShareGroupStateRequest, DeleteShareGroupStateResponse, InitializeShareGroupStateRequest,
     InitializeShareGroupStateResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
@@ -181,6 +183,9 @@ state_request!(
 state_request!(
     ReadShareGroupStateSummaryRequest of ReadStateSummaryData in read_share_group_state_summary_request,
     ReadShareGroupStateSummaryResponse of ReadStateSummaryResult in read_share_group_state_summary_response,
-    asks key, _ => Request::ReadSummary(key); gets Summary,
+    asks key, part => Request::ReadSummary {
+        key,
+        includes_first_unfinished: FirstUnfinished::is_asked_for(&part.unknown_tagged_fields),
+    }; gets Summary,
     fails with "Unable to read share group state summary"
 );

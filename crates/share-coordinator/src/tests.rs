@@ -262,7 +262,10 @@ fn delayed_copy_of_the_first_initialization_keeps_the_progress() {
             ..Default::default()
         };
         call(&mut harness, Request::Initialize(key(0, 0), part));
-        match call(&mut harness, Request::ReadSummary(key(0, 0))) {
+        match call(
+            &mut harness,
+            Request::ReadSummary { key: key(0, 0), includes_first_unfinished: false },
+        ) {
             Response::Summary(summary) => summary.start_offset,
             other => panic!("expected a summary, got {other:?}"),
         }

@@ -7,7 +7,9 @@
 use std::collections::BTreeMap;
 
 use ottla_ids::NodeId;
+use ottla_metadata::topic_report::ProtectedTopics;
 use ottla_metadata::{PartitionImage, TopicImage};
+use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::alter_partition_reassignments_request::ReassignablePartition;
 use ottla_wire::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -182,6 +184,16 @@ impl Controller {
         &self,
         request: ListPartitionReassignmentsRequest,
     ) -> ControllerResult {
+        let mut unknown_tagged_fields = Vec::new();
+        if ProtectedTopics::is_asked_for(&request.unknown_tagged_fields) {
+            let names = request.topics.iter().flatten().map(|topic| &topic.name);
+            let protected = names.filter(|name| {
+                self.image.topics.id_of(name).is_some()
+                    && self.topic_rules.check_deletion(name).is_err()
+            });
+            unknown_tagged_fields
+                .extend(ProtectedTopics(protected.cloned().collect()).field().ok());
+        }
         let mut open: BTreeMap<Uuid, Vec<i32>> = BTreeMap::new();
         match request.topics {
             None => {
@@ -202,6 +214,7 @@ impl Controller {
         ControllerResult::build_result(ListPartitionReassignmentsResponse {
             error_message: None,
             topics,
+            unknown_tagged_fields,
             ..Default::default()
         })
     }

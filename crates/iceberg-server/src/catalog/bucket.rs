@@ -87,6 +87,10 @@ impl BucketCatalog {
 
 #[async_trait]
 impl Catalog for BucketCatalog {
+    fn namespace(&self) -> &str {
+        NAMESPACE
+    }
+
     async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
         let version = match self.load(name).await? {
             Some(version) => version,

@@ -155,6 +155,10 @@ impl ExternalCatalog {
 
 #[async_trait]
 impl Catalog for ExternalCatalog {
+    fn namespace(&self) -> &str {
+        &self.config.namespace
+    }
+
     async fn open(&self, name: &str, mode: Mode) -> Result<TableVersion, Error> {
         let response = self.request(&self.table_uri(name).await?, None).await?;
         match response.status {

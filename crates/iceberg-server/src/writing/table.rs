@@ -116,7 +116,8 @@ impl Table {
     /// Publishes a copy of the progress for brokers to read. There must be no pending records.
     pub async fn publish_progress(&mut self) -> Result<(), StoreError> {
         assert!(!self.writer.has_pending(), "cannot publish uncommitted progress");
-        let bytes = self.writer.progress().to_bytes().into();
+        let table = Some(format!("{}.{}", self.catalog.namespace(), self.name));
+        let bytes = Progress { table, ..self.writer.progress().clone() }.to_bytes().into();
         self.store.put(&Progress::published_key(&self.name), bytes).await
     }
 

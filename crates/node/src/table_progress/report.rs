@@ -8,6 +8,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_iceberg_progress::{Incidents, PartitionHistory};
+use ottla_metadata::topic_report::TableReport;
 use ottla_supervision::{Job, JobKind, JobMonitor};
 use ottla_time::MonotonicTime;
 
@@ -47,6 +48,8 @@ const GAPS: JobKind = JobKind {
 /// A table's state for one partition.
 pub(super) struct Observation<'a> {
     pub topic: &'a str,
+    /// The table's name in its catalog.
+    pub table: Option<&'a str>,
     pub partition: i32,
     /// The first offset that the table does not have.
     pub table_offset: i64,
@@ -58,15 +61,7 @@ pub(super) struct Observation<'a> {
 
 /// Per-topic statistics from the last round. Clones share their state.
 #[derive(Clone, Default)]
-pub(crate) struct TableReports(Arc<ArcSwap<BTreeMap<String, TopicReport>>>);
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-struct TopicReport {
-    lag_offsets: u64,
-    lag_seconds: u64,
-    bad_records: u64,
-    gaps: u64,
-}
+pub(crate) struct TableReports(Arc<ArcSwap<BTreeMap<String, TableReport>>>);
 
 pub(super) struct Reporter {
     reports: TableReports,
@@ -87,13 +82,17 @@ struct Target {
 }
 
 impl TableReports {
+    pub(crate) fn find(&self, topic: &str) -> Option<TableReport> {
+        self.0.load().get(topic).cloned()
+    }
+
     /// Writes the table metrics, if this broker leads any partition that has a table.
     pub(crate) fn write_metrics(&self, metrics: &mut MetricsWriter<'_>) -> fmt::Result {
         let reports = self.0.load();
         if reports.is_empty() {
             return Ok(());
         }
-        let series = |value: fn(&TopicReport) -> u64| {
+        let series = |value: fn(&TableReport) -> u64| {
             reports.iter().map(move |(topic, report)| ([("topic", topic.as_str())], value(report)))
         };
         let help = "Stable offsets that the topic's Iceberg table does not have yet";
@@ -127,13 +126,15 @@ impl Reporter {
         now: MonotonicTime,
         now_ms: i64,
     ) {
-        let mut reports = BTreeMap::<String, TopicReport>::new();
+        let mut reports = BTreeMap::<String, TableReport>::new();
         let mut lagging = Vec::new();
         let previous_targets = std::mem::take(&mut self.targets);
         let previously_listed = std::mem::take(&mut self.listed);
         for observed in observations {
             let name = format!("{}-{}", observed.topic, observed.partition);
             let report = reports.entry(observed.topic.to_owned()).or_default();
+            report.name = observed.table.map(str::to_owned);
+            report.partitions += 1;
             if let Ok(lag @ 1..) = u64::try_from(observed.end_offset - observed.table_offset) {
                 let target = previous_targets.get(&name).copied();
                 let target = target
@@ -186,6 +187,7 @@ mod tests {
         let commit_interval = Duration::from_mins(1);
         Observation {
             topic: "t",
+            table: None,
             partition: 0,
             table_offset,
             end_offset,
@@ -210,12 +212,20 @@ mod tests {
         }
         reporter.report(&[observation(900, 1500)], MonotonicTime(Duration::from_mins(14)), 0);
         assert_eq!(failing(), ["iceberg-lag"]);
-        let expected = TopicReport { lag_offsets: 600, lag_seconds: 300, ..TopicReport::default() };
+        let expected = TableReport {
+            partitions: 1,
+            lag_offsets: 600,
+            lag_seconds: 300,
+            ..TableReport::default()
+        };
         assert_eq!(reporter.reports.0.load()["t"], expected);
 
         reporter.report(&[observation(1500, 1500)], MonotonicTime(Duration::from_mins(15)), 0);
         assert!(failing().is_empty());
-        assert_eq!(reporter.reports.0.load()["t"], TopicReport::default());
+        assert_eq!(
+            reporter.reports.0.load()["t"],
+            TableReport { partitions: 1, ..TableReport::default() }
+        );
     }
 
     #[test]

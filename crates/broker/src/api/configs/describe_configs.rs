@@ -3,6 +3,8 @@
 //!
 //! - v1: synonyms
 //! - v3: types and documentation
+//!
+//! A client can also request this broker's [`TopicReport`] for each topic.
 
 use std::collections::HashSet;
 
@@ -14,9 +16,11 @@ use ottla_metadata::config::topic::{self, TopicKey, Unit};
 use ottla_metadata::config::{
     BrokerValues, Key, Kind, UpdateMode, broker as broker_keys, listener, without_logins,
 };
+use ottla_metadata::topic_report::TopicReport;
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType, topic_name};
 use ottla_security::acl::{self, Operation};
 use ottla_wire::ErrorCode;
+use ottla_wire::additions::Addition as _;
 use ottla_wire::messages::describe_configs_request::DescribeConfigsResource;
 use ottla_wire::messages::describe_configs_response::{
     DescribeConfigsResourceResult, DescribeConfigsResult, DescribeConfigsSynonym,
@@ -51,9 +55,35 @@ pub(crate) fn describe_configs(
         values: &broker.settings().values,
         log_levels: &broker.log_levels,
     };
-    describe_resources(&node, request, |resource, name| {
+    let mut response = describe_resources(&node, request, |resource, name| {
         context.is_allowed(broker, Operation::DescribeConfigs, resource, name)
-    })
+    })?;
+    if TopicReport::is_asked_for(&request.unknown_tagged_fields) {
+        // One report per topic bounds the response, even if the request repeats a name.
+        let mut seen = HashSet::new();
+        for result in &mut response.results {
+            if result.error_code == ErrorCode::None.code()
+                && ResourceType::from_code(result.resource_type) == Some(ResourceType::Topic)
+                && seen.insert(result.resource_name.clone())
+            {
+                let report = topic_report(broker, context, &result.resource_name);
+                result.unknown_tagged_fields.extend(report.field().ok());
+            }
+        }
+    }
+    Ok(response)
+}
+
+fn topic_report(broker: &Broker, context: &RequestContext, name: &str) -> TopicReport {
+    let validated = broker.schema_validation.topic(name);
+    let mut validation = validated.map(|topic| topic.counts.report()).unwrap_or_default();
+    if let Some(rejection) = &mut validation.last_rejection
+        && !context.is_allowed_quietly(broker, Operation::Read, acl::ResourceType::Topic, name)
+    {
+        rejection.reason = None;
+    }
+    let table = broker.table_reports.get().and_then(|source| source(name)).unwrap_or_default();
+    TopicReport { validation, table }
 }
 
 /// Describes the resources for which `is_allowed` returns true.

@@ -1,12 +1,15 @@
 //! DescribeShareGroupOffsets (KIP-932): reads the start offsets of share partitions from the share
 //! coordinators.
 //!
-//! Version 1 adds the lag (KIP-1226).
+//! Version 1 adds the lag (KIP-1226). A client can also request each partition's [`FirstUnfinished`].
 
 use std::collections::{BTreeMap, HashMap};
 
 use ottla_group_coordinator::{Body, Response};
+use ottla_metadata::share_progress::FirstUnfinished;
 use ottla_security::acl::{Operation, ResourceType};
+use ottla_wire::additions::Addition as _;
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::describe_share_group_offsets_request::{
     DescribeShareGroupOffsetsRequestGroup, DescribeShareGroupOffsetsRequestTopic,
 };
@@ -38,6 +41,8 @@ pub(crate) async fn describe_share_group_offsets(
     request: DescribeShareGroupOffsetsRequest,
 ) -> DescribeShareGroupOffsetsResponse {
     let mut response = DescribeShareGroupOffsetsResponse::default();
+    let question = FirstUnfinished::is_asked_for(&request.unknown_tagged_fields)
+        .then(FirstUnfinished::question);
     for group in request.groups {
         let group_id = group.group_id.clone();
         // Only errors from the coordinator include a message.
@@ -46,7 +51,7 @@ pub(crate) async fn describe_share_group_offsets(
         } else if !context.is_allowed_on_group(broker, Operation::Describe, &group_id) {
             (Err(ErrorCode::GroupAuthorizationFailed), false)
         } else {
-            let topics = describe(broker, context, group).await;
+            let topics = describe(broker, context, group, question.as_slice()).await;
             let has_failed = topics.is_err();
             (topics, has_failed)
         };
@@ -66,13 +71,14 @@ async fn describe(
     broker: &Broker,
     context: &RequestContext,
     group: DescribeShareGroupOffsetsRequestGroup,
+    questions: &[RawTaggedField],
 ) -> Result<Vec<DescribeShareGroupOffsetsResponseTopic>, ErrorCode> {
     let mut rejected = Vec::new();
     let requested = match group.topics {
         Some(topics) => resolve_partitions(broker, context, topics, &mut rejected),
         None => all_partitions(broker, context, &group.group_id).await?,
     };
-    let mut topics = summary(broker, group.group_id, requested).await;
+    let mut topics = summary(broker, group.group_id, requested, questions).await;
     topics.extend(rejected);
     Ok(topics)
 }
@@ -134,10 +140,12 @@ async fn all_partitions(
     Ok(topics.collect())
 }
 
+/// Reads the partitions from their share coordinators, which also answer the `questions`.
 async fn summary(
     broker: &Broker,
     group_id: String,
     mut requested: RequestedPartitions,
+    questions: &[RawTaggedField],
 ) -> Vec<DescribeShareGroupOffsetsResponseTopic> {
     if requested.is_empty() {
         return Vec::new();
@@ -146,7 +154,11 @@ async fn summary(
         topic_id: *topic_id,
         partitions: partitions
             .iter()
-            .map(|partition| PartitionData { partition: *partition, ..PartitionData::default() })
+            .map(|partition| PartitionData {
+                partition: *partition,
+                unknown_tagged_fields: questions.to_vec(),
+                ..PartitionData::default()
+            })
             .collect(),
         ..ReadStateSummaryData::default()
     });
@@ -205,11 +217,14 @@ fn describe_partition(
         Some(Err(code)) => return error_result(result.partition, *code),
         None => UNKNOWN,
     };
+    let answers =
+        result.unknown_tagged_fields.iter().filter(|field| field.tag == FirstUnfinished::TAG);
     DescribeShareGroupOffsetsResponsePartition {
         partition_index: result.partition,
         start_offset: result.start_offset,
         leader_epoch: result.leader_epoch,
         lag,
+        unknown_tagged_fields: answers.cloned().collect(),
         ..DescribeShareGroupOffsetsResponsePartition::default()
     }
 }

@@ -80,8 +80,8 @@ impl<'a> SchemaCheck<'a> {
                     Counters::add(&counts.unavailable, 1);
                     failure.includes_message = true;
                 }
-                (Some(Verdict::Invalid(_)), ErrorCode::InvalidRecord, _) => {
-                    Counters::add(&counts.invalid, 1);
+                (Some(Verdict::Invalid(errors)), ErrorCode::InvalidRecord, _) => {
+                    counts.add_rejection(partition.index(), &errors, append.now_ms);
                 }
                 _ => {}
             }

@@ -46,6 +46,7 @@ impl ControllerChannel for BalancerChannel {
             match (&mut response, balance) {
                 (ResponseBody::ListPartitionReassignments(list), _) => {
                     list.unknown_tagged_fields.extend(self.link.status().await.field().ok());
+                    list.unknown_tagged_fields.sort_by_key(|field| field.tag);
                 }
                 (ResponseBody::AlterPartitionReassignments(alter), Some(balance)) => {
                     alter
