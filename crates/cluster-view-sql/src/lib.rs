@@ -5,11 +5,13 @@
 //! - `filter`: record filters, which are search terms or a condition
 //! - `condition`, `path`: SQL `WHERE` conditions on record fields
 //! - [`statements`]: runs a user's statements on a SQL server
+//! - [`read_only`]: checks that statements change nothing
 //! - `results`: converts the server's responses to tables
 
 mod condition;
 mod filter;
 mod path;
+pub mod read_only;
 mod results;
 pub mod statements;
 

@@ -125,14 +125,19 @@ pub async fn run(
     (outcomes, None)
 }
 
+/// Adds a missing semicolon, on a new line in case the statement ends with a comment.
+pub(crate) fn terminated(statement: &str) -> String {
+    let end = if statement.ends_with(';') { "" } else { "\n;" };
+    format!("{statement}{end}")
+}
+
 impl Session<'_> {
     async fn statement(&mut self, outcome: &mut StatementResult) -> Result<(), ServiceError> {
         let parse = |text: &str| parse_script(text, &self.variables, &mut HashMap::new());
         if parse(&outcome.statement).is_ok_and(|commands| commands.is_empty()) {
             return Ok(());
         }
-        let end = if outcome.statement.ends_with(';') { "" } else { "\n;" };
-        let text = format!("{}{end}", outcome.statement);
+        let text = terminated(&outcome.statement);
         let statement = match parse(&text).ok().and_then(|mut commands| commands.pop()) {
             Some(Command::Statement(parsed)) => parsed.statement,
             Some(Command::Request(Request::Print(_), _)) => {

@@ -6,12 +6,12 @@ mod audit_log;
 
 use std::cmp::Reverse;
 
-pub use audit_log::audit_log;
-use ottla_client::Admin;
+pub use audit_log::{AuditLog, audit_log};
 use ottla_client::admin::{AclOperation, ResourceType};
 use ottla_client::cluster::MetadataImage;
 use ottla_client::wire::additions::NodeActivity;
 pub use ottla_client::wire::additions::{Event, EventKind};
+use ottla_client::{Admin, ErrorCode};
 
 use crate::traffic::{ReportError, query_brokers};
 
@@ -24,6 +24,43 @@ pub struct Activity {
     pub complete_since_ms: Option<i64>,
     /// Brokers that did not report their events, with the reason.
     pub failed_brokers: Vec<(i32, ReportError)>,
+}
+
+/// An event from the audit log or from a broker's memory.
+#[derive(Clone, Debug)]
+pub struct Entry {
+    /// The node that recorded the event.
+    pub node_id: i32,
+    pub event: Event,
+    pub outcome: Outcome,
+}
+
+/// The outcome of a request or a login.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Succeeded,
+    /// Has the missing permission, if it is known.
+    Denied(Option<AclOperation>),
+    /// Has the error name, the HTTP status, or the reason why a login failed.
+    Failed(String),
+    Unknown,
+}
+
+impl Entry {
+    /// Creates an entry for an event whose own fields give the outcome.
+    #[must_use]
+    pub fn new(node_id: i32, event: Event) -> Self {
+        let outcome = match (event.kind, missing_permission(&event)) {
+            (EventKind::Change, _) => Outcome::Succeeded,
+            (EventKind::Refusal, Some((operation, _))) => Outcome::Denied(Some(operation)),
+            (EventKind::Refusal, None) if event.error_code == 0 => Outcome::Denied(None),
+            (EventKind::Refusal, None) => {
+                Outcome::Failed(ErrorCode::from_code(event.error_code).name().to_owned())
+            }
+            (EventKind::RefusedLogin, _) => Outcome::Failed(event.detail.clone()),
+        };
+        Self { node_id, event, outcome }
+    }
 }
 
 /// Queries each broker in `image`, and merges their events by time.

@@ -4,7 +4,7 @@
 //! permissions of the client that the caller passes in. It knows nothing about HTML or terminals.
 //!
 //! # Layout
-//! - [`topics`]: record counts of topics
+//! - [`topics`]: record counts, schema validation, Iceberg tables and protection of topics
 //! - [`storage`]: sizes of topics on disk and in object storage
 //! - [`settings`]: settings with their descriptions and choices
 //! - [`groups`]: groups with their members and lag

@@ -58,7 +58,7 @@ pub async fn entries(admin: &Admin, resource: &ConfigResource) -> Result<Vec<Con
     Ok(described.into_iter().next().map(|(_, entries)| entries).transpose()?.unwrap_or_default())
 }
 
-/// Returns a resource's settings: common settings first, then overrides, then the rest by name.
+/// Returns a resource's settings: overrides first, then common settings, then the rest by name.
 ///
 /// # Errors
 /// Same as [`entries`].
@@ -94,8 +94,8 @@ fn annotate(kind: ConfigResourceKind, mut entries: Vec<ConfigEntry>) -> Vec<Sett
     entries.sort_by_cached_key(|entry| {
         let rank = common.iter().position(|name| *name == entry.name).unwrap_or(common.len());
         (
-            rank,
             !is_override(entry.source),
+            rank,
             entry.source == ConfigSource::Default,
             entry.name.clone(),
         )

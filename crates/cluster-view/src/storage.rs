@@ -19,8 +19,6 @@ use crate::format::bytes;
 use crate::settings::is_true;
 use crate::timeouts::with_timeout;
 
-/// The topic settings that [`StorageMode::from_settings`] reads.
-pub const MODE_SETTINGS: [&str; 2] = [TIERED, DISKLESS];
 const TIERED: &str = "remote.storage.enable";
 const DISKLESS: &str = "ottla.diskless.enable";
 

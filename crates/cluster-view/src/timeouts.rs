@@ -31,10 +31,18 @@ pub async fn with_timeout<T>(
 /// While there is no active controller, a broker holds such a request, which blocks all later
 /// requests on the same connection.
 pub async fn controller_client(shared: &Admin) -> Admin {
-    let Ok(own) = Cluster::new(shared.cluster().config().clone()) else { return shared.clone() };
     // The bootstrap servers may have gone away since the shared client was created.
-    let is_connected = with_timeout("Metadata", own.refresh_once(Topics::None)).await.is_ok();
-    if is_connected { Admin::new(own) } else { shared.clone() }
+    separate_client(shared).await.unwrap_or_else(|_| shared.clone())
+}
+
+/// Like [`controller_client`], but never falls back to the shared client.
+///
+/// # Errors
+/// Fails if no bootstrap server responds.
+pub async fn separate_client(shared: &Admin) -> Result<Admin, Error> {
+    let own = Cluster::new(shared.cluster().config().clone())?;
+    with_timeout("Metadata", own.refresh_once(Topics::None)).await?;
+    Ok(Admin::new(own))
 }
 
 /// Groups items by partition leader, using the client's cached metadata. Items without a leader are

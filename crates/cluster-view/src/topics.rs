@@ -1,4 +1,7 @@
-//! Topic record counts.
+//! Topic record counts, and the features and states of topics.
+
+pub mod controller;
+pub mod features;
 
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Range;
@@ -11,12 +14,12 @@ use ottla_client::{Admin, Error, TopicPartition};
 
 use crate::timeouts::{by_leader, with_timeout};
 
-/// Returns true for Kafka's internal topics and for the default state topics of the registry, SQL
-/// and Connect.
+/// Returns true for Kafka's internal topics, the audit log, and the default state topics of the
+/// registry, SQL and Connect.
 #[must_use]
 pub fn is_internal(topic: &TopicMetadata) -> bool {
-    const SERVICE_TOPICS: [&str; 4] =
-        ["_schemas", "connect-configs", "connect-offsets", "connect-status"];
+    const SERVICE_TOPICS: [&str; 5] =
+        [ottla_audit::TOPIC, "_schemas", "connect-configs", "connect-offsets", "connect-status"];
     topic.is_internal
         || SERVICE_TOPICS.contains(&&*topic.name)
         || ["__", "_confluent"].iter().any(|prefix| topic.name.starts_with(prefix))

@@ -50,6 +50,7 @@ pub struct ConsoleConfig {
     pub(crate) name_claim: String,
     pub(crate) services: Services,
     pub(crate) exports: bool,
+    pub(crate) is_read_only: bool,
     pub(crate) masks: Masks,
     /// The topics in which a value of the Avro schema `"bytes"` has a length.
     legacy_avro_bytes_topics: Vec<String>,
@@ -125,6 +126,9 @@ impl ConsoleConfig {
             exports: console_settings
                 .read("export.enable", |text| text.to_lowercase().parse())?
                 .unwrap_or(true),
+            is_read_only: console_settings
+                .read("read.only", |text| text.to_lowercase().parse())?
+                .unwrap_or(false),
             masks: console_settings.read("masks", Masks::parse)?.unwrap_or_default(),
             legacy_avro_bytes_topics: console_settings
                 .read("avro.legacy.bytes.topics", |text| {
@@ -340,6 +344,7 @@ mod tests {
             ),
             ("ottla.console.export.enabled=false", "no such setting"),
             ("ottla.console.export.enable=no", "ottla.console.export.enable"),
+            ("ottla.console.read.only=yes", "ottla.console.read.only"),
             ("ottla.console.openid.url=login.example.org", "expected an issuer"),
             ("ottla.console.openid.url=https://example.org", "openid.client.id"),
             ("ottla.console.openid.client.secret=a", "openid.url"),

@@ -1,7 +1,7 @@
 //! The pages and their router.
 //!
-//! Each page has a `show` function that renders it and a `change` function that handles its forms.
-//! If `change` fails, `show` renders the page again with the error.
+//! Each page has a `show` function that renders it and a `submit` function that handles its forms.
+//! If `submit` fails, `show` renders the page again with the error. `show` never changes anything.
 
 mod activity;
 mod brokers;
@@ -11,12 +11,14 @@ pub(crate) mod login;
 mod mirrors;
 mod overview;
 mod queries;
+mod read_only;
 mod schemas;
 mod security;
 mod topic;
 mod topics;
 mod transactions;
 
+use axum::http::StatusCode;
 use axum::response::Response;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
@@ -31,14 +33,27 @@ use crate::request_context::{PageResult, RequestContext};
 
 /// Responds with the requested page or an error page.
 pub(crate) async fn handle(context: &mut RequestContext) -> Response {
-    if context.request.is_post {
-        match audit::record_change(context, submit(context)).await {
-            Ok(response) => return response,
-            // Render the page again with status 200, because a form validation error is not an HTTP
-            // error.
-            Err(error) => context.error = Some(error),
-        }
+    if !context.request.is_post {
+        return render(context).await;
     }
+    let (change, rejection_status) = match read_only::check_submission(context) {
+        Ok(()) => (submit(context), None),
+        Err(error) => (ready(Err(error)).boxed(), Some(StatusCode::FORBIDDEN)),
+    };
+    let result = audit::record_change(context, change).await;
+    match result {
+        Ok(response) => return response,
+        Err(error) => context.error = Some(error),
+    }
+    // Other errors keep the page's status, because a form validation error is not an HTTP error.
+    let mut response = render(context).await;
+    if let Some(status) = rejection_status {
+        *response.status_mut() = status;
+    }
+    response
+}
+
+async fn render(context: &RequestContext) -> Response {
     if context.cluster_name().is_none() {
         // Some pages send no separate request to the brokers. The others report any failure.
         let metadata = with_timeout("Metadata", context.admin().cluster().refresh(Topics::None));

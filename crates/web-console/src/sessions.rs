@@ -20,9 +20,10 @@ use ottla_client::{Admin, ClientConfig, Cluster, Error};
 use ottla_cluster_view::Properties;
 use ottla_cluster_view::logins::can_authenticate;
 use ottla_cluster_view::services::ServiceKind;
+use ottla_cluster_view::timeouts::separate_client;
 use parking_lot::Mutex;
 use sha2::Sha256;
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
 pub(crate) use self::login::{Credentials, log_in};
@@ -52,6 +53,7 @@ pub(crate) struct Session {
     /// Settings for additional clients, including credentials.
     pub(crate) client: Properties,
     pub(crate) admin: Admin,
+    controller: OnceCell<Admin>,
     /// `user:password` for services that have separate user accounts.
     pub(crate) service_credentials: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
     /// Result of the last change, shown on the next page.
@@ -73,6 +75,7 @@ impl Session {
             user,
             client,
             admin: Admin::new(cluster),
+            controller: OnceCell::new(),
             service_credentials: Arc::default(),
             notice: Arc::default(),
             started_at: Instant::now(),
@@ -81,6 +84,13 @@ impl Session {
             expires_at: None,
             has_ended: watch::Sender::new(false),
         })
+    }
+
+    /// Returns the client for requests that brokers forward to the active controller. It has
+    /// separate connections, because these requests block a connection during an election.
+    pub(crate) async fn controller(&self) -> &Admin {
+        let separate = self.controller.get_or_try_init(|| separate_client(&self.admin));
+        separate.await.unwrap_or(&self.admin)
     }
 
     /// Resets the idle timer.

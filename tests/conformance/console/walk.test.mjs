@@ -282,6 +282,10 @@ test("tiered and diskless topics are marked and show their sizes", skipsKafka, a
     "remote.log.manager.task.interval.ms": 200,
     "log.retention.check.interval.ms": 200,
     "log.initial.task.delay.ms": 0,
+    "ottla.iceberg.listener": `${host}:9281`,
+    "ottla.topic.protected": "pay.*",
+    "confluent.schema.registry.url": REGISTRY,
+    "ottla.console.registry.url": REGISTRY,
     "ottla.console.listener": url,
   })], url);
   const tiered = ["remote.storage.enable=true", "segment.bytes=1048576", "local.retention.bytes=1"];
@@ -299,6 +303,23 @@ test("tiered and diskless topics are marked and show their sizes", skipsKafka, a
   await own.goto("/topics/archive/partitions");
   await shows("object storage", own);
   await check(own, "partitions-object-storage");
+
+  const features = ["confluent.value.schema.validation=true", "ottla.iceberg.mode=raw", "ottla.iceberg.commit.interval.ms=1000"];
+  ottla(["topics", "--bootstrap-server", address, "--create", "--topic", "payments", ...features.flatMap((line) => ["--config", line])]);
+  const producer = new kafkajs.Kafka({ brokers: [address], logLevel: kafkajs.logLevel.NOTHING }).producer();
+  await producer.connect();
+  await assert.rejects(producer.send({ topic: "payments", messages: [{ value: "no schema" }] }), { type: "INVALID_RECORD" });
+  await producer.disconnect();
+  await until("the table has a writer", async () => {
+    await own.goto("/topics/payments/flow?whole");
+    return own.getByText("Iceberg table topics.payments").count();
+  });
+  await check(own, "flow-iceberg");
+  await go(own, find("link", "1 batch rejected", own));
+  await shows("Last rejection", own);
+  await check(own, "schema-validation");
+  await own.goto("/topics");
+  await find("row", /^payments validated Iceberg protected/, own).waitFor();
   await own.context().close();
 });
 
@@ -339,6 +360,46 @@ test("brokers, transactions, security and activity are shown", async () => {
   await go(page, find("link", "Balancing"));
   await shows(skipsKafka.skip ? "No balancer" : "Keep the cluster balanced");
   await check(page, "balancing-off");
+});
+
+test("a read-only console has no controls, rejects every form, and runs queries", async () => {
+  const url = `http://${host}:9521`;
+  const servers = ["--listener", url, "--registry", REGISTRY, "--connect", CONNECT, "--sql", SQL];
+  await start(["console", "--bootstrap-server", BOOTSTRAP, "--read-only", ...servers], `${url}/topics`);
+  const own = await open(browser, url);
+  await own.goto("/queries");
+  const run = async (statement) => {
+    await find("textbox", "Statement", own).fill(statement);
+    await go(own, find("button", "Run", own));
+  };
+  await run("EXPLAIN CREATE STREAM copy AS SELECT * FROM orders; SELECT total FROM orders WHERE total = 298.5;");
+  await find("cell", "298.5", own).waitFor();
+  await run("SHOW STREAMS; CREATE STREAM copy AS SELECT * FROM orders;");
+  await shows("statement 2 may change something", own);
+  assert.match(own.complaints.pop(), /403/);
+  await check(own, "read-only-queries");
+  assert.doesNotMatch(tool("topics", "--list"), /COPY/);
+
+  const token = await own.locator("[name=token]").inputValue();
+  const query = await find("link", /^CSAS_LARGE/, own).getAttribute("href");
+  for (const path of [
+    "/topics", "/topics/orders?produce", "/topics/orders/record?partition=0&offset=0", "/topics/orders/partitions", "/groups?id=billing",
+    "/schemas?subject=payments-value", "/connectors?name=notes-to-file", query, "/security", "/topics/orders/config",
+  ]) {
+    const whole = `${path}${path.includes("?") ? "&" : "?"}whole`;
+    const writable = await (await fetch(CONSOLE + whole)).text();
+    const actions = [...writable.matchAll(/name="action" value="([^"]*)"/g)].map(([, action]) => action);
+    assert.notDeepEqual(actions, [], path);
+    for (const action of actions) {
+      const response = await own.request.post(path, { form: { token, action }, headers: { Origin: url } });
+      assert.equal(response.status(), 403);
+      assert.match(await response.text(), /This console is read-only/);
+    }
+    await own.goto(whole);
+    assert.deepEqual(await own.locator("form[method=post], .action, .bar > a.button").allTextContents(), [], path);
+  }
+  await check(own, "read-only-configuration");
+  await own.context().close();
 });
 
 test("a stalled balancer is found from the overview, and its page follows a decommission", skipsKafka, async () => {
@@ -391,7 +452,8 @@ test("a stalled balancer is found from the overview, and its page follows a deco
   await startNode(2);
   run("configs", "--alter", "--broker", "2", "--add-config", "ottla.decommission=true");
   await find("row", /^Node 2/, own).waitFor();
-  await shows("Left to copy", own);
+  await shows("Remaining time", own);
+  await shows("1.0 KB/s per broker", own);
   await check(own, "balancing-moving");
   await go(own, find("link", "Show partitions", own));
   await check(own, "brokers-moving");

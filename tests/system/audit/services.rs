@@ -78,7 +78,8 @@ fn embedded_services_record_changes_and_the_activity_page_survives_a_restart() {
         .await_text("/activity?whole=1", "latest events in the audit log")
         .assert_contains("Topic from-console")
         .assert_contains("register_schema orders-value (register version 1 with ID 1) in registry")
-        .assert_contains("failed with 404: delete_subject missing");
+        .assert_contains("delete_subject missing in registry Failed: 404");
+    Browser::new(address(&setup)).get("/topics?internal=").assert_contains("_ottla-audit-log");
 }
 
 #[test]

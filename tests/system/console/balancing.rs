@@ -53,7 +53,12 @@ fn obstacles_moves_and_a_decommission_are_shown() {
     assert!(overview.html.contains(&format!("href=\"{PAGE}\"")));
 
     cluster.join();
-    browser.await_text(PAGE, "Running moves 1 Show partitions Remaining moves 3 Left to copy");
+    browser
+        .await_text(PAGE, "Running moves 1 Show partitions Remaining moves 3 Left to copy")
+        .assert_contains("Remaining time")
+        .assert_contains("Throttle 1.0 KB/s per broker");
+    // A move does not hide that the dead broker's replicas are missing.
+    browser.get("/topics").assert_contains("4 partitions not in sync");
     cluster.restart(lost);
     let decommission = ["--alter", "--broker", "2", "--add-config", "ottla.decommission=true"];
     cluster.retry_tool(lost, "configs", &decommission);
@@ -63,6 +68,13 @@ fn obstacles_moves_and_a_decommission_are_shown() {
         .assert_not_contains("Dead brokers");
     browser.await_text("/brokers", "Balancing Moving ");
     browser.get("/").assert_contains("decommissioning node 2");
+
+    browser.await_text("/topics", "2, 1 partition moving");
+    browser
+        .await_text("/topics/orders/partitions", "3 being added")
+        .assert_not_contains("not in sync");
+    browser.await_text("/brokers?id=3", "being added");
+    browser.await_text(PAGE, "/s over the last minute");
 
     let fast = "ottla.balancer.throttle.bytes.per.second=1000000000";
     configure(&cluster, fast);

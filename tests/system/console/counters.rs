@@ -125,12 +125,13 @@ fn activity_shows_changes_and_rejections_to_users_who_may_describe_the_cluster()
 
     let mut browser = Browser::logged_in(address(&setup), "admin");
     browser
-        .await_text("/activity", "User:alice PLAIN login failed")
+        .await_text("/activity", "User:alice PLAIN login Failed: ")
+        .assert_contains("The audit log is not enabled")
         .assert_contains("User:admin Topic orders create, partitions: 1")
         .assert_contains("User:admin Topic orders set retention.ms")
         .assert_contains("user carol: set a password")
-        .assert_contains("User:bob Cluster denied, lacks Describe: DescribeAcls")
-        .assert_contains("User:bob Topic bobs denied, lacks Create: create (2 times")
+        .assert_contains("User:bob Cluster DescribeAcls Denied: requires Describe")
+        .assert_contains("User:bob Topic bobs create Denied: requires Create (2 times")
         .assert_contains("--add --allow-principal User:bob --operation Create --topic=bobs")
         .assert_not_contains("7654321")
         .assert_not_contains("xyzzy")

@@ -7,7 +7,7 @@ use ottla_client::{Admin, ClientConfig, Cluster, ProducerRecord, TopicPartition}
 use tokio::runtime::Runtime;
 
 use super::browser::{Browser, PASSWORD, Page, address, tools_for, with_console, with_logins};
-use crate::harness::client::Client;
+use crate::harness::client::{Client, now_ms};
 use crate::harness::node::Setup;
 use crate::harness::records::{self, Settings};
 use crate::harness::tools::Tools;
@@ -76,6 +76,26 @@ pub(super) fn confirm(browser: &mut Browser, preview: &Page) -> Page {
     let fields = ["topic", "topic-id", "ends"].map(|name| (name, preview.field(name)));
     let fields = fields.each_ref().map(|(name, value)| (*name, value.as_str()));
     browser.post(DEAD_LETTERS_PAGE, "redrive", &fields)
+}
+
+#[test]
+fn time_lag_is_the_age_of_the_first_unfinished_job() {
+    const HOUR_MS: i64 = 3_600_000;
+    let setup = small_node();
+    let _node = setup.start();
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let client = records::at(&setup.address().to_string());
+    create_queue(&tools, &client, 0);
+    let add_job = |hours: i64| {
+        let job = ProducerRecord::new("jobs", "job").with_timestamp(now_ms() - hours * HOUR_MS);
+        Runtime::new().expect("the runtime starts").block_on(records::write(&client, vec![job]));
+    };
+    add_job(72);
+    let worker = ["--topic", "jobs", "--group", "workers", "--max-messages", "1"];
+    tools.run("console-share-consumer", &worker).expect("the worker finishes the job");
+    add_job(2);
+    // The columns are the partition, the start offset, the end offset, the lag and the time lag.
+    Browser::new(address(&setup)).await_text(GROUP_PAGE, "jobs 0 1 2 1 2 h");
 }
 
 #[test]

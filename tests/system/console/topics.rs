@@ -87,8 +87,8 @@ fn new_topic_has_retention_and_compaction_and_described_settings() {
 
     let page = browser.get("/topics/orders/config");
     page.assert_contains(
-        "Common settings Setting Value Source Overrides retention.ms How long a segment is kept",
-    )
+        "Overridden settings Setting Value Source Overrides retention.ms How long a segment is kept",
+    ).assert_contains("Common settings Setting Value Source Overrides min.insync.replicas")
     .assert_contains("compact delete compact,delete (restore the default)")
     .assert_contains("ottla.diskless.enable Whether records are acknowledged");
     assert!(page.html.contains(r#"<option value="compact,delete" selected>"#));

@@ -36,8 +36,9 @@ const OPTIONS: [(&str, &str, &str); 5] = [
 ];
 
 /// The node's console settings other than those in [`OPTIONS`].
-const OTHER_KEYS: [&str; 9] = [
+const OTHER_KEYS: [&str; 10] = [
     CLUSTER_NAME,
+    READ_ONLY,
     "ottla.console.avro.legacy.bytes.topics",
     "ottla.console.export.enable",
     "ottla.console.masks",
@@ -48,6 +49,7 @@ const OTHER_KEYS: [&str; 9] = [
     OTTLA_CONSOLE_OPENID_URL.name(),
 ];
 const CLUSTER_NAME: &str = "ottla.console.cluster.name";
+const READ_ONLY: &str = "ottla.console.read.only";
 
 /// Runs the subcommand.
 pub(crate) fn run(arguments: &[String]) -> ExitCode {
@@ -67,6 +69,7 @@ fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
     }
     let about_name = "Name of the cluster in the console's header. Defaults to the cluster ID.";
     parser.value("cluster-name", about_name).described_as("name");
+    parser.flag("read-only", "Reject all changes, and hide their controls.");
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
     let mut values = connect::command_config(options.value("command-config")?)?;
@@ -75,6 +78,9 @@ fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
         values.extend(options.value(name)?.map(|value| (key.to_owned(), value.to_owned())));
     }
     values.extend(options.value("cluster-name")?.map(|name| (CLUSTER_NAME.into(), name.into())));
+    if options.has("read-only") {
+        values.insert(READ_ONLY.to_owned(), "true".to_owned());
+    }
     values
         .entry(OTTLA_CONSOLE_LISTENER.name().to_owned())
         .or_insert_with(|| DEFAULT_ADDRESS.to_owned());

@@ -11,7 +11,7 @@ use ottla_client::{Admin, ErrorCode};
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::{Activity, Event, EventKind};
+use super::{Entry, Event, EventKind, Outcome};
 use crate::records::{Cursor, Search, Source, StartPosition};
 use crate::timeouts::with_timeout;
 use crate::traffic::query_brokers;
@@ -20,11 +20,19 @@ use crate::traffic::query_brokers;
 const EVENTS_MAX: usize = 3000;
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// The end of the audit log.
+#[derive(Clone, Debug)]
+pub struct AuditLog {
+    /// Newest first.
+    pub entries: Vec<Entry>,
+    pub complete_since_ms: i64,
+}
+
 /// Reads the audit topic backward. Returns `None` if no broker audits.
 ///
 /// # Errors
 /// Returns the reason if the topic cannot be read.
-pub async fn audit_log(admin: &Admin, image: &MetadataImage) -> Option<Result<Activity, String>> {
+pub async fn audit_log(admin: &Admin, image: &MetadataImage) -> Option<Result<AuditLog, String>> {
     let brokers = query_brokers::<AuditResponse>(admin, image).await;
     if !brokers.values().any(Result::is_ok) {
         return None;
@@ -32,7 +40,7 @@ pub async fn audit_log(admin: &Admin, image: &MetadataImage) -> Option<Result<Ac
     Some(read(admin).await)
 }
 
-async fn read(admin: &Admin) -> Result<Activity, String> {
+async fn read(admin: &Admin) -> Result<AuditLog, String> {
     let image = with_timeout("Metadata", admin.cluster().metadata_of(&[TOPIC])).await;
     let image = image.map_err(|error| error.to_string())?;
     let topic = image.topic(TOPIC).ok_or("it does not exist, or you may not read it")?.clone();
@@ -50,13 +58,14 @@ async fn read(admin: &Admin) -> Result<Activity, String> {
     let Some(complete_since_ms) = search.reached_ms() else {
         return Err("it is offline or empty".to_owned());
     };
-    events.sort_by_key(|(_, event)| Reverse(event.last_ms));
-    Ok(Activity { events, complete_since_ms: Some(complete_since_ms), failed_brokers: Vec::new() })
+    events.sort_by_key(|entry| Reverse(entry.event.last_ms));
+    Ok(AuditLog { entries: events, complete_since_ms })
 }
 
-/// Converts an OCSF event to one event per resource, each with the ID of the recording node.
-fn parse(json: &Value) -> Vec<(i32, Event)> {
-    let node_id = json["unmapped"]["node_id"].as_i64().and_then(|id| i32::try_from(id).ok());
+/// Converts an OCSF event to one entry per resource.
+fn parse(json: &Value) -> Vec<Entry> {
+    let node_id =
+        json["unmapped"]["node_id"].as_i64().and_then(|id| i32::try_from(id).ok()).unwrap_or(-1);
     let first_ms = json["time"].as_i64().unwrap_or_default();
     let common = Event {
         first_ms,
@@ -65,21 +74,23 @@ fn parse(json: &Value) -> Vec<(i32, Event)> {
         address: text(&json["src_endpoint"]["ip"]).to_owned(),
         ..Event::default()
     };
-    let events = match json["class_uid"].as_i64() {
-        Some(ocsf::AUTHENTICATION) if json["status_id"] != 1 => vec![Event {
-            kind: EventKind::RefusedLogin,
-            principal: text(&json["user"]["uid"]).to_owned(),
-            request: text(&json["auth_protocol"]).to_owned(),
-            detail: text(&json["status_detail"]).to_owned(),
-            ..common
-        }],
-        Some(ocsf::API_ACTIVITY) => parse_request(json, common),
+    match json["class_uid"].as_i64() {
+        Some(ocsf::AUTHENTICATION) if json["status_id"] != 1 => vec![Entry::new(
+            node_id,
+            Event {
+                kind: EventKind::RefusedLogin,
+                principal: text(&json["user"]["uid"]).to_owned(),
+                request: text(&json["auth_protocol"]).to_owned(),
+                detail: text(&json["status_detail"]).to_owned(),
+                ..common
+            },
+        )],
+        Some(ocsf::API_ACTIVITY) => parse_request(json, node_id, common),
         _ => Vec::new(),
-    };
-    events.into_iter().map(|event| (node_id.unwrap_or(-1), event)).collect()
+    }
 }
 
-fn parse_request(json: &Value, common: Event) -> Vec<Event> {
+fn parse_request(json: &Value, node_id: i32, common: Event) -> Vec<Entry> {
     let is_denied = json["actor"]["authorizations"][0]["decision"] == ocsf::DENIED;
     if !is_denied && json["unmapped"]["category"] != Category::Management.name() {
         return Vec::new();
@@ -91,11 +102,11 @@ fn parse_request(json: &Value, common: Event) -> Vec<Event> {
     let permission = text(&json["unmapped"]["missing_permission"]);
     let missing = AclOperation::ALL.iter().find(|operation| operation.name() == permission);
     let outcome = match json["status_id"].as_i64() {
-        _ if missing.is_some() => String::new(),
-        Some(1) => String::new(),
-        Some(2) if is_denied => "denied: ".to_owned(),
-        Some(2) => format!("failed with {code}: "),
-        _ => "outcome unknown: ".to_owned(),
+        _ if missing.is_some() => Outcome::Denied(missing.copied()),
+        Some(1) => Outcome::Succeeded,
+        Some(2) if is_denied => Outcome::Denied(None),
+        Some(2) => Outcome::Failed(code.to_owned()),
+        _ => Outcome::Unknown,
     };
     let common = Event {
         kind: if json["status_id"] == 1 { EventKind::Change } else { EventKind::Refusal },
@@ -107,12 +118,11 @@ fn parse_request(json: &Value, common: Event) -> Vec<Event> {
     let service = text(&json["api"]["service"]["name"]);
     let resources = json["resources"].as_array().filter(|resources| !resources.is_empty());
     let resources = resources.map_or(std::slice::from_ref(&Value::Null), Vec::as_slice);
-    let event = |resource: &Value| {
-        let mut event = with_resource(common.clone(), service, resource);
-        event.detail.insert_str(0, &outcome);
-        event
+    let entry = |resource: &Value| {
+        let event = with_resource(common.clone(), service, resource);
+        Entry { node_id, event, outcome: outcome.clone() }
     };
-    resources.iter().map(event).collect()
+    resources.iter().map(entry).collect()
 }
 
 fn with_resource(event: Event, service: &str, resource: &Value) -> Event {

@@ -4,12 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::admin::{fetch_offsets, fetched_offsets};
+use ottla_client::wire::additions::Addition as _;
 use ottla_client::wire::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
 use ottla_client::wire::messages::list_groups_response::ListedGroup;
 use ottla_client::wire::messages::{
     DescribeShareGroupOffsetsRequest, ListGroupsRequest, OffsetFetchRequest, OffsetFetchResponse,
 };
 use ottla_client::{ApiError, Cluster, Error, ErrorCode, Target, TopicPartition};
+use ottla_metadata::share_progress::FirstUnfinished;
 
 use super::group::{Group, GroupKind, Position};
 use super::members;
@@ -165,7 +167,10 @@ impl Batch<'_> {
         if groups.is_empty() {
             return Ok(());
         }
-        let request = DescribeShareGroupOffsetsRequest { groups, ..Default::default() };
+        let request = DescribeShareGroupOffsetsRequest {
+            groups,
+            unknown_tagged_fields: vec![FirstUnfinished::question()],
+        };
         for response in self.cluster.call(self.broker, &request).await?.groups {
             let Some(group) = self.group_for_response(
                 &response.group_id,
@@ -180,11 +185,18 @@ impl Batch<'_> {
                     .partitions
                     .iter()
                     .filter(|item| item.error_code == 0 && item.start_offset >= 0);
-                group.positions.extend(started.map(|item| Position {
-                    committed: Some(item.start_offset),
-                    unfinished: Some(item.lag).filter(|lag| *lag >= 0),
-                    ..Position::new(TopicPartition::new(Arc::clone(&name), item.partition_index))
-                }));
+                for item in started {
+                    let first = FirstUnfinished::find(&item.unknown_tagged_fields).ok().flatten();
+                    group.positions.push(Position {
+                        committed: Some(first.map_or(item.start_offset, |first| first.0)),
+                        may_trail: first.is_none(),
+                        unfinished: Some(item.lag).filter(|lag| *lag >= 0),
+                        ..Position::new(TopicPartition::new(
+                            Arc::clone(&name),
+                            item.partition_index,
+                        ))
+                    });
+                }
             }
         }
         Ok(())

@@ -1,6 +1,6 @@
 //! A group, its members, and its position in each partition. Performs no I/O.
 
-use std::ops::Range;
+use std::ops::{Range, RangeInclusive};
 
 use ottla_client::wire::group_explanation::Rebalance;
 use ottla_client::{ApiError, TopicPartition};
@@ -82,6 +82,9 @@ pub struct Position {
     /// Number of records that a share group has not finished. This can be less than the number of
     /// records after its start offset.
     pub unfinished: Option<i64>,
+    /// Whether a share group may have finished the records at `committed`. Apache Kafka reports
+    /// only the stored start offset, which trails the last acknowledgment.
+    pub may_trail: bool,
     /// Index of a member that is assigned the partition.
     pub member: Option<usize>,
     /// Records per second over the last minute.
@@ -141,12 +144,12 @@ impl Group {
         }
     }
 
-    /// Returns whether the group belongs to SQL, Kafka Connect's workers, the schema registry or a
-    /// redrive, rather than to an application.
+    /// Returns whether the group belongs to SQL, Kafka Connect's workers, the schema registry, the
+    /// Iceberg table writers or a redrive, rather than to an application.
     #[must_use]
     pub fn is_internal(&self) -> bool {
         ["__", "_confluent"].iter().any(|prefix| self.id.starts_with(prefix))
-            || matches!(self.protocol.as_str(), "connect" | "sr")
+            || matches!(self.protocol.as_str(), "connect" | "sr" | "tables")
             || (self.kind == GroupKind::Share && self.id.ends_with(PROGRESS_SUFFIX))
     }
 
@@ -220,6 +223,7 @@ impl Position {
             expires_at_ms: None,
             log: None,
             unfinished: None,
+            may_trail: false,
             member: None,
             read_rate: None,
             write_rate: None,
@@ -234,6 +238,16 @@ impl Position {
             Some((log.end - self.committed?.max(log.start)).max(0))
         };
         self.unfinished.or_else(after_offset)
+    }
+
+    /// Returns the offsets that the first unread record can have. The range has one offset unless
+    /// the position [may trail](Self::may_trail).
+    #[must_use]
+    pub fn first_unread(&self) -> Option<RangeInclusive<i64>> {
+        let log = self.log.as_ref()?;
+        let earliest = self.committed?.max(log.start);
+        let unfinished = self.unfinished.filter(|_| self.may_trail);
+        Some(earliest..=unfinished.map_or(earliest, |count| earliest.max(log.end - count)))
     }
 
     /// Returns the number of records that were deleted before the group read them.
@@ -292,6 +306,13 @@ mod tests {
         group.positions = positions.into();
         group.positions.push(Position { log: None, ..position(5, 0..0) });
         assert_eq!((group.lag(), group.unknown_lags()), (Some(90), 1));
+    }
+
+    #[test]
+    fn lag_bounds_the_first_unread_record_of_a_trailing_position() {
+        let exact = Position { unfinished: Some(2), ..position(3, 0..10) };
+        assert_eq!(exact.first_unread(), Some(3..=3));
+        assert_eq!(Position { may_trail: true, ..exact }.first_unread(), Some(3..=8));
     }
 
     #[test]

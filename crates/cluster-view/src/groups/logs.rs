@@ -54,7 +54,7 @@ pub(crate) async fn offsets_at(
 }
 
 /// Returns the time lag of each of a group's positions: the age in milliseconds of the first unread
-/// record.
+/// record. It is a lower bound if [`Position::first_unread`] is uncertain.
 ///
 /// The age is found by a binary search over timestamps, for all partitions at once. This transfers
 /// no records, needs no Read permission, and works with any broker.
@@ -94,7 +94,7 @@ struct AgeSearch {
 
 impl AgeSearch {
     fn for_position(position: &Position) -> Option<(TopicPartition, Self)> {
-        let offset = position.committed?.max(position.log.as_ref()?.start);
+        let offset = *position.first_unread()?.end();
         let search = Self { offset, min_ms: AGE_MS_MIN, max_ms: AGE_MS_MAX };
         (position.lag()? > 0).then(|| (position.partition.clone(), search))
     }

@@ -2,11 +2,10 @@
 
 use maud::{Markup, html};
 use ottla_audit::TOPIC;
-use ottla_client::ErrorCode;
 use ottla_client::admin::ResourceType;
 use ottla_client::cluster::{MetadataImage, Topics};
 use ottla_cluster_view::activity::{
-    Activity, Event, EventKind, activity, allow_acl_arguments, audit_log, missing_permission,
+    Activity, Entry, Event, EventKind, Outcome, activity, allow_acl_arguments, audit_log,
 };
 use ottla_cluster_view::format::count;
 use ottla_cluster_view::text::visible;
@@ -25,80 +24,80 @@ const KINDS: [(&str, &str, Option<EventKind>); 4] = [
     ("Failed logins", "logins", Some(EventKind::RefusedLogin)),
 ];
 
-/// Where the events come from.
-enum Origin {
-    AuditLog,
-    Memory,
-    /// The brokers' memory, because the audit topic cannot be read for this reason.
-    MemoryInstead(String),
-}
-
 pub(super) async fn show(context: &RequestContext) -> PageResult {
     let image = context.admin().cluster().refresh(Topics::None).await?;
     let selected_tab = KINDS.into_iter().find(|(_, value, _)| *value == context.text("kind"));
     let (current, _, kind) = selected_tab.unwrap_or(KINDS[0]);
     let links = KINDS
         .map(|(name, value, _)| (name, context.current_url().without("page").with("kind", value)));
-    let reported = context.with_deadline(load(context, &image)).await;
+    let reported = context.with_deadline(events(context, &image, kind)).await;
     context.page(
         "Activity",
         html! {
             (tabs("Kinds of activity", &links, current))
             div.bar { (context.filter_box("Filter activity", &["kind"])) }
-            (deferred_fragment(context, LIST, "the brokers", reported.map(|(reported, origin)| Ok(list(context, &reported, &origin, kind)))))
+            (deferred_fragment(context, LIST, "the brokers", reported.map(Ok)))
         },
     )
 }
 
-async fn load(context: &RequestContext, image: &MetadataImage) -> (Activity, Origin) {
+/// Renders the audit log if it can be read, and otherwise the events in the brokers' memory.
+async fn events(
+    context: &RequestContext,
+    image: &MetadataImage,
+    kind: Option<EventKind>,
+) -> Markup {
     // Both query every broker, so an unresponsive broker delays the page only once.
     let (audited, in_memory) =
         tokio::join!(audit_log(context.admin(), image), activity(context.admin(), image));
-    match audited {
-        Some(Ok(audited)) => (audited, Origin::AuditLog),
-        Some(Err(reason)) => (in_memory, Origin::MemoryInstead(reason)),
-        None => (in_memory, Origin::Memory),
+    let audit_error = match audited {
+        Some(Ok(log)) => {
+            return html! {
+                p.soft {
+                    "These are the latest events in the audit log, " code { (TOPIC) } ". Complete since "
+                    (time(log.complete_since_ms)) "."
+                }
+                (list(context, log.entries, kind))
+            };
+        }
+        Some(Err(reason)) => Some(reason),
+        None => None,
+    };
+    let warnings = broker_warnings(&in_memory);
+    let Some(complete_since_ms) = in_memory.complete_since_ms else { return warnings };
+    let entries = in_memory.events.into_iter().map(|(broker, event)| Entry::new(broker, event));
+    html! {
+        @if let Some(reason) = &audit_error { p.warn { "The audit log in " (TOPIC) " cannot be read: " (visible(reason)) } }
+        p.soft {
+            @if audit_error.is_none() { "The audit log is not enabled. " }
+            "These are the events that each broker keeps in memory until it stops. Complete since "
+            (time(complete_since_ms)) "."
+        }
+        (warnings)
+        (list(context, entries.collect(), kind))
     }
 }
 
-fn list(
-    context: &RequestContext,
-    reported: &Activity,
-    origin: &Origin,
-    kind: Option<EventKind>,
-) -> Markup {
-    let Some(complete_since_ms) = reported.complete_since_ms else {
-        return broker_warnings(reported);
-    };
-    let is_shown = |event: &Event| {
+fn list(context: &RequestContext, mut entries: Vec<Entry>, kind: Option<EventKind>) -> Markup {
+    entries.retain(|Entry { event, outcome, .. }| {
         let Event { principal, address, .. } = event;
-        kind.is_none_or(|kind| kind == event.kind)
-            && context.passes_filter(&format!(
-                "{principal} {address} {} {}",
-                resource(event),
-                describe(event)
-            ))
-    };
-    let events: Vec<&(i32, Event)> =
-        reported.events.iter().filter(|(_, event)| is_shown(event)).collect();
-    let (shown, pager) = context.paged(&events);
+        let text = format!(
+            "{principal} {address} {} {} {}",
+            resource(event),
+            action(event),
+            result(outcome)
+        );
+        kind.is_none_or(|kind| kind == event.kind) && context.passes_filter(&text)
+    });
+    let (shown, pager) = context.paged(&entries);
     let head = html! {
-        th { "Time" } th { "User" } th { "Event" } th.wide { "Address" } th.number.wide { "Broker" }
+        th { "Time" } th { "User" } th { "Resource" } th { "Action" } th { "Result" }
+        th.wide { "Address" } th.number.wide { "Node" }
     };
-    let rows =
-        html! { @for (broker, event) in shown.iter().copied() { (row(context, *broker, event)) } };
+    let rows = html! { @for entry in shown { (row(context, entry)) } };
     html! {
-        @if let Origin::MemoryInstead(reason) = origin {
-            p.warn { "The audit log in " (TOPIC) " cannot be read: " (visible(reason)) }
-        }
-        (broker_warnings(reported))
         @if shown.is_empty() { p.empty { "No matching events." } }
-        @else { (table("Activity", head, rows)) (pager) }
-        p.soft {
-            "Complete since " (time(complete_since_ms)) ". "
-            @if matches!(origin, Origin::AuditLog) { "These are the latest events in the audit log, " (TOPIC) "." }
-            @else { "Each broker keeps its latest events in memory until it stops." }
-        }
+        @else { div.activity { (table("Activity", head, rows)) } (pager) }
     }
 }
 
@@ -120,17 +119,19 @@ fn broker_warnings(reported: &Activity) -> Markup {
     }
 }
 
-fn row(context: &RequestContext, broker: i32, event: &Event) -> Markup {
+fn row(context: &RequestContext, entry: &Entry) -> Markup {
+    let Entry { node_id, event, outcome } = entry;
     let command = allow_acl_arguments(event).map(|arguments| {
         context.command("acls", &arguments.iter().map(String::as_str).collect::<Vec<_>>())
     });
     html! {
         tr {
             td.moment { (time(event.last_ms)) }
-            td.name { @if event.principal.is_empty() { "–" } @else { (visible(&event.principal)) } }
-            td.name.event {
-                @if event.kind != EventKind::RefusedLogin { b { (visible(&resource(event))) } " " }
-                span.bad[event.kind != EventKind::Change] { (visible(&describe(event))) }
+            td { div { @if event.principal.is_empty() { "–" } @else { (visible(&event.principal)) } } }
+            td { div { b { (visible(&resource(event))) } } }
+            td.name { (visible(&action(event))) }
+            td.event {
+                div.bad[*outcome != Outcome::Succeeded] { (visible(&result(outcome))) }
                 @if event.count > 1 {
                     " " span.soft { "(" (count(event.count)) " times since " (time(event.first_ms)) ")" }
                 }
@@ -143,7 +144,7 @@ fn row(context: &RequestContext, broker: i32, event: &Event) -> Markup {
                 }
             }
             td.wide { (visible(&event.address)) }
-            td.number.wide { (broker) }
+            td.number.wide { (node_id) }
         }
     }
 }
@@ -156,23 +157,25 @@ fn resource(event: &Event) -> String {
     }
 }
 
-/// Describes an event, omitting its resource.
-fn describe(event: &Event) -> String {
+/// Describes what was done or attempted, omitting the resource.
+fn action(event: &Event) -> String {
     let Event { request, detail, .. } = event;
-    let tried = if detail.is_empty() { request } else { detail };
-    match (event.kind, missing_permission(event)) {
+    match event.kind {
+        EventKind::RefusedLogin => format!("{request} login").trim_start().to_owned(),
         // A Metadata request for an unknown topic can auto-create the topic.
-        (EventKind::Change, _) if request == "Metadata" => format!("{detail}, on first use"),
-        (EventKind::Change, _) => detail.clone(),
-        (EventKind::Refusal, Some((operation, _))) => {
-            format!("denied, lacks {operation:?}: {tried}")
-        }
-        // The detail of an event from the audit log includes its outcome.
-        (EventKind::Refusal, None) if event.error_code == 0 => detail.clone(),
-        (EventKind::Refusal, None) => {
-            format!("failed with {}: {tried}", ErrorCode::from_code(event.error_code).name())
-        }
-        (EventKind::RefusedLogin, _) if request.is_empty() => format!("login failed: {detail}"),
-        (EventKind::RefusedLogin, _) => format!("{request} login failed: {detail}"),
+        EventKind::Change if request == "Metadata" => format!("{detail}, on first use"),
+        _ if detail.is_empty() => request.clone(),
+        _ => detail.clone(),
+    }
+}
+
+fn result(outcome: &Outcome) -> String {
+    match outcome {
+        Outcome::Succeeded => "Succeeded".to_owned(),
+        Outcome::Denied(Some(operation)) => format!("Denied: requires {operation:?}"),
+        Outcome::Denied(None) => "Denied".to_owned(),
+        Outcome::Failed(reason) if reason.is_empty() => "Failed".to_owned(),
+        Outcome::Failed(reason) => format!("Failed: {reason}"),
+        Outcome::Unknown => "Unknown".to_owned(),
     }
 }

@@ -37,6 +37,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
         return connector::show(context, service, name).await;
     }
     if let Some(class) = context.parameter("new") {
+        context.check_writable()?;
         return configuration::show_new(context, service, class).await;
     }
     let connectors = connect::connectors(service).await?;
@@ -47,7 +48,9 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
             p.facts { span { "workers at " (service.urls()) } }
             div.bar {
                 (context.filter_box("Filter connectors", &[]))
-                a.button href=(context.urls().page(&["connectors"]).with("new", "")) { "New connector" }
+                @if context.is_writable() {
+                    a.button href=(context.urls().page(&["connectors"]).with("new", "")) { "New connector" }
+                }
             }
             (list)
         },

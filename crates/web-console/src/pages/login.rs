@@ -154,7 +154,7 @@ pub(crate) fn service_form(context: &RequestContext, kind: ServiceKind) -> Marku
     };
     html! {
         p { "Log in to " (kind) ", which has its own user accounts." }
-        (context.form(&context.current_url(), SERVICE, fields))
+        (context.read_only_form(&context.current_url(), SERVICE, fields))
     }
 }
 

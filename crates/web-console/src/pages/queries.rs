@@ -1,6 +1,6 @@
 //! `/queries`: the SQL editor, queries, streams and tables.
 
-mod editor;
+pub(super) mod editor;
 mod query;
 
 use futures_util::future::join;
@@ -53,6 +53,7 @@ async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> P
         @if !is_empty { div.bar.apart { (context.filter_box("Filter queries, streams and tables", &[])) } }
         div id=(LIST) data-late[is_loading] {
             @if !is_empty { (queries) (push_queries(context, catalog)) (sources(context, &catalog.sources)) }
+            @else if !context.is_writable() { p.empty { "No streams or tables yet." } }
             @else if !context.request.is_post {
                 p.empty {
                     "No streams or tables yet. Create one on a topic: "

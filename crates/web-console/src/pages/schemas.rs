@@ -75,7 +75,12 @@ async fn list(context: &RequestContext, service: &Service, all: &[String]) -> Ma
     };
     html! {
         div id=(LIST) data-late[latest.is_none()] {
-            @if all.is_empty() { p.empty { "No schemas yet. Producers register their own schemas, or you can register one above." } }
+            @if all.is_empty() {
+                p.empty {
+                    "No schemas yet. Producers register their own schemas"
+                    @if context.is_writable() { ", or you can register one above" } "."
+                }
+            }
             @else if shown.is_empty() { p.empty { "No subject matches the filter." } }
             @else { (table("Subjects", head, rows)) (pager) }
         }

@@ -3,30 +3,29 @@
 mod configuration;
 mod flow;
 mod groups;
+mod iceberg;
 mod messages;
 mod partitions;
 mod permissions;
 mod schema;
+pub(super) mod summary;
+mod validation;
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use maud::{Markup, html};
-use ottla_client::admin::{AclOperation, TopicRef};
-use ottla_client::cluster::{PartitionMetadata, TopicMetadata, Topics};
+use ottla_client::admin::TopicRef;
+use ottla_client::cluster::{TopicMetadata, Topics};
 use ottla_client::{ApiError, ErrorCode};
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
-use ottla_cluster_view::format::{count, pluralize};
-use ottla_cluster_view::storage::{Sizes, StorageMode, Usage};
-use ottla_cluster_view::timeouts::with_timeout;
-use ottla_cluster_view::topics::{all_partitions, offsets, online_partitions};
+use ottla_cluster_view::topics::{offsets, online_partitions};
 use tokio::time::timeout;
 
-use super::topics::summary_settings;
+use self::summary::Summary;
 use crate::error::PageError;
 use crate::parts::layout::tabs;
-use crate::parts::storage;
 use crate::request_context::{PageResult, RequestContext};
 
 /// Each tab's label and the last segment of its URL.
@@ -50,14 +49,13 @@ pub(super) struct Topic {
     pub(super) authorized: AuthorizedOperations,
     /// Total number of offsets in all partitions, or `None` if the leaders did not respond in time.
     records: Option<i64>,
-    /// The storage mode, with sizes if the topic uses object storage. `None` while it is loading.
-    usage: Option<Usage>,
+    summary: Summary,
 }
 
 pub(super) async fn show(context: &RequestContext, name: &str, page: &str) -> PageResult {
     let mut topic = Topic::find(context, name).await?;
     if messages::has_summary(page) {
-        topic.usage = context.with_deadline(topic.load_usage(context)).await;
+        topic.summary = Summary::load(context, &topic).await;
     }
     let topic = &topic;
     let shown = match page {
@@ -112,24 +110,7 @@ impl Topic {
         let records =
             ranges.map(|ranges| ranges.values().map(|range| range.end - range.start).sum());
         let authorized = AuthorizedOperations(described.authorized_operations);
-        Ok(Self { name: name.into(), metadata, authorized, records, usage: None })
-    }
-
-    async fn load_usage(&self, context: &RequestContext) -> Usage {
-        if !self.authorized.may_allow(AclOperation::DescribeConfigs) {
-            return Usage::default();
-        }
-        let topics = [&self.metadata];
-        let settings = with_timeout("DescribeConfigs", summary_settings(context.admin(), &topics));
-        let entries = settings.await.unwrap_or_default().remove(&*self.name).unwrap_or_default();
-        let mode = StorageMode::from_settings(&entries);
-        if !mode.uses_object_storage() {
-            return Usage::default();
-        }
-        let online: Vec<_> = online_partitions(&self.metadata).collect();
-        Sizes::fetch(context.admin(), Some(&online))
-            .await
-            .usage(all_partitions(&self.metadata), mode)
+        Ok(Self { name: name.into(), metadata, authorized, records, summary: Summary::default() })
     }
 
     /// Renders `content` below the topic's summary and tabs.
@@ -143,14 +124,7 @@ impl Topic {
         context.page(
             &self.name,
             html! {
-                p.facts #summary data-late[self.usage.is_none() && !context.waits_for_all()] {
-                    @if let Some(records) = self.records { span { (pluralize(records, "record")) } }
-                    span { (pluralize(self.metadata.partitions.len(), "partition")) }
-                    span { "replicas: " (replication(&self.metadata)) }
-                    @if let Some(usage) = self.usage.filter(|usage| usage.mode.uses_object_storage()) {
-                        (storage::facts(&usage))
-                    }
-                }
+                (summary::line(context, self))
                 (tabs("Topic", &links, current))
                 (content)
             },
@@ -163,21 +137,4 @@ pub(super) async fn exists(context: &RequestContext, name: &str) -> bool {
     let image =
         context.admin().cluster().refresh(Topics::Named { names: &[name], create: false }).await;
     image.is_ok_and(|image| image.topic(name).is_some())
-}
-
-/// Renders the replication factor and the worst replica status.
-pub(super) fn replication(topic: &TopicMetadata) -> Markup {
-    let count_where = |predicate: fn(&PartitionMetadata) -> bool| {
-        topic.partitions.iter().filter(|item| predicate(item)).count()
-    };
-    let offline = count_where(|partition| partition.leader.is_none());
-    let under_replicated =
-        count_where(|partition| partition.in_sync.len() < partition.replicas.len());
-    let replicas = topic.partitions.first().map_or(0, |partition| partition.replicas.len());
-    html! {
-        (count(replicas))
-        @if offline > 0 { ", " span.bad { (pluralize(offline, "partition")) " without a leader" } }
-        @else if under_replicated > 0 { ", " span.warn { (pluralize(under_replicated, "partition")) " not in sync" } }
-        @else if replicas > 1 { ", " span.good { "in sync" } }
-    }
 }

@@ -6,7 +6,7 @@ use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use futures_util::future::join4;
+use futures_util::future::join5;
 use maud::{Markup, html};
 use ottla_client::admin::{
     ConfigEntry, ConfigResource, ConfigResourceKind, DescribeConfigsOptions,
@@ -15,15 +15,17 @@ use ottla_client::cluster::{TopicMetadata, Topics};
 use ottla_client::{Admin, Error, TopicPartition};
 use ottla_cluster_view::format::{bytes, count, duration, pluralize, rate};
 use ottla_cluster_view::settings;
-use ottla_cluster_view::storage::{MODE_SETTINGS, Sizes, StorageMode, Usage};
+use ottla_cluster_view::storage::{Sizes, StorageMode, Usage};
 use ottla_cluster_view::timeouts::with_timeout;
+use ottla_cluster_view::topics::controller::ControllerView;
+use ottla_cluster_view::topics::features::Features;
 use ottla_cluster_view::topics::{
     self, all_partitions, is_internal, online_partitions, sum_by_topic,
 };
 use ottla_cluster_view::traffic::{self, Rates};
 
 pub(super) use self::creation::submit;
-use super::topic::replication;
+use super::topic::summary::{badges, controller_view, replication};
 use crate::parts::layout::tabs;
 use crate::parts::storage;
 use crate::parts::table::{LIST, table};
@@ -39,6 +41,7 @@ struct Statistics {
     sizes: Sizes,
     settings: HashMap<String, Vec<ConfigEntry>>,
     rates: HashMap<Arc<str>, Rates>,
+    controller: ControllerView,
 }
 
 pub(super) async fn show(context: &RequestContext) -> PageResult {
@@ -68,7 +71,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
             }
             @if is_empty {
                 p.empty id=(LIST) {
-                    "No topics yet. Create one above, or in a terminal: "
+                    "No topics yet. Create one " @if context.is_writable() { "above, or " } "in a terminal: "
                     code { (context.command("topics", &["--create", "--topic", "greetings"])) }
                 }
             } @else { (list) }
@@ -95,7 +98,7 @@ async fn list(context: &RequestContext, mut topics: Vec<&TopicMetadata>) -> Mark
         _ => {}
     }
     let (shown, pager) = context.paged(&topics);
-    let statistics = context.with_deadline(load_statistics(context.admin(), shown)).await;
+    let statistics = context.with_deadline(load_statistics(context, shown)).await;
     is_loading |= statistics.is_none();
     html! {
         div id=(LIST) data-late[is_loading] {
@@ -127,29 +130,35 @@ fn topic_table(
     };
     let rows = html! {
         @for (topic, usage) in shown.iter().zip(&usages) {
+            @let features = Features::from_settings(&topic.name, entries(topic).unwrap_or_default());
             tr {
-                td.name { (link(&context.urls().topic(&topic.name), &topic.name)) (storage::badges(usage.mode)) }
+                td.name {
+                    (link(&context.urls().topic(&topic.name), &topic.name)) (storage::badges(usage.mode))
+                    (badges(features, statistics.controller.is_protected(&topic.name)))
+                }
                 td.number.wide { (count(topic.partitions.len())) }
                 td.number { (or_dash(statistics.records.get(&topic.name).copied().map(count))) }
                 td.number { (storage::size_or_dash(usage.total)) }
                 @if has_object_storage { (storage::cells(usage)) }
                 td.number.wide { (or_dash(statistics.rates.get(&topic.name).map(|rates| rate(rates.records_in)))) }
                 td.wide { (or_dash(entries(topic).map(retention))) }
-                td.wide { (replication(topic)) }
+                td.wide { (replication(topic, &statistics.controller)) }
             }
         }
     };
     html! { (table("Topics", head, rows)) @if has_object_storage { (storage::legend(&usages)) } }
 }
 
-async fn load_statistics(admin: &Admin, shown: &[&TopicMetadata]) -> Statistics {
+async fn load_statistics(context: &RequestContext, shown: &[&TopicMetadata]) -> Statistics {
+    let admin = context.admin();
     let partitions: Vec<TopicPartition> =
         shown.iter().flat_map(|topic| online_partitions(topic)).collect();
-    let (offsets, sizes, settings, rates) = join4(
+    let (offsets, sizes, settings, rates, controller) = join5(
         topics::offsets_with_timeout(admin, &partitions),
         Sizes::fetch(admin, Some(&partitions)),
         with_timeout("DescribeConfigs", summary_settings(admin, shown)),
         traffic::rates(admin, &partitions),
+        controller_view(context, shown),
     )
     .await;
     let records = offsets.into_iter().map(|(key, range)| (key, range.end - range.start));
@@ -158,10 +167,11 @@ async fn load_statistics(admin: &Admin, shown: &[&TopicMetadata]) -> Statistics 
         sizes,
         settings: settings.unwrap_or_default(),
         rates: traffic::rates_by_topic(&rates),
+        controller,
     }
 }
 
-/// Fetches the retention and storage settings of the topics whose settings the user may read.
+/// Fetches the settings of the topics whose settings the user may read.
 pub(super) async fn summary_settings(
     admin: &Admin,
     topics: &[&TopicMetadata],
@@ -171,8 +181,7 @@ pub(super) async fn summary_settings(
         name: topic.name.to_string(),
     };
     let resources: Vec<_> = topics.iter().map(resource).collect();
-    let keys = RETENTION_SETTINGS.into_iter().chain(MODE_SETTINGS).map(str::to_owned);
-    let options = DescribeConfigsOptions { keys: Some(keys.collect()), ..Default::default() };
+    let options = DescribeConfigsOptions::default();
     let described = admin.describe_configs(&resources, &options).await?.into_iter();
     Ok(described.filter_map(|(resource, entries)| Some((resource.name, entries.ok()?))).collect())
 }

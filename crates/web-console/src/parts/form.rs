@@ -26,17 +26,24 @@ impl RequestContext {
         if self.request.is_post { self.text(ACTION) } else { "" }
     }
 
-    /// Renders a form that posts `action` to the page at `to`.
+    /// Renders a form that posts `action` to the page at `to`, unless the console is read-only.
     pub(crate) fn form(&self, to: &PageUrl, action: &str, fields: Markup) -> Markup {
+        html! { @if self.is_writable() { (self.read_only_form(to, action, fields)) } }
+    }
+
+    /// Renders a form that a read-only console also accepts.
+    pub(crate) fn read_only_form(&self, to: &PageUrl, action: &str, fields: Markup) -> Markup {
         post(to, &self.console.sessions.token(&self.request.browser_id), action, fields)
     }
 
     /// Renders a form collapsed under `summary`, or expanded if its submission just failed.
     pub(crate) fn collapsed_form(&self, summary: &str, action: &str, fields: Markup) -> Markup {
         html! {
-            details.action open[self.action() == action] {
-                summary { (summary) }
-                (self.form(&self.current_url(), action, fields))
+            @if self.is_writable() {
+                details.action open[self.action() == action] {
+                    summary { (summary) }
+                    (self.form(&self.current_url(), action, fields))
+                }
             }
         }
     }

@@ -70,7 +70,10 @@ impl RequestContext {
         let cluster = self.cluster_name();
         html! {
             nav.rail aria-label="Main" {
-                div #cluster data-late[cluster.is_none() && !self.waits_for_all()] { (brand(cluster.as_deref())) }
+                div #cluster data-late[cluster.is_none() && !self.waits_for_all()] {
+                    (brand(cluster.as_deref()))
+                    @if !self.is_writable() { " " span.badge { "read-only" } }
+                }
                 ul {
                     @for (name, path, key) in SECTIONS {
                         li { a href=(self.urls().page(&[path])) data-go=(key) aria-current=[(path == current).then_some("page")] { (name) } }
@@ -79,7 +82,7 @@ impl RequestContext {
                 div.foot {
                     @if let Some(user) = &self.session.user {
                         span { (visible(user)) }
-                        (self.form(&self.urls().page(&["login"]), "out", html! { button { "Log out" } }))
+                        (self.read_only_form(&self.urls().page(&["login"]), "out", html! { button { "Log out" } }))
                     }
                     button.wide type="button" popovertarget="keys" { "Shortcuts" }
                 }

@@ -33,13 +33,21 @@ pub(crate) async fn show(
 
 /// Renders settings with a search box. If `is_editable`, each writable setting gets an input.
 pub(crate) fn render(context: &RequestContext, settings: &[Setting], is_editable: bool) -> Markup {
-    let (common, other): (Vec<_>, Vec<_>) = settings.iter().partition(|setting| setting.is_common);
+    let (overridden, inherited): (Vec<_>, Vec<_>) =
+        settings.iter().partition(|setting| is_override(setting.entry.source));
+    let (common, other): (Vec<_>, Vec<_>) =
+        inherited.into_iter().partition(|setting| setting.is_common);
+    let groups = [
+        ("Overridden settings", &overridden),
+        ("Common settings", &common),
+        ("Other settings", &other),
+    ];
     let has_match = settings.iter().any(|setting| matches_filter(context, setting));
     let sections = html! {
         div.settings id=(ROWS) {
-            @if common.is_empty() { section { (setting_table(context, "Configuration", &other, is_editable)) } } @else {
-                @for (title, settings) in [("Common settings", &common), ("Other settings", &other)] {
-                    section { h2 { (title) } (setting_table(context, title, settings, is_editable)) }
+            @if other.len() == settings.len() { section { (setting_table(context, "Configuration", &other, is_editable)) } } @else {
+                @for (title, settings) in groups {
+                    @if !settings.is_empty() { section { h2 { (title) } (setting_table(context, title, settings, is_editable)) } }
                 }
             }
             div role="status" { p.empty hidden[has_match] { "No setting matches the filter." } }

@@ -1,15 +1,18 @@
 //! `/brokers/balancing`: the balancer's state, progress and obstacles, and the nodes that are
 //! leaving the cluster.
 
+use std::collections::BTreeMap;
+
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::balancing::{Balancing, Decommission, Stage};
-use ottla_cluster_view::format::{bytes, count, pluralize};
+use ottla_cluster_view::format::{bytes, count, duration, pluralize};
 use ottla_cluster_view::moves::status::{BalancerStatus, Mode, Obstacle, State};
+use ottla_cluster_view::moves::throttle;
 use ottla_cluster_view::text::visible;
-use ottla_cluster_view::timeouts::controller_client;
 
+use super::reassignments::describe_rates;
 use super::{BALANCING_TAB, ids, tab_bar};
 use crate::error::{PageError, sentence};
 use crate::parts::layout::deferred_fragment;
@@ -26,7 +29,7 @@ const PARTITIONS_SHOWN_MAX: usize = 20;
 pub(in crate::pages) async fn show(context: &RequestContext) -> PageResult {
     let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
     let content = if authorized.may_allow(AclOperation::Describe) {
-        refreshing_view(context).await
+        refreshing_view(context, authorized).await
     } else {
         html! { p.empty { "Viewing the balancer and decommissions needs Describe on the cluster." } }
     };
@@ -46,6 +49,7 @@ pub(in crate::pages) fn summary(context: &RequestContext, balancing: &Balancing)
                 @if is_busy { (state(status.state)) }
                 @if status.moves() > 0 {
                     span { (pluralize(status.moves(), "move")) " and " (bytes(status.bytes_left)) " left" }
+                    @if let Some(time) = time_left(status) { span { (time) } }
                 }
                 @if status.obstacle_count > 0 { span { (pluralize(status.obstacle_count, "obstacle")) } }
                 @if !leaving.is_empty() {
@@ -56,14 +60,23 @@ pub(in crate::pages) fn summary(context: &RequestContext, balancing: &Balancing)
     }
 }
 
-async fn refreshing_view(context: &RequestContext) -> Markup {
-    let fetching = async { Balancing::fetch(&controller_client(context.admin()).await).await };
+async fn refreshing_view(context: &RequestContext, authorized: AuthorizedOperations) -> Markup {
+    let fetching = async { Balancing::fetch(context.session.controller().await).await };
     let fetched = context.with_deadline(fetching).await;
     let is_moving =
         matches!(&fetched, Some(Ok(Some(found))) if found.status.state == State::Moving);
     let refresh = if is_moving { MOVING_REFRESH_SECONDS } else { IDLE_REFRESH_SECONDS };
+    let mut rates = BTreeMap::new();
+    if is_moving && authorized.may_allow(AclOperation::DescribeConfigs) {
+        let brokers: Vec<i32> =
+            context.admin().cluster().metadata().nodes.keys().copied().collect();
+        rates = context
+            .with_deadline(throttle::rates(context.admin(), &brokers))
+            .await
+            .unwrap_or_default();
+    }
     let view = fetched.map(|fetched| match fetched {
-        Ok(Some(balancing)) => Ok(view(context, &balancing)),
+        Ok(Some(balancing)) => Ok(view(context, &balancing, rates)),
         Ok(None) => Ok(without_balancer(context)),
         Err(error) => Err(PageError::from(error)),
     });
@@ -79,7 +92,7 @@ fn without_balancer(context: &RequestContext) -> Markup {
     }
 }
 
-fn view(context: &RequestContext, balancing: &Balancing) -> Markup {
+fn view(context: &RequestContext, balancing: &Balancing, rates: BTreeMap<i32, i64>) -> Markup {
     let status = &balancing.status;
     html! {
         p.verdict { (state(status.state)) " " span.soft { (explanation(status)) } }
@@ -96,6 +109,7 @@ fn view(context: &RequestContext, balancing: &Balancing) -> Markup {
                 dt { "Remaining moves" } dd { (count(status.remaining_moves)) }
                 dt { "Left to copy" } dd { (bytes(status.bytes_left)) }
             }
+            (speed(status, rates))
             @if status.mode == Mode::Continuous {
                 dt { "Disk usage limit" } dd { (format!("{:.0}%", status.disk_max_load * 100.0)) }
             }
@@ -108,6 +122,40 @@ fn view(context: &RequestContext, balancing: &Balancing) -> Markup {
         (leaving_nodes(context, balancing))
         @if status.mode == Mode::Off { (commands(context)) }
     }
+}
+
+/// Renders the throttle, the rate and the remaining time. `rates` are the throttles that are set on
+/// brokers, where an operator's value takes precedence over the balancer's.
+fn speed(status: &BalancerStatus, mut rates: BTreeMap<i32, i64>) -> Markup {
+    // A controller of an earlier release reports none of these.
+    let Some(throttle) = status.throttle else { return html! {} };
+    rates.retain(|_, rate| *rate != throttle);
+    html! {
+        @if status.state == State::Moving && status.bytes_left > 0 {
+            dt { "Rate" }
+            dd {
+                @match status.rate {
+                    Some(rate) => { (bytes(rate)) "/s " span.soft { "over the last minute, net of new records" } }
+                    None => { span.soft { "being measured" } }
+                }
+            }
+            dt { "Remaining time" }
+            dd { @if let Some(time) = time_left(status) { (time) } @else { span.soft { "unknown" } } }
+        }
+        dt { "Throttle" }
+        dd {
+            (bytes(throttle)) "/s per broker"
+            @if !rates.is_empty() { ", but " (describe_rates(&rates).join(" and ")) }
+        }
+    }
+}
+
+fn time_left(status: &BalancerStatus) -> Option<String> {
+    let minutes = i64::try_from(status.time_left()?.as_secs().div_ceil(60)).ok()?;
+    Some(match minutes {
+        ..=1 => "less than a minute".to_owned(),
+        _ => format!("about {}", duration(minutes.saturating_mul(60_000))),
+    })
 }
 
 fn state(state: State) -> Markup {

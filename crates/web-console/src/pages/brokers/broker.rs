@@ -61,7 +61,8 @@ pub(super) async fn show(
     };
     let offered = TABS
         .into_iter()
-        .filter(|(_, _, needed)| needed.is_none_or(|needed| authorized.may_allow(needed)));
+        .filter(|(_, _, needed)| needed.is_none_or(|needed| authorized.may_allow(needed)))
+        .filter(|(_, tab, _)| *tab != "drain" || context.is_writable());
     let links: Vec<_> = offered
         .map(|(name, tab, _)| match tab {
             "" => (name, context.urls().broker(id)),
@@ -135,8 +136,11 @@ async fn settings_tab(
     authorized: AuthorizedOperations,
 ) -> Result<Markup, PageError> {
     let resource = resource(context, id);
-    let entries =
-        settings::show(context, &resource, authorized.may_allow(AclOperation::AlterConfigs));
+    let entries = settings::show(
+        context,
+        &resource,
+        context.may_change(authorized, AclOperation::AlterConfigs),
+    );
     let timed_out = |_| PageError::invalid_input(format!("Broker {id} does not answer."));
     let entries = timeout(WAIT_TIMEOUT, entries).await.map_err(timed_out)??;
     Ok(html! {
@@ -164,6 +168,8 @@ async fn contents(
         }
         _ => false,
     };
+    let has_moves =
+        context.with_deadline(add_moves(context, placement, id, authorized)).await.is_some();
     let broker = &placement.brokers[&id];
     html! {
         div #directories data-late[is_loading] {
@@ -173,8 +179,24 @@ async fn contents(
         }
         h2 { "Replicas" }
         div.bar { (context.filter_box("Filter replicas", &["id", "sort"])) }
-        div id=(LIST) data-late[is_loading] { (replicas(context, placement, id)) }
+        div id=(LIST) data-late[is_loading || !has_moves] { (replicas(context, placement, id)) }
     }
+}
+
+/// Adds the reassignments if they could explain why a replica on the broker is outside the ISR.
+async fn add_moves(
+    context: &RequestContext,
+    placement: &mut Placement,
+    id: i32,
+    authorized: AuthorizedOperations,
+) {
+    let is_in_sync = placement.on_broker(id).all(|(_, partition)| partition.in_sync.contains(&id));
+    if is_in_sync || !authorized.may_allow(AclOperation::Describe) {
+        return;
+    }
+    let listing = context.session.controller().await.list_partition_reassignments(None);
+    placement
+        .add_moves(with_timeout("ListPartitionReassignments", listing).await.unwrap_or_default());
 }
 
 fn directories(broker: &Broker) -> Markup {
@@ -222,7 +244,7 @@ fn cordon_form(
     };
     let fields = html! { button { (button) } span.soft { (effect) } };
     html! {
-        @if authorized.may_allow(AclOperation::AlterConfigs) {
+        @if context.may_change(authorized, AclOperation::AlterConfigs) {
             (context.form(&context.urls().broker(broker.node.id), action, fields))
         }
     }
@@ -264,6 +286,7 @@ fn role(partition: &Partition, id: i32) -> Markup {
         @if partition.leader == Some(id) { "leader" }
         @else if partition.leader.is_none() { span.bad { "no leader" } }
         @else if partition.in_sync.contains(&id) { "follower" }
+        @else if partition.adding.contains(&id) { "being added" }
         @else { span.warn { "not in sync" } }
     }
 }

@@ -83,6 +83,7 @@ pub(super) async fn show_topic(
     topic: &str,
     authorized: AuthorizedOperations,
 ) -> PageResult {
+    context.check_writable()?;
     let placement = Placement::read_metadata(context.admin()).await?;
     let partitions = partitions_of(&placement, topic)?;
     let live: Vec<i32> = placement
@@ -107,7 +108,7 @@ pub(super) async fn show_topic(
             span { (link(&context.urls().page(&["topics", topic, "partitions"]), &pluralize(partitions.len(), "partition"))) }
             span { "on broker" @if holders.len() > 1 { "s" } " " (format_names(&holders)) }
         }
-        @if authorized.may_allow(AclOperation::Alter) {
+        @if context.may_change(authorized, AclOperation::Alter) {
             p { "The partitions are spread evenly across the brokers that you list, with replicas \
                  in different racks where possible." }
             form {
@@ -236,7 +237,7 @@ fn preview(
         }
     };
     let fields = html! {
-        @if authorized.may_allow(AclOperation::AlterConfigs) {
+        @if context.may_change(authorized, AclOperation::AlterConfigs) {
             (context.field("Throttle per second, such as 50MB; empty for none", "throttle", ""))
         }
         input type="hidden" name=(PLAN_DIGEST) value=(digest(plan));
@@ -246,7 +247,7 @@ fn preview(
         @for (warning, names) in &warnings { @if !names.is_empty() { p.warn { (warning) ": " (names) "." } } }
         @if !plan.is_empty() {
             h2 { (pluralize(plan.moves.len(), "move")) ", " (bytes(plan.bytes())) " to copy" }
-            @if authorized.may_allow(AclOperation::Alter) { (context.form(&context.current_url(), action, fields)) }
+            @if context.may_change(authorized, AclOperation::Alter) { (context.form(&context.current_url(), action, fields)) }
             (table("Planned moves", head, rows))
             (pager)
         }

@@ -47,7 +47,7 @@ pub(super) fn show(
     let all: Progress =
         moving.iter().map(|(key, partition)| placement.progress(key, partition)).sum();
     let absent = placement.unavailable_destinations(moving.iter().map(|(_, partition)| *partition));
-    let may_cancel = authorized.may_allow(AclOperation::Alter);
+    let may_cancel = context.may_change(authorized, AclOperation::Alter);
     let (shown, pager) = context.paged(&moving);
     let head = html! {
         th { "Partition" } th.wide { "From" } th { "To" } th.number { "Copied" } th.number.wide { "Total" }
@@ -60,8 +60,10 @@ pub(super) fn show(
     };
     html! {
         @if moving.is_empty() {
-            p.soft { "No replica is moving. Drain a broker from its page, or move partitions from a \
-                 topic's Partitions tab." }
+            p.soft {
+                "No replica is moving."
+                @if may_cancel { " Drain a broker from its page, or move partitions from a topic's Partitions tab." }
+            }
         } @else {
             p {
                 (pluralize(moving.len(), "move")) " under way: "
@@ -201,10 +203,6 @@ fn throttles(
     rates: &BTreeMap<i32, i64>,
     authorized: AuthorizedOperations,
 ) -> Markup {
-    let mut by_rate: BTreeMap<i64, Vec<i32>> = BTreeMap::new();
-    for (id, rate) in rates {
-        by_rate.entry(*rate).or_default().push(*id);
-    }
     let removal = html! {
         p.full {
             "This removes the replication limits from all brokers. Moves in progress continue \
@@ -214,11 +212,22 @@ fn throttles(
         button.danger { "Remove from all brokers" }
     };
     html! {
-        @for (rate, brokers) in &by_rate {
-            p { "Throttled to " (bytes(*rate)) "/s on broker" @if brokers.len() > 1 { "s" } " " (ids(brokers)) "." }
-        }
-        @if authorized.may_allow(AclOperation::AlterConfigs) {
+        @for rate in describe_rates(rates) { p { "Throttled to " (rate) "." } }
+        @if context.may_change(authorized, AclOperation::AlterConfigs) {
             (context.collapsed_form("Remove the throttle", UNTHROTTLE, removal))
         }
     }
+}
+
+/// Describes each distinct throttle rate: `5.0 MB/s on brokers 1, 3`.
+pub(super) fn describe_rates(rates: &BTreeMap<i32, i64>) -> Vec<String> {
+    let mut by_rate: BTreeMap<i64, Vec<i32>> = BTreeMap::new();
+    for (id, rate) in rates {
+        by_rate.entry(*rate).or_default().push(*id);
+    }
+    let describe = |(rate, brokers): (i64, Vec<i32>)| {
+        let noun = if brokers.len() == 1 { "broker" } else { "brokers" };
+        format!("{}/s on {noun} {}", bytes(rate), ids(&brokers))
+    };
+    by_rate.into_iter().map(describe).collect()
 }

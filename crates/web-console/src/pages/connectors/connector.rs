@@ -212,6 +212,6 @@ async fn offsets(
         (table("Offsets", html! { th { "Partition" } th { "Offset" } }, rows))
         (pager)
         @if connector.status.state == STOPPED { (context.collapsed_form("Remove all", RESET, reset)) }
-        @else { p.soft { "Offsets can be reset while the connector is stopped." } }
+        @else if context.is_writable() { p.soft { "Offsets can be reset while the connector is stopped." } }
     })
 }

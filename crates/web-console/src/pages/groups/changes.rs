@@ -27,6 +27,9 @@ pub(super) async fn forms(
     group: &Group,
     preview: Option<&ResetPlan>,
 ) -> Markup {
+    if !context.is_writable() {
+        return html! {};
+    }
     let with_offset = group.positions.iter().filter(|position| position.committed.is_some());
     let topics: BTreeSet<&str> = with_offset.map(|position| &*position.partition.topic).collect();
     let preview = match preview {
@@ -34,7 +37,7 @@ pub(super) async fn forms(
         None => first_preview(context, group).await,
     };
     let may_read = group.authorized_operations.may_allow(AclOperation::Read);
-    let may_delete = group.authorized_operations.may_allow(AclOperation::Delete);
+    let may_delete = context.may_change(group.authorized_operations, AclOperation::Delete);
     let deletion = html! {
         p.full { "This deletes the group and its offsets. A consumer that joins later starts according \
              to " (reset_setting(group)) "." }

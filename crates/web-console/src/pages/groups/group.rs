@@ -91,12 +91,20 @@ async fn partitions(context: &RequestContext, group: &Group) -> Markup {
             @else { (table("Partitions", head, rows)) (pager) }
             @if is_queue && !shown.is_empty() {
                 p.soft {
-                    "The start offset is that of the earliest unfinished record. Lag counts only unfinished \
+                    @if shown.iter().any(is_uncertain) {
+                        "These brokers report the stored start offset, which can be before the earliest unfinished record. "
+                    } @else { "The start offset is that of the earliest unfinished record. " }
+                    "Lag counts only unfinished \
                      records, so it is less than the distance to the end if workers have finished later records."
                 }
             }
         }
     }
+}
+
+/// Returns whether the brokers leave open which record is the first unread one.
+fn is_uncertain(position: &Position) -> bool {
+    position.first_unread().is_some_and(|offsets| offsets.start() < offsets.end())
 }
 
 fn partition(
@@ -107,8 +115,12 @@ fn partition(
 ) -> Markup {
     let key = &position.partition;
     // The search is not precise enough to show smaller values.
-    let age = age_ms
-        .map(|ms| if ms < 2000 { "under 2 s".to_owned() } else { duration(ms / 1000 * 1000) });
+    let age = age_ms.and_then(|ms| match (ms, is_uncertain(position)) {
+        (..2000, true) => None,
+        (..2000, false) => Some("under 2 s".to_owned()),
+        (_, true) => Some(format!("at least {}", duration(ms / 1000 * 1000))),
+        (_, false) => Some(duration(ms / 1000 * 1000)),
+    });
     let next = position.committed.filter(|_| position.lag() > Some(0) && position.missed() == 0);
     html! {
         tr {

@@ -53,7 +53,7 @@ pub(super) async fn show_settings(context: &RequestContext, group: &Group) -> Pa
     let topic = settings.iter().find(|setting| setting.entry.name == DEAD_LETTER_TOPIC);
     let topic = topic.and_then(|setting| setting.entry.value.as_deref()).unwrap_or_default();
     let warning = unusable_topic_warning(context, topic).await;
-    let is_editable = group.authorized_operations.may_allow(AclOperation::AlterConfigs);
+    let is_editable = context.may_change(group.authorized_operations, AclOperation::AlterConfigs);
     page(context, group, html! { (warning) (settings::render(context, &settings, is_editable)) })
 }
 

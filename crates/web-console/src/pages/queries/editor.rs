@@ -17,7 +17,7 @@ use crate::parts::table::table;
 use crate::request_context::RequestContext;
 use crate::sessions::random_id;
 
-pub(super) const RUN: &str = "run";
+pub(in crate::pages) const RUN: &str = "run";
 pub(super) const PROGRESS: &str = "progress";
 const STATEMENT: &str = "statement";
 const FORM_ID: &str = "form-id";
@@ -36,7 +36,7 @@ pub(super) fn form(context: &RequestContext) -> Markup {
     let times = PUSH_SECONDS.map(|seconds| (seconds.to_string(), format!("{seconds} s")));
     let form_id = random_id();
     let progress_url = context.urls().page(&["queries"]).with(PROGRESS, &form_id);
-    context.form(&context.urls().page(&["queries"]), RUN, html! {
+    context.read_only_form(&context.urls().page(&["queries"]), RUN, html! {
         (context.text_area("Statement", STATEMENT, "", 6))
         button.primary { "Run" }
         (context.select("SELECT reads from", "from", &[("oldest", "the oldest record"), ("newest", "now on")]))
@@ -50,6 +50,12 @@ pub(super) fn progress(context: &RequestContext, form_id: &str) -> Response {
     context.console.scripts.progress(&context.request.browser_id, form_id).into_response()
 }
 
+/// Returns the submitted statements. Line breaks are normalized, so that the console and the server
+/// agree on where a comment ends.
+pub(in crate::pages) fn script(context: &RequestContext) -> String {
+    context.text(STATEMENT).replace("\r\n", "\n").replace('\r', "\n")
+}
+
 /// Runs the submitted statements and renders their results, followed by the error if a statement
 /// failed.
 pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<Markup, PageError> {
@@ -59,7 +65,7 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
         push_duration: Duration::from_secs(seconds.unwrap_or(PUSH_SECONDS[0])),
         is_from_oldest: context.text("from") != "newest",
     };
-    let text = context.text(STATEMENT).replace("\r\n", "\n");
+    let text = script(context);
     let script = context.console.scripts.start(&context.request.browser_id, context.text(FORM_ID));
     let on_progress = |message: &str| script.report(message);
     let (outcomes, failure) = statements::run(service, &text, options, &on_progress).await;

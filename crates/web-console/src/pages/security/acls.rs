@@ -39,7 +39,7 @@ pub(in crate::pages) fn show(
     acls.retain(|acl| context.passes_filter(&acl.principal) || context.passes_filter(&acl.name));
     acls.sort_by(|left, right| (&left.principal, left).cmp(&(&right.principal, right)));
     let (shown, pager) = context.paged(&acls);
-    let may_alter = authorized.may_allow(AclOperation::Alter);
+    let may_alter = context.may_change(authorized, AclOperation::Alter);
     let head = html! {
         th { "Principal" } th { "Permission" } th { "Resource" }
         @if may_alter { th { span.unseen { "Action" } } }

@@ -46,7 +46,7 @@ pub(super) async fn show(
     let is_empty = quotas.is_empty();
     quotas.retain(|(entity, ..)| context.passes_filter(&describe(entity)));
     let (shown, more) = first_rows(&quotas);
-    let may_alter = authorized.may_allow(AclOperation::AlterConfigs);
+    let may_alter = context.may_change(authorized, AclOperation::AlterConfigs);
     let head = html! {
         th { "For" } th { "Quota" } th.number { "Limit" } @if may_alter { th { span.unseen { "Action" } } }
     };

@@ -27,7 +27,7 @@ pub(super) async fn show(
     users.retain(|(user, _)| context.passes_filter(&format!("User:{user}")));
     users.sort_by(|(left, _), (right, _)| left.cmp(right));
     let (shown, more) = first_rows(&users);
-    let may_alter = authorized.may_allow(AclOperation::Alter);
+    let may_alter = context.may_change(authorized, AclOperation::Alter);
     let page = context.urls().page(&["security"]);
     let head = html! { th { "User" } th { "Mechanisms" } @if may_alter { th { span.unseen { "Action" } } } };
     let rows = html! {
@@ -70,7 +70,7 @@ pub(super) fn deletion_form(
             a href=(page.clone().with("filter", user)) { "the user's ACLs and quotas" } "."
         }
         @if context.session.user.as_deref() == Some(user) { p.bad { "You are logged in as this user." } }
-        @if authorized.may_allow(AclOperation::Alter) { (context.form(&context.current_url(), DELETE, fields)) }
+        @if context.may_change(authorized, AclOperation::Alter) { (context.form(&context.current_url(), DELETE, fields)) }
         @else { p.empty { "That needs Alter on the cluster." } }
     })
 }

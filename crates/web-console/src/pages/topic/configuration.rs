@@ -14,7 +14,7 @@ use crate::request_context::{PageResult, RequestContext};
 const DELETE: &str = "delete";
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
-    let is_editable = topic.authorized.may_allow(AclOperation::AlterConfigs);
+    let is_editable = context.may_change(topic.authorized, AclOperation::AlterConfigs);
     let entries = settings::show(context, &resource(topic), is_editable).await;
     let deletion = html! {
         p.full {
@@ -27,7 +27,13 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
     };
     topic.page(context, html! {
         @match entries { Ok(entries) => (entries), Err(refusal) => (refusal) }
-        @if topic.authorized.may_allow(AclOperation::Delete) { (context.collapsed_form("Delete", DELETE, deletion)) }
+        div #deletion data-late[topic.summary.is_late] {
+            @if topic.summary.controller.is_protected(&topic.name) {
+                p.soft { "The setting " code { "ottla.topic.protected" } " prevents the deletion of this topic." }
+            } @else if !topic.summary.is_late && context.may_change(topic.authorized, AclOperation::Delete) {
+                (context.collapsed_form("Delete", DELETE, deletion))
+            }
+        }
     })
 }
 

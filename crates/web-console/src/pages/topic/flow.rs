@@ -16,7 +16,7 @@ use ottla_cluster_view::text::visible;
 use ottla_cluster_view::timeouts::with_timeout;
 use ottla_cluster_view::topics::online_partitions;
 
-use super::Topic;
+use super::{Topic, iceberg};
 use crate::parts::layout::deferred_fragment;
 use crate::parts::services::{state, topic_links};
 use crate::parts::values::{exact_time, link, time};
@@ -27,7 +27,8 @@ const NEIGHBORS_MAX: usize = 100;
 const PRODUCERS_MAX: usize = 5;
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
-    let rendered = context.with_deadline(diagram(context, topic)).await;
+    let rendered =
+        context.with_deadline(diagram(context, topic)).await.filter(|_| !topic.summary.is_late);
     topic.page(
         context,
         deferred_fragment(context, "flow", "groups, queries and connectors", rendered.map(Ok)),
@@ -123,6 +124,7 @@ async fn flow(context: &RequestContext, topic: &Topic) -> Flow {
 
 async fn diagram(context: &RequestContext, topic: &Topic) -> Markup {
     let (flow, producers) = join(flow(context, topic), producers(context, topic)).await;
+    let has_table = topic.summary.features.has_table;
     html! {
         div.flow {
             section {
@@ -144,8 +146,9 @@ async fn diagram(context: &RequestContext, topic: &Topic) -> Markup {
             section {
                 h2 { "Readers" }
                 ul {
+                    @if has_table { (iceberg::reader(topic)) }
                     @for one in flow.readers.iter().take(NEIGHBORS_MAX) { (reader(context, one)) }
-                    @if flow.readers.is_empty() { li.soft { "No group, query or connector that you may see." } }
+                    @if flow.readers.is_empty() && !has_table { li.soft { "No group, query or connector that you may see." } }
                 }
                 (rest(flow.readers.len()))
             }

@@ -51,15 +51,17 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
         election(context, topic),
     )
     .await;
-    let is_loading = statistics.is_none() || topic.usage.is_none();
+    let is_loading = statistics.is_none() || topic.summary.is_late;
     let statistics = statistics.unwrap_or_default();
     let has_outage = topic.metadata.partitions.iter().any(|partition| partition.leader.is_none());
     topic.page(context, html! {
         @if has_outage { (deferred_fragment(context, "outages", "the reasons why partitions have no leader", outages)) }
         div.bar {
-            @if topic.authorized.may_allow(AclOperation::Alter) { (add_partitions_form(context, topic)) }
+            @if context.may_change(topic.authorized, AclOperation::Alter) { (add_partitions_form(context, topic)) }
             (election)
-            a.button href=(context.urls().page(&["brokers"]).with("topic", &topic.name)) { "Move replicas" }
+            @if context.is_writable() {
+                a.button href=(context.urls().page(&["brokers"]).with("topic", &topic.name)) { "Move replicas" }
+            }
         }
         div #partitions data-late[is_loading] {
             (list(context, topic, shown, &statistics))
@@ -108,7 +110,7 @@ fn list(
     let key = |partition: &PartitionMetadata| {
         TopicPartition::new(Arc::clone(&topic.name), partition.partition)
     };
-    let mode = topic.usage.unwrap_or_default().mode;
+    let mode = topic.summary.usage.mode;
     let usages: Vec<Usage> =
         shown.iter().map(|partition| statistics.sizes.usage([key(partition)], mode)).collect();
     let has_object_storage = usages.iter().any(|usage| usage.mode.uses_object_storage());
@@ -132,7 +134,7 @@ fn list(
                     }
                     @if awaits_preferred_leader(partition) { span.soft { ", not the preferred leader" } }
                 }
-                td.wide { (replicas(partition)) }
+                td.wide { (replicas(partition, topic.summary.controller.adding(&topic.name, partition.partition))) }
                 td.number.wide { (or_dash(range.map(|range| count(range.start)))) }
                 td.number { (or_dash(range.map(|range| count(range.end)))) }
                 td.number.wide { (storage::size_or_dash(usage.total)) }
@@ -146,11 +148,12 @@ fn list(
     html! { (table("Partitions", head, rows)) @if has_object_storage { (storage::legend(&usages)) } }
 }
 
-fn replicas(partition: &PartitionMetadata) -> Markup {
+fn replicas(partition: &PartitionMetadata, adding: &[i32]) -> Markup {
     html! {
         @for (index, broker) in partition.replicas.iter().enumerate() {
             @if index > 0 { ", " }
             @if partition.offline.contains(broker) { span.bad { (broker) " offline" } }
+            @else if adding.contains(broker) { (broker) span.soft { " being added" } }
             @else if !partition.in_sync.contains(broker) { span.warn { (broker) " not in sync" } }
             @else { (broker) }
         }
@@ -256,7 +259,7 @@ async fn election(context: &RequestContext, topic: &Topic) -> Markup {
     let is_offered = !waiting.is_empty()
         && AuthorizedOperations::for_cluster(context.admin())
             .await
-            .is_ok_and(|authorized| authorized.may_allow(AclOperation::Alter));
+            .is_ok_and(|authorized| context.may_change(authorized, AclOperation::Alter));
     html! {
         @if is_offered {
             (context.collapsed_form("Elect preferred leaders", ELECT, html! {

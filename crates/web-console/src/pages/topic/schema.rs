@@ -1,12 +1,13 @@
-//! `/topics/NAME/schema`: a topic's subjects, each with its latest version.
+//! `/topics/NAME/schema`: a topic's schema validation, and its subjects, each with its latest version.
 
+use axum::http::StatusCode;
 use futures_util::future::{try_join, try_join_all};
 use maud::{Markup, html};
 use ottla_cluster_view::services::registry::{self, naming};
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_cluster_view::text::visible;
 
-use super::Topic;
+use super::{Topic, validation};
 use crate::error::PageError;
 use crate::pages::schemas;
 use crate::parts::values::link;
@@ -17,6 +18,19 @@ const TEXTS_MAX: usize = 10;
 const NAMES_MAX: usize = 200;
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    // The validation comes from the brokers, so it is shown even if the registry cannot be used.
+    let (status, subjects) = match subjects(context, topic).await {
+        Ok(subjects) => (StatusCode::OK, subjects),
+        Err(error) if error.login.is_some() => return Err(error),
+        Err(error) => (error.status, html! { (error) }),
+    };
+    let mut response =
+        topic.page(context, html! { (validation::section(context, topic)) (subjects) })?;
+    *response.status_mut() = status;
+    Ok(response)
+}
+
+async fn subjects(context: &RequestContext, topic: &Topic) -> Result<Markup, PageError> {
     let service = &context.service(ServiceKind::Registry).await?;
     let all = registry::subjects(service).await?;
     let subjects = naming::subjects_of(service, &topic.name, &all).await;
@@ -27,12 +41,11 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
     }
     let parts = try_join_all(requests).await?;
     let new = context.urls().page(&["schemas"]).with("new", format!("{}-value", topic.name));
-    topic.page(context, html! {
+    Ok(html! {
         @if subjects.is_empty() {
             p.empty {
-                "The registry has no subject for this topic. Producers register their own \
-                 schemas, or you can "
-                a href=(new) { "register one" } "."
+                "The registry has no subject for this topic. Producers register their own schemas"
+                @if context.is_writable() { ", or you can " a href=(new) { "register one" } } "."
             }
         }
         @for part in parts { (part) }

@@ -18,6 +18,7 @@ use crate::request_context::{PageResult, RequestContext};
 pub(super) const DELETE: &str = "delete";
 
 pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult {
+    context.check_writable()?;
     if !topic.authorized.may_allow(AclOperation::Delete) {
         return Err(PageError::forbidden(
             "Deleting records requires the Delete permission on the topic.",

@@ -45,7 +45,7 @@ pub(super) async fn show(context: &RequestContext, topic: &Topic) -> PageResult 
         context.parameter(produce::PRODUCE).is_some() || context.action() == produce::PRODUCE;
     topic.page(context, html! {
         (search_form(context, topic))
-        @if is_producing && topic.authorized.may_allow(AclOperation::Write) { (produce::form(context, topic)) }
+        @if is_producing && context.may_change(topic.authorized, AclOperation::Write) { (produce::form(context, topic)) }
         (content)
         (bulk_actions(context, topic))
     })
@@ -67,7 +67,7 @@ fn search_form(context: &RequestContext, topic: &Topic) -> Markup {
                 // The button's own value comes first and takes precedence.
                 @if is_live { input type="hidden" name="live" value="on"; }
             }
-            @if topic.authorized.may_allow(AclOperation::Write) {
+            @if context.may_change(topic.authorized, AclOperation::Write) {
                 button.primary name=(produce::PRODUCE) value="" { "Produce" }
             }
             @if may_read { div.record-choices.full { (choices(context, topic)) } }
@@ -156,7 +156,7 @@ async fn no_records(
     let Some(last) = Search::first(source, StartPosition::Newest).await? else {
         return Ok(html! {
             "No records yet" @if source.partition.is_some() { " in this partition" } "."
-            @if topic.authorized.may_allow(AclOperation::Write) {
+            @if context.may_change(topic.authorized, AclOperation::Write) {
                 " Write one above, or in a terminal: "
                 code { (context.command("console-producer", &["--topic", &topic.name])) }
             }
@@ -189,7 +189,7 @@ fn bulk_actions(context: &RequestContext, topic: &Topic) -> Markup {
             @if may_read && !context.config().masks.for_topic(&topic.name).is_empty() {
                 span { "Masks hide fields of this topic." }
             }
-            @if topic.authorized.may_allow(AclOperation::Delete) {
+            @if context.may_change(topic.authorized, AclOperation::Delete) {
                 span { a href=(subpage_url(context, topic, "delete")) { "Delete old records" } }
             }
         }

@@ -122,7 +122,7 @@ pub(super) async fn send(context: &RequestContext, topic: &Topic) -> PageResult 
 /// Renders the form that produces a byte-for-byte copy of a record.
 pub(super) fn repeat_form(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
     let is_masked = !context.config().masks.for_topic(&topic.name).is_empty();
-    let may_write = topic.authorized.may_allow(AclOperation::Write);
+    let may_write = context.may_change(topic.authorized, AclOperation::Write);
     if is_masked && !may_write {
         return html! {};
     }

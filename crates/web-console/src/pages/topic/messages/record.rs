@@ -140,7 +140,7 @@ fn facts(context: &RequestContext, topic: &Topic, record: &Record) -> Markup {
             span { (exact_time(record.timestamp_ms)) }
             span { (pluralize(record.size(), "byte")) }
             span { a href=(from_here) { "Browse from this offset" } }
-            @if topic.authorized.may_allow(AclOperation::Delete) { span { a href=(deletion) { "Delete earlier records" } } }
+            @if context.may_change(topic.authorized, AclOperation::Delete) { span { a href=(deletion) { "Delete earlier records" } } }
         }
     }
 }
