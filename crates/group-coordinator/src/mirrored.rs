@@ -7,6 +7,7 @@
 
 #[cfg(test)]
 mod tests;
+mod truncations;
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::OffsetCommitValue;
 use ottla_wire::{TopicPartition, Uuid};
 
+pub(crate) use self::truncations::Truncations;
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::record::Record;
@@ -78,14 +80,9 @@ impl GroupCoordinator {
                 _ => Vec::new(),
             };
             for (topic, offsets) in self.offsets().for_group(group.id()).into_iter().flatten() {
+                let truncations = self.metadata().truncations(topic);
                 let copied = offsets.iter().filter(|(index, stored)| {
-                    stored.is_copy
-                        || self.metadata().is_truncated(
-                            topic,
-                            **index,
-                            stored.offset,
-                            stored.committed_at,
-                        )
+                    stored.is_copy || truncations.position(**index, stored).0 < stored.offset
                 });
                 partitions
                     .extend(copied.map(|(index, _)| TopicPartition::new(topic.as_str(), *index)));
@@ -121,7 +118,10 @@ impl GroupCoordinator {
             if request.only_compares || !is_due {
                 return outcome;
             }
-            decision.records.push(copy.record(&request.group_id, wall_time));
+            let TopicPartition { topic, partition } = &copy.partition;
+            let committed_at =
+                self.metadata().truncations(topic).commit_time(*partition, wall_time);
+            decision.records.push(copy.record(&request.group_id, committed_at));
             CopyOutcome::Equal
         });
         decision.and_answer(token, Response::CopyOffsets(outcomes, None))
@@ -159,14 +159,16 @@ impl GroupCoordinator {
         {
             return CopyOutcome::Moved;
         }
-        if stored.is_some_and(|stored| {
-            stored.offset == copy.offset && stored.metadata() == copy.metadata
-        }) {
+        let truncations = self.metadata().truncations(topic);
+        let offset = stored.map(|stored| truncations.position(*partition, stored).0);
+        if offset == Some(copy.offset)
+            && stored.is_some_and(|stored| stored.metadata() == copy.metadata)
+        {
             CopyOutcome::Equal
         } else if active.is_some() {
             CopyOutcome::HasMembers
         } else {
-            CopyOutcome::Differs(stored.map(|stored| stored.offset))
+            CopyOutcome::Differs(offset)
         }
     }
 

@@ -141,8 +141,9 @@ async fn find_leftovers(
     for (group_id, partitions) in copies.iter().filter(|(id, _)| link.config.selects_group(id)) {
         for partition in partitions.iter().filter(|partition| is_mirrored(topics, partition)) {
             let id = TopicIdPartition::new(topics[&*partition.topic].id, partition.partition);
-            match MirrorPartition::truncated_from(&link.host.image(), id) {
-                Some(offset) => report.add_stale(group_id, partition, offset),
+            let state = MirrorPartition::find(&link.host.image(), id).unwrap_or_default();
+            match state.truncations.last() {
+                Some(last) => report.add_stale(group_id, partition, last.offset),
                 None => report.add_leftover(group_id, partition),
             }
         }

@@ -70,13 +70,16 @@ fn late_topics(link: &Link) -> Vec<Finding> {
         return Vec::new();
     }
     let topics = MirrorTopic::of_mirror(&image, &link.name).into_iter();
-    topics.filter(|(_, entry)| entry.status != Status::Stopped).map(|(topic, _)| {
-    let text = format!(
-                "ACLs and schemas have not been copied since the earlier topics were stopped. To copy \
-                 them again, --start topic '{}'.",
-        topic.name);
-    Finding::difference(text).about(&topic.name)
-}).collect()
+    let running = topics.filter(|(_, entry)| entry.status != Status::Stopped);
+    let findings = running.map(|(topic, _)| {
+        let text = format!(
+            "ACLs and schemas have not been copied since the earlier topics were stopped. To copy \
+             them again, --start topic '{}'.",
+            topic.name
+        );
+        Finding::difference(text).about(&topic.name)
+    });
+    findings.collect()
 }
 
 async fn run(link: Arc<Link>, part: Part, name: &'static str) {

@@ -30,6 +30,9 @@ use serde::{Deserialize, Serialize};
 use crate::config::Properties;
 use crate::json;
 
+/// The number of truncations that a partition remembers separately.
+const TRUNCATIONS_MAX: usize = 16;
+
 /// Returns the resource that stores the state.
 #[must_use]
 pub fn resource() -> ConfigResource {
@@ -142,6 +145,18 @@ pub struct MirrorPartition {
     /// Why mirroring is suspended until `--recover`.
     pub failure: Option<String>,
     pub notices: Vec<Notice>,
+    /// In ascending order of both offset and time. They outlive the notices and the mirror.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub truncations: Vec<Truncation>,
+}
+
+/// The removal of records that consumers may have read. Other records take their offsets.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Truncation {
+    /// The first offset that was replaced.
+    pub offset: i64,
+    /// The time on the controller's wall clock.
+    pub at_ms: i64,
 }
 
 /// The steps in a mirrored partition's life. Only the last one accepts writes.
@@ -289,15 +304,15 @@ impl MirrorPartition {
         Self::get(image, &Self::name(id))
     }
 
-    /// Returns the first offset that the partition's notices report as truncated.
-    #[must_use]
-    pub fn truncated_from(image: &MetadataImage, id: TopicIdPartition) -> Option<i64> {
-        let offsets =
-            Self::find(image, id)?.notices.into_iter().filter_map(|notice| match notice {
-                Notice::SetAside { from, .. } => Some(from),
-                _ => None,
-            });
-        offsets.min()
+    /// Remembers a truncation. Merging two can make a group repeat records, but not skip any.
+    pub fn add_truncation(&mut self, offset: i64, now_ms: i64) {
+        let at_ms = self.truncations.last().map_or(now_ms, |last| now_ms.max(last.at_ms + 1));
+        self.truncations.retain(|earlier| earlier.offset < offset);
+        self.truncations.push(Truncation { offset, at_ms });
+        if self.truncations.len() > TRUNCATIONS_MAX {
+            let oldest = self.truncations.remove(0);
+            self.truncations[0].offset = oldest.offset;
+        }
     }
 
     /// Returns the name of a partition's entry.

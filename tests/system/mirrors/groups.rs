@@ -4,6 +4,7 @@ use ottla_client::admin::OffsetAndMetadata;
 use ottla_client::{Admin, GroupMetadata, Producer, ProducerConfig, TopicPartition};
 use tokio::runtime::Runtime;
 
+use super::command::produce;
 use super::fixture::{Pair, start_cluster};
 use crate::harness::cluster::Cluster;
 use crate::harness::records;
@@ -134,6 +135,33 @@ fn groups_continue_with_their_next_record_in_both_directions() {
     assert_eq!(source.get("moved"), Some((4, None)));
     assert_eq!(next(&pair.destination, "console-consumer", "a"), "7");
     assert_eq!(next(&pair.destination, "console-share-consumer", "q"), "5");
+}
+
+#[test]
+fn group_that_read_truncated_records_reads_their_replacements() {
+    let pair = Pair::start("");
+    create_topic(&pair.source);
+    pair.create("");
+    pair.run(PROMOTE).success();
+    let offsets = Offsets::new(&pair.source);
+    for value in ["x", "y", "z"] {
+        produce(&pair.source, "t", "stray").expect("the source is not fenced");
+        produce(&pair.destination, "t", value).expect("the topic is writable");
+    }
+    offsets.commit("before", 9, Some(0));
+    offsets.commit("ahead", 13, Some(0));
+
+    let pair = pair.reversed();
+    pair.create("");
+    pair.wait_until_copied("t");
+    pair.run("--recover --mirror m --topics t").success();
+    pair.run("--stop --mirror m --topics t").success();
+    pair.run("--delete --mirror m").success();
+    assert_eq!(offsets.get("before"), Some((9, Some(0))));
+    assert_eq!(offsets.get("ahead"), Some((10, None)));
+    for value in ["x", "y"] {
+        assert_eq!(next(&pair.destination, "console-consumer", "ahead"), value);
+    }
 }
 
 #[test]

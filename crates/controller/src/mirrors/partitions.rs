@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use ottla_ids::{LeaderEpoch, PartitionEpoch};
 use ottla_metadata::{PartitionImage, TopicImage};
 use ottla_mirror::command::{Event, Report};
-use ottla_mirror::state::{Handover, MirrorPartition, Phase, Status, Stored};
+use ottla_mirror::state::{Handover, MirrorPartition, Notice, Phase, Status, Stored};
 use ottla_wire::TopicIdPartition;
 use ottla_wire::messages::MetadataRecord;
 
@@ -26,19 +26,24 @@ const FAILURE_BYTES_MAX: usize = 1000;
 
 impl Controller {
     /// Applies the reports of current leaders.
-    pub(super) fn record_reports(&self, reports: Vec<Report>) -> Vec<MetadataRecord> {
+    pub(super) fn record_reports(&self, reports: Vec<Report>, now_ms: i64) -> Vec<MetadataRecord> {
         let unique: BTreeMap<_, _> = reports
             .into_iter()
             .map(|report| (TopicIdPartition::new(report.topic_id, report.partition), report))
             .collect();
         unique
             .into_iter()
-            .filter_map(|(id, report)| self.record_report(id, report))
+            .filter_map(|(id, report)| self.record_report(id, report, now_ms))
             .flatten()
             .collect()
     }
 
-    fn record_report(&self, id: TopicIdPartition, report: Report) -> Option<[MetadataRecord; 2]> {
+    fn record_report(
+        &self,
+        id: TopicIdPartition,
+        report: Report,
+        now_ms: i64,
+    ) -> Option<[MetadataRecord; 2]> {
         let partition = self.image.partition(id.topic_id, id.partition)?;
         if partition.leader_epoch != LeaderEpoch(report.leader_epoch) {
             return None;
@@ -68,6 +73,9 @@ impl Controller {
             }
             (Event::Noticed, Phase::Mirroring) => {}
             _ => return None,
+        }
+        if let Some(Notice::SetAside { from, .. }) = report.notice {
+            state.add_truncation(from, now_ms);
         }
         state.notices.extend(report.notice);
         if state.notices.len() > NOTICES_MAX {

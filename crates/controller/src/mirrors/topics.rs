@@ -231,8 +231,13 @@ impl TopicSync<'_> {
         {
             // A partition that both clusters have added since the stop has nothing in common.
             let handover = handovers.get(*index as usize).copied().unwrap_or_default();
-            let state = MirrorPartition { phase: Phase::Aligning(handover), ..Default::default() };
             let id = TopicIdPartition::new(topic.id, *index);
+            let earlier = MirrorPartition::find(&self.controller.image, id).unwrap_or_default();
+            let state = MirrorPartition {
+                phase: Phase::Aligning(handover),
+                truncations: earlier.truncations,
+                ..Default::default()
+            };
             records.extend(transition(id, partition, &state, Some(*source_epoch)));
         }
         records.extend(self.update(source, entry)?);

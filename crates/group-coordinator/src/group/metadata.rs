@@ -6,11 +6,12 @@ use std::sync::Arc;
 use ottla_ids::NodeId;
 use ottla_metadata::config::{BrokerSetting, GroupSetting};
 use ottla_metadata::{ConfigResource, MetadataImage, ResourceType};
-use ottla_mirror::state::{MirrorPartition, MirrorTopic, Status};
+use ottla_mirror::state::{MirrorTopic, Status};
 use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
 
+use crate::mirrored::Truncations;
 use crate::modern::Protocol;
 
 /// The internal topic that stores groups and their offsets.
@@ -108,19 +109,9 @@ impl Metadata {
         (entry.status != Status::Stopped).then_some(entry.started_ms)
     }
 
-    /// Returns true if a commit is from before its topic was mirrored back, and counts truncated records.
-    pub(crate) fn is_truncated(
-        &self,
-        topic: &str,
-        index: i32,
-        offset: i64,
-        committed_at: Millis,
-    ) -> bool {
-        let entry = MirrorTopic::current(&self.image, topic)
-            .filter(|entry| committed_at < entry.started_ms);
-        let id = entry.map(|entry| ottla_wire::TopicIdPartition::new(entry.topic_id, index));
-        id.and_then(|id| MirrorPartition::truncated_from(&self.image, id))
-            .is_some_and(|from| offset > from)
+    /// Returns the truncations that mirrors have made in a topic.
+    pub(crate) fn truncations(&self, topic: &str) -> Truncations<'_> {
+        Truncations::new(&self.image, topic)
     }
 
     /// Returns a group's override for a setting.

@@ -78,6 +78,7 @@ impl GroupCoordinator {
             let mirrored_since = self.metadata().mirrored_since(topic.topic_id);
             let committed_at =
                 mirrored_since.map_or(times.committed_at, |at| at.max(times.committed_at));
+            let truncations = self.metadata().truncations(&topic.name);
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for partition in &topic.partitions {
                 let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
@@ -86,16 +87,16 @@ impl GroupCoordinator {
                     continue;
                 }
                 partitions.push(outcome(partition, ErrorCode::None));
+                let index = partition.partition_index;
                 let value = OffsetCommitValue {
                     offset: partition.committed_offset,
                     leader_epoch: partition.committed_leader_epoch,
                     metadata: metadata.to_owned(),
-                    commit_timestamp: committed_at,
+                    commit_timestamp: truncations.commit_time(index, committed_at),
                     expire_timestamp: times.expires_at,
                     topic_id: topic.topic_id,
                     ..OffsetCommitValue::default()
                 };
-                let index = partition.partition_index;
                 records.push(Record::offset(group_id, &topic.name, index, value));
             }
             results.push(response_topic(topic, partitions));

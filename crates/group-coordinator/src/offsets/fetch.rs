@@ -24,6 +24,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::{OffsetAndMetadata, Offsets};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Metadata;
+use crate::mirrored::Truncations;
 use crate::modern::GroupEpoch;
 use crate::request::{Caller, Response};
 
@@ -138,7 +139,7 @@ impl Offsets {
                 if self.pending().has(group_id, &topic.name, partition.partition_index) {
                     *partition = OffsetFetchResponsePartitions {
                         error_code: ErrorCode::UnstableOffsetCommit.code(),
-                        ..response_partition(partition.partition_index, None)
+                        ..without_offset(partition.partition_index)
                     };
                 }
             }
@@ -155,11 +156,15 @@ impl Offsets {
             Uuid::ZERO => metadata.id_of(&topic.name).unwrap_or_default(),
             named => named,
         };
+        let truncations = metadata.truncations(&topic.name);
         let fetch = |index: &i32| {
             let committed = self
                 .get(group_id, &topic.name, *index)
                 .filter(|known| is_same_topic(known.topic_id, requested));
-            response_partition(*index, committed)
+            match committed {
+                Some(committed) => with_offset(*index, committed, &truncations),
+                None => without_offset(*index),
+            }
         };
         OffsetFetchResponseTopics {
             partitions: topic.partition_indexes.iter().map(fetch).collect(),
@@ -172,12 +177,13 @@ impl Offsets {
     fn fetch_all(&self, group_id: &str, metadata: &Metadata) -> Vec<OffsetFetchResponseTopics> {
         let topics = self.for_group(group_id).into_iter().flatten().map(|(name, partitions)| {
             let current = metadata.id_of(name).unwrap_or_default();
+            let truncations = metadata.truncations(name);
             OffsetFetchResponseTopics {
                 name: name.clone(),
                 partitions: partitions
                     .iter()
                     .filter(|(_, committed)| is_same_topic(committed.topic_id, current))
-                    .map(|(index, committed)| response_partition(*index, Some(committed)))
+                    .map(|(index, committed)| with_offset(*index, committed, &truncations))
                     .collect(),
                 ..OffsetFetchResponseTopics::default()
             }
@@ -191,17 +197,26 @@ fn is_same_topic(committed: Uuid, requested: Uuid) -> bool {
     committed == Uuid::ZERO || requested == Uuid::ZERO || committed == requested
 }
 
-fn response_partition(
+fn with_offset(
     index: i32,
-    committed: Option<&OffsetAndMetadata>,
+    committed: &OffsetAndMetadata,
+    truncations: &Truncations<'_>,
 ) -> OffsetFetchResponsePartitions {
+    let (offset, leader_epoch) = truncations.position(index, committed);
+    OffsetFetchResponsePartitions {
+        committed_offset: offset,
+        committed_leader_epoch: leader_epoch.0,
+        metadata: Some(committed.metadata().to_owned()),
+        ..without_offset(index)
+    }
+}
+
+fn without_offset(index: i32) -> OffsetFetchResponsePartitions {
     OffsetFetchResponsePartitions {
         partition_index: index,
-        committed_offset: committed.map_or(NO_OFFSET, |committed| committed.offset),
-        committed_leader_epoch: committed.map_or(-1, |committed| committed.leader_epoch.0),
-        metadata: Some(
-            committed.map_or_else(String::new, |committed| committed.metadata().to_owned()),
-        ),
+        committed_offset: NO_OFFSET,
+        committed_leader_epoch: -1,
+        metadata: Some(String::new()),
         ..OffsetFetchResponsePartitions::default()
     }
 }

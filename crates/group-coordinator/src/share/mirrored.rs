@@ -21,14 +21,26 @@ use crate::modern::TopicProtocol;
 use crate::request::Response;
 
 impl GroupCoordinator {
+    /// Returns the partitions whose start offsets are copies, or may count truncated records.
     pub(crate) fn copied_share_partitions(&self, group: &ShareGroup) -> Vec<TopicPartition> {
-        let copied =
-            group.details.state_partitions.iter().flat_map(|state| state.mirrored.partitions());
-        copied
+        let Some(state) = &group.details.state_partitions else { return Vec::new() };
+        let mut partitions: Vec<_> = state
+            .mirrored
+            .partitions()
             .filter_map(|(id, index)| {
                 Some(TopicPartition::new(self.metadata().name_of(id)?, index))
             })
-            .collect()
+            .collect();
+        for topic in state.initialized.values() {
+            let truncations = self.metadata().truncations(&topic.name);
+            let truncated = topic
+                .partitions
+                .iter()
+                .filter(|index| !truncations.of_partition(**index).is_empty());
+            partitions
+                .extend(truncated.map(|index| TopicPartition::new(topic.name.as_str(), *index)));
+        }
+        partitions
     }
 
     pub(crate) fn copy_share_offsets(
