@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_java::order::sort_as_hash_map;
 use ottla_security::scram::{ITERATIONS_MAX, ITERATIONS_MIN, ScramCredential, ScramMechanism};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::alter_user_scram_credentials_request::{
@@ -47,6 +48,14 @@ impl Controller {
                 })
                 .or_insert(decision);
         }
+        // Kafka lists the deletions, the upsertions and the errors, each from a hash map.
+        let mut decided = Vec::from_iter(decided);
+        sort_as_hash_map(&mut decided, |(user, _)| user);
+        decided.sort_by_key(|(_, decision)| match decision {
+            Ok(MetadataRecord::RemoveUserScramCredential(_)) => 0,
+            Ok(_) => 1,
+            Err(_) => 2,
+        });
         let mut records = Vec::new();
         let mut results = Vec::new();
         for (user, decision) in decided {

@@ -176,13 +176,13 @@ fn credential_results_are_per_user() {
         upsertion("refused-first", 1, 4096),
     ];
     let expected = [
-        ("", 93),
         ("a", 0),
-        ("few", 93),
-        ("gone", 91),
-        ("many", 93),
-        ("refused-first", 93),
+        ("", 93),
         ("twice", 92),
+        ("refused-first", 93),
+        ("few", 93),
+        ("many", 93),
+        ("gone", 91),
         ("unknown", 33),
     ];
     assert_eq!(alter(vec![deletion("gone", 1)], upsertions), found(&expected, 1));

@@ -45,7 +45,7 @@ const KEY_FIELDS: [&str; 33] = [
 ];
 
 /// Lists that Kafka fills from a hash table, so their order is not significant.
-const UNORDERED: [(ApiKey, &str); 51] = [
+const UNORDERED: [(ApiKey, &str); 47] = [
     (ApiKey::Fetch, WRITTEN),
     (ApiKey::Produce, "partitionResponses"),
     (ApiKey::Metadata, "topics"),
@@ -87,14 +87,10 @@ const UNORDERED: [(ApiKey, &str); 51] = [
     (ApiKey::DescribeAcls, "acls"),
     (ApiKey::DeleteAcls, "matchingAcls"),
     (ApiKey::SaslHandshake, "mechanisms"),
-    (ApiKey::DescribeUserScramCredentials, "results"),
     (ApiKey::DescribeUserScramCredentials, "credentialInfos"),
-    (ApiKey::AlterUserScramCredentials, "results"),
     (ApiKey::DescribeClientQuotas, "entries"),
-    (ApiKey::DescribeClientQuotas, "entity"),
     (ApiKey::DescribeClientQuotas, "values"),
     (ApiKey::AlterClientQuotas, "entries"),
-    (ApiKey::AlterClientQuotas, "entity"),
     (ApiKey::DescribeDelegationToken, "tokens"),
     (ApiKey::DescribeDelegationToken, "renewers"),
 ];

@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_java::order::{sort_as_hash_map, sort_as_sized_hash_map};
 use ottla_metadata::image::QuotaEntity;
 use ottla_security::acl::Operation;
 use ottla_security::quota::limits::{CLIENT_ID, IP, USER};
@@ -116,6 +117,7 @@ fn matches(entity: &QuotaEntity, filter: &BTreeMap<&str, Match>, is_strict: bool
     (!is_strict || entity.len() == filter.len()) && filter.iter().all(accepts)
 }
 
+/// Lists the values in Kafka's order, which the tests of some clients assert.
 fn describe_entity(entity: &QuotaEntity, limits: &BTreeMap<String, f64>) -> EntryData {
     let entity = entity.iter().map(|(entity_type, entity_name)| EntityData {
         entity_type: entity_type.clone(),
@@ -127,5 +129,9 @@ fn describe_entity(entity: &QuotaEntity, limits: &BTreeMap<String, f64>) -> Entr
         value: *value,
         ..ValueData::default()
     });
-    EntryData { entity: entity.collect(), values: values.collect(), ..EntryData::default() }
+    // Kafka collects a new entity's values in one map, and copies them to a map without capacity.
+    let mut values: Vec<_> = values.collect();
+    sort_as_hash_map(&mut values, |value| &value.key);
+    sort_as_sized_hash_map(&mut values, 0, |value| &value.key);
+    EntryData { entity: entity.collect(), values, ..EntryData::default() }
 }

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_java::order::sort_as_hash_map;
 use ottla_metadata::MetadataImage;
 use ottla_security::acl::Operation;
 use ottla_security::scram::ScramMechanism;
@@ -39,6 +40,8 @@ pub(crate) fn describe_user_scram_credentials(
     if requested.is_empty() {
         requested = image.security.scram.keys().map(|(_, user)| (user.as_str(), 1)).collect();
     }
+    let mut requested = Vec::from_iter(requested);
+    sort_as_hash_map(&mut requested, |(user, _)| user);
     let results = requested.into_iter().map(|(user, count)| match count {
         1 => describe_user(&image, user),
         _ => error_result(

@@ -83,6 +83,7 @@ async fn users_are_described_without_their_keys() {
         ("c".to_owned(), 91, vec![]),
     ];
     assert_eq!(describe(Some(&["c", "a", "b", "a"])), some);
+    assert_eq!(describe(Some(&["a", "p"]))[0].0, "p", "users are in the order of a Java HashMap");
 
     let accounts = fixture.broker.accounts();
     assert!(accounts.scram_credential(sha_256, "a").is_some());
@@ -101,6 +102,19 @@ fn quota(entity: &[(&str, Option<&str>)]) -> MetadataRecord {
         value: 5.0,
         ..ClientQuotaRecord::default()
     })
+}
+
+#[tokio::test]
+async fn quota_values_are_in_kafkas_order() {
+    let mut fixture = Fixture::new();
+    let bytes = quota(&[("user", Some("u"))]);
+    let MetadataRecord::ClientQuota(mut time) = bytes.clone() else { unreachable!() };
+    time.key = "request_percentage".to_owned();
+    fixture.apply([bytes, MetadataRecord::ClientQuota(time)]);
+    let request = DescribeClientQuotasRequest::default();
+    let entries = describe_client_quotas(&fixture.broker, &context(0), &request).entries.unwrap();
+    let keys: Vec<_> = entries[0].values.iter().map(|value| value.key.as_str()).collect();
+    assert_eq!(keys, ["request_percentage", "producer_byte_rate"]);
 }
 
 #[tokio::test]
