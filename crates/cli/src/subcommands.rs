@@ -55,7 +55,7 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         SERVERS,
         &[
-            subcommand("start", "start a broker and its controller", platform::start),
+            subcommand("start", "start a broker, a controller, or both", platform::start),
             subcommand("dev", "run a cluster on this machine, to try things out", platform::dev),
             subcommand(
                 "test-cluster",
@@ -169,20 +169,20 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
             subcommand("topics", "create, list, describe, alter and delete topics", topics::run),
             subcommand(
                 "configs",
-                "show and change configuration while a cluster runs",
+                "show and change settings, quotas and SCRAM credentials",
                 configs::run,
             ),
             subcommand("acls", "add, remove and list ACLs", acls::run),
             subcommand(
                 "delegation-tokens",
-                "create, renew and expire short-lived credentials",
+                "create, describe, renew and expire short-lived credentials",
                 delegation_tokens::run,
             ),
             subcommand("get-offsets", "print offsets of partitions", get_offsets::run),
             subcommand("delete-records", "delete records before an offset", delete_records::run),
             subcommand(
                 "cluster",
-                "print the cluster ID and brokers, drain or unregister a broker",
+                "list, balance and decommission nodes, check if one is safe to stop",
                 cluster::run,
             ),
             subcommand(
@@ -213,7 +213,7 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
             ),
             subcommand(
                 "metadata-quorum",
-                "show the controllers and their lag",
+                "describe the quorum, add and remove controllers",
                 metadata_quorum::run,
             ),
             subcommand(
@@ -228,12 +228,12 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
         &[
             subcommand(
                 "consumer-groups",
-                "list and describe groups, reset and delete offsets",
+                "list, describe and delete groups, reset their offsets",
                 consumer_groups::run,
             ),
             subcommand(
                 "streams-groups",
-                "list and describe streams groups, reset and delete offsets",
+                "list, describe and delete streams groups, reset their offsets",
                 streams_groups::run,
             ),
             subcommand(
@@ -243,7 +243,7 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
             ),
             subcommand(
                 "share-groups",
-                "list and describe share groups, reset and delete offsets",
+                "manage share groups and offsets, redrive dead-letter records",
                 share_groups::run,
             ),
             subcommand("groups", "list groups of all types", groups::run),
@@ -391,7 +391,8 @@ fn nearest(name: &str) -> Option<&'static str> {
 fn help(platform: &PlatformHelp) -> String {
     let PlatformHelp { without_subcommand, servers_note, start_example } = platform;
     let mut text = format!(
-        "Ottla is Kafka in one binary: broker, controller and the classic tools.\n\n\
+        "Ottla is the Kafka platform in one binary: broker, controller, Connect, schema registry,\n\
+         SQL, web console and tools.\n\n\
          Usage: ottla                      {without_subcommand}\n       ottla COMMAND [OPTION]...  \
          run one of the commands below\n       ottla COMMAND --help       show its options\n",
     );
