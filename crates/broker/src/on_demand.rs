@@ -60,6 +60,12 @@ impl Broker {
         self.groups.call_all(request).await.iter().all(|response| *response == finished)
     }
 
+    /// Returns true if this broker leads a partition that it must first recover from object storage.
+    #[must_use]
+    pub fn is_recovering(&self) -> bool {
+        self.replicas.all().iter().any(|partition| partition.is_serving_blocked())
+    }
+
     /// Starts a worker that rolls the segments older than `segment.ms`, applies retention, expires
     /// producer IDs and compacts the logs.
     ///

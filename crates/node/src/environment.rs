@@ -27,6 +27,9 @@ pub struct Environment {
     pub jobs: JobMonitor,
     /// Receives the broker's requests in a test cluster.
     pub interceptor: Option<Arc<dyn Interceptor>>,
+    /// Whether all brokers are running before the first topic is created, as in a test cluster. A
+    /// new controller then need not wait for late brokers before it fails over diskless partitions.
+    pub brokers_start_together: bool,
 }
 
 impl Environment {
@@ -44,6 +47,7 @@ impl Environment {
             open_store: Arc::new(StoreSettings::open),
             log_levels,
             interceptor: None,
+            brokers_start_together: false,
         }
     }
 }

@@ -13,7 +13,7 @@ use ottla_coordinator_runtime::{
 use ottla_metadata::config::{BrokerValues, ServerConfig, broker};
 use ottla_metadata::version::{
     DISKLESS_FEATURE, MIRRORS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES,
-    TIERING_FEATURE, TRANSACTION_VERSION,
+    TABLES_FEATURE, TIERING_FEATURE, TRANSACTION_VERSION,
 };
 use ottla_metadata::{MetadataDelta, MetadataImage};
 use ottla_mirror_server::{AUTHORIZER_FEATURE, HostParts, RunningMirrors};
@@ -168,6 +168,7 @@ impl RunningBroker {
         let marks = [&OTTLA_GROUP_CONFIGS_FEATURE, &MIRRORS_FEATURE]
             .into_iter()
             .chain(has_authorizer(config).then_some(&AUTHORIZER_FEATURE))
+            .chain(broker::writes_tables(config.values()).then_some(&TABLES_FEATURE))
             .chain(storage_marks.into_iter().flatten());
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id.0,
@@ -185,7 +186,8 @@ impl RunningBroker {
             Some(interceptor) => interceptor.wrap_controller(metadata.channel()),
             None => metadata.channel(),
         };
-        let (broker, partitions) = build_broker(node, &image, storage.into_inner(), controller)?;
+        let (broker, partitions) =
+            build_broker(node, &image, storage.into_inner(), Arc::clone(&controller))?;
         if let Some(audit) = start.audit {
             audit.attach(&broker, request.incarnation_id);
         }
@@ -225,6 +227,10 @@ impl RunningBroker {
         partitions.set_broker_epoch(registration.epoch());
         let registered = Arc::clone(&registration);
         let _ = broker.controller_jobs.set(Box::new(move || registered.controller_jobs()));
+        let registered = Arc::clone(&registration);
+        let settings = metadata.settings.clone();
+        let report = move || registered.with_controller_settings(settings.report());
+        let _ = broker.ineffective_settings.set(Box::new(report));
         if membership.may_have_peers {
             let config = FetcherConfig::from_config(&broker.values());
             partitions.follow_leaders(config, inter_broker, Arc::clone(&environment.network) as _);
@@ -273,7 +279,7 @@ impl RunningBroker {
         // This is usually enough for the first clients to find their partitions online. Longer
         // recoveries continue while the node serves the other partitions.
         partitions.wait_for_quick_logs(QUICK_LOGS_TIMEOUT).await;
-        let mirrors = start_mirrors(node, &broker, metadata.channel(), schema_registry.as_ref());
+        let mirrors = start_mirrors(node, &broker, controller, schema_registry.as_ref());
         authentication.apply(&image);
         let bound = authentication.secure(bound);
         let network = Network::for_broker(bound, &broker, &limits.broker, start.network_options);

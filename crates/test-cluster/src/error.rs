@@ -25,3 +25,11 @@ impl Error {
         Self::Failed(format!("cannot {action}: {cause}"))
     }
 }
+
+/// Describes a node ID that is not in a cluster of `count` brokers.
+pub(crate) fn unknown_node(id: i32, count: usize) -> String {
+    match count {
+        1 => format!("unknown node {id}: the cluster has only node 1"),
+        _ => format!("unknown node {id}: the cluster has nodes 1 to {count}"),
+    }
+}

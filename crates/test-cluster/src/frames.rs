@@ -138,7 +138,9 @@ pub(crate) async fn call(
     });
     match complete(broker, &connection, header.encode_request(&request)?).await {
         RequestOutcome::Reply { chunks, .. } => header.decode_response(&chunks),
-        RequestOutcome::NoResponse => Err(format!("{api} got no response").into()),
+        RequestOutcome::NoResponse | RequestOutcome::Disconnect => {
+            Err(format!("{api} got no response").into())
+        }
         RequestOutcome::Close(reason) => Err(reason.into()),
     }
 }

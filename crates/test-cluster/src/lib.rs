@@ -52,6 +52,9 @@ pub trait Services: Send + Sync {
     /// Starts the services and waits until they are ready. They may keep files in `directory`.
     async fn start(&mut self, bootstrap_servers: &str, directory: &Path) -> Result<(), String>;
 
+    /// Returns true if a running service would wait for unavailable brokers when it is stopped.
+    fn needs_brokers_to_stop(&self) -> bool;
+
     /// Stops the services that are running.
     async fn stop(&mut self);
 }

@@ -4,6 +4,10 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use ottla_ids::NodeId;
+use ottla_metadata::config::broker::{
+    REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX, REMOTE_LOG_STORAGE_SYSTEM_ENABLE,
+    is_controller_setting,
+};
 use ottla_metadata::config::properties::Property;
 use ottla_metadata::config::{Notice, ServerConfig};
 
@@ -19,6 +23,9 @@ pub(crate) const CLIENT_LISTENER: &str = "PLAINTEXT";
 /// The listener for other brokers and for the services.
 pub(crate) const INTERNAL_LISTENER: &str = "INTERNAL";
 pub(crate) const CONTROLLER_LISTENER: &str = "CONTROLLER";
+
+/// The default replication factor of a cluster that has enough nodes.
+const REPLICAS_MAX: u16 = 3;
 
 const PROTOCOL_MAP: &str = "listener.security.protocol.map";
 
@@ -71,7 +78,7 @@ impl Settings {
             ("controller.quorum.voters", format!("{CONTROLLER_ID}@{}", controller.address())),
         ];
         values.extend(layout.map(|(key, value)| (key.to_owned(), value)));
-        let settings = Self(values);
+        let mut settings = Self(values);
         let (config, notices) = settings.with([])?;
         for notice in notices {
             match notice {
@@ -80,7 +87,22 @@ impl Settings {
             }
         }
         check_nodes_are_authorized(&config)?;
+        if config.flag(REMOTE_LOG_STORAGE_SYSTEM_ENABLE) {
+            settings.add_tiering_defaults(&config, options.nodes);
+        }
         Ok(settings)
+    }
+
+    /// Gives `__remote_log_metadata` the same defaults as the other internal topics.
+    fn add_tiering_defaults(&mut self, config: &ServerConfig, nodes: u16) {
+        let prefix = config.text(REMOTE_LOG_METADATA_MANAGER_IMPL_PREFIX).unwrap_or_default();
+        let replicas = nodes.min(REPLICAS_MAX);
+        for (name, value) in
+            [("num.partitions", 1), ("replication.factor", replicas), ("min.isr", 1)]
+        {
+            let key = format!("{prefix}remote.log.metadata.topic.{name}");
+            self.0.entry(key).or_insert_with(|| value.to_string());
+        }
     }
 
     /// Returns the controller's configuration.
@@ -113,7 +135,10 @@ impl Settings {
             client.address(),
             internal.address()
         );
-        let (config, _) = self.with([
+        // A broker would warn that these settings have no effect on it.
+        let mut settings = self.clone();
+        settings.0.retain(|name, _| !is_controller_setting(name));
+        let (config, _) = settings.with([
             ("process.roles", "broker".to_owned()),
             ("node.id", id.to_string()),
             ("listeners", listeners),
@@ -129,21 +154,28 @@ impl Settings {
     ) -> Result<(ServerConfig, Vec<Notice>), Error> {
         let mut values = self.0.clone();
         values.extend(own.map(|(key, value)| (key.to_owned(), value)));
+        // As on an ordinary node, the providers' settings are kept for mirrors but not validated.
+        let providers: Vec<_> =
+            values.extract_if(.., |key, _| key.starts_with("config.providers.")).collect();
         let properties = values.into_iter().map(|(key, value)| Property { line: 0, key, value });
-        ServerConfig::new(properties).map_err(|invalid| {
+        let (mut config, notices) = ServerConfig::new(properties).map_err(|invalid| {
             let errors: Vec<String> = invalid.iter().map(ToString::to_string).collect();
             Error::Invalid(format!(
                 "invalid configuration\n  {}\n  hint: correct these values after --override",
                 errors.join("\n  ")
             ))
-        })
+        })?;
+        for (key, value) in &providers {
+            config.set_default(key, value);
+        }
+        Ok((config, notices))
     }
 }
 
 /// Returns the defaults that differ from those of an ordinary node. The internal topics remain
 /// writable as long as one of their replicas is running.
 fn defaults(nodes: u16) -> BTreeMap<String, String> {
-    let replicas = nodes.min(3);
+    let replicas = u32::from(nodes.min(REPLICAS_MAX));
     let defaults = [
         ("default.replication.factor", replicas),
         ("offsets.topic.num.partitions", 1),
@@ -157,6 +189,8 @@ fn defaults(nodes: u16) -> BTreeMap<String, String> {
         ("group.initial.rebalance.delay.ms", 0),
         ("group.streams.initial.rebalance.delay.ms", 0),
         ("ottla.log.dir.reserve.bytes", 0),
+        // With `ottla.durability=fsync`, every start and reset preallocates these files.
+        ("ottla.journal.file.bytes", 4 << 20),
     ];
     defaults.map(|(key, value)| (key.to_owned(), value.to_string())).into()
 }

@@ -15,7 +15,7 @@ use crate::harness::wait::until;
 const UNKNOWN_MEMBER_ID: i16 = ErrorCode::UnknownMemberId.code();
 
 /// Joins the classic group `a/b` as its only member, and returns the member's heartbeat.
-fn join_classic(client: &mut Client, member_id: &str) -> HeartbeatRequest {
+pub(super) fn join_classic(client: &mut Client, member_id: &str) -> HeartbeatRequest {
     let group_id = "a/b".to_owned();
     let join = JoinGroupRequest {
         group_id: group_id.clone(),

@@ -140,6 +140,8 @@ fn failed_start_explains_itself_and_leaves_nothing() {
              --override authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
             "super.users",
         ),
+        ("--override log.dirs=a,b", "set TMPDIR"),
+        ("--override ottla.iceberg.listener=127.0.0.1:0", "writes no Iceberg tables"),
         ("--override num.partitions=many", "num.partitions"),
         ("--override offsets.topic.replication.factor=2", "cannot create __consumer_offsets"),
         ("--override listener.security.protocol.map=PLAINTEXT:SSL", "cannot start node 1"),

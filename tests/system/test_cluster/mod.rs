@@ -5,6 +5,7 @@
 
 mod clock;
 mod faults;
+mod features;
 mod groups;
 mod lifecycle;
 mod nodes;

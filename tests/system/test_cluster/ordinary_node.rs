@@ -1,4 +1,4 @@
-//! The guarantees and storage features of an ordinary node, which a test cluster must also have.
+//! The guarantees of an ordinary node, which a test cluster must also have.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -71,24 +71,30 @@ fn acknowledged_change_is_visible_on_every_running_broker() {
 }
 
 #[test]
-fn control_routes_work_with_object_storage() {
-    let store = tempfile::tempdir().expect("a temporary directory");
-    let cluster = start_with_store(store.path());
-    for round in ["first", "second", "third"] {
-        for (topic, setting) in [("a", "ottla.diskless.enable"), ("b", "remote.storage.enable")] {
-            client(&cluster, 1).create_replicated(topic, 1, 2, &[(setting, "true")]);
-            let leader = format!("/topics/{topic}/partitions/0/leader");
-            cluster.control("POST", &leader, r#"{"node":1}"#);
-            let produce = || client(&cluster, 1).produce(topic, &[round.as_bytes()]).ok()?.ok();
-            assert_eq!(until("the record is written", produce), 0, "{topic} is empty");
-        }
-        for path in ["/nodes/2/kill", "/nodes/2/start", "/nodes/2/stop", "/nodes/2/start"] {
-            cluster.control("POST", path, "");
-        }
-        cluster.control("POST", "/clock/advance", r#"{"ms":1000}"#);
-        assert_eq!(client(&cluster, 1).read_all("a"), [round]);
-        cluster.control("POST", "/reset", "");
-    }
+fn overrides_can_refer_to_config_providers() {
+    let file = tempfile::NamedTempFile::new().expect("a temporary file");
+    std::fs::write(&file, "retention=7000000").expect("the file is writable");
+    let class = "org.apache.kafka.common.config.provider.FileConfigProvider";
+    let cluster = TestCluster::start(&[
+        "--topic=a",
+        "--override=config.providers=file",
+        &format!("--override=config.providers.file.class={class}"),
+        &format!("--override=log.retention.ms=${{file:{}:retention}}", file.path().display()),
+    ]);
+    assert_eq!(retention(&mut client(&cluster, 1)).as_deref(), Some("7000000"));
+}
+
+#[test]
+fn changes_in_the_registry_are_audited() {
+    let cluster = TestCluster::start(&["--with=registry", "--override=ottla.audit.enable=true"]);
+    let registry = cluster.http_address("schema_registry");
+    let response =
+        request(registry, "POST", "/subjects/audited/versions", r#"{"schema":"\"int\""}"#);
+    assert_eq!(response.map(|(status, _)| status), Some(200));
+    until("the audit log names the subject", || {
+        let events = client(&cluster, 1).fetch("_ottla-audit-log", 0).ok()?.ok()?;
+        events.into_iter().find(|event| String::from_utf8_lossy(event).contains("audited"))
+    });
 }
 
 #[test]

@@ -230,7 +230,7 @@ impl RequestMetrics {
             RequestOutcome::Reply { size, .. } => {
                 meter.response_bytes.fetch_add(u64::from(*size), Ordering::Relaxed);
             }
-            RequestOutcome::Close(_) => {
+            RequestOutcome::Close(_) | RequestOutcome::Disconnect => {
                 meter.closed.fetch_add(1, Ordering::Relaxed);
             }
             RequestOutcome::NoResponse => {}

@@ -50,7 +50,7 @@ async fn send<R: Request>(
     let pieces = match outcome {
         RequestOutcome::Reply { chunks: pieces, .. } => pieces,
         RequestOutcome::NoResponse => return None,
-        RequestOutcome::Close(reason) => panic!("{reason}"),
+        closed => panic!("{closed:?}"),
     };
     let mut bytes = BytesMut::new();
     for piece in pieces {

@@ -28,6 +28,8 @@ pub enum RequestOutcome {
     /// Close the connection, because the request is malformed or not allowed, or because an
     /// `acks=0` request failed.
     Close(String),
+    /// Close the connection although the request is valid. Only an interceptor returns this.
+    Disconnect,
 }
 
 /// The immediate or delayed outcome of a request.

@@ -83,13 +83,18 @@ fn options(arguments: &Arguments) -> Result<Options> {
         .values("override")
         .iter()
         .map(|pair| split(pair).with_context(|| format!("--override needs KEY=VALUE, not {pair}")));
+    let mut overrides: http_service::Values = overrides.collect::<Result<_>>()?;
+    // The lookup removes the providers' own settings, which cluster mirrors need.
+    let mut resolved = overrides.clone();
+    ottla_config_providers::look_up(&mut resolved).map_err(anyhow::Error::msg)?;
+    overrides.extend(resolved);
     let ports = arguments.values("port").iter().map(|port| port.parse());
     let topics = arguments.values("topic").iter().map(|topic| topic.parse());
     Ok(Options {
         nodes: arguments.number("nodes").unwrap_or(1),
         ports: ports.collect::<Result<_, _>>()?,
         topics: topics.collect::<Result<_, _>>()?,
-        overrides: overrides.collect::<Result<_>>()?,
+        overrides: overrides.into_iter().collect(),
     })
 }
 

@@ -80,7 +80,7 @@ pub(super) struct RequestLimit {
 /// Why a connection closed.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum CloseReason {
-    /// The peer closed the connection, or the node is shutting down.
+    /// The peer or an injected fault closed the connection, or the node is shutting down.
     Closed,
     Idle,
     /// The SASL session expired without reauthentication.

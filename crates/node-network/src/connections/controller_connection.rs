@@ -161,7 +161,9 @@ pub async fn call_broker(
             }
             Ok(framed.freeze())
         }
-        RequestOutcome::NoResponse => Err(RequestError::NoResponse { api }),
+        RequestOutcome::NoResponse | RequestOutcome::Disconnect => {
+            Err(RequestError::NoResponse { api })
+        }
         RequestOutcome::Close(reason) => Err(RequestError::ClosedByBroker { reason }),
     }
 }

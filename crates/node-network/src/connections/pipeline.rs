@@ -91,7 +91,7 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
                 return self.push(api, outcome, now);
             }
             // The client cannot learn the result of any later request, so none may be handled.
-            Completion::Ready(RequestOutcome::Close(_)) => false,
+            Completion::Ready(RequestOutcome::Close(_) | RequestOutcome::Disconnect) => false,
             Completion::Ready(_) => true,
             Completion::Delayed(ref delayed) => delayed.allows_pipelining(),
         };
@@ -111,19 +111,19 @@ impl<'a, O: Outgoing> Pipeline<'a, O> {
         outcome: RequestOutcome,
         now: MonotonicTime,
     ) -> Result<(), Disconnect> {
-        match outcome {
+        let reason = match outcome {
             RequestOutcome::Reply { size, chunks } => {
                 self.response_times.ready(api, now);
                 self.write_buffer.push(size, chunks);
+                return Ok(());
             }
-            RequestOutcome::NoResponse => {}
-            RequestOutcome::Close(reason) => {
-                // Later requests get no response.
-                self.pending.clear();
-                return Err(Disconnect::Close(CloseReason::InvalidRequest(reason)));
-            }
-        }
-        Ok(())
+            RequestOutcome::NoResponse => return Ok(()),
+            RequestOutcome::Close(reason) => CloseReason::InvalidRequest(reason),
+            RequestOutcome::Disconnect => CloseReason::Closed,
+        };
+        // Later requests get no response.
+        self.pending.clear();
+        Err(Disconnect::Close(reason))
     }
 
     /// Writes completed responses, up to the first incomplete response.

@@ -10,7 +10,7 @@ use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::RemoteLogManager;
 use super::tiering_task::{TieringProgress, TieringTask};
@@ -45,12 +45,37 @@ pub(super) struct Task {
     pub partition: Weak<Partition>,
     pub task_spec: TieringTaskSpec,
     pub progress: Arc<Mutex<TieringProgress>>,
+    round_requested: Arc<Notify>,
     handle: AbortHandle,
 }
 
 impl Drop for Task {
     fn drop(&mut self) {
         self.handle.abort();
+    }
+}
+
+impl ReplicaManager {
+    /// Makes this broker's tiered leaders copy and expire segments without waiting for their
+    /// interval. Returns true once each has finished a round that started after `since`.
+    #[must_use]
+    pub fn request_tiering_round(&self, since: Instant) -> bool {
+        let Some(remote) = self.cluster.remote.load_full() else { return true };
+        let mut is_finished = true;
+        for partition in self.all() {
+            let Some(task_spec) = partition.tiering_task_spec().filter(|spec| spec.is_leader)
+            else {
+                continue;
+            };
+            let tasks = remote.partition_tasks.tasks.lock();
+            match tasks.get(&partition.key()).filter(|task| task.task_spec == task_spec) {
+                Some(task) if task.progress.lock().last_round > Some(since) => continue,
+                Some(task) => task.round_requested.notify_one(),
+                None => remote.request_reconcile(),
+            }
+            is_finished = false;
+        }
+        is_finished
     }
 }
 
@@ -112,7 +137,8 @@ impl RemoteLogManager {
     fn begin(self: &Arc<Self>, partition: &Arc<Partition>, task_spec: TieringTaskSpec) -> Task {
         let task = TieringTask::new(Arc::clone(self), partition, task_spec);
         let progress = Arc::clone(&task.progress);
+        let round_requested = Arc::clone(&task.round_requested);
         let handle = self.spawn(task.run());
-        Task { partition: Arc::downgrade(partition), task_spec, progress, handle }
+        Task { partition: Arc::downgrade(partition), task_spec, progress, round_requested, handle }
     }
 }

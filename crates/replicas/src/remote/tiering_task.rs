@@ -7,7 +7,8 @@ use std::time::Duration;
 use ottla_supervision::{Job, JobKind};
 use ottla_tiered::{Error, Leader, LockedLog, PartitionId, TieringStatus};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
 use super::{RemoteLogManager, TieringTaskSpec};
 use crate::partition::{Partition, ReplicaLog};
@@ -45,6 +46,8 @@ pub(super) struct TieringProgress {
     pub stored: Option<StoredSize>,
     /// The last time a round succeeded or a segment was copied.
     pub progressed_at: Instant,
+    /// The start of the last round that failed or left no segments to copy.
+    pub last_round: Option<Instant>,
     warned_at: Instant,
     highest_remote_offset: Option<i64>,
 }
@@ -72,6 +75,8 @@ pub(super) struct TieringTask {
     log: ReplicaLog,
     task_spec: TieringTaskSpec,
     pub progress: Arc<Mutex<TieringProgress>>,
+    /// Starts the next round before its interval has passed.
+    pub round_requested: Arc<Notify>,
     is_failing: bool,
     copy_job: Job,
     delete_job: Job,
@@ -88,6 +93,7 @@ impl TieringTask {
             status: Default::default(),
             stored: None,
             progressed_at: now,
+            last_round: None,
             warned_at: now,
             highest_remote_offset: None,
         };
@@ -99,6 +105,7 @@ impl TieringTask {
             log: ReplicaLog::in_epoch(partition, task_spec.leader_epoch),
             task_spec,
             progress: Arc::new(Mutex::new(progress)),
+            round_requested: Arc::default(),
             is_failing: false,
         }
     }
@@ -108,6 +115,7 @@ impl TieringTask {
         let storage = Arc::clone(&self.remote.storage);
         let mut leader = Leader::new(storage, self.id.clone(), self.task_spec.leader_epoch);
         loop {
+            let started_at = Instant::now();
             let outcome = match self.task_spec {
                 TieringTaskSpec { is_tiered: false, .. } => {
                     let deleted = self.delete_all(&mut leader).await;
@@ -119,8 +127,9 @@ impl TieringTask {
             let has_more = matches!(outcome, Ok(true));
             self.log_outcome(outcome.err());
             if !has_more {
+                self.progress.lock().last_round = Some(started_at);
                 let interval = self.remote.config.load().interval;
-                sleep(interval).await;
+                let _ = timeout(interval, self.round_requested.notified()).await;
             }
         }
     }
@@ -202,6 +211,8 @@ impl TieringTask {
 
 #[cfg(test)]
 mod tests {
+    use tokio::time::sleep;
+
     use super::*;
 
     #[tokio::test(start_paused = true)]
@@ -214,6 +225,7 @@ mod tests {
             status,
             stored: None,
             progressed_at: now,
+            last_round: None,
             warned_at: now,
             highest_remote_offset,
         };

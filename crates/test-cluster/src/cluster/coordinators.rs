@@ -6,6 +6,8 @@ use std::time::Duration;
 use ottla_broker::Broker;
 use ottla_group_coordinator::Disruption;
 use ottla_wire::ErrorCode;
+use ottla_world::Clock as _;
+use tokio::time::Instant;
 
 use super::Cluster;
 use crate::error::Error;
@@ -58,6 +60,8 @@ impl Cluster {
     /// Advances the wall clock, and runs everything that has become due.
     pub(crate) async fn advance_clock(&self, by: Duration) -> Result<(), Error> {
         self.clock.advance(by)?;
+        // Retention and compaction skip a log that is being recovered.
+        self.wait_for_recovery().await?;
         // An open transaction holds back both offset expiration and compaction, so it ends first.
         self.repeat_on_brokers("timed-out transactions to be aborted", |broker| async move {
             broker.expire_transactions().await
@@ -70,6 +74,20 @@ impl Cluster {
         for broker in self.running() {
             let worker = broker.run(|broker| async move { broker.maintain_logs() }).await;
             worker.map_err(|error| Error::cannot("start a thread", error))?.finished().await;
+        }
+        self.tier_segments().await
+    }
+
+    /// Copies and expires the segments of tiered topics, and then applies their local retention.
+    async fn tier_segments(&self) -> Result<(), Error> {
+        let since = Instant::now();
+        self.repeat_on_brokers("remote segments to be copied and expired", |broker| async move {
+            broker.replicas.request_tiering_round(since)
+        })
+        .await?;
+        let now_ms = self.clock.now_ms();
+        for broker in self.running() {
+            broker.run(|broker| async move { broker.replicas.run_retention(now_ms) }).await;
         }
         Ok(())
     }

@@ -85,6 +85,7 @@ impl Cluster {
         let environment = Environment {
             clock: Arc::clone(&clock) as _,
             open_store: store_opener(Arc::clone(&resets)),
+            brokers_start_together: true,
             ..Environment::real(log_levels)
         };
         let propagation = Arc::<Propagation>::default();
@@ -156,7 +157,7 @@ impl Cluster {
     /// Replaces the cluster with an empty one that has the same ports and the same cluster ID.
     pub(crate) async fn reset(&mut self) -> Result<(), Error> {
         self.faults.clear();
-        self.services.stop().await;
+        self.stop_services().await;
         self.kill_all();
         self.clock.reset();
         self.resets.fetch_add(1, Ordering::Relaxed);
@@ -176,6 +177,19 @@ impl Cluster {
         let _ = tokio::time::timeout(SERVICES_EXIT_TIMEOUT, self.services.stop()).await;
         self.kill_all();
         self.directory.close().map_err(|error| Error::cannot("remove the data", error))
+    }
+
+    /// Stops the services completely, so that none of their clients writes to the next cluster.
+    async fn stop_services(&mut self) {
+        if self.services.needs_brokers_to_stop() {
+            let stopped = self.brokers.iter_mut().filter(|broker| broker.running().is_none());
+            let starting = try_join_all(stopped.map(|broker| broker.start(&self.propagation)));
+            let started = supervise(self.controller.as_ref(), "the brokers to start", starting);
+            if let Err(error) = started.await {
+                tracing::warn!("the services must stop without some brokers: {error}");
+            }
+        }
+        self.services.stop().await;
     }
 
     async fn start_controller(&mut self) -> Result<(), Error> {

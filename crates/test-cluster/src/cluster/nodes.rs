@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::Cluster;
 use super::wait::{running_controller, supervise};
-use crate::error::Error;
+use crate::error::{Error, unknown_node};
 use crate::port::ReservedPort;
 use crate::process::Process;
 use crate::propagation::Propagation;
@@ -81,14 +81,14 @@ impl Cluster {
         // A clean shutdown would wait for the controller.
         running_controller(self.controller.as_ref())?;
         self.brokers[index].stop().await;
-        self.wait_until_fenced(id).await
+        self.wait_for_failover(id).await
     }
 
     /// Ends a broker as `kill -9` would.
     pub(crate) async fn kill_node(&mut self, id: NodeId) -> Result<(), Error> {
         let index = self.index_of(id)?;
         self.brokers[index].kill();
-        self.wait_until_fenced(id).await
+        self.wait_for_failover(id).await
     }
 
     /// Starts a stopped broker, and waits until it has caught up with the leaders.
@@ -98,6 +98,7 @@ impl Cluster {
             let starting = self.brokers[index].start(&self.propagation);
             supervise(self.controller.as_ref(), &format!("node {id} to start"), starting).await?;
         }
+        self.wait_for_recovery().await?;
         let running: Vec<NodeId> = self
             .brokers
             .iter()
@@ -109,16 +110,15 @@ impl Cluster {
     }
 
     pub(super) fn index_of(&self, id: NodeId) -> Result<usize, Error> {
-        self.brokers.iter().position(|broker| broker.id == id).ok_or_else(|| {
-            let count = self.brokers.len();
-            Error::NotFound(format!("unknown node {id}: the nodes are 1 to {count}"))
-        })
+        let index = self.brokers.iter().position(|broker| broker.id == id);
+        index.ok_or_else(|| Error::NotFound(unknown_node(id.0, self.brokers.len())))
     }
 
-    async fn wait_until_fenced(&self, id: NodeId) -> Result<(), Error> {
+    async fn wait_for_failover(&self, id: NodeId) -> Result<(), Error> {
         let is_fenced =
             |image: &MetadataImage| image.brokers.get(&id).is_none_or(|broker| broker.fenced);
-        self.wait_for_metadata(&format!("node {id} to be fenced"), is_fenced).await
+        self.wait_for_metadata(&format!("node {id} to be fenced"), is_fenced).await?;
+        self.wait_for_recovery().await
     }
 }
 

@@ -89,7 +89,8 @@ impl Cluster {
         self.wait_for_metadata(&subject, |image| {
             partition(image, topic, index).is_some_and(|partition| partition.leader == node)
         })
-        .await
+        .await?;
+        self.wait_for_recovery().await
     }
 
     fn any_running(&self) -> Result<&Process, Error> {

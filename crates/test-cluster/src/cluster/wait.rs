@@ -1,11 +1,16 @@
 //! Waits for the effect of an operation.
 
+use std::time::Duration;
+
 use ottla_metadata::MetadataImage;
 
 use super::Cluster;
 use crate::error::Error;
 use crate::poller::Poller;
 use crate::process::Process;
+
+/// How long a partition may take to recover from object storage.
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Cluster {
     /// Waits until the controller's metadata satisfies `condition`, and every running broker serves
@@ -21,6 +26,36 @@ impl Cluster {
         }
         self.propagation.wait().await?;
         running_controller(self.controller.as_ref()).map(drop)
+    }
+
+    /// Waits until the diskless partitions have failed over, and every leader has recovered its log
+    /// from object storage. A test may have made that impossible on purpose, so a timeout only
+    /// causes a warning.
+    pub(super) async fn wait_for_recovery(&self) -> Result<(), Error> {
+        let mut poller =
+            Poller::new("partitions to recover from object storage").with_timeout(RECOVERY_TIMEOUT);
+        while !self.has_recovered().await? {
+            if let Err(error) = poller.pause().await {
+                tracing::warn!("{error}; hint: run `ottla status`");
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    async fn has_recovered(&self) -> Result<bool, Error> {
+        let image = self.image()?;
+        let has_leaders = image
+            .diskless_topics()
+            .all(|topic| topic.partitions.values().all(|partition| partition.has_leader()));
+        self.propagation.wait().await?;
+        // If no broker is running, there is nothing to wait for.
+        for broker in self.running() {
+            if !has_leaders || broker.run(|broker| async move { broker.is_recovering() }).await {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 }
 

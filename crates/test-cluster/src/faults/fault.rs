@@ -11,9 +11,24 @@ use serde::Deserialize;
 
 use super::errors::has_error_response;
 use super::items::{Item, ItemFields};
-use crate::error::Error;
+use crate::error::{Error, unknown_node};
 use crate::frames::Header;
 use crate::millis::Millis;
+
+/// The errors that librdkafka, or an earlier release of Kafka, names differently.
+const OTHER_ERROR_NAMES: [(&str, ErrorCode); 11] = [
+    ("UNKNOWN", ErrorCode::UnknownServerError),
+    ("INVALID_MSG", ErrorCode::CorruptMessage),
+    ("UNKNOWN_TOPIC_OR_PART", ErrorCode::UnknownTopicOrPartition),
+    ("INVALID_MSG_SIZE", ErrorCode::InvalidFetchSize),
+    ("NOT_LEADER_FOR_PARTITION", ErrorCode::NotLeaderOrFollower),
+    ("MSG_SIZE_TOO_LARGE", ErrorCode::MessageTooLarge),
+    ("STALE_CTRL_EPOCH", ErrorCode::StaleControllerEpoch),
+    ("GROUP_LOAD_IN_PROGRESS", ErrorCode::CoordinatorLoadInProgress),
+    ("GROUP_COORDINATOR_NOT_AVAILABLE", ErrorCode::CoordinatorNotAvailable),
+    ("NOT_COORDINATOR_FOR_GROUP", ErrorCode::NotCoordinator),
+    ("TOPIC_EXCEPTION", ErrorCode::InvalidTopicException),
+];
 
 /// The body of `POST /faults`.
 #[derive(Debug, Deserialize)]
@@ -73,7 +88,7 @@ impl Fault {
         let action = action(&definition)?;
         let Definition { api, topic, partition, group, client_id, node, count, .. } = definition;
         if let Some(node) = node.filter(|node| !(1..=i32::from(nodes)).contains(node)) {
-            return Err(Error::Invalid(format!("unknown node {node}: the nodes are 1 to {nodes}")));
+            return Err(Error::Invalid(unknown_node(node, nodes.into())));
         }
         if let Some(partition) = partition.filter(|partition| *partition < 0) {
             return Err(Error::Invalid(format!("`partition` is {partition}, which is negative")));
@@ -180,6 +195,9 @@ fn parse_api(name: &str) -> Result<ApiKey, Error> {
 }
 
 fn parse_error(name: &str) -> Result<ErrorCode, Error> {
+    if let Some((_, code)) = OTHER_ERROR_NAMES.iter().find(|(other, _)| *other == name) {
+        return Err(Error::Invalid(format!("unknown error {name}; did you mean {}?", code.name())));
+    }
     match lookup("error", name, ErrorCode::ALL, ErrorCode::name)? {
         ErrorCode::None => Err(Error::Invalid("NONE is not an error".to_owned())),
         code => Ok(code),

@@ -89,8 +89,13 @@ impl Intercepted<'_> {
         if let Some(delay) = delay {
             faults.hold(delay).await;
         }
-        let closed = closed_by.map(|id| RequestOutcome::Close(format!("injected fault {id}")));
+        let closed = closed_by.map(|id| self.disconnect(&format!("injected fault {id}")));
         Ok(Completion::Ready(closed.unwrap_or(outcome)))
+    }
+
+    fn disconnect(&self, cause: &str) -> RequestOutcome {
+        tracing::info!(node = self.hook.node.0, api = %self.header.api, "connection closed by {cause}");
+        RequestOutcome::Disconnect
     }
 
     fn may_be_affected(&self) -> bool {
@@ -172,12 +177,14 @@ impl Intercepted<'_> {
             Some(frame) => match frames::complete(self.broker, self.connection, frame).await {
                 RequestOutcome::Reply { chunks, .. } => self.header.decode_response(&chunks)?,
                 RequestOutcome::NoResponse => errors.remove(0),
-                closed @ RequestOutcome::Close(_) => return Ok(closed),
+                closed @ (RequestOutcome::Close(_) | RequestOutcome::Disconnect) => {
+                    return Ok(closed);
+                }
             },
         };
         if !expects_response {
             // As in Kafka, this is the only way to report an error to a producer with `acks=0`.
-            return Ok(RequestOutcome::Close("injected error with acks=0".to_owned()));
+            return Ok(self.disconnect("an injected error with acks=0"));
         }
         for mut error in errors {
             if self.is_for_all_topics() {

@@ -240,6 +240,7 @@ fn faults_that_cannot_work_are_rejected() {
     for (definition, expected) in [
         (json!({"action": "disconnect", "api": "Prodcue"}), "did you mean Produce?"),
         (json!({"action": "error", "error": "NOT_ENOUGH_REPLICA"}), "mean NOT_ENOUGH_REPLICAS?"),
+        (json!({"action": "error", "error": "NOT_LEADER_FOR_PARTITION"}), "OR_FOLLOWER?"),
         (json!({"action": "error", "error": "NONE"}), "not an error"),
         (json!({"action": "error"}), "requires `error`"),
         (json!({"action": "delay"}), "requires `ms`"),
@@ -247,7 +248,7 @@ fn faults_that_cannot_work_are_rejected() {
         (json!({"action": "disconnect", "api": "Vote"}), "into Vote"),
         (json!({"action": "disconnect", "api": "Fetch", "group": "g"}), "by `group`"),
         (json!({"action": "disconnect", "api": "Heartbeat", "topic": "t"}), "by `topic`"),
-        (json!({"action": "disconnect", "node": 2}), "unknown node 2"),
+        (json!({"action": "disconnect", "node": 2}), "node 2: the cluster has only node 1"),
         (json!({"action": "disconnect", "count": 0}), "`count` is 0"),
     ] {
         let error = add(&FaultTable::new(1), definition.clone()).unwrap_err();

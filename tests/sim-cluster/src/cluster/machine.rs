@@ -379,6 +379,7 @@ impl Machine {
             open_store: Arc::new(move |_| Ok(Arc::clone(&store))),
             log_levels: Arc::new(FixedLogLevels),
             interceptor: None,
+            brokers_start_together: false,
         };
         let restores = std::mem::take(&mut self.restores);
         let program = Program { config: self.config.clone(), environment, restores };

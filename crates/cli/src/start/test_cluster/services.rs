@@ -145,6 +145,11 @@ impl Services for TestServices {
         Ok(())
     }
 
+    fn needs_brokers_to_stop(&self) -> bool {
+        // A query flushes its output and commits its offsets.
+        self.running.as_ref().is_some_and(|running| running.servers.sql.is_some())
+    }
+
     async fn stop(&mut self) {
         let Some(Running { servers, runtime }) = self.running.take() else { return };
         let stopping = async {
@@ -165,7 +170,9 @@ impl Services for TestServices {
 
 async fn start_and_load<P: HttpService>(values: &Values) -> Result<P> {
     let started = async {
-        let server = P::start(P::read(values)?).await?;
+        let mut config = P::read(values)?;
+        P::http_mut(&mut config).audit = P::auditor(&config);
+        let server = P::start(config).await?;
         server.load().await?;
         anyhow::Ok(server)
     };

@@ -60,7 +60,11 @@ impl ControllerTasks {
         if membership.may_have_peers {
             let failovers =
                 Failovers::new(node_id, Arc::clone(&store), Arc::clone(quorum), &environment.jobs);
-            let grace = millis(config.long(BROKER_SESSION_TIMEOUT_MS)).min(GRACE_MAX);
+            let grace = if environment.brokers_start_together {
+                Duration::ZERO
+            } else {
+                millis(config.long(BROKER_SESSION_TIMEOUT_MS)).min(GRACE_MAX)
+            };
             tasks.spawn(failovers.run(images.subscribe(), grace));
         }
         let file = config.values().clone();
