@@ -1,6 +1,6 @@
 //! Settings from older Kafka releases and their replacements.
 
-use super::broker;
+use super::broker::{self, AUTHORIZER_CLASS_NAME, STANDARD_AUTHORIZER};
 use super::resolve::Values;
 use super::server::Notice;
 
@@ -20,12 +20,17 @@ const REMOVED: &[(&str, &str)] = &[
     ("offsets.commit.required.acks", "an offset commit always waits for all in-sync replicas"),
 ];
 
+/// The authorizers that kept their ACLs in ZooKeeper. They evaluate ACLs like the built-in authorizer.
+const ZOOKEEPER_AUTHORIZERS: [&str; 2] =
+    ["kafka.security.auth.SimpleAclAuthorizer", "kafka.security.authorizer.AclAuthorizer"];
+
 /// Replaces legacy settings with their current equivalents, adding a notice for each.
 pub(super) fn translate(originals: &mut Values, notices: &mut Vec<Notice>) {
     let is_current = originals.contains_key(broker::LISTENERS.name())
         || originals.contains_key(broker::PROCESS_ROLES.name());
     endpoint(originals, notices, "host.name", "port", "listeners");
     advertised(originals, notices, is_current);
+    authorizer(originals, notices);
     let zookeeper: Vec<String> =
         originals.keys().filter(|name| name.starts_with("zookeeper.")).cloned().collect();
     for name in zookeeper {
@@ -47,6 +52,19 @@ pub(super) fn translate(originals: &mut Values, notices: &mut Vec<Notice>) {
         if originals.get(broker::BROKER_ID.name()).is_some_and(|id| id.trim() == "-1") {
             originals.remove("broker.id");
         }
+    }
+}
+
+fn authorizer(originals: &mut Values, notices: &mut Vec<Notice>) {
+    if let Some(class) = originals.get_mut(AUTHORIZER_CLASS_NAME.name())
+        && ZOOKEEPER_AUTHORIZERS.contains(&class.trim())
+    {
+        notices.push(Notice::Warn(format!(
+            "{AUTHORIZER_CLASS_NAME}={} is obsolete and was translated to {STANDARD_AUTHORIZER}; \
+             ACLs in ZooKeeper are not imported",
+            class.trim()
+        )));
+        STANDARD_AUTHORIZER.clone_into(class);
     }
 }
 
@@ -122,7 +140,17 @@ fn advertised(originals: &mut Values, notices: &mut Vec<Notice>, is_current: boo
 mod tests {
     use super::super::properties::parse;
     use super::super::server::ServerConfig;
-    use super::broker;
+    use super::*;
+
+    #[test]
+    fn zookeeper_authorizers_become_the_standard_authorizer() {
+        for class in ZOOKEEPER_AUTHORIZERS {
+            let file = format!("{AUTHORIZER_CLASS_NAME}={class} ");
+            let (config, notices) = ServerConfig::new(parse(&file)).expect("valid");
+            assert_eq!(config.text(AUTHORIZER_CLASS_NAME), Some(STANDARD_AUTHORIZER));
+            assert!(matches!(&notices[..], [Notice::Warn(text)] if text.contains(class)));
+        }
+    }
 
     #[test]
     fn legacy_advertised_settings_apply_only_in_legacy_files() {
