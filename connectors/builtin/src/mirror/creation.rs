@@ -118,7 +118,8 @@ async fn create_one(
 }
 
 /// Finds the settings for which `attempt` returns `INVALID_CONFIG`. Each attempt includes the
-/// settings that were accepted before, because settings can conflict with each other.
+/// settings that were accepted before, because settings can conflict with each other. Rejected
+/// settings get a second attempt, because they may depend on a setting that was accepted later.
 pub async fn invalid_settings<T: Clone, F>(
     settings: Vec<(String, T)>,
     attempt: impl Fn(Vec<(String, T)>) -> F,
@@ -127,7 +128,7 @@ where
     F: Future<Output = Result<Option<ApiError>, Error>>,
 {
     let mut accepted = Vec::new();
-    let mut invalid = Vec::new();
+    let mut rejected = Vec::new();
     let mut untried = vec![settings];
     while let Some(mut part) = untried.pop() {
         let rejection = attempt([accepted.as_slice(), part.as_slice()].concat()).await?;
@@ -137,7 +138,15 @@ where
                 untried.push(part.split_off(part.len() / 2));
                 untried.push(part);
             }
-            Some(error) => invalid.extend(part.pop().map(|(name, _)| (name, error))),
+            Some(_) => rejected.append(&mut part),
+        }
+    }
+    let mut invalid = Vec::new();
+    for setting in rejected {
+        accepted.push(setting);
+        let rejection = attempt(accepted.clone()).await?;
+        if let Some(error) = rejection.filter(|error| error.code == ErrorCode::InvalidConfig) {
+            invalid.extend(accepted.pop().map(|(name, _)| (name, error)));
         }
     }
     Ok(invalid)
@@ -177,10 +186,10 @@ mod tests {
     async fn only_invalid_and_conflicting_settings_are_left_out() {
         let attempt = |settings: Vec<(String, ())>| async move {
             let has = |wanted: &str| settings.iter().any(|(name, ())| name == wanted);
-            let is_invalid = has("b") || (has("a") && has("e"));
+            let is_invalid = has("b") || (has("a") && has("e")) || (has("f") && !has("d"));
             Ok(is_invalid.then(|| ApiError::from(ErrorCode::InvalidConfig)))
         };
-        let settings = ["a", "b", "c", "d", "e"].map(|name| (name.to_owned(), ()));
+        let settings = ["f", "b", "a", "c", "d", "e"].map(|name| (name.to_owned(), ()));
         let invalid = invalid_settings(settings.into(), attempt).await.unwrap();
         assert_eq!(Vec::from_iter(invalid.into_iter().map(|(name, _)| name)), ["b", "e"]);
     }
