@@ -96,6 +96,7 @@ mod harness;
 mod hostile;
 mod http_services;
 mod hung_broker;
+mod ineffective_settings;
 mod joining;
 mod kept;
 mod kerberos;

@@ -24,21 +24,21 @@ const PARTITIONS_MAX: &str = "ottla.topic.partitions.max";
 const PROTECTED: &str = "ottla.topic.protected";
 const FACTOR_MIN: &str = "ottla.topic.replication.factor.min";
 
-const ALTER_CLUSTER: &str = "configs --entity-type brokers --entity-default --alter";
+pub const ALTER_CLUSTER: &str = "configs --entity-type brokers --entity-default --alter";
 
 /// Runs a tool against a broker.
-fn run(broker: &Setup, command: &str) -> Result<String, String> {
+pub fn run(broker: &Setup, command: &str) -> Result<String, String> {
     let words: Vec<&str> = command.split(' ').collect();
     Tools::at(broker, 9092, "").run(words[0], &words[1..])
 }
 
 #[track_caller]
-fn assert_accepted(broker: &Setup, command: &str) {
+pub fn assert_accepted(broker: &Setup, command: &str) {
     run(broker, command).unwrap_or_else(|output| panic!("{command}: {output}"));
 }
 
 #[track_caller]
-fn assert_rejected(broker: &Setup, command: &str, reason: &str) {
+pub fn assert_rejected(broker: &Setup, command: &str, reason: &str) {
     let output = run(broker, command).expect_err(command);
     assert!(output.contains(reason), "{command}: {output}");
 }

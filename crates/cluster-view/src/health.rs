@@ -75,7 +75,10 @@ impl Health {
         self.findings.chunk_by(|left, right| {
             // One rule covers all kinds of background jobs, and each kind has its own next step.
             let is_other_job = left.rule == rules::JOB_RULE && left.next_step != right.next_step;
-            (left.urgency, left.rule) == (right.urgency, right.rule) && !is_other_job
+            let is_other_setting = left.rule == rules::SETTING_RULE && left.cause != right.cause;
+            (left.urgency, left.rule) == (right.urgency, right.rule)
+                && !is_other_job
+                && !is_other_setting
         })
     }
 }

@@ -1,7 +1,13 @@
 //! Topic name validation.
 
+use ottla_re2::Alphabet;
+
 /// Maximum name length in characters: the file name limit minus the partition suffix.
-const LENGTH_MAX: usize = 249;
+pub(crate) const LENGTH_MAX: usize = 249;
+
+/// The characters that a name can contain.
+pub(crate) const ALPHABET: &Alphabet =
+    &['a'..='z', 'A'..='Z', '0'..='9', '.'..='.', '_'..='_', '-'..='-'];
 
 /// Validates a topic name.
 ///
@@ -14,7 +20,7 @@ pub fn check(name: &str) -> Result<(), String> {
         format!("'{name}' is not allowed")
     } else if name.encode_utf16().count() > LENGTH_MAX {
         format!("the length of '{name}' is longer than the max allowed length {LENGTH_MAX}")
-    } else if !name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
+    } else if !name.chars().all(is_legal_character) {
         format!(
             "'{name}' contains one or more characters other than ASCII alphanumerics, '.', '_' and '-'"
         )
@@ -22,6 +28,10 @@ pub fn check(name: &str) -> Result<(), String> {
         return Ok(());
     };
     Err(format!("Topic name is invalid: {reason}"))
+}
+
+pub(crate) fn is_legal_character(character: char) -> bool {
+    ALPHABET.iter().any(|range| range.contains(&character))
 }
 
 #[cfg(test)]

@@ -17,12 +17,14 @@ use crate::config::broker::{
 use crate::config::tiering::SEGMENTS_TOPIC;
 use crate::config::{BrokerSetting, Layers, Values};
 
+pub(crate) const AUDIT_TOPIC: &str = "_ottla-audit-log";
+
 /// The topics that brokers create and write themselves. No rule applies to them.
-const INTERNAL_TOPICS: [&str; 5] = [
+pub(crate) const INTERNAL_TOPICS: [&str; 5] = [
     "__consumer_offsets",
     "__share_group_state",
     "__transaction_state",
-    "_ottla-audit-log",
+    AUDIT_TOPIC,
     SEGMENTS_TOPIC,
 ];
 

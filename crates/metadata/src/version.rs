@@ -62,6 +62,10 @@ pub const AUDIT_FEATURE: (&str, VersionRange) = ("ottla.audit", VersionRange { m
 pub const MIRRORS_FEATURE: (&str, VersionRange) =
     ("ottla.mirrors", VersionRange { min: 0, max: 1 });
 
+/// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a node is configured
+/// to write Iceberg tables.
+pub const TABLES_FEATURE: (&str, VersionRange) = ("ottla.tables", VersionRange { min: 0, max: 1 });
+
 /// The initial feature levels for a new cluster, in the order Kafka writes them.
 pub const BOOTSTRAP_FEATURES: [(&str, i16); 6] = [
     (METADATA_VERSION, MetadataVersion::LATEST.0),

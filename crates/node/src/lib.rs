@@ -53,6 +53,7 @@ mod running_broker;
 mod running_controller;
 mod scheduler;
 mod schema_validation;
+mod settings_monitor;
 mod starting_logs;
 pub mod storage;
 mod table_progress;

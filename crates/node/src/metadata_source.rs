@@ -26,6 +26,7 @@ use crate::quorum::{self, QuorumHandle, ReplicaParts};
 use crate::relay::spawn_relay;
 use crate::remote_storage::ControllerTasks;
 use crate::reserve::Reserve;
+use crate::settings_monitor::SettingsMonitor;
 use crate::storage::Storage;
 use crate::storage::vote_marker::{mark_metadata_log, require_metadata_log};
 
@@ -70,6 +71,7 @@ pub(crate) struct MetadataSource {
     pub balancer: Arc<BalancerLink>,
     /// The reserve of the metadata directory.
     pub reserve: Arc<Reserve>,
+    pub settings: SettingsMonitor,
     controller: Arc<dyn ControllerChannel>,
     /// The configured list of controllers.
     controllers: String,
@@ -155,6 +157,7 @@ impl MetadataSource {
             controller_tasks: None,
             balancer,
             reserve: Arc::clone(reserve),
+            settings: SettingsMonitor::new(node),
             controller,
             controllers,
             is_standalone,
@@ -173,6 +176,7 @@ impl MetadataSource {
     /// The relay thread cannot be spawned, or the metadata log has failed. A broker must then not
     /// continue, because it would find none of its logs in the metadata.
     pub(crate) async fn subscribe(&self, publish: Publish) -> Result<(), StartError> {
+        let publish = self.settings.wrap_publish(publish);
         let unavailable = || {
             StartError::new("cannot load the metadata", "the metadata log is unavailable")
                 .hint("resolve the error that was logged earlier, and restart the node")

@@ -4,8 +4,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use ottla_broker::{Broker, ControllerConfigs};
-use ottla_metadata::config::broker::UNSTABLE_API_VERSIONS_ENABLE;
-use ottla_metadata::version::{AUDIT_FEATURE, MIRRORS_FEATURE, SUPPORTED_FEATURES};
+use ottla_metadata::config::broker::{UNSTABLE_API_VERSIONS_ENABLE, writes_tables};
+use ottla_metadata::version::{AUDIT_FEATURE, MIRRORS_FEATURE, SUPPORTED_FEATURES, TABLES_FEATURE};
 use ottla_node_network::connections::{Limits, Network, NetworkOptions, SecuredListeners};
 use ottla_wire::messages::ControllerRegistrationRequest;
 use tokio::task::JoinHandle;
@@ -47,6 +47,7 @@ impl RunningController {
             node_id,
             identity: id_guard.identity,
             jobs: environment.jobs.clone(),
+            settings: metadata.settings.clone(),
             quorum: Arc::clone(quorum),
             gate: Arc::clone(&metadata.gate),
             configs: ControllerConfigs::new(
@@ -72,6 +73,7 @@ impl RunningController {
                 SUPPORTED_FEATURES
                     .iter()
                     .chain([&MIRRORS_FEATURE])
+                    .chain(writes_tables(config.values()).then_some(&TABLES_FEATURE))
                     .chain(needs_collector.then_some(&AUDIT_FEATURE))
             )
         };

@@ -1,5 +1,8 @@
 //! Pure. Regular expressions in RE2 syntax, with the same error messages as Kafka's RE2 library.
 
+mod alphabet;
+
+pub use alphabet::{Alphabet, unmatchable_alternative};
 pub use regex::{Regex, escape};
 use regex_syntax::ast::{Ast, ErrorKind, RepetitionKind, RepetitionRange};
 

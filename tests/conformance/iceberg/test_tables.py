@@ -245,7 +245,7 @@ def test_node_with_a_store_alone_says_that_it_writes_no_table(new_node):
     node = new_node({"ottla.iceberg.listener": ""})
     node.start()
     node.create("idle", "raw")
-    eventually(lambda: "has an Iceberg table enabled, but this node does not write tables" in node.log())
+    eventually(lambda: "has no effect without a node that writes Iceberg tables" in node.log())
 
 
 def test_clients_log_in_by_their_credential(new_node):

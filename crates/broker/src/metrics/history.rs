@@ -87,11 +87,8 @@ impl Broker {
         let (stored_bytes, free_bytes) =
             history.last().map_or((0, -1), |last| (last.stored_bytes, last.free_bytes));
         let settings = self.settings();
-        let idle_keys = ignored_keys(settings.values.file())
-            .filter(|name| !name.starts_with("config.providers."))
-            .take(NOTICES_MAX)
-            .map(truncate_name)
-            .collect();
+        let idle_keys =
+            ignored_keys(settings.values.file()).take(NOTICES_MAX).map(truncate_name).collect();
         NodeReport {
             now: Point { stored_bytes, free_bytes, ..self.point(self.clock.now_ms()) },
             history,

@@ -1,16 +1,13 @@
 //! The Iceberg table writers and catalog embedded in a node.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Context as _, Result};
 use ottla_http_server::Address;
 use ottla_iceberg_server::{
-    CatalogConfig, CatalogServer, DesiredTables, LOOKUP_INTERVAL, TableServer, TableTopic,
-    TablesConfig,
+    CatalogConfig, CatalogServer, DesiredTables, TableServer, TableTopic, TablesConfig,
 };
-use ottla_metadata::config::broker::{OTTLA_ICEBERG_CONFIG, OTTLA_ICEBERG_LISTENER};
+use ottla_metadata::config::broker::{OTTLA_ICEBERG_LISTENER, writes_tables};
 use ottla_metadata::image::{MetadataImage, ResourceType};
-use ottla_node::{KnownTopics, Node};
+use ottla_node::Node;
 use ottla_object_store::StoreSettings;
 use ottla_registry_server::RegistryServer;
 
@@ -40,17 +37,12 @@ impl Tables {
         host: HostNode<'_>,
         registry: Option<&RegistryServer>,
     ) -> Self {
-        let text = |key| host.config.text(key).filter(|text| !text.trim().is_empty());
-        let listener = text(OTTLA_ICEBERG_LISTENER);
-        let is_configured = text(OTTLA_ICEBERG_LISTENER).or(text(OTTLA_ICEBERG_CONFIG)).is_some();
-        // A node with invalid object storage settings would not have started.
-        let store = ottla_node::store_settings(host.config).ok().flatten();
-        if !is_configured {
-            if store.is_some() && node.serves_clients {
-                tokio::spawn(warn_about_unwritten_tables(node.topics()));
-            }
+        if !writes_tables(host.config.values()) {
             return Self::default();
         }
+        let listener = host.config.text(OTTLA_ICEBERG_LISTENER).filter(|text| !text.is_empty());
+        // A node with invalid object storage settings would not have started.
+        let store = ottla_node::store_settings(host.config).ok().flatten();
         let started = async {
             let store = store
                 .context("no object storage is configured\n  hint: set ottla.remote.storage.url")?;
@@ -116,23 +108,4 @@ fn desired_tables(image: &MetadataImage) -> DesiredTables {
         TableTopic::read(&resource.name, topic.id, topic.partitions.len() as i32, setting)
     });
     DesiredTables { topics: topics.collect(), has_other_brokers: image.brokers.len() > 1 }
-}
-
-/// Warns once for each topic that has an Iceberg table enabled.
-async fn warn_about_unwritten_tables(topics: KnownTopics) {
-    let mut warned = BTreeSet::new();
-    loop {
-        let names = desired_tables(&topics.image()).topics.into_iter().map(|topic| topic.name);
-        let names: BTreeSet<String> = names.collect();
-        for topic in names.difference(&warned) {
-            tracing::warn!(
-                topic,
-                "the topic has an Iceberg table enabled, but this node does not write tables; \
-                 hint: set {OTTLA_ICEBERG_LISTENER} or {OTTLA_ICEBERG_CONFIG}, unless another \
-                 node writes the tables"
-            );
-        }
-        warned = names;
-        tokio::time::sleep(LOOKUP_INTERVAL).await;
-    }
 }

@@ -8,6 +8,7 @@ use ottla_client::admin::{LogDirDescription, QuorumInfo};
 use ottla_client::cluster::{MetadataImage, PartitionMetadata, TopicMetadata};
 use ottla_client::wire::additions::JobFailure;
 use ottla_client::{Error, ErrorCode, ErrorKind, PerItem, TopicPartition};
+use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_mirror::protocol::PartitionStatus;
 
 use crate::activity::Event;
@@ -64,6 +65,7 @@ pub struct Facts {
     pub(super) events: Vec<Event>,
     /// Background jobs that keep failing, by name and node.
     pub(super) failing_jobs: BTreeMap<(String, i32), JobFailure>,
+    pub(super) ineffective_settings: IneffectiveSettings,
     /// Brokers whose metadata is out of date. The other facts do not come from these brokers.
     pub(super) stale_views: Vec<StaleView>,
     /// The cluster IDs of the bootstrap servers that belong to other clusters, by address.
@@ -190,10 +192,11 @@ impl Facts {
         let topics = self.image.topics.values().filter(|topic| !is_internal(topic)).count();
         let mut all = 0_usize;
         let mut under_replicated = 0_usize;
-        for (_, partition) in self.partitions().filter(|(topic, _)| !is_internal(topic)) {
+        for (topic, partition) in self.partitions().filter(|(topic, _)| !is_internal(topic)) {
             all += 1;
             under_replicated += usize::from(
-                partition.leader.is_none() || partition.in_sync.len() < partition.replicas.len(),
+                partition.leader.is_none()
+                    || partition.in_sync.len() < self.settled_replicas(topic, partition),
             );
         }
         let partitions = match (all, under_replicated) {
@@ -211,6 +214,16 @@ impl Facts {
             partitions,
             pluralize(self.groups.len(), "group"),
         ]
+    }
+
+    /// Returns the number of a partition's replicas, without those that a reassignment is adding.
+    pub(super) fn settled_replicas(
+        &self,
+        topic: &TopicMetadata,
+        partition: &PartitionMetadata,
+    ) -> usize {
+        let key = TopicPartition::new(&*topic.name, partition.partition);
+        partition.replicas.len().saturating_sub(self.moving.get(&key).copied().unwrap_or(0))
     }
 
     /// Returns the number of partitions that a broker leads.

@@ -4,13 +4,14 @@ use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all, join3, join4, try_join};
+use futures_util::future::{join, join_all, join3, join4, join5, try_join};
 use ottla_client::admin::{
     ConfigResource, ConfigResourceKind, DescribeClusterOptions, DescribeConfigsOptions, QuorumInfo,
 };
 use ottla_client::cluster::{MetadataImage, Node, Topics};
 use ottla_client::wire::additions::JobFailures;
 use ottla_client::{Admin, Cluster, Error, TopicPartition};
+use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_mirror_client::MirrorClient;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -126,11 +127,12 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
     let image = Arc::clone(&facts.image);
     let brokers: Vec<i32> = image.nodes.keys().copied().collect();
     let options = DescribeClusterOptions { include_fenced_brokers: true };
-    let (registered, reports, failures, directories) =
-        join4(
+    let (registered, reports, failures, ineffective, directories) =
+        join5(
             with_timeout("DescribeCluster", admin.describe_cluster(options)),
             traffic::reports(admin, &image),
             traffic::query_brokers::<JobFailures>(admin, &image),
+            traffic::query_brokers::<IneffectiveSettings>(admin, &image),
             // Request no partitions, because their sizes are not needed.
             join_all(brokers.chunks(1).map(|item| {
                 with_timeout("DescribeLogDirs", admin.describe_log_dirs(item, Some(&[])))
@@ -171,6 +173,9 @@ async fn add_nodes(admin: &Admin, facts: &mut Facts) {
             Err(_) => {}
         }
     }
+    // Earlier releases lack this report, and other errors are already covered above.
+    facts.ineffective_settings.0 =
+        ineffective.into_values().flatten().flat_map(|report| report.0).collect();
     facts.gaps.sort_by(|left, right| left.part.cmp(&right.part));
     match registered {
         Ok(cluster) => {

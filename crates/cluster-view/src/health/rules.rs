@@ -9,6 +9,7 @@ mod mirrors;
 mod nodes;
 mod partitions;
 pub(super) mod servers;
+mod settings;
 
 use std::fmt::Display;
 
@@ -19,10 +20,13 @@ use crate::format::join_truncated;
 /// The name of the background job rule.
 pub(super) const JOB_RULE: &str = "job-failing";
 
+/// The name of the rule for settings that cannot have any effect.
+pub(super) const SETTING_RULE: &str = "ineffective-setting";
+
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 30] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 31] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
@@ -45,6 +49,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 30] = [
     balancer::stalled,
     mirrors::problems,
     jobs::failing,
+    settings::ineffective,
     nodes::certificates,
     groups::stopped,
     servers::skipped_records,

@@ -45,7 +45,7 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
                 // Skipped records are only informational, so failing to read them is not a fault.
                 facts.gaps.push(Gap {
                     is_fault: false,
-                    ..Gap::from_error("records that queries passed over", &error)
+                    ..Gap::from_error("records that queries skipped", &error)
                 });
             }
             facts.queries = catalog.queries;

@@ -88,7 +88,7 @@ impl Controller {
                 changes.push((name.to_owned(), after));
             }
         }
-        self.config_records(&resource, changes)
+        self.client_config_records(&resource, changes)
     }
 }
 

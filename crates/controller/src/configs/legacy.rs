@@ -50,7 +50,7 @@ impl Controller {
                 !by_name.contains_key(name.as_str()) && *name != OTTLA_REMOTE_STORAGE_ID.name()
             })
             .map(|name| (name.clone(), None));
-        self.config_records(&resource, set.chain(dropped).collect())
+        self.client_config_records(&resource, set.chain(dropped).collect())
     }
 }
 

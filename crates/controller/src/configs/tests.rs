@@ -165,7 +165,7 @@ fn rejected_changes_have_kafkas_messages() {
             (GROUP, "g"),
             ("share.ordering", Some("key"), 0),
             40,
-            "share.ordering cannot be set: broker 1 would ignore it. Every registered broker must run a release of Ottla that supports this setting.",
+            "share.ordering has no effect on partitions that broker 1 leads. Every registered broker must run a release of Ottla that supports this setting.",
         ),
         (
             (GROUP, "g"),

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::{Layers, Values, group, topic};
+use ottla_metadata::config::{Layers, Values, preconditions};
 use ottla_metadata::{ConfigResource, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
@@ -35,6 +35,29 @@ impl Controller {
         self.image.configs.get(resource).map(|values| values.as_ref().clone()).unwrap_or_default()
     }
 
+    /// Like [`Self::config_records`], but for a client's changes, which must also have an effect.
+    pub(super) fn client_config_records(
+        &self,
+        resource: &ConfigResource,
+        changes: Vec<(String, Option<String>)>,
+    ) -> Result<Vec<MetadataRecord>, ApiError> {
+        let values = self.changed_overrides(resource, &changes);
+        let records = self.config_records(resource, changes)?;
+        self.check_preconditions(resource, &values)?;
+        Ok(records)
+    }
+
+    /// Rejects new values that cannot have any effect. Mirrors skip this check, because they copy
+    /// whatever their source has stored.
+    pub(crate) fn check_preconditions(
+        &self,
+        resource: &ConfigResource,
+        values: &Values,
+    ) -> Result<(), ApiError> {
+        preconditions::check_change(resource, values, self.layers(), &self.image)
+            .map_err(|problem| rules::invalid_config(problem.to_string()))
+    }
+
     /// Checks changes (`None` deletes) and turns them into records.
     pub(crate) fn config_records(
         &self,
@@ -42,14 +65,10 @@ impl Controller {
         mut changes: Vec<(String, Option<String>)>,
     ) -> Result<Vec<MetadataRecord>, ApiError> {
         let is_decommissioning = self.check_decommission(resource, &mut changes)?;
-        let mut values = self.current_overrides(resource);
         for (name, value) in &changes {
             self.check_change(resource, name, value.as_deref())?;
-            match value {
-                Some(value) => values.insert(name.clone(), value.clone()),
-                None => values.remove(name),
-            };
         }
+        let values = self.changed_overrides(resource, &changes);
         rules::validate(&self.settings.server, self.layers(), resource, &values)?;
         self.check_min_isr_change(resource, &changes)?;
         let mut new_epochs = Vec::new();
@@ -76,6 +95,21 @@ impl Controller {
         Ok(records.chain(new_epochs).chain(disowned).collect())
     }
 
+    fn changed_overrides(
+        &self,
+        resource: &ConfigResource,
+        changes: &[(String, Option<String>)],
+    ) -> Values {
+        let mut values = self.current_overrides(resource);
+        for (name, value) in changes {
+            match value {
+                Some(value) => values.insert(name.clone(), value.clone()),
+                None => values.remove(name),
+            };
+        }
+        values
+    }
+
     fn check_change(
         &self,
         resource: &ConfigResource,
@@ -88,24 +122,8 @@ impl Controller {
                 "The configuration value cannot be added because it exceeds the maximum value size of 32767 bytes.",
             );
         }
-        if resource.kind == ResourceType::Group
-            && value.is_some_and(|value| group::enables_ottla_setting(name, value))
-            && let Some(other) =
-                self.image.brokers.values().find(|broker| !broker.supports_ottla_group_configs())
-        {
-            return invalid(&format!(
-                "{name} cannot be set: broker {} would ignore it. Every registered broker must \
-                 run a release of Ottla that supports this setting.",
-                other.id
-            ));
-        }
         if resource.kind != ResourceType::Broker {
             return Ok(());
-        }
-        if value.is_some() && topic::is_only_for_topics(name) {
-            return invalid(&format!(
-                "{name} is a topic setting and has no effect on a broker. Set it on each topic."
-            ));
         }
         if name == CORDONED && !self.metadata_version().cordons_directories() {
             return invalid(

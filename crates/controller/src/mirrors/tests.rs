@@ -221,16 +221,16 @@ fn stored_format_is_version_1() {
 }
 
 #[test]
-fn truncations_are_bounded_and_keep_the_lowest_offset_after_each_time() {
+fn truncations_are_bounded_and_keep_the_lowest_offset_after_each_epoch() {
     let mut state = MirrorPartition::default();
-    for (offset, now_ms) in [(10, 100), (30, 200), (20, 150)] {
-        state.add_truncation(offset, now_ms);
+    for (offset, epoch) in [(10, 100), (30, 200), (20, 201)] {
+        state.add_truncation(offset, epoch);
     }
-    let expected = [Truncation { offset: 10, at_ms: 100 }, Truncation { offset: 20, at_ms: 201 }];
+    let expected = [Truncation { offset: 10, epoch: 100 }, Truncation { offset: 20, epoch: 201 }];
     assert_eq!(state.truncations, expected);
     for step in 300..315 {
-        state.add_truncation(step, step);
+        state.add_truncation(step.into(), step);
     }
     assert_eq!(state.truncations.len(), 16);
-    assert_eq!(state.truncations[0], Truncation { offset: 10, at_ms: 201 });
+    assert_eq!(state.truncations[0], Truncation { offset: 10, epoch: 201 });
 }

@@ -8,7 +8,7 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::broker::{DEFAULT_REPLICATION_FACTOR, NUM_PARTITIONS};
 use ottla_metadata::config::topic;
 use ottla_metadata::config::{Values, resolve, tiering};
-use ottla_metadata::{ConfigResource, PartitionImage};
+use ottla_metadata::{ConfigResource, PartitionImage, ResourceType};
 use ottla_wire::messages::create_topics_request::CreatableTopic;
 use ottla_wire::messages::create_topics_response::{CreatableTopicConfigs, CreatableTopicResult};
 use ottla_wire::messages::{
@@ -45,7 +45,11 @@ impl Controller {
             if duplicates.set.contains(topic.name.as_str()) || is_forbidden(topic) {
                 continue;
             }
-            topics.push(match self.create_topic(topic, rng, &mut mutations, &mut records) {
+            let created = self.validated_configs(topic).and_then(|configs| {
+                self.check_preconditions(&ConfigResource::topic(&topic.name), &configs)?;
+                self.create_validated(topic, &configs, rng, &mut mutations, &mut records)
+            });
+            topics.push(match created {
                 Ok(result) => result,
                 Err(error) => error_result(&topic.name, error),
             });
@@ -91,6 +95,7 @@ impl Controller {
         }
     }
 
+    /// Creates a topic for a mirror, whose settings need not have an effect.
     pub(crate) fn create_topic(
         &self,
         topic: &CreatableTopic,
@@ -98,16 +103,32 @@ impl Controller {
         mutations: &mut Mutations,
         records: &mut Vec<MetadataRecord>,
     ) -> Result<CreatableTopicResult, ApiError> {
+        self.create_validated(topic, &self.validated_configs(topic)?, rng, mutations, records)
+    }
+
+    /// Checks a new topic's name and settings, and returns the settings.
+    fn validated_configs(&self, topic: &CreatableTopic) -> Result<Values, ApiError> {
         self.check_name(&topic.name)?;
         let configs = creation_configs(topic)?;
         let resource = ConfigResource::topic(&topic.name);
         rules::validate(&self.settings.server, self.layers(), &resource, &configs)?;
         self.check_object_storage(&Values::new(), &configs)?;
         self.check_diskless(&topic.name, &Values::new(), &configs)?;
+        Ok(configs)
+    }
+
+    fn create_validated(
+        &self,
+        topic: &CreatableTopic,
+        configs: &Values,
+        rng: &mut SeededRng,
+        mutations: &mut Mutations,
+        records: &mut Vec<MetadataRecord>,
+    ) -> Result<CreatableTopicResult, ApiError> {
         self.topic_rules.check_name(&topic.name)?;
         self.topic_rules.check_partitions(&topic.name, self.requested_partitions(topic))?;
         let partitions = if topic.assignments.is_empty() {
-            self.placed_partitions(topic, &configs, rng)?
+            self.placed_partitions(topic, configs, rng)?
         } else {
             self.assigned_partitions(topic)?
         };
@@ -122,14 +143,14 @@ impl Controller {
         }));
         records.extend(configs.iter().map(|(name, value)| {
             MetadataRecord::Config(ConfigRecord {
-                resource_type: resource.kind.code(),
+                resource_type: ResourceType::Topic.code(),
                 resource_name: topic.name.clone(),
                 name: name.clone(),
                 value: Some(value.clone()),
                 ..Default::default()
             })
         }));
-        records.extend(self.new_partition_records(topic_id, 0, &partitions, &configs));
+        records.extend(self.new_partition_records(topic_id, 0, &partitions, configs));
         Ok(CreatableTopicResult {
             name: topic.name.clone(),
             topic_id,
@@ -138,7 +159,7 @@ impl Controller {
             topic_config_error_code: ErrorCode::None.code(),
             num_partitions: i32::try_from(partitions.len()).unwrap_or(i32::MAX),
             replication_factor: factor as i16,
-            configs: Some(self.effective_configs(&configs)),
+            configs: Some(self.effective_configs(configs)),
             ..Default::default()
         })
     }

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use ottla_settings::Key;
 
+use super::BrokerSetting;
 use super::group::GroupKey;
 use super::topic::{Synonym, TopicKey, Unit};
 
@@ -69,6 +70,16 @@ impl<'a> Layers<'a> {
     pub fn first_value(&self, name: &str) -> Option<&'a String> {
         let layers = [self.broker, self.cluster, Some(self.file)];
         layers.into_iter().flatten().find_map(|values| values.get(name))
+    }
+
+    /// Returns the trimmed value of a setting without synonyms, its default, or an empty string.
+    pub(super) fn text<T>(&self, setting: BrokerSetting<T>) -> &'a str {
+        let value = self.first_value(setting.name()).map(|value| value.trim());
+        value.or(setting.key().default).unwrap_or_default()
+    }
+
+    pub(super) fn flag(&self, setting: BrokerSetting<bool>) -> bool {
+        self.text(setting).eq_ignore_ascii_case("true")
     }
 
     /// Returns every layer that sets `name`, in order of precedence and excluding the default.

@@ -5,14 +5,15 @@ use ottla_settings::Rule;
 use super::resolve::Values;
 use super::tiering::SEGMENTS_TOPIC;
 use super::{TopicSetting, topic};
+use crate::topic_rules::AUDIT_TOPIC;
 
 /// The topics that the cluster and the registry write in their own formats. Validating them would
 /// stop the services that validation depends on.
-const EXEMPT_TOPICS: [&str; 6] = [
+pub(super) const EXEMPT_TOPICS: [&str; 6] = [
     "__consumer_offsets",
     "__share_group_state",
     "__transaction_state",
-    "_ottla-audit-log",
+    AUDIT_TOPIC,
     "_schemas",
     SEGMENTS_TOPIC,
 ];
@@ -71,12 +72,8 @@ impl ValidationRules {
         Self::requested(overrides).filter(|_| !EXEMPT_TOPICS.contains(&topic))
     }
 
-    /// Returns true if the overrides enable validation for a topic that is never validated.
-    pub(super) fn are_ignored(topic: &str, overrides: &Values) -> bool {
-        EXEMPT_TOPICS.contains(&topic) && Self::requested(overrides).is_some()
-    }
-
-    fn requested(overrides: &Values) -> Option<Self> {
+    /// Reads the rules that the overrides ask for, even if the topic is exempt.
+    pub(super) fn requested(overrides: &Values) -> Option<Self> {
         let key = strategy(
             overrides,
             [topic::CONFLUENT_KEY_SCHEMA_VALIDATION, topic::REDPANDA_KEY_SCHEMA_ID_VALIDATION],

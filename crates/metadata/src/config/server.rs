@@ -115,7 +115,6 @@ impl ServerConfig {
             return Err(invalid);
         }
         notices.extend(config.repeated_items());
-        notices.extend(broker::topic_rules::unenforced_warning(&config));
         if config
             .list(broker::GROUP_COORDINATOR_REBALANCE_PROTOCOLS)
             .iter()
@@ -225,15 +224,19 @@ impl ServerConfig {
 /// Kafka settings are omitted, because they may be fragments of a password that was split across
 /// lines.
 pub fn ignored_keys(originals: &Values) -> impl Iterator<Item = &str> {
-    originals.keys().map(String::as_str).filter(|name| {
-        let is_plain =
-            |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte);
-        let is_used = broker::find(name).is_some()
-            || name.ends_with(".sasl.jaas.config")
-            || tiering::is_plugin_setting(originals, name)
-            || ListenerKey::parse(name).is_some();
-        !is_used && name.contains('.') && name.bytes().all(is_plain)
-    })
+    originals.keys().map(String::as_str).filter(|name| is_ignored(originals, name))
+}
+
+/// Returns true if a node whose file has the values `originals` ignores the setting `name`.
+pub(super) fn is_ignored(originals: &Values, name: &str) -> bool {
+    let is_plain =
+        |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"._-".contains(&byte);
+    let is_used = broker::find(name).is_some()
+        || name.starts_with("config.providers.")
+        || name.ends_with(".sasl.jaas.config")
+        || tiering::is_plugin_setting(originals, name)
+        || ListenerKey::parse(name).is_some();
+    !is_used && name.contains('.') && name.bytes().all(is_plain)
 }
 
 fn unknown(name: &str) -> Notice {

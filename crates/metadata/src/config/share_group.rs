@@ -5,12 +5,8 @@ use std::time::Duration;
 use ottla_java::duration::parse_duration;
 
 use super::resolve::{self, Layers, Values};
-use super::{GroupSetting, group};
-use crate::version::SHARE_VERSION;
+use super::{GroupSetting, dead_letters, group};
 use crate::{ConfigResource, MetadataImage, ResourceType};
-
-/// The `share.version` level that adds dead-letter queues (KIP-1191).
-const DEAD_LETTERS_LEVEL: i16 = 2;
 
 /// Where a share group starts reading a partition (`share.auto.offset.reset`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,8 +52,7 @@ impl ShareGroupConfig {
         let own = image.configs.get(&resource);
         let values = GroupValues { overrides: own.map(AsRef::as_ref), layers };
         let topic = values.text(group::ERRORS_DEADLETTERQUEUE_TOPIC_NAME);
-        let has_dead_letters =
-            !topic.is_empty() && image.feature_level(SHARE_VERSION) >= DEAD_LETTERS_LEVEL;
+        let has_dead_letters = !topic.is_empty() && dead_letters::are_supported(image);
         let copies_records = values.flag(group::ERRORS_DEADLETTERQUEUE_COPY_RECORD_ENABLE);
         Self {
             deliveries_max: i16::try_from(values.number(group::SHARE_DELIVERY_COUNT_LIMIT))

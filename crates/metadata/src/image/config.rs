@@ -103,6 +103,13 @@ impl Configs {
         brokers.filter_map(|(resource, values)| Some((resource.name.parse().ok()?, values)))
     }
 
+    /// Iterates over the groups that have their own values.
+    pub(crate) fn groups(&self) -> impl Iterator<Item = &ConfigResource> {
+        let first = ConfigResource { kind: ResourceType::Group, name: String::new() };
+        let following = self.by_resource.range(first..).map(|(resource, _)| resource);
+        following.take_while(|resource| resource.kind == ResourceType::Group)
+    }
+
     pub(crate) fn differing(&self, next: &Self) -> Vec<ConfigResource> {
         let items = self.by_resource.diff(&next.by_resource);
         items.map(|item| super::topic::diff_key(item).clone()).collect()

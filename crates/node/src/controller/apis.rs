@@ -18,11 +18,12 @@ use ottla_broker::{
 };
 use ottla_connection::ControllerIdentity;
 use ottla_ids::NodeId;
+use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_node_network::connections::{ControllerHandler, RequestError, call_broker};
 use ottla_raft::SERVED_APIS;
 use ottla_supervision::JobMonitor;
 use ottla_wire::additions::{Addition as _, JobFailures};
-use ottla_wire::codec::Reader;
+use ottla_wire::codec::{RawTaggedField, Reader};
 use ottla_wire::frame::write_frame;
 use ottla_wire::header::{decode_request_header, encode_response_header};
 use ottla_wire::messages::describe_cluster_response::DescribeClusterBroker;
@@ -36,6 +37,7 @@ use crate::audit::CollectionLease;
 use crate::membership::envelope::{EnvelopeError, unwrap_request};
 use crate::membership::{Liveness, SeedReport};
 use crate::quorum::QuorumHandle;
+use crate::settings_monitor::SettingsMonitor;
 
 /// Per-request memory limit for decoded array elements.
 const REQUEST_ELEMENT_BYTES_MAX: usize = 64 << 20;
@@ -49,6 +51,7 @@ pub(crate) struct ControllerApis {
     pub node_id: NodeId,
     pub identity: ControllerIdentity,
     pub jobs: JobMonitor,
+    pub settings: SettingsMonitor,
     pub quorum: Arc<QuorumHandle>,
     /// Authorizes requests.
     pub gate: Arc<AuthorizingController>,
@@ -111,8 +114,10 @@ impl ControllerHandler for ControllerApis {
             return address.reply(&denial).map(Some);
         }
         self.liveness.observe_request(connection.id, &body).await;
-        let requests_jobs = matches!(&body, RequestBody::BrokerHeartbeat(request)
-            if JobFailures::is_asked_for(&request.unknown_tagged_fields));
+        let reports = match &body {
+            RequestBody::BrokerHeartbeat(request) => self.reports(&request.unknown_tagged_fields),
+            _ => Vec::new(),
+        };
         let mut response = match body {
             RequestBody::ApiVersions(request) => self.api_versions(&request, version).into(),
             RequestBody::DescribeCluster(request) => {
@@ -159,10 +164,8 @@ impl ControllerHandler for ControllerApis {
                 }
             }
         };
-        if requests_jobs && let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
-            let failures = job_failures(&self.jobs, self.node_id);
-            // The strings are short, so encoding cannot fail.
-            heartbeat.unknown_tagged_fields.extend(failures.field().ok());
+        if let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
+            heartbeat.unknown_tagged_fields.extend(reports);
         }
         address.reply(&response).map(Some)
     }
@@ -181,6 +184,20 @@ impl ControllerHandler for ControllerApis {
 }
 
 impl ControllerApis {
+    /// Returns the reports that a broker's heartbeat asks for, in tag order. Their strings are
+    /// short, so encoding cannot fail.
+    fn reports(&self, requested: &[RawTaggedField]) -> Vec<RawTaggedField> {
+        let mut fields = Vec::new();
+        if JobFailures::is_asked_for(requested) {
+            fields.extend(job_failures(&self.jobs, self.node_id).field().ok());
+        }
+        // A node with a broker reports its settings to clients itself.
+        if IneffectiveSettings::is_asked_for(requested) && self.broker.get().is_none() {
+            fields.extend(self.settings.report().field().ok());
+        }
+        fields
+    }
+
     /// Passes a client's request to `send`, and records it if auditing is enabled.
     async fn audited<F: Future<Output = Result<ResponseBody, ErrorCode>>>(
         &self,

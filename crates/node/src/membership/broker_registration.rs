@@ -7,6 +7,7 @@ use std::time::Duration;
 use ottla_broker::{ControllerChannel, Requester};
 use ottla_controller::VOLUME_FULL_TAG;
 use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_replicas::{ReplicaManager, assignment_request};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::ErrorCode;
@@ -86,6 +87,8 @@ pub struct BrokerRegistration {
     is_stalled: AtomicBool,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
+    /// The ineffective settings in the same response.
+    controller_settings: Mutex<IneffectiveSettings>,
 }
 
 impl std::fmt::Debug for BrokerRegistration {
@@ -166,6 +169,7 @@ impl BrokerRegistration {
             is_ready: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
             controller_jobs: Mutex::default(),
+            controller_settings: Mutex::default(),
         })
     }
 
@@ -301,6 +305,12 @@ impl BrokerRegistration {
         self.controller_jobs.lock().clone()
     }
 
+    /// Adds the active controller's ineffective settings to those of this node.
+    pub fn with_controller_settings(&self, mut own: IneffectiveSettings) -> IneffectiveSettings {
+        own.0.extend(self.controller_settings.lock().0.iter().cloned());
+        own
+    }
+
     /// Sends one heartbeat.
     ///
     /// # Errors
@@ -328,6 +338,7 @@ impl BrokerRegistration {
             let field = RawTaggedField { tag: VOLUME_FULL_TAG, data: bytes::Bytes::new() };
             request.unknown_tagged_fields.push(field);
         }
+        request.unknown_tagged_fields.push(IneffectiveSettings::question());
         let request = RequestBody::from(request);
         let sent_at = Instant::now();
         match self.controller.send(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
@@ -338,6 +349,8 @@ impl BrokerRegistration {
                 // The report is informational, so a malformed one must not fail the heartbeat.
                 let failures = JobFailures::find(&response.unknown_tagged_fields).ok().flatten();
                 *self.controller_jobs.lock() = failures.unwrap_or_default().jobs;
+                let settings = IneffectiveSettings::find(&response.unknown_tagged_fields);
+                *self.controller_settings.lock() = settings.ok().flatten().unwrap_or_default();
                 Ok(*response)
             }
             ResponseBody::BrokerHeartbeat(response) => {

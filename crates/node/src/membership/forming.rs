@@ -82,11 +82,6 @@ pub(crate) struct FormingParts<'a> {
 pub(crate) async fn format_if_empty(parts: FormingParts<'_>) -> Result<(), StartError> {
     let NodeContext { config, environment, node_id, membership } = parts.node;
     if !config.flag(OTTLA_AUTO_FORMAT) {
-        if config.is_configured(OTTLA_BOOTSTRAP_SCRAM) {
-            tracing::warn!(
-                "{OTTLA_BOOTSTRAP_SCRAM} has no effect without {OTTLA_AUTO_FORMAT}=true"
-            );
-        }
         return Ok(());
     }
     let random = environment.random.as_ref();

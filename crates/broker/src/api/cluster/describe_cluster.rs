@@ -7,6 +7,7 @@
 //! [`NodeActivity`] and [`JobFailures`]. Standalone servers report their audit events in this request,
 //! and tools send their requests for mirrors in it.
 
+use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
 use ottla_wire::additions::{Addition as _, JobFailures, NodeActivity, NodeReport};
@@ -28,15 +29,15 @@ pub(crate) async fn describe_cluster(
     request: DescribeClusterRequest,
 ) -> DescribeClusterResponse {
     let mut response = describe(broker, context, &request);
-    if let Some(reply) = mirrors::respond(broker, context, &request.unknown_tagged_fields).await {
+    let requested = &request.unknown_tagged_fields;
+    if let Some(reply) = mirrors::respond(broker, context, requested).await {
         response.unknown_tagged_fields.push(reply);
-        return response;
+    } else if let Some(field) = context.answer_audit_request(broker, requested).await {
+        response.unknown_tagged_fields.push(field);
+    } else {
+        context.audit_listing(broker);
     }
-    match context.answer_audit_request(broker, &request.unknown_tagged_fields).await {
-        // This field has the highest tag.
-        Some(field) => response.unknown_tagged_fields.push(field),
-        None => context.audit_listing(broker),
-    }
+    response.unknown_tagged_fields.sort_by_key(|field| field.tag);
     response
 }
 
@@ -78,7 +79,7 @@ fn describe(
     if !tagged_fields.is_empty()
         && context.is_allowed_on_cluster_quietly(broker, Operation::Describe)
     {
-        // The fields must be in tag order. Their strings are short, so encoding cannot fail.
+        // The strings are short, so encoding cannot fail.
         if NodeReport::is_asked_for(tagged_fields) {
             response.unknown_tagged_fields.extend(broker.node_report().field().ok());
         }
@@ -87,6 +88,11 @@ fn describe(
         }
         if JobFailures::is_asked_for(tagged_fields) {
             response.unknown_tagged_fields.extend(broker.job_failures().field().ok());
+        }
+        if IneffectiveSettings::is_asked_for(tagged_fields)
+            && let Some(report) = broker.ineffective_settings.get()
+        {
+            response.unknown_tagged_fields.extend(report().field().ok());
         }
     }
     response

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
+use ottla_metadata::config::dead_letters::DestinationError;
 use ottla_metadata::config::{BrokerValues, DeadLetterConfig};
 use ottla_replicas::{ReplicaManager, Waiter, WakeCondition};
 use ottla_share_partition::UndeliverableRange;
@@ -24,7 +25,7 @@ use parking_lot::Mutex;
 use super::batch::{AddResult, DeadLetterBatch, Origin};
 use super::settings::DeadLetterSettings;
 use super::source_records::SourceRecords;
-use super::topic::{Destination, DestinationError, ENABLE, destination};
+use super::topic::{Destination, ENABLE, destination};
 use crate::internal_topics::TopicCreator;
 use crate::producer::{InternalProducer, OutgoingBatch};
 use crate::shares::ShareLeader;

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use ottla_client::TopicPartition;
 use ottla_client::cluster::{PartitionMetadata, TopicMetadata};
 
 use super::format_names;
@@ -55,9 +54,7 @@ pub(super) fn under_min_isr(facts: &Facts) -> Vec<Finding> {
     let is_short = |topic: &TopicMetadata, partition: &PartitionMetadata| {
         // Brokers cap the minimum ISR at the partition's replica count, excluding replicas that are
         // being added.
-        let key = TopicPartition::new(&*topic.name, partition.partition);
-        let adding = facts.moving.get(&key).copied().unwrap_or(0);
-        let replicas = partition.replicas.len().saturating_sub(adding);
+        let replicas = facts.settled_replicas(topic, partition);
         let min = facts.min_in_sync.get(&*topic.name).map_or(1, |min| replicas.min(*min));
         partition.leader.is_some() && partition.in_sync.len() < min
     };
@@ -207,6 +204,7 @@ mod tests {
         topic(&mut facts, "t", &[1, 2], &[1]);
         assert!(lines(&facts)[0].starts_with("behind broker 2 has 1 replica out of sync"));
         facts.moving.insert(TopicPartition::new("t", 0), 1);
+        assert_eq!(facts.summary()[2], "1 partition in sync");
         facts.min_in_sync = [("t".to_owned(), 2)].into();
         assert!(lines(&facts).is_empty());
     }

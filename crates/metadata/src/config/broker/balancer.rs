@@ -244,6 +244,19 @@ impl BalancerValues<'_> {
         patterns
     }
 
+    /// Returns Ottla's name for the setting `synonym`, if `values` gives the two different values.
+    pub(in crate::config) fn overriding_setting(
+        &self,
+        values: &Values,
+        synonym: &str,
+    ) -> Option<&'static str> {
+        let only_synonym = Values::from([(synonym.to_owned(), values.get(synonym)?.clone())]);
+        KEYS.iter().find_map(|BrokerKey { key, .. }| {
+            let implied = self.confluent(&only_synonym, key.name)?;
+            (key.canonical(values.get(key.name)?) != implied).then_some(key.name)
+        })
+    }
+
     fn sources(&self) -> impl Iterator<Item = &Values> {
         self.cluster.into_iter().chain([self.file])
     }

@@ -124,6 +124,12 @@ pub fn is_plugin_setting(name: &str) -> bool {
     ["allow.everyone.if.no.acl.found", "super.users"].contains(&name)
 }
 
+/// Returns true for the topic rules and the balancer's settings, which only controllers apply.
+#[must_use]
+pub fn is_controller_setting(name: &str) -> bool {
+    super::is_topic_rule(name) || balancer::is_balancer_setting(name)
+}
+
 /// Returns the settings that a broker setting falls back to when it is not set, in order of
 /// precedence.
 #[must_use]

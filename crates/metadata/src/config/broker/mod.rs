@@ -41,7 +41,10 @@ pub use consumer_groups::*;
 pub use delegation_tokens::*;
 pub use groups::*;
 pub use kerberos::*;
-pub use keys::{BrokerKey, QUOTAS, UpdateMode, all, dynamic, find, is_plugin_setting, synonyms};
+pub use keys::{
+    BrokerKey, QUOTAS, UpdateMode, all, dynamic, find, is_controller_setting, is_plugin_setting,
+    synonyms,
+};
 pub use log::*;
 pub use membership::*;
 pub use mirrors::*;

@@ -3,7 +3,7 @@
 use ottla_settings::{Effect, Kind, Rule};
 
 use super::{BrokerKey, UpdateMode, key};
-use crate::config::BrokerSetting;
+use crate::config::{BrokerSetting, Values};
 
 const MAX: &str = "9223372036854775807";
 const IN_MEMORY: &str = "followers look up that offset in memory";
@@ -453,3 +453,11 @@ pub const REMOTE_LOG_STORAGE_SYSTEM_ENABLE: BrokerSetting<bool> = key(
      controllers.",
 )
 .typed();
+
+/// Returns true if a node with this static configuration writes Iceberg tables.
+#[must_use]
+pub fn writes_tables(file: &Values) -> bool {
+    [OTTLA_ICEBERG_LISTENER, OTTLA_ICEBERG_CONFIG]
+        .iter()
+        .any(|setting| file.get(setting.name()).is_some_and(|value| !value.trim().is_empty()))
+}

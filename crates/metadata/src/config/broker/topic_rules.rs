@@ -5,8 +5,7 @@ use ottla_settings::{Effect, Kind, Rule, Value};
 
 use super::balancer::check_patterns;
 use super::{BrokerKey, UpdateMode, key};
-use crate::config::broker::PROCESS_ROLES;
-use crate::config::{BrokerSetting, List, Notice, ServerConfig};
+use crate::config::{BrokerSetting, List};
 
 /// The settings in this category. No default restricts anything.
 pub(super) static KEYS: &[BrokerKey] = &[
@@ -83,23 +82,10 @@ pub fn names_topic_rule(message: &str) -> bool {
     KEYS.iter().any(|entry| message.contains(entry.key.name))
 }
 
-/// Returns a warning if rules are configured on a node that can never enforce them.
-pub(in crate::config) fn unenforced_warning(config: &ServerConfig) -> Option<Notice> {
-    let names = KEYS.iter().map(|entry| entry.key.name);
-    let configured: Vec<&str> = names.filter(|name| config.values().contains_key(*name)).collect();
-    (!configured.is_empty() && config.list(PROCESS_ROLES) == ["broker"]).then(|| {
-        Notice::Warn(format!(
-            "only controllers enforce topic rules, so these settings have no effect on this node: \
-             {}; hint: set them on every controller, or with kafka-configs.sh --entity-type \
-             brokers --entity-default",
-            configured.join(", ")
-        ))
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::config::ServerConfig;
     use crate::config::properties::parse;
 
     #[test]
@@ -114,16 +100,6 @@ mod tests {
             let invalid = ServerConfig::new(parse(&format!("{name}={value}"))).expect_err(value);
             let message = invalid[0].to_string();
             assert!(message.contains(name) && message.contains(reason), "{message}");
-        }
-    }
-
-    #[test]
-    fn rules_on_a_node_without_the_controller_role_are_a_warning() {
-        for (roles, is_warned) in [("broker", true), ("broker,controller", false)] {
-            let file = format!("process.roles={roles}\n{OTTLA_TOPIC_NAME_PATTERN}=a{{1,2}}");
-            let (_, notices) = ServerConfig::new(parse(&file)).expect("valid");
-            let found = matches!(&notices[..], [Notice::Warn(text)] if text.contains(OTTLA_TOPIC_NAME_PATTERN.name()));
-            assert_eq!(found, is_warned, "{notices:?}");
         }
     }
 }

@@ -86,14 +86,6 @@ impl KerberosListener {
             );
         }
         let default_realm = config.default_realm.as_deref().unwrap_or(own.realm()).to_owned();
-        if setting(values, SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES.name())
-            != values.text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES)
-        {
-            tracing::warn!(
-                "as in Apache Kafka, {SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES} is ignored with \
-                 the prefix of a mechanism; hint: remove `gssapi.` from its name"
-            );
-        }
         let text = values.text(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES).unwrap_or_default();
         let rules = LocalNameRules::parse(&text).map_err(|error| {
             StartError::config(SASL_KERBEROS_PRINCIPAL_TO_LOCAL_RULES.name(), error)
