@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::Values;
-use ottla_mirror::state::{MirrorTopic, Origin, Status, Stored};
+use ottla_mirror::state::{MirrorPartition, MirrorTopic, Origin, Status, Stored};
 use ottla_sim_support::Subject;
 use ottla_state_machine::{Millis, Token};
 use ottla_time::MonotonicMillis;
@@ -147,6 +147,15 @@ impl Harness {
         status: Status,
         started_ms: Millis,
     ) {
+        self.set_image(self.mirrored_image(topics, status, started_ms), TopicChanges::Created);
+    }
+
+    fn mirrored_image(
+        &self,
+        topics: &[(&str, i32)],
+        status: Status,
+        started_ms: Millis,
+    ) -> MetadataImage {
         let mut image = image_of(topics, self.subject.metadata.version() + 1);
         for (name, _) in topics {
             let entry = MirrorTopic {
@@ -160,6 +169,15 @@ impl Harness {
             };
             image.apply(&entry.record(name)).expect("a configuration record");
         }
+        image
+    }
+
+    /// Mirrors the only partition of `topic` back, after a leader epoch.
+    pub(crate) fn mirror_back(&mut self, topic: &str, epoch: i32) {
+        let mut image = self.mirrored_image(&[(topic, 1)], Status::Active, START_MS);
+        let state = MirrorPartition { reversed_epoch: Some(epoch), ..Default::default() };
+        let name = MirrorPartition::name(ottla_wire::TopicIdPartition::new(topic_id(topic), 0));
+        image.apply(&state.record(&name)).expect("a configuration record");
         self.set_image(image, TopicChanges::Created);
     }
 

@@ -3,11 +3,11 @@
 //! A group that has moved to this cluster is empty while it restarts, and the source's old offset
 //! must not set it back. The record of a copy therefore has an empty tagged field with the mirrors'
 //! tag, which Apache Kafka ignores. A copy replaces only another copy, or a commit from before the
-//! topic was mirrored. The same decision checks that the topic has not stopped.
+//! topic was mirrored back. The same decision checks that the topic has not stopped.
 
+mod history;
 #[cfg(test)]
 mod tests;
-mod truncations;
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::OffsetCommitValue;
 use ottla_wire::{TopicPartition, Uuid};
 
-pub(crate) use self::truncations::Truncations;
+pub(crate) use self::history::{MirrorHistory, read_stamp};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Group;
 use crate::record::Record;
@@ -80,9 +80,9 @@ impl GroupCoordinator {
                 _ => Vec::new(),
             };
             for (topic, offsets) in self.offsets().for_group(group.id()).into_iter().flatten() {
-                let truncations = self.metadata().truncations(topic);
+                let history = self.metadata().mirror_history(topic);
                 let copied = offsets.iter().filter(|(index, stored)| {
-                    stored.is_copy || truncations.position(**index, stored).0 < stored.offset
+                    stored.is_copy || history.position(**index, stored).0 < stored.offset
                 });
                 partitions
                     .extend(copied.map(|(index, _)| TopicPartition::new(topic.as_str(), *index)));
@@ -108,8 +108,8 @@ impl GroupCoordinator {
         }
         let wall_time = self.wall_time(now);
         let mut decision = Decision::nothing();
-        let outcomes = self.map_mirrored(request, |copy, started_ms| {
-            let outcome = self.compare_offset(&request.group_id, copy, started_ms);
+        let outcomes = self.map_mirrored(request, |copy, _| {
+            let outcome = self.compare_offset(&request.group_id, copy);
             let is_due = match outcome {
                 CopyOutcome::Differs(_) => true,
                 CopyOutcome::Equal => self.needs_renewal(&request.group_id, copy, wall_time),
@@ -119,9 +119,8 @@ impl GroupCoordinator {
                 return outcome;
             }
             let TopicPartition { topic, partition } = &copy.partition;
-            let committed_at =
-                self.metadata().truncations(topic).commit_time(*partition, wall_time);
-            decision.records.push(copy.record(&request.group_id, committed_at));
+            let stamp = self.metadata().mirror_history(topic).stamp(*partition);
+            decision.records.push(copy.record(&request.group_id, wall_time, stamp));
             CopyOutcome::Equal
         });
         decision.and_answer(token, Response::CopyOffsets(outcomes, None))
@@ -143,24 +142,20 @@ impl GroupCoordinator {
         outcomes
     }
 
-    fn compare_offset(
-        &self,
-        group_id: &str,
-        copy: &MirroredOffset,
-        started_ms: Millis,
-    ) -> CopyOutcome {
+    fn compare_offset(&self, group_id: &str, copy: &MirroredOffset) -> CopyOutcome {
         let TopicPartition { topic, partition } = &copy.partition;
         let stored = self.offsets().get(group_id, topic, *partition);
         let stored = stored.filter(|stored| [Uuid::ZERO, copy.topic_id].contains(&stored.topic_id));
         let active = self.group(group_id).filter(|group| !group.is_empty());
-        if stored.is_some_and(|stored| !stored.is_copy && stored.committed_at >= started_ms)
+        let history = self.metadata().mirror_history(topic);
+        if stored
+            .is_some_and(|stored| !stored.is_copy && !history.is_reversed_since(*partition, stored))
             || self.offsets().pending().has(group_id, topic, *partition)
             || active.is_some_and(|group| group.is_subscribed_to(topic))
         {
             return CopyOutcome::Moved;
         }
-        let truncations = self.metadata().truncations(topic);
-        let offset = stored.map(|stored| truncations.position(*partition, stored).0);
+        let offset = stored.map(|stored| history.position(*partition, stored).0);
         if offset == Some(copy.offset)
             && stored.is_some_and(|stored| stored.metadata() == copy.metadata)
         {
@@ -185,7 +180,8 @@ impl GroupCoordinator {
 }
 
 impl MirroredOffset {
-    fn record(&self, group_id: &str, wall_time: Millis) -> Record {
+    fn record(&self, group_id: &str, wall_time: Millis, stamp: Option<RawTaggedField>) -> Record {
+        let mark = RawTaggedField { tag: ottla_mirror::TAG, data: Bytes::new() };
         let value = OffsetCommitValue {
             offset: self.offset,
             leader_epoch: self.leader_epoch.0,
@@ -193,10 +189,7 @@ impl MirroredOffset {
             commit_timestamp: wall_time,
             expire_timestamp: -1,
             topic_id: self.topic_id,
-            unknown_tagged_fields: vec![RawTaggedField {
-                tag: ottla_mirror::TAG,
-                data: Bytes::new(),
-            }],
+            unknown_tagged_fields: [mark].into_iter().chain(stamp).collect(),
         };
         Record::offset(group_id, &self.partition.topic, self.partition.partition, value)
     }

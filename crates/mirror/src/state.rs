@@ -145,7 +145,10 @@ pub struct MirrorPartition {
     /// Why mirroring is suspended until `--recover`.
     pub failure: Option<String>,
     pub notices: Vec<Notice>,
-    /// In ascending order of both offset and time. They outlive the notices and the mirror.
+    /// The last leader epoch before the partition was mirrored back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reversed_epoch: Option<i32>,
+    /// In ascending order of both offset and epoch. They outlive the notices and the mirror.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub truncations: Vec<Truncation>,
 }
@@ -155,8 +158,8 @@ pub struct MirrorPartition {
 pub struct Truncation {
     /// The first offset that was replaced.
     pub offset: i64,
-    /// The time on the controller's wall clock.
-    pub at_ms: i64,
+    /// The last leader epoch before the truncation.
+    pub epoch: i32,
 }
 
 /// The steps in a mirrored partition's life. Only the last one accepts writes.
@@ -305,10 +308,9 @@ impl MirrorPartition {
     }
 
     /// Remembers a truncation. Merging two can make a group repeat records, but not skip any.
-    pub fn add_truncation(&mut self, offset: i64, now_ms: i64) {
-        let at_ms = self.truncations.last().map_or(now_ms, |last| now_ms.max(last.at_ms + 1));
+    pub fn add_truncation(&mut self, offset: i64, epoch: i32) {
         self.truncations.retain(|earlier| earlier.offset < offset);
-        self.truncations.push(Truncation { offset, at_ms });
+        self.truncations.push(Truncation { offset, epoch });
         if self.truncations.len() > TRUNCATIONS_MAX {
             let oldest = self.truncations.remove(0);
             self.truncations[0].offset = oldest.offset;

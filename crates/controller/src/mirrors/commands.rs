@@ -98,7 +98,7 @@ impl Controller {
                 records
             }
             Change::SyncAcls(acls) => self.sync_mirror_acls(&name, &acls, rng, outcome),
-            Change::Report(reports) => self.record_reports(reports, self.wall_time(now)),
+            Change::Report(reports) => self.record_reports(reports),
         };
         // A pattern that starts nothing must not hand the ACLs and schemas back to the source.
         let restarted = Patterns::new(&mirror.restarted)?;

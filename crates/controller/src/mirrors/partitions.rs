@@ -26,24 +26,19 @@ const FAILURE_BYTES_MAX: usize = 1000;
 
 impl Controller {
     /// Applies the reports of current leaders.
-    pub(super) fn record_reports(&self, reports: Vec<Report>, now_ms: i64) -> Vec<MetadataRecord> {
+    pub(super) fn record_reports(&self, reports: Vec<Report>) -> Vec<MetadataRecord> {
         let unique: BTreeMap<_, _> = reports
             .into_iter()
             .map(|report| (TopicIdPartition::new(report.topic_id, report.partition), report))
             .collect();
         unique
             .into_iter()
-            .filter_map(|(id, report)| self.record_report(id, report, now_ms))
+            .filter_map(|(id, report)| self.record_report(id, report))
             .flatten()
             .collect()
     }
 
-    fn record_report(
-        &self,
-        id: TopicIdPartition,
-        report: Report,
-        now_ms: i64,
-    ) -> Option<[MetadataRecord; 2]> {
+    fn record_report(&self, id: TopicIdPartition, report: Report) -> Option<[MetadataRecord; 2]> {
         let partition = self.image.partition(id.topic_id, id.partition)?;
         if partition.leader_epoch != LeaderEpoch(report.leader_epoch) {
             return None;
@@ -75,7 +70,7 @@ impl Controller {
             _ => return None,
         }
         if let Some(Notice::SetAside { from, .. }) = report.notice {
-            state.add_truncation(from, now_ms);
+            state.add_truncation(from, report.leader_epoch);
         }
         state.notices.extend(report.notice);
         if state.notices.len() > NOTICES_MAX {

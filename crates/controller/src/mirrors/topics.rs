@@ -235,6 +235,7 @@ impl TopicSync<'_> {
             let earlier = MirrorPartition::find(&self.controller.image, id).unwrap_or_default();
             let state = MirrorPartition {
                 phase: Phase::Aligning(handover),
+                reversed_epoch: Some(partition.leader_epoch.0),
                 truncations: earlier.truncations,
                 ..Default::default()
             };

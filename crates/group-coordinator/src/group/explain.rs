@@ -62,7 +62,7 @@ impl GroupCoordinator {
         let expiry = group.offset_expiry().filter(|_| !is_in_use);
         ExplainedOffset {
             partition,
-            offset: self.metadata().truncations(topic).position(partition, committed).0,
+            offset: self.metadata().mirror_history(topic).position(partition, committed).0,
             committed_at_ms: committed.committed_at,
             expires_at_ms: expiry.map_or(NONE, |expiry| self.expires_at(committed, expiry)),
             rate_millis: committed.rate_millis(self.wall_time(now)),

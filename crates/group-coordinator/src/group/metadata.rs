@@ -11,7 +11,7 @@ use ottla_state_machine::Millis;
 use ottla_wire::Uuid;
 use twox_hash::xxhash3_64::Hasher;
 
-use crate::mirrored::Truncations;
+use crate::mirrored::MirrorHistory;
 use crate::modern::Protocol;
 
 /// The internal topic that stores groups and their offsets.
@@ -109,9 +109,9 @@ impl Metadata {
         (entry.status != Status::Stopped).then_some(entry.started_ms)
     }
 
-    /// Returns the truncations that mirrors have made in a topic.
-    pub(crate) fn truncations(&self, topic: &str) -> Truncations<'_> {
-        Truncations::new(&self.image, topic)
+    /// Returns the reversals and truncations of a topic.
+    pub(crate) fn mirror_history(&self, topic: &str) -> MirrorHistory<'_> {
+        MirrorHistory::new(&self.image, topic)
     }
 
     /// Returns a group's override for a setting.

@@ -63,10 +63,15 @@ fn local_commits_are_replaced_only_on_the_way_back() {
     assert_eq!(copy(&mut harness, 9), Moved);
     assert_eq!(stored(&mut harness), Some(2));
 
-    harness.advance(DAY_MS);
-    harness.mirror_topics(&[("topic", 1)], Status::Active, START_MS + i64::from(DAY_MS));
-    assert_eq!(copy(&mut harness, 9), Equal);
-    assert_eq!(stored(&mut harness), Some(9));
+    // The clock stands still.
+    for epoch in [0, 20] {
+        harness.mirror_back("topic", epoch);
+        assert_eq!(copy(&mut harness, 9), Equal);
+        assert_eq!(stored(&mut harness), Some(9));
+        assert_eq!(harness.commit("", -1, 2), ErrorCode::None);
+        harness.reload();
+        assert_eq!(copy(&mut harness, 9), Moved);
+    }
 }
 
 #[test]

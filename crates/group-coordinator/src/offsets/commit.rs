@@ -74,11 +74,7 @@ impl GroupCoordinator {
         let mut records = Vec::new();
         let mut results = Vec::with_capacity(topics.len());
         for topic in topics {
-            // A mirror replaces older commits, and its start is on the controller's clock.
-            let mirrored_since = self.metadata().mirrored_since(topic.topic_id);
-            let committed_at =
-                mirrored_since.map_or(times.committed_at, |at| at.max(times.committed_at));
-            let truncations = self.metadata().truncations(&topic.name);
+            let history = self.metadata().mirror_history(&topic.name);
             let mut partitions = Vec::with_capacity(topic.partitions.len());
             for partition in &topic.partitions {
                 let metadata = partition.committed_metadata.as_deref().unwrap_or_default();
@@ -92,10 +88,10 @@ impl GroupCoordinator {
                     offset: partition.committed_offset,
                     leader_epoch: partition.committed_leader_epoch,
                     metadata: metadata.to_owned(),
-                    commit_timestamp: truncations.commit_time(index, committed_at),
+                    commit_timestamp: times.committed_at,
                     expire_timestamp: times.expires_at,
                     topic_id: topic.topic_id,
-                    ..OffsetCommitValue::default()
+                    unknown_tagged_fields: history.stamp(index).into_iter().collect(),
                 };
                 records.push(Record::offset(group_id, &topic.name, index, value));
             }

@@ -36,13 +36,18 @@ pub(crate) struct OffsetAndMetadata {
 struct CommitMetadata {
     metadata: String,
     expires_at: Option<Millis>,
+    mirror_stamp: Option<i32>,
 }
 
 impl OffsetAndMetadata {
     pub(crate) fn new(record_offset: Offset, value: &OffsetCommitValue) -> Self {
         let expires_at = Some(value.expire_timestamp).filter(|at| *at != -1);
-        let has_metadata = expires_at.is_some() || !value.metadata.is_empty();
-        let metadata = || Box::new(CommitMetadata { metadata: value.metadata.clone(), expires_at });
+        let mirror_stamp = crate::mirrored::read_stamp(&value.unknown_tagged_fields);
+        let has_metadata =
+            expires_at.is_some() || mirror_stamp.is_some() || !value.metadata.is_empty();
+        let metadata = || {
+            Box::new(CommitMetadata { metadata: value.metadata.clone(), expires_at, mirror_stamp })
+        };
         Self {
             offset: value.offset,
             leader_epoch: LeaderEpoch(value.leader_epoch),
@@ -57,6 +62,11 @@ impl OffsetAndMetadata {
 
     pub(crate) fn metadata(&self) -> &str {
         self.metadata.as_ref().map_or("", |metadata| &metadata.metadata)
+    }
+
+    /// Returns the commit's place in its partition's [`MirrorHistory`](crate::mirrored::MirrorHistory).
+    pub(crate) fn mirror_stamp(&self) -> Option<i32> {
+        self.metadata.as_ref()?.mirror_stamp
     }
 
     /// Returns the explicit expiration time, which only OffsetCommit v2 to v4 can set. Other

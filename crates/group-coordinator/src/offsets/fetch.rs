@@ -24,7 +24,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use super::{OffsetAndMetadata, Offsets};
 use crate::coordinator::GroupCoordinator;
 use crate::group::Metadata;
-use crate::mirrored::Truncations;
+use crate::mirrored::MirrorHistory;
 use crate::modern::GroupEpoch;
 use crate::request::{Caller, Response};
 
@@ -156,13 +156,13 @@ impl Offsets {
             Uuid::ZERO => metadata.id_of(&topic.name).unwrap_or_default(),
             named => named,
         };
-        let truncations = metadata.truncations(&topic.name);
+        let history = metadata.mirror_history(&topic.name);
         let fetch = |index: &i32| {
             let committed = self
                 .get(group_id, &topic.name, *index)
                 .filter(|known| is_same_topic(known.topic_id, requested));
             match committed {
-                Some(committed) => with_offset(*index, committed, &truncations),
+                Some(committed) => with_offset(*index, committed, &history),
                 None => without_offset(*index),
             }
         };
@@ -177,13 +177,13 @@ impl Offsets {
     fn fetch_all(&self, group_id: &str, metadata: &Metadata) -> Vec<OffsetFetchResponseTopics> {
         let topics = self.for_group(group_id).into_iter().flatten().map(|(name, partitions)| {
             let current = metadata.id_of(name).unwrap_or_default();
-            let truncations = metadata.truncations(name);
+            let history = metadata.mirror_history(name);
             OffsetFetchResponseTopics {
                 name: name.clone(),
                 partitions: partitions
                     .iter()
                     .filter(|(_, committed)| is_same_topic(committed.topic_id, current))
-                    .map(|(index, committed)| with_offset(*index, committed, &truncations))
+                    .map(|(index, committed)| with_offset(*index, committed, &history))
                     .collect(),
                 ..OffsetFetchResponseTopics::default()
             }
@@ -200,9 +200,9 @@ fn is_same_topic(committed: Uuid, requested: Uuid) -> bool {
 fn with_offset(
     index: i32,
     committed: &OffsetAndMetadata,
-    truncations: &Truncations<'_>,
+    history: &MirrorHistory<'_>,
 ) -> OffsetFetchResponsePartitions {
-    let (offset, leader_epoch) = truncations.position(index, committed);
+    let (offset, leader_epoch) = history.position(index, committed);
     OffsetFetchResponsePartitions {
         committed_offset: offset,
         committed_leader_epoch: leader_epoch.0,

@@ -32,11 +32,8 @@ impl GroupCoordinator {
             })
             .collect();
         for topic in state.initialized.values() {
-            let truncations = self.metadata().truncations(&topic.name);
-            let truncated = topic
-                .partitions
-                .iter()
-                .filter(|index| !truncations.of_partition(**index).is_empty());
+            let history = self.metadata().mirror_history(&topic.name);
+            let truncated = topic.partitions.iter().filter(|index| history.was_truncated(**index));
             partitions
                 .extend(truncated.map(|index| TopicPartition::new(topic.name.as_str(), *index)));
         }

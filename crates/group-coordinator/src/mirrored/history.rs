@@ -1,0 +1,68 @@
+//! Orders committed offsets against the reversals and truncations of mirrored partitions.
+//!
+//! Each of these events ends a leader epoch. A commit is stamped with the epoch of the latest event
+//! that its coordinator knows, so the order depends on no clock.
+//!
+//! The source's records take the offsets of truncated records, and a group that had read those would
+//! skip them. Its offset is corrected when it is read, which needs neither the source nor a round.
+
+use bytes::Bytes;
+use ottla_ids::LeaderEpoch;
+use ottla_metadata::MetadataImage;
+use ottla_mirror::state::{MirrorPartition, MirrorTopic};
+use ottla_wire::codec::RawTaggedField;
+use ottla_wire::{TopicIdPartition, Uuid};
+
+use crate::offsets::OffsetAndMetadata;
+
+/// The tag of the stamp in an offset's record, whose value is an INT32. This is a stored format.
+const STAMP_TAG: u32 = ottla_mirror::TAG + 1;
+
+/// The reversals and truncations of one topic.
+pub(crate) struct MirrorHistory<'a> {
+    image: &'a MetadataImage,
+    /// `None` if the topic was never mirrored.
+    topic_id: Option<Uuid>,
+}
+
+impl<'a> MirrorHistory<'a> {
+    pub(crate) fn new(image: &'a MetadataImage, topic: &str) -> Self {
+        Self { image, topic_id: MirrorTopic::current(image, topic).map(|entry| entry.topic_id) }
+    }
+
+    /// Returns the offset and leader epoch at which the group continues.
+    pub(crate) fn position(&self, index: i32, committed: &OffsetAndMetadata) -> (i64, LeaderEpoch) {
+        let mut truncations = self.partition(index).truncations.into_iter();
+        match truncations.find(|truncation| committed.mirror_stamp() < Some(truncation.epoch)) {
+            Some(next) if next.offset < committed.offset => (next.offset, LeaderEpoch::NONE),
+            _ => (committed.offset, committed.leader_epoch),
+        }
+    }
+
+    /// Returns true if the partition has been mirrored back since this commit.
+    pub(crate) fn is_reversed_since(&self, index: i32, committed: &OffsetAndMetadata) -> bool {
+        committed.mirror_stamp() < self.partition(index).reversed_epoch
+    }
+
+    pub(crate) fn was_truncated(&self, index: i32) -> bool {
+        !self.partition(index).truncations.is_empty()
+    }
+
+    /// Returns the stamp for a new commit, or `None` if the partition has had no event.
+    pub(crate) fn stamp(&self, index: i32) -> Option<RawTaggedField> {
+        let state = self.partition(index);
+        let epoch = state.truncations.last().map(|last| last.epoch).max(state.reversed_epoch)?;
+        Some(RawTaggedField { tag: STAMP_TAG, data: Bytes::copy_from_slice(&epoch.to_be_bytes()) })
+    }
+
+    fn partition(&self, index: i32) -> MirrorPartition {
+        let id = self.topic_id.map(|topic_id| TopicIdPartition::new(topic_id, index));
+        id.and_then(|id| MirrorPartition::find(self.image, id)).unwrap_or_default()
+    }
+}
+
+/// Returns the stamp among the tagged fields of an offset's record.
+pub(crate) fn read_stamp(fields: &[RawTaggedField]) -> Option<i32> {
+    let field = fields.iter().find(|field| field.tag == STAMP_TAG)?;
+    field.data.first_chunk().copied().map(i32::from_be_bytes)
+}
