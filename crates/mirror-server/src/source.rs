@@ -234,7 +234,7 @@ impl Source {
         let mirror = Mirror::get(&self.host.image(), &self.mirror);
         match mirror.and_then(|mirror| mirror.source_cluster_id) {
             Some(expected) if expected != found.cluster_id => {
-                *self.client.lock() = None;
+                self.reconnect();
                 Err(MirrorError::Failed(format!(
                     "The broker at {} has the cluster ID {}, but the mirror's source is {expected}.",
                     connection.address(),
@@ -245,10 +245,15 @@ impl Source {
         }
     }
 
+    /// Makes later requests use new connections.
+    pub fn reconnect(&self) {
+        *self.client.lock() = None;
+    }
+
     /// Discards the client after a failed login, so that rotated secrets are read again.
     fn on_error(&self, error: &Error) {
         if error.kind() == ErrorKind::Authentication {
-            *self.client.lock() = None;
+            self.reconnect();
         }
     }
 

@@ -53,6 +53,8 @@ pub(super) async fn list(
     if has_offsets_topic && covered.len() < probes.len()
         || partitions.iter().any(|partition| !metadata.brokers.contains_key(&partition.leader_id))
     {
+        // If two brokers have swapped addresses, a connection can lead to the wrong one.
+        source.reconnect();
         let message = "Some of the source's groups have no coordinator, so they cannot be listed.";
         report.fail(MirrorError::Unavailable(message.to_owned()));
     }
