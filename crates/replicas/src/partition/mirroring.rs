@@ -84,12 +84,23 @@ impl PartitionState {
         }
     }
 
-    /// Removes what the source does not have, before a leader epoch begins on any replica. Even if
-    /// there are no such records, this drops a last epoch without records.
+    /// Removes what the source does not have, before a leader epoch begins on any replica. No leader
+    /// then serves offsets below those that an earlier leader has skipped to.
     pub(super) fn truncate_for_mirror(&mut self, now_ms: i64) -> Result<(), ottla_log::Error> {
-        match (self.mirror_phase(), &mut self.log) {
-            (Some(Phase::Truncating { offset, .. }), Some(log)) => {
-                log.truncate_as_follower(offset.min(log.log_end_offset()), now_ms)
+        let (Some(role), Some(log)) = (&self.leadership.assignment.mirror, &mut self.log) else {
+            return Ok(());
+        };
+        let log_end = log.log_end_offset();
+        match role.phase {
+            // Even if there are no such records, this drops a last epoch without records.
+            Phase::Truncating { offset, .. } => {
+                log.truncate_as_follower(offset.min(log_end), now_ms)
+            }
+            Phase::Mirroring | Phase::Stopping { .. } if log_end < role.start_offset => {
+                match log.truncate_fully_and_start_at(role.start_offset, now_ms) {
+                    Err(error) if error.is_disk_full() => Ok(()),
+                    result => result,
+                }
             }
             _ => Ok(()),
         }
@@ -144,8 +155,8 @@ impl Partition {
         self.complete_append(state, outcome).map(drop)
     }
 
-    /// Restarts the log at the recorded start of the source's log, if it ends before that offset.
-    /// This syncs files.
+    /// Restarts the log at the recorded start of the source's log, if a full disk prevented that
+    /// when the leader epoch began. This syncs files.
     ///
     /// # Errors
     /// Returns `NOT_LEADER_OR_FOLLOWER` in another epoch, or `KAFKA_STORAGE_ERROR`.
