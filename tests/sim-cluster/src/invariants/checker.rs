@@ -116,6 +116,8 @@ impl Invariants {
             };
         }
         tracked.history.mirror_start = state.start_offset.unwrap_or(0);
+        tracked.history.is_truncated_mirror =
+            state.phase.follows_source() && !state.truncations.is_empty();
     }
 
     /// Checks the safety properties. An unchanged replica costs one comparison.

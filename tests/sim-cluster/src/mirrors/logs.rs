@@ -43,6 +43,10 @@ impl Log {
     /// Checks that both logs have the same batches before `end`, as far as they have kept them.
     pub fn check_equal(&self, other: &Self, end: i64) -> Result<(), Violation> {
         let start = self.start.max(other.start);
+        // A batch can straddle a range without offsets.
+        if start >= end {
+            return Ok(());
+        }
         for (left, right) in [(self, other), (other, self)] {
             let shared = |batch: &&BatchHeader| batch.next_offset() > start;
             for batch in left.batches.iter().filter(shared).take_while(|it| it.base_offset < end) {

@@ -116,11 +116,19 @@ impl TopicScan {
             let mut expected = contents.records.range(offset.max(contents.start)..);
             let received = &received[partition as usize].records;
             let first = received.keys().next();
+            // The group may have read from a replica that has compacted more.
+            let is_replaced = |offset: i64, value: &Value| {
+                self.is_compacted
+                    && received.range(offset..).any(|(_, later)| later.key() == value.key())
+            };
+            let missing = expected.find(|(offset, value)| {
+                !received.contains_key(offset) && !is_replaced(**offset, value)
+            });
             require!(
-                first.is_none_or(|first| *first >= offset)
-                    && expected.all(|(offset, _)| received.contains_key(offset)),
+                first.is_none_or(|first| *first >= offset) && missing.is_none(),
                 "group continues with its next record",
-                "the group stopped at {offset} in partition {partition}, and continues at {first:?}"
+                "the group stopped at {offset} in partition {partition}, continues at {first:?} \
+                 and skips {missing:?}"
             );
         }
         Ok(())
