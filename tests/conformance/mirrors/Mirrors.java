@@ -40,6 +40,7 @@ public final class Mirrors {
     }
     test("the topics outlive the mirror", migration::deleteMirror);
     if (isKraft) {
+      test("one broker is replaced and rolled back", () -> Replacement.followReadme(source));
       test("Ottla replaces the source's nodes one by one", () -> Replacement.replaceKafka(source, manual));
       test("Kafka starts on the destination's directories", () -> Replacement.rollBack(destination));
       test("the application continues on Kafka", migration::resumeApplication);

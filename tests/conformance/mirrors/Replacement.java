@@ -1,3 +1,5 @@
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.List;
 import java.util.Map;
 import ottla.ServerProcess.Kind;
@@ -7,6 +9,30 @@ final class Replacement {
   private static final String SECTION = "Replace nodes one by one";
 
   private Replacement() { }
+
+  /** Performs the README's steps on one Kafka broker, while a producer is running. */
+  static void followReadme(Deployment cluster) throws Exception {
+    String section = Files.readString(Path.of("README.md")).split("## Replace one broker")[1];
+    cluster.createTopic("trial", 2, Map.of());
+    var feed = new Traffic.Feed(cluster.bootstrap(), "trial", 2, 50);
+    var broker = cluster.brokers.get(1);
+    for (String line : section.split("```(sh)?\n")[1].lines().toList()) {
+      // Kafka's jars come without its scripts, and the stop script would stop every broker here.
+      broker.stop();
+      switch (line.split("#")[0].strip()) {
+        case "$KAFKA_HOME/bin/kafka-server-stop.sh" -> {
+          continue;
+        }
+        case "$KAFKA_HOME/bin/kafka-server-start.sh server.properties" -> broker.start(Kind.KAFKA);
+        case "ottla start server.properties" -> broker.start(Kind.OTTLA);
+        default -> throw new AssertionError("unknown command in the README: " + line);
+      }
+      cluster.awaitInSync();
+      Replicas.lead(cluster.admin, "trial", broker.id);
+      feed.goesOn();
+    }
+    Judge.equal(feed.stop(), cluster.read("trial"), "acknowledged records");
+  }
 
   /** Replaces a Kafka broker and then the node with the controller, while a producer is running. */
   static void replaceKafka(Deployment cluster, Manual manual) throws Exception {

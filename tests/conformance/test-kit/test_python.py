@@ -3,7 +3,7 @@
 import sys
 
 import pytest
-from project import CACHE, FAKE_BINARY, MANUAL, SOURCES, SUITE, code_blocks
+from project import CACHE, FAKE_BINARY, MANUAL, ROOT, SOURCES, SUITE, code_blocks
 
 README = SOURCES / "python/README.md"
 
@@ -21,6 +21,11 @@ def project(empty_project):
 
 def test_readme(project):
     assert "1 passed" in project.run("pytest test_orders.py")
+
+
+def test_main_readme(project):
+    project.write("test_retries.py", code_blocks(ROOT / "README.md", "python")[0])
+    assert "1 passed" in project.run("pytest test_retries.py")
 
 
 def test_api(project):
