@@ -62,6 +62,9 @@ struct Options {
     /// Run every workload, which takes more than two hours even with one pair
     #[arg(long, conflicts_with = "workloads")]
     all: bool,
+    /// Run only the cases in the first table of docs/benchmarks.md
+    #[arg(long, conflicts_with_all = ["all", "case"])]
+    headlines: bool,
     /// Run only the cases whose name contains this text; can be repeated
     #[arg(long, value_name = "TEXT")]
     case: Vec<String>,
@@ -208,6 +211,10 @@ fn run(root: &Path, options: &Options) -> Result<()> {
     }
     let workloads = match options.workloads.as_slice() {
         _ if options.all => Workload::value_variants().to_vec(),
+        [] if options.headlines => {
+            let all = Workload::value_variants().iter().copied();
+            all.filter(|workload| report::has_headline(&workload.to_string())).collect()
+        }
         [] => Workload::DEFAULT.to_vec(),
         named => named.to_vec(),
     };

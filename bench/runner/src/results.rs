@@ -42,7 +42,7 @@ impl Measurement {
 pub struct Line {
     /// Start of the run, in seconds since the Unix epoch.
     run: u64,
-    commit: String,
+    pub commit: String,
     pub kafka: String,
     pub java: String,
     pub machine: String,

@@ -34,6 +34,7 @@ pub struct Suite {
     pairs: usize,
     /// If there are any, only cases whose name contains one of these strings are measured.
     case_filters: Vec<String>,
+    only_headlines: bool,
     root: PathBuf,
     workload: Workload,
     results: Results,
@@ -57,6 +58,7 @@ impl Suite {
             is_recorded,
             pairs,
             case_filters,
+            only_headlines: options.headlines,
             root,
             workload,
             results,
@@ -80,8 +82,11 @@ impl Suite {
         if self.is_smoke { 2 } else { long }
     }
 
-    /// Returns whether `--case` selects this case.
+    /// Returns whether `--case` or `--headlines` selects this case.
     pub fn includes(&self, case: &str) -> bool {
+        if self.only_headlines {
+            return report::is_headline(&self.workload.to_string(), case);
+        }
         self.case_filters.is_empty() || self.case_filters.iter().any(|text| case.contains(text))
     }
 

@@ -23,8 +23,7 @@ fn prose(page: &str) -> String {
 
 /// Returns the anchors that GitHub generates for a page's headings.
 fn anchors(page: &str) -> BTreeSet<String> {
-    let is_kept =
-        |dead_letter: &char| dead_letter.is_alphanumeric() || " -_".contains(*dead_letter);
+    let is_kept = |character: &char| character.is_alphanumeric() || " -_".contains(*character);
     let anchor = |line: &str| {
         let title: String = line.chars().filter(is_kept).collect();
         title.trim().to_lowercase().replace(' ', "-")
@@ -37,7 +36,8 @@ fn each_link_leads_to_a_file_and_a_heading() {
     let link = Regex::new(r"\]\(([^):#\s]*)(?:#([^)]+))?\)").expect("a pattern");
     let code = Regex::new("`[^`\n]*`").expect("a pattern");
     let mut broken = Vec::new();
-    for page in ["", "docs/", "docs/adr/", "docs/connectors/"].into_iter().flat_map(pages) {
+    for page in ["", "bench/", "docs/", "docs/adr/", "docs/connectors/"].into_iter().flat_map(pages)
+    {
         let own = path(&page);
         for found in link.captures_iter(&code.replace_all(&prose(&read(&page)), "")) {
             let target =

@@ -42,6 +42,11 @@ impl Headline<'_> {
     }
 }
 
+/// Returns whether one of the workload's cases has a headline.
+pub fn has_headline(workload: &str) -> bool {
+    HEADLINES.iter().any(|headline| headline.0 == workload)
+}
+
 /// Returns whether one of the case's metrics is a headline.
 pub fn is_headline(workload: &str, case: &str) -> bool {
     HEADLINES.iter().any(|headline| (headline.0, headline.1) == (workload, case))
