@@ -19,8 +19,8 @@ mod page;
 const CONNECT: &str = "# Kafka Connect configuration
 
 Written by `cargo xtask docs` from `crates/connect/src/worker_keys.rs` and the connector definitions; make changes
-there. The settings have the same names as in Kafka and in the connectors that they replace. [connect.md](connect.md) covers
-the most common settings.
+there. The settings have the same names as in Kafka and in the connectors that they replace. [connect.md](connect.md) explains
+how to get started.
 
 A worker also accepts [Kafka client settings](configuration-clients.md), either unprefixed or prefixed with `producer.`, `consumer.` or
 `admin.`. Settings for the internal topics use the prefixes `config.storage.`, `offset.storage.` and `status.storage.`. Converter settings use
@@ -31,7 +31,7 @@ A worker also accepts [Kafka client settings](configuration-clients.md), either 
 const REGISTRY: &str = "# Schema registry configuration
 
 Written by `cargo xtask docs` from `crates/registry-server/src/keys.rs`; make changes there. The settings have the same names
-as Confluent's. [registry.md](registry.md) covers the most common settings.
+as Confluent's. [registry.md](registry.md) explains how to get started.
 
 The registry also accepts [Kafka client settings](configuration-clients.md) prefixed with `kafkastore.`, such as
 `kafkastore.bootstrap.servers` and `kafkastore.security.protocol`. Configure TLS for its listeners with `ssl.*`, [as for a node](security.md).
@@ -40,7 +40,7 @@ The registry also accepts [Kafka client settings](configuration-clients.md) pref
 const SQL: &str = "# SQL configuration
 
 Written by `cargo xtask docs` from `crates/sql-server/src/keys.rs`; make changes there. The settings have the same names as ksqlDB's.
-[sql.md](sql.md) covers the most common settings.
+[sql.md](sql.md) explains how to get started.
 
 The server also accepts [Kafka client settings](configuration-clients.md) and, for its queries,
 [Kafka Streams settings](configuration-streams.md) prefixed with `ksql.streams.`.
