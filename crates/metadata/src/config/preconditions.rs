@@ -66,7 +66,7 @@ impl Precondition {
         Self { is_urgent: true, ..self }
     }
 
-    /// Also checks a value that equals the default, because users mistake the setting for a switch.
+    /// Also reports a value that equals the default, because users mistake the setting for a switch.
     const fn even_for_default(self) -> Self {
         Self { covers_default: true, ..self }
     }
@@ -80,8 +80,7 @@ impl Precondition {
             return None;
         }
         let predicate = (self.check)(scope, entry)?;
-        let is_default = entry.key.is_some_and(|key| !key.asks(entry.value));
-        (self.covers_default || !is_default).then(|| Problem {
+        (self.covers_default || !entry.is_default()).then(|| Problem {
             description: format!("{} {predicate}", report::shorten(entry.name)),
             hint: self.hint.to_owned(),
             is_urgent: self.is_urgent,
@@ -93,7 +92,7 @@ impl Precondition {
 /// values, and `image` and `layers` are the controller's state before the change.
 ///
 /// # Errors
-/// Returns the first new value that cannot have any effect.
+/// Returns the first new value that cannot have any effect. A default value is always accepted.
 pub fn check_change(
     resource: &ConfigResource,
     after: &Values,
@@ -109,18 +108,13 @@ pub fn check_change(
         Enforcement::Warn => false,
     };
     let proposed = Scope::new(&owner, after, layers, image);
-    let current = Scope::new(&owner, before, layers, image);
-    let is_new = |entry: &Entry<'_>| current.own(entry.name) != entry.value;
-    for entry in proposed.entries().filter(is_new) {
+    for entry in proposed.entries() {
+        let is_stored = before.get(entry.name).is_some_and(|value| value.trim() == entry.value);
+        if is_stored || entry.is_default() {
+            continue;
+        }
         for precondition in table(&owner).filter(is_enforced) {
-            // The request that switches a feature off may also reset the feature's settings.
-            let is_reset = || {
-                entry.key.is_some_and(|key| !key.asks(entry.value))
-                    && precondition.problem(&current, entry).is_none()
-            };
-            if let Some(problem) = precondition.problem(&proposed, entry)
-                && !is_reset()
-            {
+            if let Some(problem) = precondition.problem(&proposed, entry) {
                 return Err(problem);
             }
         }

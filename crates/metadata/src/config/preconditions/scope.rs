@@ -32,6 +32,10 @@ impl<'a> Entry<'a> {
     pub(super) fn base_name(self) -> &'a str {
         self.key.map_or(self.name, |key| key.name)
     }
+
+    pub(super) fn is_default(self) -> bool {
+        self.key.is_some_and(|key| !key.asks(self.value))
+    }
 }
 
 impl<'a> Scope<'a> {

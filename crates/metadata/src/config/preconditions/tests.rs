@@ -111,7 +111,6 @@ fn ineffective_value_is_rejected_when_set_and_only_reported_when_stored() {
         (Broker, "ottla.diskless.upload.interval.ms=50"),
         (Broker, CONTENT),
         (Topic, CONTENT),
-        (Topic, "ottla.schema.validation.mode=id"),
         (
             Topic,
             "ottla.schema.validation.mode=value-content & confluent.key.schema.validation=true",
@@ -132,8 +131,9 @@ fn ineffective_value_is_rejected_when_set_and_only_reported_when_stored() {
 }
 
 #[test]
-fn kafkas_settings_are_reported_but_never_rejected() {
+fn defaults_and_kafkas_settings_are_reported_but_never_rejected() {
     for (kind, text) in [
+        (Topic, "ottla.schema.validation.mode=id"),
         (Broker, "some.plugin.setting=1"),
         (Broker, "sasl.enabled.mechanisms=PLAIN"),
         (Group, "streams.num.warmup.replicas=1"),
@@ -199,6 +199,7 @@ fn feature_can_be_switched_off_while_its_settings_remain() {
     assert!(node.accepts(Topic, &enabled));
     assert_eq!(node.store(Topic, &enabled), [""; 0]);
     assert!(node.accepts(Topic, CONTENT));
+    assert!(node.accepts(Topic, "confluent.key.subject.name.strategy=TopicNameStrategy"));
     assert!(node.accepts(Topic, "ottla.schema.validation.mode=id"));
     assert_eq!(node.store(Topic, "confluent.value.schema.validation=false").len(), 1);
 }

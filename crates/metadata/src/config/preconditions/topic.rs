@@ -34,7 +34,7 @@ pub(super) static TABLE: &[Precondition] = &[
             topic::CONFLUENT_KEY_SUBJECT_NAME_STRATEGY.name(),
             topic::REDPANDA_KEY_SUBJECT_NAME_STRATEGY.name(),
         ],
-        |scope, _| needs(validates_keys(scope), KEY_SWITCH),
+        |scope, entry| needs(validates_keys(scope) || is_default_strategy(entry), KEY_SWITCH),
         SET_BOTH,
     ),
     Precondition::new(
@@ -43,7 +43,7 @@ pub(super) static TABLE: &[Precondition] = &[
             topic::CONFLUENT_VALUE_SUBJECT_NAME_STRATEGY.name(),
             topic::REDPANDA_VALUE_SUBJECT_NAME_STRATEGY.name(),
         ],
-        |scope, _| needs(validates_values(scope), VALUE_SWITCH),
+        |scope, entry| needs(validates_values(scope) || is_default_strategy(entry), VALUE_SWITCH),
         SET_BOTH,
     ),
     Precondition::new(
@@ -129,6 +129,11 @@ fn validation_mode(scope: &Scope<'_>, entry: Entry<'_>) -> Option<String> {
         validates_values(scope) || validates_keys(scope),
         &format!("{VALUE_SWITCH} or {KEY_SWITCH}"),
     )
+}
+
+/// Returns true for the default strategy, with or without its package.
+fn is_default_strategy(entry: Entry<'_>) -> bool {
+    entry.value.ends_with("TopicNameStrategy")
 }
 
 fn overridden_strategy(scope: &Scope<'_>, entry: Entry<'_>) -> Option<String> {
