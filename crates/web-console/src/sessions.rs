@@ -16,8 +16,10 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use ottla_client::admin::AclOperation;
 use ottla_client::{Admin, ClientConfig, Cluster, Error};
 use ottla_cluster_view::Properties;
+use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::logins::can_authenticate;
 use ottla_cluster_view::services::ServiceKind;
 use ottla_cluster_view::timeouts::separate_client;
@@ -41,6 +43,8 @@ pub(crate) const RECHECK_INTERVAL: Duration = Duration::from_mins(1);
 /// evicted.
 const SESSIONS_MAX: usize = 1000;
 const SESSIONS_PER_USER_MAX: usize = 20;
+/// How long [`Session::may_describe_cluster`] remembers a denial.
+const DENIAL_TTL: Duration = Duration::from_mins(5);
 
 /// ID of the session that browsers share on a cluster without authentication, until they make a
 /// change. No cookie can have this ID.
@@ -54,6 +58,8 @@ pub(crate) struct Session {
     pub(crate) client: Properties,
     pub(crate) admin: Admin,
     controller: OnceCell<Admin>,
+    /// When the cluster last reported that the user may not describe it.
+    describe_denied_at: Mutex<Option<Instant>>,
     /// `user:password` for services that have separate user accounts.
     pub(crate) service_credentials: Arc<Mutex<BTreeMap<ServiceKind, String>>>,
     /// Result of the last change, shown on the next page.
@@ -76,6 +82,7 @@ impl Session {
             client,
             admin: Admin::new(cluster),
             controller: OnceCell::new(),
+            describe_denied_at: Mutex::new(None),
             service_credentials: Arc::default(),
             notice: Arc::default(),
             started_at: Instant::now(),
@@ -91,6 +98,19 @@ impl Session {
     pub(crate) async fn controller(&self) -> &Admin {
         let separate = self.controller.get_or_try_init(|| separate_client(&self.admin));
         separate.await.unwrap_or(&self.admin)
+    }
+
+    /// Returns whether to fetch optional details that require Describe on the cluster. A denial is
+    /// remembered, because brokers log even this question as a denied request.
+    pub(crate) async fn may_describe_cluster(&self) -> Result<bool, Error> {
+        let denied_at = *self.describe_denied_at.lock();
+        if denied_at.is_some_and(|at| at.elapsed() < DENIAL_TTL) {
+            return Ok(false);
+        }
+        let authorized = AuthorizedOperations::for_cluster(&self.admin).await?;
+        let is_allowed = authorized.may_allow(AclOperation::Describe);
+        *self.describe_denied_at.lock() = (!is_allowed).then(Instant::now);
+        Ok(is_allowed)
     }
 
     /// Resets the idle timer.

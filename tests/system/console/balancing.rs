@@ -69,9 +69,9 @@ fn obstacles_moves_and_a_decommission_are_shown() {
     browser.await_text("/brokers", "Balancing Moving ");
     browser.get("/").assert_contains("decommissioning node 2");
 
-    browser.await_text("/topics", "2, 1 partition moving");
+    browser.await_text("/topics", "2 (1 partition moving)");
     browser
-        .await_text("/topics/orders/partitions", "3 being added")
+        .await_text("/topics/orders/partitions", "3 (being added)")
         .assert_not_contains("not in sync");
     browser.await_text("/brokers?id=3", "being added");
     browser.await_text(PAGE, "/s over the last minute");

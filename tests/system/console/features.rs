@@ -105,8 +105,12 @@ fn reason_for_a_rejection_requires_read_and_is_hidden_for_a_masked_topic() {
 
     let acl = "--add --allow-principal User:bob --operation Describe --operation DescribeConfigs --topic orders";
     tools.run("acls", &acl.split(' ').collect::<Vec<_>>()).expect("the change succeeds");
-    Browser::logged_in(address(&setup), "bob")
-        .await_text("/topics/orders/schema", "shown to users with Read")
-        .assert_not_contains(REASON);
-    admin.get("/activity?kind=refusals").assert_not_contains("User:bob");
+    let mut bob = Browser::logged_in(address(&setup), "bob");
+    bob.await_text("/topics/orders/schema", "shown to users with Read").assert_not_contains(REASON);
+
+    // Further topic pages do not ask again for what bob may not see.
+    let mut denials = || admin.get("/activity?kind=refusals").text();
+    let before = denials();
+    bob.get("/topics/orders/schema");
+    assert_eq!(denials(), before);
 }

@@ -153,7 +153,7 @@ fn replicas(partition: &PartitionMetadata, adding: &[i32]) -> Markup {
         @for (index, broker) in partition.replicas.iter().enumerate() {
             @if index > 0 { ", " }
             @if partition.offline.contains(broker) { span.bad { (broker) " offline" } }
-            @else if adding.contains(broker) { (broker) span.soft { " being added" } }
+            @else if adding.contains(broker) { (broker) span.soft { " (being added)" } }
             @else if !partition.in_sync.contains(broker) { span.warn { (broker) " not in sync" } }
             @else { (broker) }
         }

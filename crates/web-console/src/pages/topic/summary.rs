@@ -4,7 +4,6 @@ use futures_util::future::{OptionFuture, join};
 use maud::{Markup, html};
 use ottla_client::admin::AclOperation;
 use ottla_client::cluster::TopicMetadata;
-use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::storage::{Sizes, StorageMode, Usage};
 use ottla_cluster_view::timeouts::with_timeout;
@@ -65,9 +64,7 @@ pub(in crate::pages) async fn controller_view(
     topics: &[&TopicMetadata],
 ) -> ControllerView {
     let fetching = async {
-        // Ask first, because a denied request would appear in the audit log.
-        let authorized = AuthorizedOperations::for_cluster(context.admin()).await?;
-        if !authorized.may_allow(AclOperation::Describe) {
+        if !context.session.may_describe_cluster().await? {
             return Ok(ControllerView::default());
         }
         ControllerView::fetch(context.session.controller().await, topics).await
@@ -114,7 +111,7 @@ pub(in crate::pages) fn replication(topic: &TopicMetadata, controller: &Controll
         @match worst {
             Replication::Leaderless => { ", " span.bad { (affected) " without a leader" } }
             Replication::UnderReplicated => { ", " span.warn { (affected) " not in sync" } }
-            Replication::Moving => { ", " (affected) " moving" }
+            Replication::Moving => { " (" (affected) " moving)" }
             Replication::InSync => { @if replicas > 1 { ", " span.good { "in sync" } } }
         }
     }
