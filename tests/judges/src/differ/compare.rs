@@ -45,7 +45,7 @@ const KEY_FIELDS: [&str; 33] = [
 ];
 
 /// Lists that Kafka fills from a hash table, so their order is not significant.
-const UNORDERED: [(ApiKey, &str); 47] = [
+const UNORDERED: [(ApiKey, &str); 48] = [
     (ApiKey::Fetch, WRITTEN),
     (ApiKey::Produce, "partitionResponses"),
     (ApiKey::Metadata, "topics"),
@@ -91,6 +91,7 @@ const UNORDERED: [(ApiKey, &str); 47] = [
     (ApiKey::DescribeClientQuotas, "entries"),
     (ApiKey::DescribeClientQuotas, "values"),
     (ApiKey::AlterClientQuotas, "entries"),
+    (ApiKey::AlterClientQuotas, "entity"),
     (ApiKey::DescribeDelegationToken, "tokens"),
     (ApiKey::DescribeDelegationToken, "renewers"),
 ];
