@@ -45,10 +45,10 @@ pub(super) fn add(
     listeners: &[Listener],
     config: &ServerConfig,
 ) -> Result<()> {
-    let listeners: Vec<&Listener> = listeners
+    let (configured, listeners): (Vec<&Listener>, Vec<&Listener>) = listeners
         .iter()
-        .filter(|listener| listener.protocol.has_sasl() && !has_jaas(listener, inputs, config))
-        .collect();
+        .filter(|listener| listener.protocol.has_sasl())
+        .partition(|listener| has_jaas(listener, inputs, config));
     if listeners.is_empty() {
         return Ok(());
     }
@@ -60,7 +60,17 @@ pub(super) fn add(
         );
     }
     let enabled = inputs.value("KAFKA_CFG_SASL_ENABLED_MECHANISMS")?;
-    settings.set_default(MECHANISMS, enabled.as_deref().unwrap_or(DEFAULT_MECHANISMS));
+    if settings.values.get(MECHANISMS).is_none_or(|names| names.trim().is_empty()) {
+        let names = enabled.unwrap_or_else(|| DEFAULT_MECHANISMS.to_owned());
+        // A listener with its own JAAS settings serves only the mechanisms that they configure.
+        for listener in configured {
+            let own: Vec<&str> = list_items(&names)
+                .filter(|name| config.values().contains_key(&jaas_setting(listener, name)))
+                .collect();
+            settings.set_default(&listener.setting(MECHANISMS), &own.join(","));
+        }
+        settings.values.insert(MECHANISMS.to_owned(), names);
+    }
     let clients = clients(inputs)?;
     let mut scram = ScramUsers::default();
     scram.add(&settings.values[MECHANISMS], &clients)?;
@@ -72,6 +82,13 @@ pub(super) fn add(
             scram.add(&peer.mechanism, std::slice::from_ref(&peer.user))?;
             if listener.is_controller {
                 settings.set_default(&own_mechanisms, &peer.mechanism);
+            } else {
+                let User { name, password } = &peer.user;
+                ensure!(
+                    clients.iter().all(|user| user.name != *name || user.password == *password),
+                    "the user {name} has two different passwords\n  hint: set \
+                     KAFKA_INTER_BROKER_USER to a name that no client has"
+                );
             }
         }
         let clients = if listener.is_controller { &[] } else { clients.as_slice() };
@@ -79,7 +96,7 @@ pub(super) fn add(
             settings.values.get(&own_mechanisms).unwrap_or(&settings.values[MECHANISMS]).clone();
         scram.add(&names, clients)?;
         for name in list_items(&names) {
-            let setting = listener.setting(&format!("{}.sasl.jaas.config", name.to_lowercase()));
+            let setting = jaas_setting(listener, name);
             // An OAUTHBEARER module without options would accept unsigned tokens.
             let Ok(mechanism @ (Mechanism::Plain | Mechanism::Scram(_))) =
                 Mechanism::from_name(name)
@@ -96,6 +113,10 @@ pub(super) fn add(
     }
     scram.store(settings);
     Ok(())
+}
+
+fn jaas_setting(listener: &Listener, mechanism: &str) -> String {
+    listener.setting(&format!("{}.sasl.jaas.config", mechanism.to_lowercase()))
 }
 
 fn has_jaas(listener: &Listener, inputs: &Inputs<'_>, config: &ServerConfig) -> bool {
@@ -226,5 +247,10 @@ impl ScramUsers {
         } else {
             settings.scram_credentials = entries.collect();
         }
+        settings.warnings.push(
+            "the variables define SCRAM users only for new storage, so old passwords and removed \
+             users stay valid; hint: change them with kafka-configs.sh"
+                .to_owned(),
+        );
     }
 }

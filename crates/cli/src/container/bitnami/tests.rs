@@ -50,7 +50,17 @@ fn each_listener_accepts_only_the_users_of_its_role() {
     assert_eq!(plain_users(&settings, "quorum"), ["controller_user:p"]);
     assert_eq!(settings.values["listener.name.quorum.sasl.enabled.mechanisms"], "PLAIN");
     assert_eq!(settings.scram_credentials.len(), 5);
-    assert_eq!(settings.warnings, [""; 0]);
+    assert_eq!(settings.warnings.len(), 1);
+    assert!(settings.warnings[0].contains("only for new storage"));
+}
+
+#[test]
+fn default_mechanisms_are_limited_on_a_listener_with_its_own_jaas_setting() {
+    let jaas = "KAFKA_LISTENER_NAME_OUT_PLAIN_SASL_JAAS_CONFIG=module required;";
+    let lines = [SASL, jaas, "KAFKA_CFG_SASL_ENABLED_MECHANISMS="];
+    let values = translate(&lines, &[]).expect("valid").values;
+    assert_eq!(values["sasl.enabled.mechanisms"], "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512");
+    assert_eq!(values["listener.name.out.sasl.enabled.mechanisms"], "PLAIN");
 }
 
 #[test]
@@ -69,6 +79,7 @@ fn untranslatable_security_is_an_error_that_omits_the_passwords() {
         ("KAFKA_CLIENT_USERS=alice", "different numbers of entries"),
         ("KAFKA_CLIENT_PASSWORDS_FILE=$DIR/secret", "KAFKA_CLIENT_PASSWORDS_FILE"),
         ("KAFKA_INTER_BROKER_PASSWORD=secret,5", "without commas"),
+        ("KAFKA_CLIENT_USERS=user,b\nKAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN", "two different"),
         ("KAFKA_INTER_BROKER_USER=alice", "two different passwords"),
         ("KAFKA_CFG_SASL_ENABLED_MECHANISMS=PLAIN,OAUTHBEARER", "cannot configure OAUTHBEARER"),
         ("KAFKA_CFG_LISTENER_SECURITY_PROTOCOL_MAP=OUT:SSL", "kafka.keystore.jks is missing"),
