@@ -165,6 +165,23 @@ fn group_that_read_truncated_records_reads_their_replacements() {
 }
 
 #[test]
+fn group_is_not_set_back_below_the_sources_start() {
+    let pair = Pair::start("");
+    create_topic(&pair.source);
+    pair.create("");
+    pair.run(PROMOTE).success();
+    Offsets::new(&pair.source).commit("left", 10, Some(0));
+    for value in ["x", "y"] {
+        produce(&pair.destination, "t", value).expect("the topic is writable");
+    }
+    pair.destination.client(1).delete_records("t", 12);
+
+    let pair = pair.reversed();
+    pair.create("");
+    Offsets::new(&pair.destination).wait_for("left", 12);
+}
+
+#[test]
 fn pending_offsets_and_missing_coordinators_are_unsafe() {
     let start = |nodes| start_cluster(nodes, "", |setup| setup);
     let mut pair = Pair { source: start(2), destination: start(1) };

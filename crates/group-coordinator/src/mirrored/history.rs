@@ -32,9 +32,13 @@ impl<'a> MirrorHistory<'a> {
 
     /// Returns the offset and leader epoch at which the group continues.
     pub(crate) fn position(&self, index: i32, committed: &OffsetAndMetadata) -> (i64, LeaderEpoch) {
-        let mut truncations = self.partition(index).truncations.into_iter();
+        let state = self.partition(index);
+        let mut truncations = state.truncations.iter();
         match truncations.find(|truncation| committed.mirror_stamp() < Some(truncation.epoch)) {
-            Some(next) if next.offset < committed.offset => (next.offset, LeaderEpoch::NONE),
+            Some(next) if next.offset < committed.offset => {
+                // The log may have restarted at a later offset, and an earlier one is out of range.
+                (next.offset.max(state.start_offset.unwrap_or(0)), LeaderEpoch::NONE)
+            }
             _ => (committed.offset, committed.leader_epoch),
         }
     }
