@@ -49,9 +49,12 @@ impl From<ApiError> for ToolError {
 }
 
 impl From<EarlyExit> for ToolError {
-    /// Converts the error for an option value that is validated only when it is used.
+    /// Converts a failure to print, or the error for an option value that is validated only on use.
     fn from(exit: EarlyExit) -> Self {
         let message = exit.err.trim_end();
+        if message.is_empty() {
+            return Self::new("java.io.IOException", "Standard output is closed.");
+        }
         let class = if message.starts_with("Cannot parse argument") {
             "joptsimple.OptionArgumentConversionException"
         } else {
