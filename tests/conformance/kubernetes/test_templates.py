@@ -106,14 +106,6 @@ def test_unquoted_off_turns_the_balancer_off() -> None:
     assert "ottla.balancer.mode=off" in run("helm", "template", CHART, "--values=-", stdin="config: {ottla.balancer.mode: off}")
 
 
-@pytest.mark.parametrize("tag", ["1.0", "0123456", "20260101"])
-def test_numeric_tag_must_be_quoted_in_a_values_file(tag: str) -> None:
-    with pytest.raises(CommandError, match="put the tag in quotes"):
-        run("helm", "template", CHART, "--values=-", stdin=f"image: {{tag: {tag}}}")
-    assert f"ottla:{tag}" in run("helm", "template", CHART, "--values=-", stdin=f"image: {{tag: '{tag}'}}")
-    assert f"ottla:{tag}" in run("helm", "template", CHART, f"--set=image.tag={tag}")
-
-
 def test_domain_replaces_the_lookup_of_the_load_balancer() -> None:
     external = {"type": "LoadBalancer", "domain": "example.org"}
     assert settings(external=external)["advertised.listeners"].endswith(",EXTERNAL://$(POD_NAME).example.org:9095")

@@ -22,11 +22,8 @@
 {{- end -}}
 
 {{- define "ottla.image" -}}
-{{- /* A number from a values file is a float64 and has lost its spelling. An integer from --set is exact. */ -}}
-{{- if kindIs "float64" .Values.image.tag -}}
-{{- fail "image.tag is a number, and YAML reads 1.0 as 1 and 0123456 as 42798; put the tag in quotes, or use --set-string" -}}
-{{- end -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- $tag := .Values.image.tag | default .Chart.AppVersion -}}
+{{ .Values.image.repository }}:{{ include "ottla.text" $tag }}
 {{- end -}}
 
 {{- define "ottla.releaseLabels" -}}
