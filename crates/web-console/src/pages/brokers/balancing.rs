@@ -11,6 +11,7 @@ use ottla_cluster_view::format::{bytes, count, duration, pluralize};
 use ottla_cluster_view::moves::status::{BalancerStatus, Mode, Obstacle, State};
 use ottla_cluster_view::moves::throttle;
 use ottla_cluster_view::text::visible;
+use ottla_cluster_view::timeouts::controller_client;
 
 use super::reassignments::describe_rates;
 use super::{BALANCING_TAB, ids, tab_bar};
@@ -61,7 +62,8 @@ pub(in crate::pages) fn summary(context: &RequestContext, balancing: &Balancing)
 }
 
 async fn refreshing_view(context: &RequestContext, authorized: AuthorizedOperations) -> Markup {
-    let fetching = async { Balancing::fetch(context.session.controller().await).await };
+    // The session's client can still list a dead broker, so a new client is used.
+    let fetching = async { Balancing::fetch(&controller_client(context.admin()).await).await };
     let fetched = context.with_deadline(fetching).await;
     let is_moving =
         matches!(&fetched, Some(Ok(Some(found))) if found.status.state == State::Moving);
