@@ -23,6 +23,8 @@ pub enum Urgency {
 /// The thing that a finding is about.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Subject {
+    /// The dynamic configuration that all brokers share.
+    ClusterConfig,
     Quorum,
     Broker(i32),
     Topic(String),
@@ -68,6 +70,7 @@ impl Subject {
     #[must_use]
     pub fn kind(&self) -> &'static str {
         match self {
+            Self::ClusterConfig => "cluster",
             Self::Quorum => "quorum",
             Self::Broker(_) => "broker",
             Self::Topic(_) => "topic",
@@ -83,6 +86,7 @@ impl Subject {
     #[must_use]
     pub fn name(&self) -> String {
         match self {
+            Self::ClusterConfig => "configuration".to_owned(),
             Self::Quorum => "of controllers".to_owned(),
             Self::Broker(id) => id.to_string(),
             Self::Topic(name)

@@ -20,9 +20,8 @@ fn finding(facts: &Facts, problem: &Problem, owner: &Owner) -> Finding {
         Owner::Node(id) if is_broker(id.0) => {
             (Subject::Broker(id.0), " in its dynamic configuration".to_owned())
         }
-        Owner::File(_) | Owner::Node(_) | Owner::Cluster => {
-            (Subject::Quorum, format!(" in {owner}"))
-        }
+        Owner::Cluster => (Subject::ClusterConfig, String::new()),
+        Owner::File(_) | Owner::Node(_) => (Subject::Quorum, format!(" in {owner}")),
     };
     Finding {
         urgency: if problem.is_urgent { Urgency::Soon } else { Urgency::Info },

@@ -102,7 +102,7 @@ fn name(context: &RequestContext, subject: &Subject) -> Markup {
 fn address(context: &RequestContext, subject: &Subject) -> PageUrl {
     let to = context.urls();
     match subject {
-        Subject::Quorum => to.page(&["brokers"]),
+        Subject::ClusterConfig | Subject::Quorum => to.page(&["brokers"]),
         Subject::Broker(id) => to.broker(*id),
         Subject::Topic(name) => to.page(&["topics", name, "partitions"]),
         Subject::Group(id) => to.group(id),
