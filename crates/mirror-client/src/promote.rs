@@ -76,7 +76,9 @@ impl MirrorClient {
         let result = timeout(limit, preparation.run()).await;
         let Preparation { mut obstacles, step, mut promotion, .. } = preparation;
         let Ok(result) = result else {
-            obstacles.insert(0, format!("Timed out after {limit:?} while waiting for {step}."));
+            // The obstacles come first, because the limit can end a repeated attempt at any step.
+            obstacles
+                .push(format!("Timed out after {limit:?}. The last attempt had reached {step}."));
             return Err(Error::NotPromoted(obstacles));
         };
         result.map_err(|error| Error::NotPromoted(vec![error.to_string()]))?;
