@@ -42,7 +42,7 @@ use crate::metrics::clients::ClientMetrics;
 use crate::metrics::history::{CertificateSource, History};
 use crate::metrics::jobs::ControllerJobs;
 use crate::metrics::requests::RequestMetrics;
-use crate::mirrors::MirrorService;
+use crate::mirrors::{MirrorService, changes_mirrored_topic};
 use crate::quotas::Quotas;
 use crate::request::Interceptor;
 use crate::schema_validation::SchemaValidation;
@@ -248,7 +248,10 @@ impl Broker {
         // metadata.
         let has_deleted =
             changes.topics.values().any(|change| change.kind == TopicChangeKind::Deleted);
-        if has_deleted || has_new_partitions(changes, &self.image(), image) {
+        if has_deleted
+            || has_new_partitions(changes, &self.image(), image)
+            || changes_mirrored_topic(changes, image)
+        {
             self.shares.metadata_changed(image, has_deleted);
         }
         self.image.store(Arc::clone(image));

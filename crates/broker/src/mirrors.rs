@@ -7,9 +7,12 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
+use ottla_metadata::{Changes, MetadataImage};
 use ottla_mirror::Tagged;
 use ottla_mirror::protocol::{Call, Reply, Request, RequestError, Response};
+use ottla_mirror::state::MirrorPartition;
 use ottla_security::acl::{Operation, ResourceType};
+use ottla_wire::TopicIdPartition;
 use ottla_wire::codec::RawTaggedField;
 
 use self::audit::AuditedRequest;
@@ -79,4 +82,12 @@ fn may_describe(broker: &Broker, context: &RequestContext, request: &Request) ->
 async fn serve(broker: &Broker, call: Call) -> Result<Response, RequestError> {
     let stopping = || RequestError::Unavailable("The broker is shutting down.".to_owned());
     broker.mirror_service().ok_or_else(stopping)?.handle(call).await
+}
+
+/// Returns true if a changed topic is or was mirrored.
+pub(crate) fn changes_mirrored_topic(changes: &Changes, image: &MetadataImage) -> bool {
+    changes
+        .topics
+        .keys()
+        .any(|id| MirrorPartition::find(image, TopicIdPartition::new(*id, 0)).is_some())
 }

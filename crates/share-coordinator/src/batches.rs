@@ -63,6 +63,24 @@ impl StateBatches {
         next
     }
 
+    /// Returns the states of the offsets below `end`.
+    pub(crate) fn before(&self, end: i64) -> Self {
+        let kept = self.0.iter().filter(|batch| batch.first_offset < end);
+        let clip = |batch: &StateBatch| StateBatch {
+            last_offset: batch.last_offset.min(end - 1),
+            ..*batch
+        };
+        Self(kept.map(clip).collect())
+    }
+
+    /// Returns the number of offsets in finished batches.
+    pub(crate) fn finished_count(&self) -> i32 {
+        let finished =
+            self.0.iter().filter(|batch| FINISHED_STATES.contains(&batch.delivery_state));
+        let count: i64 = finished.map(|batch| batch.last_offset - batch.first_offset + 1).sum();
+        i32::try_from(count).unwrap_or(i32::MAX)
+    }
+
     /// Removes everything before `start`. Does nothing if `start` is −1.
     pub(crate) fn truncate_before(&mut self, start: i64) {
         if start == -1 {

@@ -29,7 +29,7 @@ pub struct ShareCoordinator {
     /// Offset after the last record.
     end: Offset,
     pub(super) cold_check: ColdCheck,
-    metadata: Arc<MetadataImage>,
+    pub(super) metadata: Arc<MetadataImage>,
     /// Wall-clock time minus the monotonic time used for deadlines.
     wall_clock_offset: Millis,
 }

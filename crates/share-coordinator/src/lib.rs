@@ -12,11 +12,13 @@
 //! - `partition`: the state of one share partition
 //! - `batches`: delivery states by offset range
 //! - `writes`, `reads`, `cold_snapshots`: the decision logic
+//! - `mirrored`: rewinds the state when a cluster mirror replaces records
 //! - [`config`]: Kafka's share coordinator settings
 mod batches;
 mod cold_snapshots;
 pub mod config;
 pub mod coordinator;
+mod mirrored;
 mod partition;
 mod reads;
 pub mod record;

@@ -13,6 +13,7 @@ use ottla_wire::messages::{
 
 use super::coordinator::ShareCoordinator;
 use super::partition::SharePartition;
+use super::record::{Change, Record};
 use super::request::{PartitionKey, Response, ShareStateError};
 use super::writes::{NEGATIVE_LEADER_EPOCH, NEGATIVE_PARTITION, StateUpdate, outcome};
 
@@ -43,6 +44,9 @@ impl ShareCoordinator {
                 return Decision::answer(token, Response::Read(response));
             }
         };
+        let rewound =
+            self.rewound(&key, known).map(|state| SharePartition { leader_epoch, ..state });
+        let known = rewound.as_ref().unwrap_or(known);
         let response = read_share_group_state_response::PartitionResult {
             partition,
             state_epoch: known.state_epoch,
@@ -51,7 +55,13 @@ impl ShareCoordinator {
             ..Default::default()
         };
         let mut decision = Decision::answer(token, Response::Read(response));
-        if known.leader_epoch_max != leader_epoch {
+        if rewound.is_some() {
+            // An update can neither lower the start offset nor remove batches.
+            let now = self.wall_time(now);
+            decision
+                .records
+                .push(Record { key, change: Change::Snapshot(known.to_snapshot(now, now)) });
+        } else if known.leader_epoch_max != leader_epoch {
             let update = StateUpdate {
                 leader_epoch,
                 start_offset: known.start_offset,
@@ -79,6 +89,7 @@ impl ShareCoordinator {
             return Err(ErrorCode::FencedLeaderEpoch.into());
         }
         self.check_exists(key)?;
+        self.check_truncations_known(key, leader_epoch)?;
         Ok(known)
     }
 
@@ -99,6 +110,8 @@ impl ShareCoordinator {
         };
         if error.is_none() {
             let known = self.partitions.get(key);
+            let rewound = known.and_then(|known| self.rewound(key, known));
+            let known = rewound.as_ref().or(known);
             response.state_epoch = known.map_or(0, |known| known.state_epoch);
             response.leader_epoch = known.map_or(0, |known| known.leader_epoch.0);
             response.start_offset = known.map_or(-1, |known| known.start_offset);

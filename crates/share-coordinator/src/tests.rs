@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_metadata::MetadataImage;
+use ottla_mirror::state::{MirrorPartition, Stored as _};
 use ottla_sim_support::{MachineHarness, Subject};
 use ottla_state_machine::{Runner, Token};
 use ottla_time::MonotonicMillis;
@@ -13,10 +14,10 @@ use ottla_wire::messages::{
     DeleteShareGroupStateRequest, InitializeShareGroupStateRequest, PartitionRecord,
     ReadShareGroupStateRequest, ReadShareGroupStateSummaryRequest, TopicRecord,
     WriteShareGroupStateRequest, initialize_share_group_state_request,
-    write_share_group_state_request,
+    read_share_group_state_request, write_share_group_state_request,
 };
 use ottla_wire::records::Batches;
-use ottla_wire::{ErrorCode, Uuid};
+use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
 
 use super::record::Change;
 use super::{
@@ -274,4 +275,70 @@ fn delayed_copy_of_the_first_initialization_keeps_the_progress() {
     assert_eq!(start_after(1, 7), 7);
     assert_eq!(start_after(1, -1), 7);
     assert_eq!(start_after(2, -1), -1);
+}
+
+/// Truncates the first partition at offset 10, which ends leader epoch 4.
+fn truncate_for_mirror(harness: &mut MachineHarness<ShareSubject>) {
+    let mut image = Arc::unwrap_or_clone(metadata(&TOPICS, 2));
+    let mut state = MirrorPartition::default();
+    state.add_truncation(10, 4);
+    let name = MirrorPartition::name(TopicIdPartition::new(TOPICS[0], 0));
+    image.apply(&state.record(&name)).expect("a configuration record");
+    let partition = PartitionRecord {
+        topic_id: TOPICS[0],
+        partition_id: 0,
+        leader_epoch: 5,
+        ..Default::default()
+    };
+    image.apply(&partition.into()).expect("a partition");
+    let config = harness.subject.config;
+    harness.set_subject(ShareSubject { config, metadata: Arc::new(image) });
+    harness.reload();
+}
+
+#[test]
+fn state_beyond_a_mirrors_truncation_is_rewound_once() {
+    let read = |harness: &mut _, leader_epoch| {
+        let part =
+            read_share_group_state_request::PartitionData { leader_epoch, ..Default::default() };
+        match call(harness, Request::Read(key(0, 0), part)) {
+            Response::Read(state) => {
+                let last = state.state_batches.last().map(|batch| batch.last_offset);
+                (state.error_code, state.start_offset, last)
+            }
+            other => panic!("expected the state, got {other:?}"),
+        }
+    };
+    let acknowledge = |harness: &mut _, leader_epoch, start_offset, offset| {
+        let batch = write_share_group_state_request::StateBatch {
+            first_offset: offset,
+            last_offset: offset + 1,
+            delivery_state: 2,
+            ..Default::default()
+        };
+        let part = write_share_group_state_request::PartitionData {
+            leader_epoch,
+            start_offset,
+            state_batches: vec![batch],
+            ..Default::default()
+        };
+        call(harness, Request::Write(key(0, 0), part));
+    };
+    for (start, acknowledged, expected) in [
+        (7, 8, (0, 7, Some(9))),
+        (7, 9, (0, 7, Some(9))),
+        (7, 10, (0, 7, None)),
+        (13, 11, (0, 10, None)),
+    ] {
+        let mut harness = new_harness();
+        initialize(&mut harness, key(0, 0));
+        acknowledge(&mut harness, 0, start, acknowledged);
+        truncate_for_mirror(&mut harness);
+        assert_eq!(read(&mut harness, 6).0, ErrorCode::CoordinatorLoadInProgress.code());
+        assert_eq!(read(&mut harness, 5), expected);
+        acknowledge(&mut harness, 4, 20, 21);
+        acknowledge(&mut harness, 5, 11, 12);
+        harness.reload();
+        assert_eq!(read(&mut harness, 5), (0, 11, Some(13)));
+    }
 }

@@ -1,7 +1,7 @@
 //! Handles InitializeShareGroupState, WriteShareGroupState and DeleteShareGroupState.
 //!
 //! Two epochs fence stale writers. Only an initialization sets the state epoch, so a write based on
-//! the state from before an offset reset is rejected. Only a read raises the leader epoch, so once
+//! the state from before an offset reset is rejected. A read raises the leader epoch, so once
 //! a new leader has read the state, no earlier leader can change it.
 //!
 //! Within those epochs, late and duplicate writes are harmless: the start offset never decreases,
@@ -70,6 +70,7 @@ impl ShareCoordinator {
             let value = ShareSnapshotValue {
                 snapshot_epoch: before.map_or(0, |before| before.snapshot_epoch.saturating_add(1)),
                 state_epoch: part.state_epoch,
+                leader_epoch: self.initial_leader_epoch(&key).0,
                 start_offset: part.start_offset,
                 // The count is undefined without a start offset.
                 delivery_complete_count: if part.start_offset == -1 { -1 } else { 0 },

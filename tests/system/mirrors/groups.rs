@@ -33,6 +33,13 @@ impl Offsets {
         assert_eq!(results.expect("the coordinator responds")[0].1, Ok(()));
     }
 
+    fn set_start(&self, share_group: &str, offset: i64) {
+        let starts = [(TopicPartition::new("t", 0), offset)];
+        let result =
+            self.runtime.block_on(self.admin.alter_share_group_offsets(share_group, &starts));
+        assert_eq!(result.expect("a response").expect("an empty group")[0].1, Ok(()));
+    }
+
     fn get(&self, group: &str) -> Option<(i64, Option<i32>)> {
         let results = self.runtime.block_on(self.admin.list_group_offsets(group, None));
         let found = results.expect("the coordinator responds").pop()?.1.expect("no error")?;
@@ -94,13 +101,7 @@ fn groups_continue_with_their_next_record_in_both_directions() {
     source.commit("below", 1, Some(0));
     source.commit("beyond", 99, Some(0));
     source.commit("epoch", 5, Some(1_000));
-    let set_start = |offsets: &Offsets, offset| {
-        let starts = [(TopicPartition::new("t", 0), offset)];
-        let result =
-            offsets.runtime.block_on(offsets.admin.alter_share_group_offsets("q", &starts));
-        assert_eq!(result.expect("a response").expect("an empty group")[0].1, Ok(()));
-    };
-    set_start(&source, 3);
+    source.set_start("q", 3);
     pair.create("groups.exclude=excluded");
     destination.wait_for("moved", 8);
     destination.wait_for("deleted", 8);
@@ -109,7 +110,7 @@ fn groups_continue_with_their_next_record_in_both_directions() {
     for group in ["a", "b", "c", "moved"] {
         source.commit(group, 6, Some(0));
     }
-    set_start(&source, 9);
+    source.set_start("q", 9);
     pair.run(PROMOTE)
         .success()
         .prints("'moved' has already moved")
@@ -128,7 +129,7 @@ fn groups_continue_with_their_next_record_in_both_directions() {
     }
     assert_eq!(next(&pair.destination, "console-share-consumer", "q"), "9");
 
-    set_start(&destination, 5);
+    destination.set_start("q", 5);
     let pair = pair.reversed();
     pair.create("");
     pair.run(PROMOTE).success();
@@ -139,7 +140,7 @@ fn groups_continue_with_their_next_record_in_both_directions() {
 
 #[test]
 fn group_that_read_truncated_records_reads_their_replacements() {
-    let pair = Pair::start("");
+    let pair = Pair::start("group.share.assignment.interval.ms=0");
     create_topic(&pair.source);
     pair.create("");
     pair.run(PROMOTE).success();
@@ -150,15 +151,25 @@ fn group_that_read_truncated_records_reads_their_replacements() {
     }
     offsets.commit("before", 9, Some(0));
     offsets.commit("ahead", 13, Some(0));
+    offsets.commit("running", 9, Some(0));
+    offsets.set_start("queue", 13);
 
     let pair = pair.reversed();
     pair.create("");
     pair.wait_until_copied("t");
+    offsets.commit("running", 12, Some(0));
+    assert_eq!(offsets.get("running"), Some((10, None)));
     pair.run("--recover --mirror m --topics t").success();
     pair.run("--stop --mirror m --topics t").success();
     pair.run("--delete --mirror m").success();
     assert_eq!(offsets.get("before"), Some((9, Some(0))));
     assert_eq!(offsets.get("ahead"), Some((10, None)));
+    // A consumer that was left running repeats its commit.
+    offsets.commit("ahead", 13, Some(0));
+    assert_eq!(offsets.get("ahead"), Some((10, None)));
+    offsets.set_start("later", 13);
+    assert_eq!(next(&pair.destination, "console-share-consumer", "queue"), "x");
+    assert_eq!(next(&pair.destination, "console-share-consumer", "later"), "z");
     for value in ["x", "y"] {
         assert_eq!(next(&pair.destination, "console-consumer", "ahead"), value);
     }

@@ -52,7 +52,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         ],
     ),
     ("transaction-coordinator", &["time", "ids", "wire", "metadata", "state-machine"]),
-    ("share-coordinator", &["ids", "time", "wire", "metadata", "state-machine"]),
+    ("share-coordinator", &["ids", "time", "wire", "metadata", "state-machine", "mirror"]),
     (
         "group-coordinator",
         &["ids", "time", "wire", "java", "metadata", "mirror", "state-machine", "re2"],

@@ -61,7 +61,8 @@ impl StateStore<'_> {
         Ok(ReadState { read_at, state_epoch: result.state_epoch, window })
     }
 
-    /// Reads the leader epoch in which the state was last loaded. An initialization sets it to 0.
+    /// Reads the leader epoch in which the state was last loaded. An initialization sets it to 0,
+    /// or to the current epoch if a cluster mirror has truncated the partition.
     pub async fn last_leader_epoch(self) -> Result<LeaderEpoch, ErrorCode> {
         let TopicIdPartition { topic_id, partition } = self.leader.id();
         let part = read_share_group_state_summary_request::PartitionData {

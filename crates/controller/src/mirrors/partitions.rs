@@ -61,6 +61,10 @@ impl Controller {
             (Event::Stopped(end), Phase::Stopping { epoch, is_aligned }) => {
                 let offset = if is_aligned { end } else { 0 };
                 state.phase = Phase::Stopped(Handover { epoch, offset });
+                // A log that was being copied again in full can stop before the common end.
+                if state.truncations.last().is_some_and(|last| end < last.offset) {
+                    state.add_truncation(end, report.leader_epoch);
+                }
             }
             (Event::Failed(mut reason), Phase::Aligning(_) | Phase::Mirroring) => {
                 reason.truncate(reason.floor_char_boundary(FAILURE_BYTES_MAX));

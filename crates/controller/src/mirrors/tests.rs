@@ -8,7 +8,8 @@ use ottla_mirror::command::{
 };
 use ottla_mirror::config::Properties;
 use ottla_mirror::state::{
-    Handover, Mirror, MirrorPartition, MirrorTopic, Origin, Phase, Stored, Truncation, resource,
+    Handover, Mirror, MirrorPartition, MirrorTopic, Notice, Origin, Phase, Stored, Truncation,
+    resource,
 };
 use ottla_wire::messages::{AlterPartitionRequest, DeleteTopicsRequest, ResponseBody};
 use ottla_wire::{ErrorCode, TopicIdPartition, Uuid};
@@ -233,4 +234,23 @@ fn truncations_are_bounded_and_keep_the_lowest_offset_after_each_epoch() {
     }
     assert_eq!(state.truncations.len(), 16);
     assert_eq!(state.truncations[0], Truncation { offset: 10, epoch: 201 });
+}
+
+#[test]
+fn stop_during_a_full_copy_lowers_the_truncation() {
+    let mut destination = Destination::new();
+    destination.sync(source(&[]));
+    let report = Report {
+        topic_id: SOURCE_ID,
+        partition: 0,
+        leader_epoch: destination.epoch(),
+        event: Event::Diverged { offset: 0, source_start: None },
+        notice: Some(Notice::SetAside { from: 150, to: 160, broker: 1, path: String::new() }),
+    };
+    destination.change(Change::Report(vec![report])).unwrap();
+    destination.report(destination.epoch(), Event::Truncated);
+    destination.stop();
+    let id = TopicIdPartition::new(SOURCE_ID, 0);
+    let state = MirrorPartition::find(&destination.0.controller.image, id).unwrap();
+    assert_eq!(state.truncations, [Truncation { offset: 100, epoch: destination.epoch() - 1 }]);
 }

@@ -9,8 +9,9 @@
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
 use ottla_metadata::MetadataImage;
-use ottla_mirror::state::{MirrorPartition, MirrorTopic};
+use ottla_mirror::state::{MirrorPartition, MirrorTopic, Truncation};
 use ottla_wire::codec::RawTaggedField;
+use ottla_wire::messages::offset_commit_request::OffsetCommitRequestPartition;
 use ottla_wire::{TopicIdPartition, Uuid};
 
 use crate::offsets::OffsetAndMetadata;
@@ -33,8 +34,7 @@ impl<'a> MirrorHistory<'a> {
     /// Returns the offset and leader epoch at which the group continues.
     pub(crate) fn position(&self, index: i32, committed: &OffsetAndMetadata) -> (i64, LeaderEpoch) {
         let state = self.partition(index);
-        let mut truncations = state.truncations.iter();
-        match truncations.find(|truncation| committed.mirror_stamp() < Some(truncation.epoch)) {
+        match next_truncation(&state, committed) {
             Some(next) if next.offset < committed.offset => {
                 // The log may have restarted at a later offset, and an earlier one is out of range.
                 (next.offset.max(state.start_offset.unwrap_or(0)), LeaderEpoch::NONE)
@@ -55,14 +55,43 @@ impl<'a> MirrorHistory<'a> {
     /// Returns the stamp for a new commit, or `None` if the partition has had no event.
     pub(crate) fn stamp(&self, index: i32) -> Option<RawTaggedField> {
         let state = self.partition(index);
-        let epoch = state.truncations.last().map(|last| last.epoch).max(state.reversed_epoch)?;
-        Some(RawTaggedField { tag: STAMP_TAG, data: Bytes::copy_from_slice(&epoch.to_be_bytes()) })
+        state.truncations.last().map(|last| last.epoch).max(state.reversed_epoch).map(stamp_field)
+    }
+
+    /// Returns the stamp for a client's commit. A consumer that runs through a truncation commits
+    /// positions in the old records, which keep the old stamp. Only their unchanged leader epoch
+    /// identifies them. Both clusters may have used that epoch, so after the stop, the offset must be
+    /// unchanged too. Otherwise a group could be set back indefinitely.
+    pub(crate) fn stamp_commit<'s>(
+        &self,
+        commit: &OffsetCommitRequestPartition,
+        stored: impl FnOnce() -> Option<&'s OffsetAndMetadata>,
+    ) -> Option<RawTaggedField> {
+        let current = self.stamp(commit.partition_index)?;
+        let state = self.partition(commit.partition_index);
+        let offset = commit.committed_offset;
+        let continued = stored().filter(|stored| {
+            stored.leader_epoch.is_valid()
+                && stored.leader_epoch.0 == commit.committed_leader_epoch
+                && (stored.offset == offset || state.phase.follows_source())
+                && next_truncation(&state, stored).is_some_and(|next| next.offset < offset)
+        });
+        continued.map_or(Some(current), |stored| stored.mirror_stamp().map(stamp_field))
     }
 
     fn partition(&self, index: i32) -> MirrorPartition {
         let id = self.topic_id.map(|topic_id| TopicIdPartition::new(topic_id, index));
         id.and_then(|id| MirrorPartition::find(self.image, id)).unwrap_or_default()
     }
+}
+
+/// Returns the first truncation since a commit.
+fn next_truncation(state: &MirrorPartition, committed: &OffsetAndMetadata) -> Option<Truncation> {
+    state.truncations.iter().copied().find(|next| committed.mirror_stamp() < Some(next.epoch))
+}
+
+fn stamp_field(epoch: i32) -> RawTaggedField {
+    RawTaggedField { tag: STAMP_TAG, data: Bytes::copy_from_slice(&epoch.to_be_bytes()) }
 }
 
 /// Returns the stamp among the tagged fields of an offset's record.

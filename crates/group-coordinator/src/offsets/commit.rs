@@ -84,6 +84,8 @@ impl GroupCoordinator {
                 }
                 partitions.push(outcome(partition, ErrorCode::None));
                 let index = partition.partition_index;
+                let stored = || self.offsets().get(group_id, &topic.name, index);
+                let stamp = history.stamp_commit(partition, stored);
                 let value = OffsetCommitValue {
                     offset: partition.committed_offset,
                     leader_epoch: partition.committed_leader_epoch,
@@ -91,7 +93,7 @@ impl GroupCoordinator {
                     commit_timestamp: times.committed_at,
                     expire_timestamp: times.expires_at,
                     topic_id: topic.topic_id,
-                    unknown_tagged_fields: history.stamp(index).into_iter().collect(),
+                    unknown_tagged_fields: stamp.into_iter().collect(),
                 };
                 records.push(Record::offset(group_id, &topic.name, index, value));
             }

@@ -164,8 +164,8 @@ impl Report {
     pub fn add_stale(&mut self, group_id: &str, partition: &TopicPartition, truncated_from: i64) {
         let text = format!(
             "has an offset for {partition} that the source does not have. The records from offset \
-             {truncated_from} on were replaced. A consumer group that had read them continues at \
-             that offset. Reset such a share group yourself."
+             {truncated_from} on were replaced. If the group had read them, it continues at \
+             that offset."
         );
         self.add(group_id, partition, Kind::Leftover, text);
     }
