@@ -60,7 +60,8 @@ pub enum CopyOutcome {
     Differs(Option<i64>),
     /// A member or an operator has taken over the partition in this cluster.
     Moved,
-    /// The offset differs, but the group has members, which consume other topics.
+    /// The offset differs, but the group has members, which consume other topics or may be left from
+    /// before the topic was mirrored back.
     HasMembers,
     /// The group is a share group in only one of the clusters.
     WrongType,
@@ -148,10 +149,11 @@ impl GroupCoordinator {
         let stored = stored.filter(|stored| [Uuid::ZERO, copy.topic_id].contains(&stored.topic_id));
         let active = self.group(group_id).filter(|group| !group.is_empty());
         let history = self.metadata().mirror_history(topic);
-        if stored
-            .is_some_and(|stored| !stored.is_copy && !history.is_reversed_since(*partition, stored))
+        let is_used_here = stored.is_some_and(|stored| !stored.is_copy)
+            || active.is_some_and(|group| group.is_subscribed_to(topic));
+        // On the way back, both a commit and a member can be left from before the group moved away.
+        if is_used_here && !history.is_reversed_since(*partition, stored)
             || self.offsets().pending().has(group_id, topic, *partition)
-            || active.is_some_and(|group| group.is_subscribed_to(topic))
         {
             return CopyOutcome::Moved;
         }

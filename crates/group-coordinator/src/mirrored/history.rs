@@ -43,9 +43,13 @@ impl<'a> MirrorHistory<'a> {
         }
     }
 
-    /// Returns true if the partition has been mirrored back since this commit.
-    pub(crate) fn is_reversed_since(&self, index: i32, committed: &OffsetAndMetadata) -> bool {
-        committed.mirror_stamp() < self.partition(index).reversed_epoch
+    /// Returns true if the partition has been mirrored back since this commit, or ever if there is none.
+    pub(crate) fn is_reversed_since(
+        &self,
+        index: i32,
+        committed: Option<&OffsetAndMetadata>,
+    ) -> bool {
+        committed.and_then(OffsetAndMetadata::mirror_stamp) < self.partition(index).reversed_epoch
     }
 
     pub(crate) fn was_truncated(&self, index: i32) -> bool {

@@ -101,6 +101,13 @@ fn groups_with_members_get_no_copies() {
 }
 
 #[test]
+fn member_from_before_the_way_back_does_not_count_as_a_move() {
+    let (mut harness, _) = Harness::stable(1);
+    harness.mirror_back("topic", 0);
+    assert_eq!(copy(&mut harness, 7), HasMembers);
+}
+
+#[test]
 fn late_copies_are_rejected() {
     let mut harness = harness();
     let mut request = copy_request("topic", 7);

@@ -55,12 +55,14 @@ impl GroupCoordinator {
         let subscribed = Share::subscribed_topics(&draft.group);
         let mut changed = Offsets::new();
         let outcomes = self.map_mirrored(request, |copy, started_ms| {
+            let name = &*copy.partition.topic;
             let index = copy.partition.partition;
             let topic = state.mirrored.get(copy.topic_id, started_ms);
             let copied = topic.and_then(|topic| topic.copied.get(&index).copied());
             let stored = copied.filter(|_| state.is_initialized(copy.topic_id, index));
             if topic.is_some_and(|topic| topic.claimed.contains(&index))
-                || subscribed.contains(&*copy.partition.topic)
+                || subscribed.contains(name)
+                    && !self.metadata().mirror_history(name).is_reversed_since(index, None)
             {
                 CopyOutcome::Moved
             } else if stored.unwrap_or(UNSET) == copy.offset {

@@ -134,8 +134,8 @@ impl Report {
                 describe(stored.unwrap_or(-1))
             ),
             CopyOutcome::HasMembers => format!(
-                "has members on the destination that do not consume topic '{topic}'. Its offsets for \
-                 that topic differ, and are copied only after those members stop."
+                "has members on the destination. Its offsets for topic '{topic}' differ, and are copied \
+                 only after those members stop."
             ),
             CopyOutcome::WrongType => format!(
                 "is a share group in only one of the clusters, so its offsets for topic '{topic}' \
