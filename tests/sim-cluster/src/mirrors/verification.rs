@@ -34,7 +34,8 @@ impl Migration<'_> {
             self.verify_moving_group(last_leg).await?;
         }
         if !self.is_lossy(to) {
-            self.verify_new_producers(to, &copies).await?;
+            // The last request of a producer whose `close` timed out may have arrived since.
+            self.verify_new_producers(to, &settle(to).await?).await?;
         }
         Ok(())
     }
