@@ -31,6 +31,7 @@ pub(crate) enum Exemption {
     OnlyCandidateSurvives,
     TooManyDeadBrokers,
     MirrorStartsLater,
+    DivergenceBeforeStart,
     StopDuringTruncation,
     WatermarkBeforeTruncation,
 }
@@ -135,6 +136,11 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::MirrorStartsLater,
         "A promotion may be refused while the source has records that the destination has deleted, \
          so the operator stops the mirror instead.",
+    ),
+    (
+        Exemption::DivergenceBeforeStart,
+        "After an unclean election on its source, a mirror's first batch may overlap other records \
+         below the log start offset, where no client can read.",
     ),
     (
         Exemption::StopDuringTruncation,

@@ -18,6 +18,8 @@ pub(super) struct Ledger {
     pub is_compacted: bool,
     /// True if coordinators write the batches, which then have no meaningful sequence numbers.
     pub is_internal: bool,
+    /// True if the partition is or was mirrored.
+    pub is_mirrored: bool,
     /// The highest log start offset of any current or former leader.
     pub deleted_before: i64,
     /// All batches, committed or not, by leader epoch and base offset.
@@ -72,7 +74,7 @@ impl Ledger {
         let first = replica.batches.partition_point(|batch| batch.next_offset() <= next);
         for batch in replica.batches[first..].iter().take_while(|batch| batch.base_offset < end) {
             self.check_gap(next, batch.base_offset)?;
-            self.commit(batch)?;
+            self.commit(batch, replica.status.offsets.log_start)?;
             next = batch.next_offset();
         }
         replica.checked_end = end;
@@ -93,12 +95,14 @@ impl Ledger {
         Ok(())
     }
 
-    fn commit(&mut self, batch: &BatchHeader) -> Result<(), Violation> {
+    fn commit(&mut self, batch: &BatchHeader, log_start: i64) -> Result<(), Violation> {
         if let Some((_, known)) = self.committed.range(..batch.next_offset()).next_back()
             && known.next_offset() > batch.base_offset
         {
+            let is_deleted = self.is_mirrored && known.next_offset() <= log_start;
             require!(
-                is_same_batch(known, batch, self.is_compacted),
+                is_same_batch(known, batch, self.is_compacted)
+                    || Exemption::DivergenceBeforeStart.applies_if(is_deleted),
                 "consistent read",
                 "found {batch:?} in place of the committed {known:?}"
             );
