@@ -34,6 +34,10 @@ const FETCH_VERSION_MIN: i16 = 5;
 /// The last Fetch version that identifies topics by name.
 const LAST_VERSION_WITH_NAMES: i16 = 12;
 
+/// The shortest time between fetches while no partition is behind. A fetch costs both clusters CPU
+/// time for each of its partitions, and would otherwise return a single batch.
+const CAUGHT_UP_INTERVAL: Duration = Duration::from_millis(5);
+
 /// The partitions that the router has passed to a fetcher since its last request.
 #[derive(Default)]
 pub(super) struct Inbox {
@@ -81,6 +85,12 @@ impl Routed {
         if let Some(mut progress) = self.lock() {
             self.copy.interrupt(link, &mut progress, cause);
         }
+    }
+
+    /// Returns true if the source had more records when it last responded.
+    fn is_behind(&self) -> bool {
+        let source_end = self.lock().and_then(|progress| progress.source_end);
+        self.copy.offsets().is_ok_and(|offsets| Some(offsets.log_end) < source_end)
     }
 
     fn key(&self, version: i16) -> FetchKey {
@@ -180,6 +190,7 @@ impl Fetcher {
             tokio::time::sleep(wait).await;
             return Ok(());
         }
+        let sent_at = Instant::now();
         let response =
             client.connection.call(&request, version, wait + client.source.timeout()?).await?;
         check(response.error_code)?;
@@ -203,6 +214,9 @@ impl Fetcher {
             }
         }
         self.partitions.extend(served);
+        if !self.partitions.iter().any(|aligned| aligned.routed.is_behind()) {
+            tokio::time::sleep_until(sent_at + CAUGHT_UP_INTERVAL).await;
+        }
         Ok(())
     }
 
