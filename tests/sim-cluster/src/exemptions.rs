@@ -33,7 +33,6 @@ pub(crate) enum Exemption {
     MirrorStartsLater,
     DivergenceBeforeStart,
     StopDuringTruncation,
-    WatermarkBeforeTruncation,
 }
 
 /// The reason for each exemption, which the summary prints.
@@ -146,11 +145,6 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::StopDuringTruncation,
         "If a stop interrupts a mirror's truncation, the leader's log decides whether the records \
          remain, as in an unclean election.",
-    ),
-    (
-        Exemption::WatermarkBeforeTruncation,
-        "A replica that crashes just after a mirror's truncation restarts with its earlier high \
-         watermark, which can then fall. The source has committed all of its records.",
     ),
 ];
 

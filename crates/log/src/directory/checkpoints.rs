@@ -33,12 +33,19 @@ impl LogDirectory {
         &self.high_watermarks
     }
 
+    /// Makes the next [`LogDirectory::checkpoint_high_watermarks`] respect all truncations from now
+    /// on. This must precede the collection of its offsets if logs can be truncated concurrently.
+    pub fn begin_high_watermark_checkpoint(&self) {
+        self.watermark_checkpoint.begin();
+    }
+
     /// Writes `replication-offset-checkpoint`.
     pub fn checkpoint_high_watermarks(&self, offsets: &OffsetsByPartition) -> Result<()> {
         // Without its inventory entry, an offset would count as evidence that a later topic with
         // the same name has lost records.
         self.inventory.sync();
-        self.checkpoint(HIGH_WATERMARKS, offsets)
+        self.watermark_checkpoint
+            .finish(offsets, |offsets| self.checkpoint(HIGH_WATERMARKS, offsets))
     }
 
     /// Writes `recovery-point-offset-checkpoint`.
@@ -55,6 +62,8 @@ impl LogDirectory {
     /// Removes a partition from every checkpoint. All other partitions without a log are removed in the same write, so that
     /// recreating a large topic rewrites each file once.
     pub(super) fn remove_from_checkpoints(&self, partition: &TopicPartition) -> Result<()> {
+        let mut limits = self.watermark_checkpoint.limits.lock();
+        limits.pending.remove(partition);
         self.cleaner_checkpoint.set(partition, 0)?;
         let mut checkpointed = self.checkpointed.lock();
         for file in [LOG_STARTS, RECOVERY_POINTS, HIGH_WATERMARKS] {

@@ -127,8 +127,10 @@ impl LogDirectory {
         });
         let mut log = self.restore(opened, synced_to, now_ms)?;
         log.attach_inventory(Arc::clone(&self.inventory));
+        log.attach_watermark_checkpoint(Arc::clone(&self.watermark_checkpoint));
         if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {
             log.update_high_watermark(*high_watermark)?;
+            log.limit_checkpointed_watermark(*high_watermark);
         }
         Ok(log)
     }

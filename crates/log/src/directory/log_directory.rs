@@ -15,6 +15,7 @@ use super::checkpoints::{
 use super::cleaner_checkpoint::CleanerCheckpoint;
 use super::inventory::Inventory;
 use super::wal::DirectoryWal;
+use super::watermark_checkpoint::WatermarkCheckpoint;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLogOptions, create_restore_marker_in, topic_id_in};
@@ -37,6 +38,7 @@ pub struct LogDirectory {
     /// Held while a checkpoint is written.
     pub(super) checkpointed: Mutex<CheckpointedNames>,
     pub(super) cleaner_checkpoint: Arc<CleanerCheckpoint>,
+    pub(super) watermark_checkpoint: Arc<WatermarkCheckpoint>,
     pub(super) inventory: Arc<Inventory>,
     /// True if a power failure could return a deleted or stray log to its former name.
     has_unsynced_renames: Mutex<bool>,
@@ -68,6 +70,7 @@ impl LogDirectory {
             read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
         let mut directory = LogDirectory {
             cleaner_checkpoint: Arc::new(CleanerCheckpoint::read(Arc::clone(&disk), path)?),
+            watermark_checkpoint: Arc::new(WatermarkCheckpoint::new(Arc::clone(&disk), path)),
             inventory: Arc::new(Inventory::read(Arc::clone(&disk), path)),
             disk,
             path: path.to_owned(),

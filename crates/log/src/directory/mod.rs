@@ -11,6 +11,7 @@ mod tests;
 mod wal;
 #[cfg(test)]
 mod wal_tests;
+mod watermark_checkpoint;
 
 pub use checkpoints::OffsetsByPartition;
 pub use duplicate::LogContents;
@@ -21,3 +22,4 @@ pub use log_directory::LogDirectory;
 
 pub(crate) use cleaner_checkpoint::CleanerCheckpoint;
 pub(crate) use log_directory::stray_name;
+pub(crate) use watermark_checkpoint::WatermarkCheckpoint;

@@ -181,3 +181,68 @@ fn clean_shutdown_marker_is_used_once() {
         "{killed} runs killed, {used_up} clean shutdown markers consumed"
     );
 }
+
+/// Creates a log with five committed records, and checkpoints its high watermark.
+fn committed_log(directory: &LogDirectory) -> (Log, OffsetsByPartition) {
+    let mut log = directory.create_log(&partition(0), None, config(), NOW).unwrap();
+    for _ in 0..5 {
+        append(&mut log);
+    }
+    let offsets = OffsetsByPartition::from([(partition(0), log.update_high_watermark(5).unwrap())]);
+    directory.checkpoint_high_watermarks(&offsets).unwrap();
+    (log, offsets)
+}
+
+/// Appends an uncommitted record, and returns the high watermark after a power failure.
+fn recovered_high_watermark(disk: &MemoryDisk, directory: LogDirectory, mut log: Log) -> i64 {
+    append(&mut log);
+    log.flush(NOW).unwrap();
+    drop((log, directory));
+    disk.crash();
+    load(&open(disk)).logs[0].high_watermark()
+}
+
+#[test]
+fn record_that_replaces_committed_ones_is_uncommitted_after_a_crash() {
+    for is_full_truncation in [false, true] {
+        let disk = MemoryDisk::new(1);
+        let directory = open(&disk);
+        let (mut log, _) = committed_log(&directory);
+        if is_full_truncation {
+            log.truncate_fully_and_start_at(2, NOW).unwrap();
+        } else {
+            log.truncate_to(2, NOW).unwrap();
+        }
+        assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
+    }
+}
+
+#[test]
+fn truncation_limits_only_the_high_watermark_checkpoint_that_is_in_progress() {
+    for (checkpoints, expected) in [(1, 2), (2, 4)] {
+        let disk = MemoryDisk::new(1);
+        let directory = open(&disk);
+        let (mut log, offsets) = committed_log(&directory);
+        directory.begin_high_watermark_checkpoint();
+        log.truncate_to(2, NOW).unwrap();
+        append(&mut log);
+        for _ in 0..checkpoints {
+            directory.checkpoint_high_watermarks(&offsets).unwrap();
+        }
+        assert_eq!(recovered_high_watermark(&disk, directory, log), expected);
+    }
+}
+
+#[test]
+fn restart_before_the_next_append_does_not_keep_the_old_high_watermark() {
+    let disk = MemoryDisk::new(1);
+    let directory = open(&disk);
+    let (mut log, _) = committed_log(&directory);
+    log.truncate_to(2, NOW).unwrap();
+    drop((log, directory));
+    disk.crash();
+
+    let directory = open(&disk);
+    let log = load(&directory).logs.remove(0);
+    assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
+}

@@ -103,9 +103,10 @@ impl LogDirectory {
         self.wal.as_ref().map_or(Ok(()), DirectoryWal::on_log_opened)
     }
 
-    /// Attaches the inventory, the cleaner's checkpoint and the WAL to a new log.
+    /// Attaches the inventory, the checkpoints and the WAL to a new log.
     pub(super) fn attach(&self, log: &mut Log) {
         log.attach_inventory(Arc::clone(&self.inventory));
+        log.attach_watermark_checkpoint(Arc::clone(&self.watermark_checkpoint));
         log.attach_cleaner_checkpoint(Arc::clone(&self.cleaner_checkpoint));
         if let Some(directory_wal) = &self.wal {
             log.attach_wal(Arc::clone(&directory_wal.wal));

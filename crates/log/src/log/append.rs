@@ -472,6 +472,7 @@ impl Log {
 
     /// Writes batches whose headers are final, first rolling the segment if they do not fit.
     fn write(&mut self, pieces: [&[u8]; 2], batches: &[ValidatedBatch], now_ms: i64) -> Result<()> {
+        self.sync_watermark_limit()?;
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         for batch in batches {
             let epoch = LeaderEpoch(batch.header.partition_leader_epoch);

@@ -206,6 +206,11 @@ impl ReplicaManager {
         let Some(_checkpoint_guard) = self.begin_checkpoint() else {
             return (0..self.directories.len()).collect();
         };
+        if kind == Checkpoint::HighWatermarks {
+            for directory in &self.directories {
+                directory.log_directory.begin_high_watermark_checkpoint();
+            }
+        }
         // If a log finishes opening in the meantime, its current offset replaces the old entry.
         let mut by_directory = self.last_checkpoints(kind);
         for partition in self.all() {

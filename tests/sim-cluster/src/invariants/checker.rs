@@ -117,8 +117,6 @@ impl Invariants {
         }
         tracked.history.ledger.is_mirrored = true;
         tracked.history.mirror_start = state.start_offset.unwrap_or(0);
-        tracked.history.is_truncated_mirror =
-            state.phase.follows_source() && !state.truncations.is_empty();
     }
 
     /// Checks the safety properties. An unchanged replica costs one comparison.

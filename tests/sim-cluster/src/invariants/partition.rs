@@ -26,8 +26,6 @@ pub(super) struct PartitionHistory {
     pub is_diskless: bool,
     /// The offset to which a mirror skips, because the source starts there.
     pub mirror_start: i64,
-    /// True from a mirror's truncation until its stop.
-    pub is_truncated_mirror: bool,
     leaders: BTreeMap<LeaderEpoch, NodeId>,
     /// The leader epoch of each replica in its latest sample.
     sampled_epochs: BTreeMap<NodeId, LeaderEpoch>,
@@ -115,9 +113,7 @@ impl PartitionHistory {
         let Some(previous) = &replica.previous else { return Ok(()) };
         let has_fallen = replica.status.offsets.high_watermark < previous.offsets.high_watermark;
         let may_truncate = self.may_lose_records
-            || Exemption::DisklessTruncation.applies_if(self.was_diskless && has_fallen)
-            || Exemption::WatermarkBeforeTruncation
-                .applies_if(self.is_truncated_mirror && has_fallen);
+            || Exemption::DisklessTruncation.applies_if(self.was_diskless && has_fallen);
         watermark::check_move(previous, &replica.status, may_truncate)
     }
 

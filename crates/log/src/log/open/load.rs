@@ -89,6 +89,8 @@ impl UnopenedLog {
             remote: RemoteState::default(),
             table_position: TablePosition::default(),
             high_watermark: 0,
+            watermark_checkpoint: None,
+            has_stale_watermark: false,
             log_end: 0,
             records_end: 0,
             recovery_point: options.recovery_point.max(0),
