@@ -28,9 +28,9 @@ pub(crate) struct WatermarkCheckpoint {
 /// The end offsets of shortened logs.
 #[derive(Debug, Default)]
 pub(super) struct Limits {
-    /// Those that the file may exceed.
+    /// The limits that the file may exceed.
     pub(super) pending: OffsetsByPartition,
-    /// Those that were written after a periodic checkpoint began to collect its offsets, or `None`
+    /// The limits written since a periodic checkpoint began to collect its offsets, or `None`
     /// if none is in progress.
     written: Option<Vec<(TopicPartition, i64)>>,
 }
