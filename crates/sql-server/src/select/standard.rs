@@ -143,7 +143,9 @@ async fn push(
             records.retain(|record| inputs.contains(&record.topic_partition()));
         }
         let records: Vec<_> = records.into_iter().map(to_input_record).collect();
-        for (topic, time_ms) in high_watermarks.times() {
+        for (topic, time_ms) in
+            high_watermarks.confirmed_times(|partition| inputs.position(partition))
+        {
             query.set_confirmed_at(topic, time_ms);
         }
         let backlogs = inputs.backlogs(|partition| high_watermarks.get(partition));

@@ -141,6 +141,11 @@ impl Inputs {
         self.consumer.cluster()
     }
 
+    /// Returns the offset of the next record to poll, if it is known.
+    pub fn position(&mut self, partition: &TopicPartition) -> Option<i64> {
+        self.consumer.position(partition).now_or_never()?.ok()
+    }
+
     /// Returns true if the partition is being read.
     pub fn contains(&self, partition: &TopicPartition) -> bool {
         self.partitions.contains_key(partition)
