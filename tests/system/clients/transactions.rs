@@ -227,7 +227,8 @@ async fn newer_producers_fence_older_ones() {
 
 /// Returns a producer whose two-record transaction was aborted by the coordinator.
 async fn timed_out(node: &Node, id: &str) -> Producer {
-    let transaction_timeout = Duration::from_millis(100);
+    // Both records must be written before the timeout, even on a busy machine.
+    let transaction_timeout = Duration::from_secs(1);
     let producer = producer(ProducerConfig { transaction_timeout, ..config(node, id) }).await;
     producer.begin_transaction().expect("the transaction begins");
     send(&producer, "t", 0..2).await;

@@ -59,7 +59,10 @@ fn classic_group_rebalances_and_expires_on_its_coordinator() {
 
 /// `heartbeat` sends the member's epoch, and returns the error code and the new epoch.
 fn check_modern_group(cluster: &TestCluster, mut heartbeat: impl FnMut(i32) -> (i16, i32)) {
-    let (code, epoch) = heartbeat(0);
+    let loading = [ErrorCode::NotCoordinator.code(), ErrorCode::CoordinatorLoadInProgress.code()];
+    let (code, epoch) = until("the coordinator has loaded", || {
+        Some(heartbeat(0)).filter(|(code, _)| !loading.contains(code))
+    });
     assert_eq!(code, 0);
     cluster.post("/groups/g/rebalance");
     let epoch = until("the member reaches a later epoch", || {

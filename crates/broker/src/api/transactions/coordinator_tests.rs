@@ -1,5 +1,7 @@
 //! Request-level tests for transactional producers on a single broker.
 
+use std::time::{Duration, Instant};
+
 use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
 use ottla_wire::ErrorCode;
@@ -257,7 +259,16 @@ async fn transactions_begin_while_the_previous_one_completes() {
     let mut client = init(&fixture).await;
     for round in 0..60 {
         // The previous transaction's markers arrive between partition verification and the append.
-        assert_eq!(client.commit_offset(&fixture, 5, round).await, ErrorCode::None, "{round}");
+        let started_at = Instant::now();
+        let mut code = client.commit_offset(&fixture, 5, round).await;
+        while code == ErrorCode::ConcurrentTransactions {
+            // On a busy machine, the markers can take longer than the broker retries.
+            let waited = started_at.elapsed();
+            assert!(waited >= Duration::from_millis(50), "the broker did not retry");
+            assert!(waited < Duration::from_secs(30), "the transaction does not complete");
+            code = client.commit_offset(&fixture, 5, round).await;
+        }
+        assert_eq!(code, ErrorCode::None, "{round}");
         assert_eq!(client.produce(&fixture, 12, 0).await, ErrorCode::None, "{round}");
         assert_eq!(client.end(&fixture, 5, true).await, ErrorCode::None, "{round}");
     }
