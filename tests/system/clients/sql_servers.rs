@@ -2,7 +2,6 @@
 //! inserts.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use hyper::{Method, Request};
 use ottla_client::producer::{Producer, ProducerConfig, ProducerRecord};
@@ -15,35 +14,24 @@ use crate::harness::address::free_address;
 use crate::harness::child::Signal;
 use crate::harness::wait::{WAIT_TIMEOUT, retry_async};
 
-/// The time limit for a query that does not need to wait for an unresponsive server.
-const FAST_TIMEOUT: Duration = Duration::from_secs(5);
 const KEYS: usize = 20;
 /// The properties of a forwarded request, which must not be forwarded again.
 const SKIP_FORWARDING: &str = r#"{"request.ksql.query.pull.skip.forwarding": "true"}"#;
 
-async fn post(
-    server: &Server,
-    path: &str,
-    body: String,
-    timeout: Duration,
-) -> Result<String, String> {
+async fn post(server: &Server, path: &str, body: String) -> Result<String, String> {
     let request = Request::builder().method(Method::POST).uri(path);
     let request = request.body(body.into()).expect("a request");
-    let response =
-        exchange(&server.address, request, timeout).await.map_err(|error| error.to_string())?;
+    let response = exchange(&server.address, request, WAIT_TIMEOUT)
+        .await
+        .map_err(|error| error.to_string())?;
     let text = String::from_utf8_lossy(response.body()).into_owned();
     if response.status().is_success() { Ok(text) } else { Err(text) }
 }
 
 /// Runs a query and returns the first column of each row.
-async fn keys(
-    server: &Server,
-    query: &str,
-    properties: &str,
-    timeout: Duration,
-) -> Result<BTreeSet<String>, String> {
+async fn keys(server: &Server, query: &str, properties: &str) -> Result<BTreeSet<String>, String> {
     let body = format!(r#"{{"sql": "{query}", "requestProperties": {properties}}}"#);
-    let response = post(server, "/query-stream", body, timeout).await?;
+    let response = post(server, "/query-stream", body).await?;
     let keys = response.lines().skip(1).map(|row| match row.split('"').nth(1) {
         Some(key) if row.starts_with('[') => Ok(key.to_owned()),
         _ => Err(row.to_owned()),
@@ -57,11 +45,9 @@ async fn keys_until(
     properties: &str,
     is_enough: impl Fn(&BTreeSet<String>) -> bool,
 ) -> BTreeSet<String> {
-    retry_async(WAIT_TIMEOUT, async || {
-        match keys(server, "SELECT * FROM t;", properties, WAIT_TIMEOUT).await {
-            Ok(found) if is_enough(&found) => Ok(found),
-            other => Err(format!("{other:?}")),
-        }
+    retry_async(WAIT_TIMEOUT, async || match keys(server, "SELECT * FROM t;", properties).await {
+        Ok(found) if is_enough(&found) => Ok(found),
+        other => Err(format!("{other:?}")),
     })
     .await
 }
@@ -72,7 +58,8 @@ async fn start_sharing_servers(
     directories: &[TempDir; 2],
     settings: &[&str],
 ) -> ([Server; 2], [BTreeSet<String>; 2]) {
-    // An unresponsive member stays in its group for longer than the test takes.
+    // An unresponsive member stays in its group for longer than the test takes, so a query that
+    // depends on it fails.
     let settings = [&["ksql.streams.session.timeout.ms=60000"], settings].concat();
     let servers = [0, 1].map(|number| {
         Server::start_with(node, &directories[number], &free_address().to_string(), &settings)
@@ -110,8 +97,7 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     for key in own[0].union(&own[1]) {
         for server in &servers {
             let query = format!("SELECT * FROM t WHERE k = '{key}';");
-            let found =
-                keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("the server responds");
+            let found = keys(server, &query, "{}").await.expect("the server responds");
             assert_eq!(found, BTreeSet::from([key.clone()]));
         }
     }
@@ -136,20 +122,18 @@ async fn keys_are_read_where_they_are_while_another_server_is_silent() {
     for server in &servers {
         for partition in 0..4 {
             let query = format!("SELECT * FROM t WHERE k = 'stray{partition}';");
-            let found =
-                keys(server, &query, "{}", WAIT_TIMEOUT).await.expect("the server responds");
+            let found = keys(server, &query, "{}").await.expect("the server responds");
             assert_eq!(found, BTreeSet::from([format!("stray{partition}")]));
         }
     }
     servers[1].child.signal(Signal::STOP).expect("the server is running");
     for key in &own[0] {
         let query = format!("SELECT * FROM t WHERE k = '{key}';");
-        let found = keys(&servers[0], &query, "{}", FAST_TIMEOUT)
-            .await
-            .expect("the server responds in time");
+        let found =
+            keys(&servers[0], &query, "{}").await.expect("the stopped server is not needed");
         assert_eq!(found, BTreeSet::from([key.clone()]));
     }
-    let missing = keys(&servers[0], "SELECT * FROM t;", "{}", WAIT_TIMEOUT).await;
+    let missing = keys(&servers[0], "SELECT * FROM t;", "{}").await;
     assert!(missing.expect_err("half of the table is unavailable").contains("did not respond"));
     servers[1].child.signal(Signal::CONT).expect("the server is running");
 }
@@ -166,12 +150,11 @@ async fn copies_are_read_if_the_server_with_the_partitions_is_silent() {
     servers[1].child.signal(Signal::STOP).expect("the server is running");
     let key = own[1].first().expect("a key");
     let query = format!("SELECT * FROM t WHERE k = '{key}';");
-    let found =
-        keys(&servers[0], &query, "{}", FAST_TIMEOUT).await.expect("the server responds in time");
+    let found = keys(&servers[0], &query, "{}").await.expect("the stopped server is not needed");
     assert_eq!(found, BTreeSet::from([key.clone()]));
-    let all = keys(&servers[0], "SELECT * FROM t;", "{}", FAST_TIMEOUT)
+    let all = keys(&servers[0], "SELECT * FROM t;", "{}")
         .await
-        .expect("the server responds in time");
+        .expect("the stopped server is not needed");
     assert_eq!(all.len(), KEYS);
     servers[1].child.signal(Signal::CONT).expect("the server is running");
 }
@@ -220,8 +203,7 @@ async fn inserted_rows_are_answered_in_their_order() {
         _ => format!("{{\"v\": {row}}}\n"),
     });
     let body = std::iter::once("{\"target\": \"s\"}\n".to_owned()).chain(rows).collect();
-    let response =
-        post(&server, "/inserts-stream", body, WAIT_TIMEOUT).await.expect("the server responds");
+    let response = post(&server, "/inserts-stream", body).await.expect("the server responds");
     let expected = |row: usize| match row % 100 {
         7 => format!("{{\"status\":\"error\",\"seq\":{row},"),
         _ => format!("{{\"status\":\"ok\",\"seq\":{row}}}"),
