@@ -33,6 +33,17 @@ impl LogDirectory {
         &self.high_watermarks
     }
 
+    /// Lowers entries of [`LogDirectory::high_watermarks`] to the end offsets that recovery has
+    /// found, so that they can be written again.
+    pub fn limit_to_recovered_ends(&self, offsets: &mut OffsetsByPartition) {
+        let ends = self.watermark_checkpoint.recovered_ends.lock();
+        for (partition, offset) in offsets {
+            if let Some(end) = ends.get(partition) {
+                *offset = *end;
+            }
+        }
+    }
+
     /// Makes the next [`LogDirectory::checkpoint_high_watermarks`] respect all truncations from now
     /// on. This must precede the collection of its offsets if logs can be truncated concurrently.
     pub fn begin_high_watermark_checkpoint(&self) {

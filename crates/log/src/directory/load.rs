@@ -130,6 +130,10 @@ impl LogDirectory {
         log.attach_watermark_checkpoint(Arc::clone(&self.watermark_checkpoint));
         if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {
             log.update_high_watermark(*high_watermark)?;
+            if log.log_end_offset() < *high_watermark {
+                let mut ends = self.watermark_checkpoint.recovered_ends.lock();
+                ends.insert(log.partition().clone(), log.log_end_offset());
+            }
             log.limit_checkpointed_watermark(*high_watermark);
         }
         Ok(log)

@@ -23,6 +23,8 @@ pub(crate) struct WatermarkCheckpoint {
     path: PathBuf,
     /// Held while the file is written.
     pub(super) limits: Mutex<Limits>,
+    /// The end offsets of the logs that were shorter than their entries when they were opened.
+    pub(super) recovered_ends: Mutex<OffsetsByPartition>,
 }
 
 /// The end offsets of shortened logs.
@@ -37,7 +39,12 @@ pub(super) struct Limits {
 
 impl WatermarkCheckpoint {
     pub(super) fn new(disk: Arc<dyn Disk>, directory: &Path) -> Self {
-        Self { disk, path: directory.join(HIGH_WATERMARKS), limits: Mutex::default() }
+        Self {
+            disk,
+            path: directory.join(HIGH_WATERMARKS),
+            limits: Mutex::default(),
+            recovered_ends: Mutex::default(),
+        }
     }
 
     /// Limits a log's entry to `offset` in the next write.

@@ -224,11 +224,16 @@ impl ReplicaManager {
     /// Returns the previous process's checkpoint entries for unopened logs, by directory.
     pub(super) fn last_checkpoints(&self, kind: Checkpoint) -> Vec<OffsetsByPartition> {
         let read_offsets = |(directory, open): (usize, &OpenDirectory)| {
-            self.loading.checkpointed(directory, |listing| match kind {
+            let mut offsets = self.loading.checkpointed(directory, |listing| match kind {
                 Checkpoint::HighWatermarks => open.log_directory.high_watermarks(),
                 Checkpoint::RecoveryPoints => &listing.recovery_points,
                 Checkpoint::LogStarts => &listing.log_starts,
-            })
+            });
+            if kind == Checkpoint::HighWatermarks {
+                // A recovered log counts as unopened until its partition has taken it.
+                open.log_directory.limit_to_recovered_ends(&mut offsets);
+            }
+            offsets
         };
         self.directories.iter().enumerate().map(read_offsets).collect()
     }
