@@ -143,6 +143,11 @@ impl Inputs {
 
     /// Returns the offset of the next record to poll, if it is known.
     pub fn position(&mut self, partition: &TopicPartition) -> Option<i64> {
+        let current_id = self.topic_ids.get(&partition.topic);
+        if self.consumer.topic_id(partition).zip(current_id).is_some_and(|(read, id)| read != *id) {
+            // The consumer keeps its offset in a deleted topic until it fetches from the new one.
+            return Some(0);
+        }
         self.consumer.position(partition).now_or_never()?.ok()
     }
 
