@@ -143,10 +143,10 @@ async fn push(
             records.retain(|record| inputs.contains(&record.topic_partition()));
         }
         let records: Vec<_> = records.into_iter().map(to_input_record).collect();
-        for (topic, time_ms) in
+        for (key, time_ms) in
             high_watermarks.confirmed_times(|partition| inputs.position(partition))
         {
-            query.set_confirmed_at(topic, time_ms);
+            query.set_confirmed_at(&key.topic, key.partition, time_ms);
         }
         let backlogs = inputs.backlogs(|partition| high_watermarks.get(partition));
         let backlog = |topic: &str, partition: i32| {

@@ -156,9 +156,9 @@ impl StandardClientQuery {
         self.local.needs_completeness(topic)
     }
 
-    /// Sets the wall-clock time up to which a topic's backlogs are known to include every record.
-    pub fn set_confirmed_at(&mut self, topic: &str, time_ms: i64) {
-        self.local.set_confirmed_at(topic, time_ms);
+    /// Sets the wall-clock time as of which a partition is known to be fully read.
+    pub fn set_confirmed_at(&mut self, topic: &str, partition: i32, time_ms: i64) {
+        self.local.set_confirmed_at(topic, partition, time_ms);
     }
 
     /// Returns true if the result is complete because of its `LIMIT`. Further input is ignored.

@@ -125,10 +125,10 @@ impl LocalQuery {
         self.plan.scans(topic).any(|(step, _)| self.plan.steps[step].needs_progress)
     }
 
-    /// Sets the wall-clock time up to which a topic's backlogs are known to include every record.
-    pub fn set_confirmed_at(&mut self, topic: &str, time_ms: i64) {
+    /// Sets the wall-clock time as of which a partition is known to be fully read.
+    pub fn set_confirmed_at(&mut self, topic: &str, partition: i32, time_ms: i64) {
         if let Some(input) = self.inputs.get_mut(topic) {
-            input.confirmed_at = Some(time_ms);
+            input.confirmed_at.insert(partition, time_ms);
         }
     }
 

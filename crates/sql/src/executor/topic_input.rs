@@ -19,9 +19,9 @@ pub(super) struct TopicInput {
     scans: Vec<ScanInput>,
     idle_ms: i64,
     delay_ms: i64,
-    /// The wall-clock time up to which the backlogs are confirmed to include every record. Without a
+    /// The wall-clock time as of which each partition is confirmed to be fully read. Without a
     /// confirmation, the backlog alone decides.
-    pub confirmed_at: Option<i64>,
+    pub confirmed_at: BTreeMap<i32, i64>,
     /// The wall-clock time as of which the topic is confirmed to be fully read, whatever its backlog.
     pub complete_at: Option<i64>,
 }
@@ -51,7 +51,7 @@ impl TopicInput {
             scans,
             idle_ms: plan.idle_ms,
             delay_ms: plan.delay_ms,
-            confirmed_at: None,
+            confirmed_at: BTreeMap::new(),
             complete_at: None,
         })
     }
@@ -119,8 +119,8 @@ impl TopicInput {
             for (partition, clock) in &mut scan.clocks {
                 clock.on_tick(backlog(*partition), self.idle_ms, now);
                 let watermark = clock.progress.watermark.saturating_sub(self.delay_ms);
-                let by_backlog =
-                    clock.progress.complete_at.min(self.confirmed_at.unwrap_or(i64::MAX));
+                let confirmed_at = self.confirmed_at.get(partition).copied().unwrap_or(i64::MAX);
+                let by_backlog = clock.progress.complete_at.min(confirmed_at);
                 let complete_at = self.complete_at.unwrap_or(by_backlog);
                 parts.push(Progress { watermark, complete_at, ..clock.progress });
             }

@@ -106,20 +106,17 @@ impl HighWatermarks {
         self.partitions.get(partition).map(|watched| watched.latest.offset)
     }
 
-    /// Returns the time as of which each topic is fully read, given the consumer's positions.
+    /// Returns the time as of which each partition is fully read, given the consumer's positions.
     pub fn confirmed_times(
         &mut self,
         mut position: impl FnMut(&TopicPartition) -> Option<i64>,
-    ) -> BTreeMap<&str, i64> {
-        let mut times = BTreeMap::new();
-        for (partition, watched) in &mut self.partitions {
+    ) -> impl Iterator<Item = (&TopicPartition, i64)> {
+        self.partitions.iter_mut().map(move |(partition, watched)| {
             if let Some(position) = position(partition) {
                 watched.on_position(position);
             }
-            let oldest = times.entry(&*partition.topic).or_insert(i64::MAX);
-            *oldest = watched.confirmed_ms.min(*oldest);
-        }
-        times
+            (partition, watched.confirmed_ms)
+        })
     }
 }
 
