@@ -243,11 +243,30 @@ async fn window_of_a_standard_query_waits_for_an_open_transaction() {
 }
 
 #[tokio::test]
-async fn standard_join_follows_the_partition_count_of_its_table() {
+async fn idle_partition_does_not_wait_until_the_others_are_fully_read() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "s", 2).await;
+    let at = |delay: i64| record("s", 0, START_MS + delay, "k", "1");
+    sql.produce(vec![at(0), at(600_000)]).await.expect("the write succeeds");
+    // An open transaction acts as a backlog that does not end.
+    let producer = transactional_producer(&sql).await;
+    producer.begin_transaction().expect("no transaction is open");
+    let delivery = producer.send(at(600_000)).await;
+    delivery.expect("the record is queued").await.expect("the write succeeds");
+    let query = "SET 'ottla.sql.watermark.idle.ms' = '1000'; SELECT SUM(v) FROM (SELECT * FROM s)
+                 WINDOW TUMBLING (SIZE 1 MINUTE) GROUP BY k EMIT FINAL LIMIT 1;";
+    assert_eq!(sql.rows(query).await, Ok(vec![vec![json!(1)]]));
+    producer.commit_transaction().await.expect("the transaction is still open");
+}
+
+#[tokio::test]
+async fn standard_join_follows_a_table_that_grows_or_is_recreated() {
     let sql = SqlNode::start().await;
     create(&sql, "TABLE", "t", 1).await;
     create(&sql, "STREAM", "s", 1).await;
-    let query = "SELECT t.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;";
+    // Slow fetches let the query see a high watermark before the records below it.
+    let query = "SET 'fetch.min.bytes' = '100000'; SET 'fetch.max.wait.ms' = '1000';
+                 SELECT t.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;";
     let mut result = sql.select(query).await.expect("startup succeeds");
     let mut assert_joins = async |partition: i32, key: &'static str, time: i64| {
         for (topic, partition) in [("t", partition), ("s", 0)] {
@@ -262,10 +281,12 @@ async fn standard_join_follows_the_partition_count_of_its_table() {
     sql.admin.create_partitions(&[addition], false).await.expect("added");
     assert_joins(1, "more", START_MS).await;
 
-    sql.admin.delete_topics(&[TopicRef::Name("t".to_owned())]).await.expect("deleted");
-    sql.execute("DROP TABLE t;").await.expect("dropped");
-    create(&sql, "TABLE", "t", 1).await;
-    assert_joins(0, "fewer", START_MS + 60_000).await;
+    for (key, delay) in [("fewer", 60_000), ("as many", 120_000), ("as many again", 180_000)] {
+        sql.admin.delete_topics(&[TopicRef::Name("t".to_owned())]).await.expect("deleted");
+        sql.execute("DROP TABLE t;").await.expect("dropped");
+        create(&sql, "TABLE", "t", 1).await;
+        assert_joins(0, key, START_MS + delay).await;
+    }
 }
 
 #[tokio::test]
