@@ -265,7 +265,7 @@ async fn standard_join_follows_a_table_that_grows_or_is_recreated() {
     create(&sql, "TABLE", "t", 1).await;
     create(&sql, "STREAM", "s", 1).await;
     // Slow fetches let the query see a high watermark before the records below it.
-    let query = "SET 'fetch.min.bytes' = '100000'; SET 'fetch.max.wait.ms' = '1000';
+    let query = "SET 'fetch.min.bytes' = '100000';
                  SELECT t.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;";
     let mut result = sql.select(query).await.expect("startup succeeds");
     let mut assert_joins = async |partition: i32, key: &'static str, time: i64| {
