@@ -235,33 +235,21 @@ fn truncation_limits_only_the_high_watermark_checkpoint_that_is_in_progress() {
 
 #[test]
 fn restart_before_the_next_append_does_not_keep_the_old_high_watermark() {
-    let disk = MemoryDisk::new(1);
-    let directory = open(&disk);
-    let (mut log, _) = committed_log(&directory);
-    log.truncate_to(2, NOW).unwrap();
-    drop((log, directory));
-    disk.crash();
+    for checkpoints_while_loading in [0, 2] {
+        let disk = MemoryDisk::new(1);
+        let directory = open(&disk);
+        let (mut log, _) = committed_log(&directory);
+        log.truncate_to(2, NOW).unwrap();
+        drop((log, directory));
+        disk.crash();
 
-    let directory = open(&disk);
-    let log = load(&directory).logs.remove(0);
-    assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
-}
-
-#[test]
-fn checkpoints_during_loading_do_not_restore_the_old_high_watermark() {
-    let disk = MemoryDisk::new(1);
-    let directory = open(&disk);
-    let (mut log, _) = committed_log(&directory);
-    log.truncate_to(2, NOW).unwrap();
-    drop((log, directory));
-    disk.crash();
-
-    let directory = open(&disk);
-    let log = load(&directory).logs.remove(0);
-    for _ in 0..2 {
-        let mut offsets = directory.high_watermarks().clone();
-        directory.limit_to_recovered_ends(&mut offsets);
-        directory.checkpoint_high_watermarks(&offsets).unwrap();
+        let directory = open(&disk);
+        let log = load(&directory).logs.remove(0);
+        for _ in 0..checkpoints_while_loading {
+            let mut offsets = directory.high_watermarks().clone();
+            directory.limit_to_recovered_ends(&mut offsets);
+            directory.checkpoint_high_watermarks(&offsets).unwrap();
+        }
+        assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
     }
-    assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
 }
