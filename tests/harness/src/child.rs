@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, bail, ensure};
 pub use rustix::process::Signal;
-use rustix::process::{Pid, kill_process};
+use rustix::process::{Pid, WaitId, WaitIdOptions, kill_process, waitid};
 use tempfile::{NamedTempFile, TempPath};
 
 use crate::logs;
@@ -136,9 +136,25 @@ impl ChildProcess {
         self.with_tail(outcome)
     }
 
-    /// Sends a signal to the process.
+    /// Sends a signal to the process. For SIGSTOP, waits until the process has stopped.
     pub fn signal(&self, signal: Signal) -> Result<()> {
-        kill_process(self.pid(), signal).with_context(|| format!("cannot signal {}", self.name))
+        kill_process(self.pid(), signal).with_context(|| format!("cannot signal {}", self.name))?;
+        if signal == Signal::STOP {
+            self.wait_until_stopped()?;
+        }
+        Ok(())
+    }
+
+    /// Waits until no thread of the process runs. SIGSTOP is delivered to one thread, and the
+    /// others keep serving requests until that thread is scheduled.
+    fn wait_until_stopped(&self) -> Result<()> {
+        let states = WaitIdOptions::STOPPED | WaitIdOptions::EXITED;
+        // `NOWAIT` leaves an exit status for `exit_status` to collect.
+        let options = states | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let status = poll("the process to stop", PROCESS_TIMEOUT, POLL_INTERVAL, || {
+            Ok(waitid(WaitId::Pid(self.pid()), options)?)
+        });
+        self.with_tail(status).map(drop)
     }
 
     /// Waits until the process exits with any status.
