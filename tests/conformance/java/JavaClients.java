@@ -5,8 +5,9 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.TreeSet;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CopyOnWriteArraySet;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.stream.Collectors;
@@ -387,8 +388,8 @@ public final class JavaClients {
     /** A consumer polled by its own thread. */
     private static final class Member implements AutoCloseable, ConsumerRebalanceListener {
         final KafkaConsumer<byte[], byte[]> consumer;
-        final Set<Integer> owned = java.util.Collections.synchronizedSet(new TreeSet<>());
-        final List<Integer> revoked = java.util.Collections.synchronizedList(new ArrayList<>());
+        final Set<Integer> owned = new CopyOnWriteArraySet<>();
+        final List<Integer> revoked = new CopyOnWriteArrayList<>();
         final AtomicBoolean stop = new AtomicBoolean();
         final CompletableFuture<Void> polling;
 
@@ -424,11 +425,12 @@ public final class JavaClients {
     }
 
     private static void spread(int partitions, Member... members) throws Exception {
-        Judge.until(partitions + " partitions spread over " + members.length + " members", () -> {
+        Judge.until(partitions + " partitions spread evenly over " + members.length + " members", () -> {
             List<Integer> all = new ArrayList<>();
             for (Member member : members) {
-                if (member.owned.isEmpty()) return false;
-                all.addAll(Set.copyOf(member.owned));
+                Set<Integer> owned = Set.copyOf(member.owned);
+                if (owned.size() != partitions / members.length) return false;
+                all.addAll(owned);
             }
             return all.stream().sorted().toList().equals(IntStream.range(0, partitions).boxed().toList());
         });
@@ -462,7 +464,6 @@ public final class JavaClients {
                     spread(6, first, second, third);
                     var group = cluster.admin.describeConsumerGroups(List.of(topic)).all().get().get(topic);
                     Judge.equal(name, group.partitionAssignor(), "assignor");
-                    for (Member member : List.of(first, second, third)) Judge.equal(2, member.owned.size(), "partitions of a member");
                 }
                 spread(6, first);
             }
