@@ -110,7 +110,7 @@ impl LogDirectory {
     ///
     /// Such offsets are left behind only when a release without an inventory crashes. Modification
     /// times are the only evidence, so they are not consulted in any other case.
-    pub(super) fn drop_stale_offsets(&self, file: &str, offsets: &mut OffsetsByPartition) -> bool {
+    fn drop_stale_offsets(&self, file: &str, offsets: &mut OffsetsByPartition) -> bool {
         if self.clean_shutdown.is_some() || self.inventory.is_complete() {
             return false;
         }

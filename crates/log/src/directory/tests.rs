@@ -253,3 +253,21 @@ fn restart_before_the_next_append_does_not_keep_the_old_high_watermark() {
         assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
     }
 }
+
+#[test]
+fn high_watermark_of_an_earlier_topic_stays_ignored_once_there_is_an_inventory() {
+    let disk = MemoryDisk::new(1);
+    let directory = open(&disk);
+    // A release without an inventory recreated the topic after its last checkpoint, and crashed.
+    directory.create_log(&partition(0), Some(Uuid::from_bytes([7; 16])), config(), NOW).unwrap();
+    directory.checkpoint_high_watermarks(&[(partition(0), 5)].into()).unwrap();
+    disk.set_modified(&directory.path.join(HIGH_WATERMARKS), NOW - 1).unwrap();
+    disk.set_modified(&directory.log_path(&partition(0)).join("partition.metadata"), NOW).unwrap();
+    drop(directory);
+
+    let directory = open(&disk);
+    assert!(directory.high_watermarks().is_empty());
+    let log = load(&directory).logs.remove(0);
+    directory.inventory.begin();
+    assert_eq!(recovered_high_watermark(&disk, directory, log), 0);
+}
