@@ -37,6 +37,9 @@ pub(super) struct LogLoader {
     /// unknown.
     unlisted: watch::Sender<usize>,
     threads: Mutex<Vec<Worker>>,
+    /// Held while a log passes from the unopened logs to its partition, and by checkpoints, which
+    /// would find it in neither place. It is acquired before the checkpoint lock.
+    pub(super) attaching: Mutex<()>,
 }
 
 /// A log directory's state.
@@ -101,7 +104,12 @@ impl LogLoader {
         let directories: Vec<LoadingDirectory> =
             listings.into_iter().map(directory_state).collect();
         let unlisted = directories.iter().map(|directory_state| directory_state.total).sum();
-        Self { directories, unlisted: watch::Sender::new(unlisted), threads: Mutex::default() }
+        Self {
+            directories,
+            unlisted: watch::Sender::new(unlisted),
+            threads: Mutex::default(),
+            attaching: Mutex::default(),
+        }
     }
 
     /// Returns true if a log is on disk but not open yet.
@@ -297,6 +305,7 @@ impl ReplicaManager {
                 directory_state.unopened.lock().failed.insert(name.clone());
             }
         }
+        let _attaching_guard = self.loading.attaching.lock();
         // Do this last, so that the check for lost replicas always finds the log in at least one
         // collection.
         directory_state.unopened.lock().waiting.remove(name);

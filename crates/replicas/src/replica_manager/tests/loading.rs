@@ -109,6 +109,34 @@ async fn unopened_logs_keep_checkpoints_and_block_the_clean_shutdown_marker() {
     assert!(!is_marked_clean(&fixture), "no log was opened");
 }
 
+#[tokio::test]
+async fn every_checkpoint_during_loading_lists_every_log() {
+    const LOGS: i32 = 100;
+    let mut fixture = Fixture::new();
+    for number in 0..LOGS {
+        let topic = format!("t{number}");
+        fixture.create(&topic, 1, &[]);
+        let partition = fixture.partition(&topic, 0);
+        partition.append(batch(&["x", "y"]), append(1)).expect("appended");
+        partition.flush(START_MS);
+        partition.delete_records(1).expect("deleted");
+    }
+    fixture.partitions().checkpoint_log_starts();
+    fixture.disk.crash();
+    let Fixture { disk, clock, image, .. } = fixture;
+
+    let fixture = Fixture::loading_on(disk, clock, image.as_ref().clone());
+    fixture.partitions().start_loading(&fixture.image, |_| ()).expect("the threads should start");
+    let mut is_done = false;
+    while !is_done {
+        is_done = fixture.partitions().loading.is_done();
+        fixture.partitions().checkpoint_log_starts();
+        let text = fixture.text("/data/log-start-offset-checkpoint");
+        assert_eq!(text.lines().nth(1), Some(LOGS.to_string().as_str()));
+    }
+    fixture.partitions().wait_for_logs();
+}
+
 /// The broker may shut down before its logs have been matched to the metadata.
 #[tokio::test]
 async fn unclaimed_logs_keep_their_checkpoints() {
