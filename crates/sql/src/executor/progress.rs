@@ -7,6 +7,7 @@
 //! known. Senders repeat their progress, so receivers do not store it.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 /// Limits the watermarks that wait for an idle partition that is unavailable.
 const UNCONFIRMED_MAX: usize = 32;
@@ -102,6 +103,8 @@ pub(super) struct PartitionClock {
     pub progress: Progress,
     /// The partition's end offset at `progress.known_at`.
     known_end: Option<i64>,
+    /// The offset after the last record that was read.
+    position: i64,
     /// A time as of which the partition is complete if it has no backlog a fetch later.
     checked_at: Option<i64>,
     silent_since: Option<i64>,
@@ -113,25 +116,37 @@ impl PartitionClock {
         Self {
             progress: Progress { watermark: time, ..Progress::START },
             known_end: None,
+            position: 0,
             checked_at: None,
             silent_since: None,
         }
     }
 
-    /// Notes records up to `last_offset`, which `backlog` more records follow.
-    pub fn on_records(&mut self, times: &[i64], last_offset: i64, backlog: Option<i64>, now: i64) {
+    /// Notes the records at `offsets`, which `backlog` more records follow.
+    pub fn on_records(
+        &mut self,
+        times: &[i64],
+        offsets: Range<i64>,
+        backlog: Option<i64>,
+        now: i64,
+    ) {
+        if offsets.start < self.position {
+            // The topic was recreated or truncated, so these records are not part of the old backlog.
+            self.known_end = None;
+        }
+        self.position = offsets.end;
         let progress = &mut self.progress;
         progress.watermark = times.iter().copied().fold(progress.watermark, i64::max);
         progress.is_idle = false;
         self.silent_since = Some(now);
         match self.known_end {
-            Some(end) if last_offset < end => return,
+            Some(end) if offsets.end <= end => return,
             Some(_) => {
                 progress.complete_at = progress.complete_at.max(progress.known_at - FETCH_DELAY_MS);
             }
             None => {}
         }
-        self.known_end = backlog.map(|backlog| last_offset + 1 + backlog);
+        self.known_end = backlog.map(|backlog| offsets.end + backlog);
         progress.known_at = now;
     }
 
@@ -187,11 +202,19 @@ mod tests {
     #[test]
     fn a_partition_that_is_never_drained_still_becomes_complete() {
         let mut clock = PartitionClock::new(-1);
-        clock.on_records(&[5], 9, Some(20), 1000);
-        clock.on_records(&[3], 19, Some(30), 2000);
+        clock.on_records(&[5], 0..10, Some(20), 1000);
+        clock.on_records(&[3], 10..20, Some(30), 2000);
         assert_eq!(clock.progress, Progress { watermark: 5, known_at: 1000, ..Progress::START });
-        clock.on_records(&[7], 30, Some(40), 3000);
+        clock.on_records(&[7], 20..31, Some(40), 3000);
         assert_eq!(clock.progress.complete_at, 1000 - FETCH_DELAY_MS);
         assert_eq!(clock.progress.known_at, 3000);
+    }
+
+    #[test]
+    fn records_of_a_recreated_topic_are_newer_than_the_old_backlog() {
+        let mut clock = PartitionClock::new(-1);
+        clock.on_records(&[5], 0..10, Some(100), 1000);
+        clock.on_records(&[7], 0..20, Some(0), 2000);
+        assert_eq!(clock.progress.known_at, 2000);
     }
 }

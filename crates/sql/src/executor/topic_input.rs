@@ -92,7 +92,7 @@ impl TopicInput {
         dataflow: &mut Dataflow,
         host: &mut dyn Host,
     ) -> Result<()> {
-        let Some(last) = records.last() else { return Ok(()) };
+        let Some((first, last)) = records.first().zip(records.last()) else { return Ok(()) };
         for scan in &mut self.scans {
             let mut batch = scan.reader.read(records, now)?;
             if scan.kind == SourceKind::Table {
@@ -101,7 +101,7 @@ impl TopicInput {
             }
             let clock =
                 scan.clocks.entry(last.partition).or_insert_with(|| PartitionClock::new(-1));
-            clock.on_records(&batch.times, last.offset, backlog, now);
+            clock.on_records(&batch.times, first.offset..last.offset + 1, backlog, now);
             dataflow.push(scan.step, batch, clock.progress.known_at, host)?;
         }
         Ok(())
