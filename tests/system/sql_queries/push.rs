@@ -282,11 +282,58 @@ async fn standard_join_follows_a_table_that_grows_or_is_recreated() {
     assert_joins(1, "more", START_MS).await;
 
     for (key, delay) in [("fewer", 60_000), ("as many", 120_000), ("as many again", 180_000)] {
-        sql.admin.delete_topics(&[TopicRef::Name("t".to_owned())]).await.expect("deleted");
-        sql.execute("DROP TABLE t;").await.expect("dropped");
-        create(&sql, "TABLE", "t", 1).await;
+        recreate(&sql, "TABLE", "t").await;
         assert_joins(0, key, START_MS + delay).await;
     }
+}
+
+/// Replaces a source and its topic with empty ones.
+async fn recreate(sql: &SqlNode, kind: &str, name: &str) {
+    sql.admin.delete_topics(&[TopicRef::Name(name.to_owned())]).await.expect("deleted");
+    sql.execute(&format!("DROP {kind} {name};")).await.expect("dropped");
+    create(sql, kind, name, 1).await;
+}
+
+/// Makes a query read one batch per fetch, and makes each fetch wait as long as it may.
+const SLOW_FETCHES: &str =
+    "SET 'fetch.min.bytes' = '1000000'; SET 'max.partition.fetch.bytes' = '1';";
+
+/// Writes the values below `count`, each in its own batch.
+async fn produce_batches(sql: &SqlNode, topic: &str, count: i64) {
+    for value in 0..count {
+        let record = record(topic, 0, START_MS, "k", value.to_string());
+        sql.produce(vec![record]).await.expect("the write succeeds");
+    }
+}
+
+#[tokio::test]
+async fn stream_that_is_recreated_while_a_table_loads_is_read_from_the_beginning() {
+    let sql = SqlNode::start().await;
+    for (kind, name, count) in [("TABLE", "t", 15), ("STREAM", "s", 1)] {
+        create(&sql, kind, name, 1).await;
+        produce_batches(&sql, name, count).await;
+    }
+    let query = format!(
+        "{SLOW_FETCHES} SET 'auto.offset.reset' = 'latest';
+         SELECT s.v FROM (SELECT * FROM s) s LEFT JOIN t ON s.k = t.k EMIT CHANGES;"
+    );
+    let mut result = sql.select(&query).await.expect("startup succeeds");
+    recreate(&sql, "STREAM", "s").await;
+    produce_batches(&sql, "s", 2).await;
+    let row = result.next().await.expect("the query runs").expect("a row");
+    assert_eq!(row.columns, [json!(0)]);
+}
+
+#[tokio::test]
+async fn pull_query_fails_if_its_stream_is_recreated() {
+    let sql = SqlNode::start().await;
+    create(&sql, "STREAM", "s", 1).await;
+    produce_batches(&sql, "s", 300).await;
+    let query = format!("{SLOW_FETCHES} SELECT v FROM s WHERE v < 0;");
+    let mut result = sql.select(&query).await.expect("startup succeeds");
+    recreate(&sql, "STREAM", "s").await;
+    let Err(error) = result.next().await else { panic!("the query should fail") };
+    assert!(error.contains("the result is incomplete"), "{error}");
 }
 
 #[tokio::test]

@@ -81,6 +81,7 @@ pub(super) async fn run(
         ..super::consumer_config(server, &engine.client_config())?
     })?;
     let partitions = partitions_of(consumer.cluster(), &print.topic).await?;
+    let topic_id = consumer.cluster().metadata().topic(&print.topic).map(|topic| topic.topic_id);
     let starts = if print.is_from_beginning {
         consumer.beginning_offsets(&partitions).await?
     } else {
@@ -88,7 +89,7 @@ pub(super) async fn run(
     };
     consumer.assign(&partitions).await?;
     for (partition, offset) in starts {
-        consumer.seek(&partition, offset)?;
+        consumer.seek_in_topic(&partition, topic_id.unwrap_or_default(), offset)?;
     }
     let id = format!("print_{}", server.next_query_number());
     let description = super::ClientQueryDescription::new(id, statement);

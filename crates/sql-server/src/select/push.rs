@@ -163,7 +163,7 @@ impl PushExecution {
             .update_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
         let records = self.inputs.poll(POLL_TIMEOUT).await.map_err(|error| error.to_string())?;
-        self.inputs.report_gaps(&self.reporter);
+        self.inputs.report_gaps(&self.reporter)?;
         self.backlog.add(&records);
         tokio::task::block_in_place(|| self.tasks.add_records(records))
             .map_err(|error| format!("{error:?}"))

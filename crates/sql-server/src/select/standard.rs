@@ -134,7 +134,7 @@ async fn push(
         inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
         let timeout = if has_more { Duration::ZERO } else { TICK_INTERVAL };
         let mut records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
-        inputs.report_gaps(reporter);
+        inputs.report_gaps(reporter)?;
         let now = server.admin.cluster().now_ms();
         high_watermarks.refresh(&server.admin, inputs.cluster(), now);
         // The partition counts must be at least as recent as the high watermarks.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use ottla_client::consumer::OffsetReset;
+use ottla_client::consumer::{Discontinuity, OffsetReset};
 use ottla_client::wire::Uuid;
 use ottla_client::{Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
 use ottla_sql::engine::InputTopic;
@@ -87,7 +87,9 @@ impl Inputs {
         }
         inputs.assign().await?;
         for (partition, offset) in &starts {
-            inputs.consumer.seek(partition, *offset)?;
+            // The topic may be recreated before its first fetch.
+            let topic_id = inputs.topic_ids.get(&partition.topic).copied().unwrap_or_default();
+            inputs.consumer.seek_in_topic(partition, topic_id, *offset)?;
         }
         Ok(inputs)
     }
@@ -261,9 +263,13 @@ impl Inputs {
         Ok(records)
     }
 
-    /// Reports the records and topics that were deleted unread since the last call.
-    pub fn report_gaps(&mut self, reporter: &ErrorReporter) {
+    /// Reports the records and topics that were deleted unread since the last call. Fails if a
+    /// bounded query's topic was recreated, because its end offsets no longer apply.
+    pub fn report_gaps(&mut self, reporter: &ErrorReporter) -> Result<(), String> {
         for gap in self.consumer.take_discontinuities() {
+            if self.is_bounded && matches!(gap, Discontinuity::Recreated { .. }) {
+                return Err(format!("{gap}, so the result is incomplete. Run the query again."));
+            }
             // The reporter adds the query ID. An empty value counts as an unreadable record.
             reporter(ProcessingError {
                 query: String::new(),
@@ -272,6 +278,7 @@ impl Inputs {
                 raw_value: Some(Bytes::new()),
             });
         }
+        Ok(())
     }
 
     /// Returns the number of unread records in each partition for which it is known.
