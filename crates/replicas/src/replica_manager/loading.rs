@@ -37,9 +37,6 @@ pub(super) struct LogLoader {
     /// unknown.
     unlisted: watch::Sender<usize>,
     threads: Mutex<Vec<Worker>>,
-    /// Held while a log passes from the unopened logs to its partition, and by checkpoints, which
-    /// would find it in neither place. It is acquired before the checkpoint lock.
-    pub(super) attaching: Mutex<()>,
 }
 
 /// A log directory's state.
@@ -61,6 +58,8 @@ struct UnopenedLogs {
     waiting: HashSet<TopicPartition>,
     /// Logs that failed to open.
     failed: HashSet<TopicPartition>,
+    /// A log that has just been opened. Checkpoints cannot find it until its partition is online.
+    attaching: Option<TopicPartition>,
 }
 
 #[derive(Debug, Default)]
@@ -91,7 +90,7 @@ impl LogLoader {
                 total: partitions.len(),
                 unopened: Mutex::new(UnopenedLogs {
                     waiting: partitions.iter().cloned().collect(),
-                    failed: HashSet::new(),
+                    ..UnopenedLogs::default()
                 }),
                 queues: Mutex::new(Queues {
                     unlisted: partitions.into_iter(),
@@ -104,12 +103,7 @@ impl LogLoader {
         let directories: Vec<LoadingDirectory> =
             listings.into_iter().map(directory_state).collect();
         let unlisted = directories.iter().map(|directory_state| directory_state.total).sum();
-        Self {
-            directories,
-            unlisted: watch::Sender::new(unlisted),
-            threads: Mutex::default(),
-            attaching: Mutex::default(),
-        }
+        Self { directories, unlisted: watch::Sender::new(unlisted), threads: Mutex::default() }
     }
 
     /// Returns true if a log is on disk but not open yet.
@@ -128,6 +122,13 @@ impl LogLoader {
     /// directory.
     pub(super) fn forget_failed(&self, directory: usize, name: &TopicPartition) {
         self.directories[directory].unopened.lock().failed.remove(name);
+    }
+
+    /// Drops the checkpointed offsets for an opened log, which has been attached or discarded.
+    pub(super) fn finish_attaching(&self, name: &TopicPartition) {
+        for directory_state in &self.directories {
+            directory_state.unopened.lock().attaching.take_if(|attaching| attaching == name);
+        }
     }
 
     /// Returns true once every log has been opened or has failed to open.
@@ -149,7 +150,8 @@ impl LogLoader {
         let offsets = offsets(&directory_state.listing);
         let unopened = directory_state.unopened.lock();
         let known = |name: &TopicPartition| Some((name.clone(), *offsets.get(name)?));
-        unopened.waiting.iter().chain(&unopened.failed).filter_map(known).collect()
+        let names = unopened.waiting.iter().chain(&unopened.failed).chain(&unopened.attaching);
+        names.filter_map(known).collect()
     }
 
     /// Returns the start offset that the previous process checkpointed for a log.
@@ -296,7 +298,10 @@ impl ReplicaManager {
             return;
         }
         match outcome {
-            Ok(log) => self.register_log(directory, log),
+            Ok(log) => {
+                self.register_log(directory, log);
+                directory_state.unopened.lock().attaching = Some(name.clone());
+            }
             Err(error) => {
                 tracing::error!(partition = %name, %error, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
@@ -305,7 +310,6 @@ impl ReplicaManager {
                 directory_state.unopened.lock().failed.insert(name.clone());
             }
         }
-        let _attaching_guard = self.loading.attaching.lock();
         // Do this last, so that the check for lost replicas always finds the log in at least one
         // collection.
         directory_state.unopened.lock().waiting.remove(name);
@@ -316,6 +320,7 @@ impl ReplicaManager {
             tracing::info!(directory = %path, "{opened}/{total} logs are open");
         }
         self.attach_opened_log(name);
+        self.loading.finish_attaching(name);
     }
 }
 

@@ -191,15 +191,14 @@ impl ReplicaManager {
         self.cluster.log_start_raised().await;
     }
 
-    /// Acquires a checkpoint's locks. Returns `None` before the logs have been matched to the
+    /// Acquires the checkpoint lock. Returns `None` before the logs have been matched to the
     /// metadata and after they are closed, when the checkpoints on disk are more complete.
-    fn begin_checkpoint(&self) -> Option<(MutexGuard<'_, ()>, MutexGuard<'_, CheckpointGate>)> {
+    fn begin_checkpoint(&self) -> Option<MutexGuard<'_, CheckpointGate>> {
         if !self.is_caught_up() {
             return None;
         }
-        let attaching = self.loading.attaching.lock();
         let end = self.checkpointing.lock();
-        (!end.is_shutting_down).then_some((attaching, end))
+        (!end.is_shutting_down).then_some(end)
     }
 
     /// Returns the directories where the checkpoint was not written.
@@ -212,6 +211,7 @@ impl ReplicaManager {
                 directory.log_directory.begin_high_watermark_checkpoint();
             }
         }
+        // If a log finishes opening in the meantime, its current offset replaces the old entry.
         let mut by_directory = self.last_checkpoints(kind);
         for partition in self.all() {
             if let Some(offset) = partition.with_log(|log| offset(log)) {
