@@ -93,17 +93,22 @@ impl LogDirectory {
         Ok(())
     }
 
-    /// Reads a checkpoint at startup, and rewrites it if it contains offsets from earlier logs.
+    /// Reads a checkpoint at startup, without the offsets of earlier logs.
     pub(super) fn read_and_repair_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
         let mut offsets = read_offsets_or_empty(self.disk.as_ref(), &self.path.join(file))?;
-        if self.drop_stale_offsets(file, &mut offsets)
-            && let Err(error) = self.checkpoint(file, &offsets)
+        self.repair_offsets(file, &mut offsets);
+        Ok(offsets)
+    }
+
+    /// Removes the offsets of earlier logs from a checkpoint, in memory and on disk.
+    pub(super) fn repair_offsets(&self, file: &'static str, offsets: &mut OffsetsByPartition) {
+        if self.drop_stale_offsets(file, offsets)
+            && let Err(error) = self.checkpoint(file, offsets)
         {
             // A node must be able to start on a full disk. The next periodic checkpoint replaces
             // the file.
             tracing::warn!(%error, "cannot remove stale offsets from a checkpoint");
         }
-        Ok(offsets)
     }
 
     /// Drops the offsets of logs that were created after the checkpoint was written, and returns true if there were any.

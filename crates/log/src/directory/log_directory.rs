@@ -9,7 +9,9 @@ use ottla_world::disk::{Lock, read_file, replace_file};
 use ottla_world::{DescriptorCache, Disk};
 use parking_lot::Mutex;
 
-use super::checkpoints::{CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition};
+use super::checkpoints::{
+    CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, read_offsets_or_empty,
+};
 use super::cleaner_checkpoint::CleanerCheckpoint;
 use super::inventory::Inventory;
 use super::wal::DirectoryWal;
@@ -64,6 +66,9 @@ impl LogDirectory {
             }
             Err(error) => return Err(Error::io("lock", &lock_path)(error)),
         };
+        // If this fails, the clean shutdown marker remains.
+        let mut high_watermarks =
+            read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
         let mut directory = LogDirectory {
             cleaner_checkpoint: Arc::new(CleanerCheckpoint::read(Arc::clone(&disk), path)?),
             watermark_checkpoint: Arc::new(WatermarkCheckpoint::new(Arc::clone(&disk), path)),
@@ -84,7 +89,8 @@ impl LogDirectory {
             // directory.
             sync_parent_directory(directory.disk.as_ref(), path)?;
         }
-        directory.high_watermarks = directory.read_and_repair_offsets(HIGH_WATERMARKS)?;
+        directory.repair_offsets(HIGH_WATERMARKS, &mut high_watermarks);
+        directory.high_watermarks = high_watermarks;
         Ok(directory)
     }
 
