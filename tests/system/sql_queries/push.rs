@@ -325,15 +325,21 @@ async fn stream_that_is_recreated_while_a_table_loads_is_read_from_the_beginning
 }
 
 #[tokio::test]
-async fn pull_query_fails_if_its_stream_is_recreated() {
+async fn pull_query_fails_if_its_topic_is_deleted_or_recreated() {
     let sql = SqlNode::start().await;
     create(&sql, "STREAM", "s", 1).await;
-    produce_batches(&sql, "s", 300).await;
-    let query = format!("{SLOW_FETCHES} SELECT v FROM s WHERE v < 0;");
-    let mut result = sql.select(&query).await.expect("startup succeeds");
-    recreate(&sql, "STREAM", "s").await;
-    let Err(error) = result.next().await else { panic!("the query should fail") };
-    assert!(error.contains("the result is incomplete"), "{error}");
+    for is_recreated in [true, false] {
+        produce_batches(&sql, "s", 300).await;
+        let query = format!("{SLOW_FETCHES} SELECT v FROM s WHERE v < 0;");
+        let mut result = sql.select(&query).await.expect("startup succeeds");
+        if is_recreated {
+            recreate(&sql, "STREAM", "s").await;
+        } else {
+            sql.admin.delete_topics(&[TopicRef::Name("s".to_owned())]).await.expect("deleted");
+        }
+        let Err(error) = result.next().await else { panic!("the query should fail") };
+        assert!(error.contains("the result is incomplete"), "{error}");
+    }
 }
 
 #[tokio::test]

@@ -17,7 +17,7 @@ use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
 use crate::error::{ApiError, BAD_REQUEST};
-use crate::select::{consumer_config, partitions_of};
+use crate::select::{CREATION_TIMEOUT, consumer_config, partitions_of};
 use crate::server::Server;
 
 /// Default for `buffered.records.per.partition`.
@@ -33,6 +33,8 @@ pub(in crate::select) struct Inputs {
     topic_ids: BTreeMap<Arc<str>, Uuid>,
     /// True if the query ends after reading the records that existed when it started.
     is_bounded: bool,
+    /// Since when the metadata has lacked a partition that a bounded query still has to read.
+    missing_since: Option<Instant>,
     /// True while the priority tables are loading and all other partitions are paused.
     is_loading: bool,
     /// True to skip records without a key or a value.
@@ -76,6 +78,7 @@ impl Inputs {
             counts: PartitionCounts::new(),
             topic_ids: BTreeMap::new(),
             is_bounded,
+            missing_since: None,
             is_loading: false,
             skips_nulls: false,
             buffered_max: usize::try_from(buffered_max).unwrap_or(0).max(1),
@@ -264,7 +267,7 @@ impl Inputs {
     }
 
     /// Reports the records and topics that were deleted unread since the last call. Fails if a
-    /// bounded query's topic was recreated, because its end offsets no longer apply.
+    /// bounded query's topic was deleted, because it cannot reach its end offsets.
     pub fn report_gaps(&mut self, reporter: &ErrorReporter) -> Result<(), String> {
         for gap in self.consumer.take_discontinuities() {
             if self.is_bounded && matches!(gap, Discontinuity::Recreated { .. }) {
@@ -278,7 +281,23 @@ impl Inputs {
                 raw_value: Some(Bytes::new()),
             });
         }
-        Ok(())
+        if self.is_bounded { self.check_unread_partitions_exist() } else { Ok(()) }
+    }
+
+    fn check_unread_partitions_exist(&mut self) -> Result<(), String> {
+        let image = self.consumer.cluster().metadata();
+        let missing = self.partitions.iter().find(|(key, input)| {
+            input.backlog_end.is_some() && image.partition(&key.topic, key.partition).is_none()
+        });
+        let Some((partition, _)) = missing else {
+            self.missing_since = None;
+            return Ok(());
+        };
+        // The metadata may come from a broker that does not know a new partition yet.
+        if self.missing_since.get_or_insert_with(Instant::now).elapsed() < CREATION_TIMEOUT {
+            return Ok(());
+        }
+        Err(format!("Partition {partition} no longer exists, so the result is incomplete."))
     }
 
     /// Returns the number of unread records in each partition for which it is known.
