@@ -13,7 +13,7 @@ use crate::commands;
 const TEST: &str = "life::results";
 
 /// Commit of the last release.
-const PREVIOUS_RELEASE: &str = "bdd752ba";
+const PREVIOUS_RELEASE: &str = "338b6f6d3";
 
 /// Runs of at least this length always start with an upgrade.
 const LONG_MINUTES: f64 = 30.0;
