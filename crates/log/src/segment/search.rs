@@ -1,7 +1,16 @@
 //! Lookups by offset and timestamp within a segment.
+//!
+//! An offset index entry promises only that the batches before its position end before its offset.
+//! Ottla indexes the last offset of the batch at that position. Older releases of Apache Kafka wrote
+//! one entry for all batches of an append (KAFKA-806), with the position of the first batch and the
+//! offset of any record in the append.
+//!
+//! Neither the index nor a batch's base offset has a checksum. If the two disagree, a search starts
+//! one entry earlier, so that the scan checks the batch against its predecessor.
 use ottla_ids::LeaderEpoch;
 use ottla_wire::records::{BatchHeader, BatchView};
 
+use super::offset_index::OffsetPosition;
 use super::time_index::TimestampAt;
 use super::{LocatedBatch, Scan, ScanResult, Segment};
 use crate::error::{Error, Result};
@@ -85,18 +94,10 @@ impl Segment {
     /// is ignored.
     pub(super) fn scan_from(&self, offset: i64) -> Result<Scan<'_>> {
         let entry = self.offset_index.lookup(offset)?;
-        let from_start = Scan::headers(self.records(), 0, self.bytes);
-        if entry.position == 0 {
-            return Ok(from_start);
+        if let Some(scan) = self.scan_at_entry(entry)? {
+            return Ok(scan);
         }
-        let mut scan = Scan::headers(self.records(), entry.position, self.bytes);
-        if entry.position < self.bytes
-            && let ScanResult::Batch(located) = scan.find()?
-            && located.header.last_offset() == entry.offset
-        {
-            if entry.offset >= offset {
-                scan.seek(located.position);
-            }
+        if let Some(scan) = self.scan_before_entry(entry)? {
             return Ok(scan);
         }
         tracing::warn!(
@@ -104,7 +105,38 @@ impl Segment {
             entry.offset, entry.position,
             "wrong index entry: searching from the start of the segment"
         );
-        Ok(from_start)
+        Ok(Scan::headers(self.records(), 0, self.bytes))
+    }
+
+    /// Starts a header scan at the batch that contains an index entry's offset. Returns `None`
+    /// unless the entry or the preceding batch confirms that batch's offsets.
+    fn scan_at_entry(&self, entry: OffsetPosition) -> Result<Option<Scan<'_>>> {
+        let mut scan = Scan::headers(self.records(), entry.position, self.bytes);
+        if entry.position == 0 {
+            return Ok(Some(scan));
+        }
+        while let ScanResult::Batch(LocatedBatch { position, header }) = scan.find()? {
+            if header.last_offset() >= entry.offset {
+                let is_confirmed = header.last_offset() == entry.offset
+                    || (position > entry.position && header.base_offset <= entry.offset);
+                scan.seek(position);
+                return Ok(is_confirmed.then_some(scan));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Starts a header scan at the index entry before `entry`. Returns `None` unless a batch that
+    /// ends before the offset of `entry` starts there.
+    fn scan_before_entry(&self, entry: OffsetPosition) -> Result<Option<Scan<'_>>> {
+        let position = self.offset_index.lookup(entry.offset - 1)?.position;
+        let mut scan = Scan::headers(self.records(), position, self.bytes);
+        if position == 0 {
+            return Ok(Some(scan));
+        }
+        let ScanResult::Batch(first) = scan.find()? else { return Ok(None) };
+        scan.seek(position);
+        Ok((first.header.last_offset() < entry.offset).then_some(scan))
     }
 
     /// Starts a header scan at the last batch in the offset index.
@@ -233,3 +265,6 @@ impl Segment {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests;
