@@ -17,6 +17,7 @@
 //! - `object_storage`: partition snapshots in object storage, and the journal of diskless topics
 //! - `throttles`: replication quotas
 //! - [`waiters`]: wakes long polls and `acks=all` requests
+//! - `watches`: tells fetch sessions and fetchers which quiet partitions have changed
 //! - [`cleaner`]: log compaction
 //! - `fixture`: test fixtures on an in-memory disk
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
@@ -34,6 +35,7 @@ mod remote;
 mod replica_manager;
 mod throttles;
 mod waiters;
+mod watches;
 
 #[cfg(any(test, feature = "fixture"))]
 pub mod fixture;
@@ -54,3 +56,4 @@ pub use replica_manager::{
     assignment_request,
 };
 pub use waiters::{Registration, Waiter, Waiters, WakeCondition};
+pub use watches::Version;

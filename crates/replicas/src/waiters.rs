@@ -11,6 +11,8 @@ use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::watches::Watchers;
+
 /// A byte count large enough to wake any waiter.
 pub const ENOUGH: i64 = 1 << 40;
 
@@ -49,7 +51,8 @@ impl Waiter {
         self.0.notify.notify_one();
     }
 
-    fn credit(&self, bytes: i64) {
+    /// Counts bytes that have become readable, and wakes the sleeper if they are enough.
+    pub fn credit(&self, bytes: i64) {
         let before = self.0.bytes_missing.fetch_sub(bytes, Ordering::AcqRel);
         if before <= bytes {
             self.wake();
@@ -83,6 +86,7 @@ pub struct Waiters {
     count: AtomicUsize,
     next_id: AtomicU64,
     entries: Mutex<Vec<Entry>>,
+    watchers: Arc<Watchers>,
 }
 
 impl Waiters {
@@ -132,9 +136,16 @@ impl Waiters {
         });
     }
 
-    /// Wakes all waiters, for example after a leader change, deletion or disk failure.
+    /// Wakes all waiters and triggers all watches, for example after a leader change, deletion or
+    /// disk failure.
     pub fn changed(&self) {
+        self.watchers.changed();
         self.for_each(|entry| entry.waiter.wake());
+    }
+
+    /// Returns the watches, which outlast a request.
+    pub(crate) fn watchers(&self) -> &Arc<Watchers> {
+        &self.watchers
     }
 
     /// Returns the number of waiters.

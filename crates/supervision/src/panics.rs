@@ -17,7 +17,7 @@ use std::ops::{Deref, DerefMut};
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use futures_util::FutureExt as _;
 use parking_lot::{Mutex, MutexGuard};
@@ -91,6 +91,16 @@ impl<T> CriticalMutex<T> {
     /// Waits for the lock.
     pub fn lock(&self) -> CriticalGuard<'_, T> {
         CriticalGuard::new(self.0.lock())
+    }
+
+    /// Acquires the lock if it is free.
+    pub fn try_lock(&self) -> Option<CriticalGuard<'_, T>> {
+        self.0.try_lock().map(CriticalGuard::new)
+    }
+
+    /// Waits for the lock for at most `timeout`.
+    pub fn try_lock_for(&self, timeout: Duration) -> Option<CriticalGuard<'_, T>> {
+        self.0.try_lock_for(timeout).map(CriticalGuard::new)
     }
 
     /// Waits for the lock until a deadline.

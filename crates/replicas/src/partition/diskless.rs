@@ -21,11 +21,11 @@ use std::time::Duration;
 use ottla_diskless::{Error, JournaledOffsets, LeaderLog, LockedLog};
 use ottla_ids::LeaderEpoch;
 use ottla_log::{EmptiedMarker, Log};
-use ottla_supervision::panics::CriticalGuard;
 use tokio::sync::Notify;
 
 use super::Partition;
 use super::leadership::Role;
+use super::lock::PartitionGuard;
 use super::settings::SnapshotSettings;
 use super::state::PartitionState;
 use super::storage_state::{JournalProgress, Phase, StorageTaskSpec};
@@ -304,7 +304,7 @@ impl LeaderLogHandle {
         Ok(())
     }
 
-    fn state(&self) -> Result<CriticalGuard<'_, PartitionState>, Error> {
+    fn state(&self) -> Result<PartitionGuard<'_>, Error> {
         let state = self.partition.state.lock();
         if state.stored.led_epoch().is_some_and(|led| led.leader_epoch == self.leader_epoch) {
             Ok(state)

@@ -109,7 +109,7 @@ impl Partition {
         let index = self.index();
         let now = self.cluster.now();
         let wait = self.cluster.throttles.follower.wait(topic, index, now)?;
-        let is_in_sync = self.state.lock().leadership.is_in_sync(self.identity.broker_id);
+        let is_in_sync = self.summary().is_in_sync;
         (!is_in_sync).then_some(wait.min(THROTTLED_MAX))
     }
 
@@ -118,9 +118,8 @@ impl Partition {
     /// of the throttle's rate.
     pub(crate) fn needs_live_fetcher(&self) -> bool {
         let is_throttled = self.cluster.throttles.follower.limits(self.topic(), self.index());
-        let state = self.state.lock();
-        state.leadership.is_in_sync(self.identity.broker_id)
-            || (state.isr_len() < state.min_isr() && !is_throttled)
+        let summary = self.summary();
+        summary.is_in_sync || (summary.isr_len < summary.min_isr && !is_throttled)
     }
 
     /// Returns how long to wait after a failed fetch, given `replica.fetch.backoff.ms`.
@@ -251,10 +250,9 @@ impl Partition {
 
     /// Returns the log end offset if the records before it do not satisfy `ottla.durability` yet.
     pub(crate) fn unsynced_end(&self) -> Option<i64> {
-        self.with_log(|log| {
-            let end = log.log_end_offset();
-            (!log.is_offline() && log.durable_end() < end).then_some(end)
-        })?
+        let summary = self.current_summary();
+        let end = summary.offsets.ok()?.log_end;
+        (summary.durable_end? < end).then_some(end)
     }
 
     /// Waits until the records satisfy `ottla.durability`, because the next fetch acknowledges

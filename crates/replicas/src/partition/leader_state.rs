@@ -92,6 +92,11 @@ impl LeaderState {
         self.followers.get(&replica)
     }
 
+    /// Returns the number of followers that have fetched.
+    pub(super) fn follower_count(&self) -> usize {
+        self.followers.len()
+    }
+
     /// Returns the time of a follower's last fetch, or the start of the epoch if there was none.
     pub(super) fn last_heard_from(&self, replica: NodeId) -> MonotonicTime {
         self.followers.get(&replica).map_or(self.started_at, |follower| follower.fetched_at)

@@ -14,6 +14,7 @@ mod inspect;
 mod isolation;
 mod leader_state;
 mod leadership;
+mod lock;
 mod mirroring;
 mod offsets;
 mod read;

@@ -7,7 +7,6 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_ids::NodeId;
 use ottla_log::{AppendPolicy, Log, Offsets};
-use ottla_supervision::panics::CriticalMutex;
 use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
@@ -16,6 +15,7 @@ use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
 use super::future::FutureReplica;
 use super::leadership::Leadership;
+use super::lock::PartitionLock;
 use super::settings::TopicSettings;
 use super::storage_state::ObjectStorageState;
 use super::traffic::TrafficSample;
@@ -51,7 +51,7 @@ pub(crate) struct Services {
 #[derive(Debug)]
 pub struct Partition {
     pub(super) identity: PartitionIdentity,
-    pub(super) state: CriticalMutex<PartitionState>,
+    pub(super) state: PartitionLock,
     /// A copy of the log's append policy, for validating records without the lock.
     pub(super) policy: ArcSwap<AppendPolicy>,
     pub(super) waiters: Arc<Waiters>,
@@ -108,11 +108,12 @@ impl Partition {
             deletes_on_disable: false,
             stored: ObjectStorageState::default(),
         };
+        let waiters = Arc::<Waiters>::default();
         Self {
+            state: PartitionLock::new(state, identity.broker_id, Arc::clone(&waiters)),
             identity,
-            state: CriticalMutex::new(state),
             policy,
-            waiters: Arc::default(),
+            waiters,
             counters: Counters::default(),
             samples: Mutex::new(
                 [TrafficSample::new(services.cluster.now(), &Counts::default()); 2],
@@ -178,12 +179,12 @@ impl Partition {
     /// `KAFKA_STORAGE_ERROR`.
     #[must_use]
     pub fn is_offline(&self) -> bool {
-        self.state.lock().log.as_ref().is_some_and(Log::is_offline)
+        self.current_summary().offsets == Err(ErrorCode::KafkaStorageError)
     }
 
     /// Returns true while the log rejects appends because its disk is full.
     pub(crate) fn is_disk_full(&self) -> bool {
-        self.state.lock().log.as_ref().is_some_and(Log::is_disk_full)
+        self.summary().is_disk_full
     }
 
     /// Returns the log's offsets.
@@ -192,7 +193,7 @@ impl Partition {
     /// Returns `KAFKA_STORAGE_ERROR` if the log is offline, or `NOT_LEADER_OR_FOLLOWER` if it was
     /// deleted.
     pub fn log_offsets(&self) -> Result<Offsets, ErrorCode> {
-        self.state.lock().log().map(Log::offsets)
+        self.current_summary().offsets
     }
 
     /// Returns the log's size and state for metrics and DescribeLogDirs, or `None` if the log is

@@ -1,0 +1,181 @@
+//! The partition's lock, and the summary of its state that can be read without the lock.
+//!
+//! Releasing the lock publishes the summary, and ends the partition's watches if it has changed.
+//! Code that changes a role or an offset therefore cannot forget to tell the fetch sessions.
+//!
+//! The lock is held during writes, so a slow disk can keep it for a long time. Work that serves many
+//! partitions uses [`PartitionLock::lock_unless_stuck`], and returns to the partition when it is woken.
+
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
+use ottla_log::{Log, Offsets};
+use ottla_supervision::panics::{CriticalGuard, CriticalMutex};
+use ottla_wire::ErrorCode;
+use parking_lot::Mutex;
+
+use super::Partition;
+use super::leader_state::LeaderState;
+use super::state::PartitionState;
+use crate::waiters::Waiters;
+
+/// Time after which a held lock counts as stuck. An ordinary append takes microseconds.
+const STUCK_AFTER: Duration = Duration::from_millis(10);
+
+/// A partition's role and offsets. It includes everything that decides a fetch at the end of the
+/// log, on the leader and on the follower, and takes constant time to compute.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Summary {
+    pub leader: NodeId,
+    pub leader_epoch: LeaderEpoch,
+    pub partition_epoch: PartitionEpoch,
+    pub is_serving_blocked: bool,
+    /// True if this broker's replica is in the ISR.
+    pub is_in_sync: bool,
+    pub isr_len: usize,
+    pub min_isr: usize,
+    /// The number of followers that have fetched from this leader.
+    pub followers: usize,
+    /// The offsets, or the error for a log that is offline or closed.
+    pub offsets: Result<Offsets, ErrorCode>,
+    pub durable_end: Option<i64>,
+    pub latest_epoch: Option<LeaderEpoch>,
+    pub checkpointed_start: i64,
+    pub log_start_needs_checkpoint: bool,
+    pub is_disk_full: bool,
+}
+
+impl Summary {
+    fn new(state: &PartitionState, broker_id: NodeId) -> Self {
+        let leadership = &state.leadership;
+        let log = state.log.as_ref();
+        Self {
+            leader: leadership.assignment.leader,
+            leader_epoch: leadership.leader_epoch(),
+            partition_epoch: leadership.assignment.partition_epoch,
+            is_serving_blocked: leadership.is_serving_blocked(),
+            is_in_sync: leadership.is_in_sync(broker_id),
+            isr_len: state.isr_len(),
+            min_isr: state.min_isr(),
+            followers: leadership.leader_state().map_or(0, LeaderState::follower_count),
+            offsets: state.log().map(Log::offsets),
+            durable_end: log.map(Log::durable_end),
+            latest_epoch: log.and_then(Log::latest_epoch),
+            checkpointed_start: state.checkpointed_start,
+            log_start_needs_checkpoint: log.is_some_and(Log::log_start_needs_checkpoint),
+            is_disk_full: log.is_some_and(Log::is_disk_full),
+        }
+    }
+}
+
+impl Partition {
+    /// Returns the summary as of the last release of the lock, without waiting.
+    ///
+    /// A waiter can be woken before that release, so it must check its condition with
+    /// [`Partition::current_summary`] instead.
+    pub(crate) fn summary(&self) -> Summary {
+        *self.state.summary.lock()
+    }
+
+    /// Like [`Partition::summary`], but includes a change in progress unless the lock is stuck.
+    pub(crate) fn current_summary(&self) -> Summary {
+        drop(self.state.lock_unless_stuck());
+        self.summary()
+    }
+}
+
+/// The lock that guards a partition's state.
+#[derive(Debug)]
+pub(super) struct PartitionLock {
+    state: CriticalMutex<PartitionState>,
+    summary: Mutex<Summary>,
+    /// True if a caller has given up waiting for the current holder.
+    is_stuck: AtomicBool,
+    waiters: Arc<Waiters>,
+    broker_id: NodeId,
+}
+
+impl PartitionLock {
+    pub(super) fn new(state: PartitionState, broker_id: NodeId, waiters: Arc<Waiters>) -> Self {
+        Self {
+            summary: Mutex::new(Summary::new(&state, broker_id)),
+            state: CriticalMutex::new(state),
+            is_stuck: AtomicBool::new(false),
+            waiters,
+            broker_id,
+        }
+    }
+
+    /// Waits for the lock.
+    pub(super) fn lock(&self) -> PartitionGuard<'_> {
+        self.guard(self.state.lock())
+    }
+
+    /// Waits for the lock until a deadline.
+    pub(super) fn try_lock_until(&self, deadline: Instant) -> Option<PartitionGuard<'_>> {
+        self.state.try_lock_until(deadline).map(|state| self.guard(state))
+    }
+
+    /// Waits briefly for the lock, or not at all if it is known to be stuck. If this returns `None`,
+    /// the release of the lock wakes all waiters and ends all watches.
+    pub(super) fn lock_unless_stuck(&self) -> Option<PartitionGuard<'_>> {
+        if !self.is_stuck.load(Ordering::Relaxed)
+            && let Some(state) = self.state.try_lock_for(STUCK_AFTER)
+        {
+            return Some(self.guard(state));
+        }
+        // Both sides swap the flag, so either the holder sees it or this attempt sees the release.
+        self.is_stuck.swap(true, Ordering::AcqRel);
+        self.state.try_lock().map(|state| self.guard(state))
+    }
+
+    fn guard<'a>(&'a self, state: CriticalGuard<'a, PartitionState>) -> PartitionGuard<'a> {
+        PartitionGuard { lock: self, state: Some(state), may_have_changed: false }
+    }
+
+    /// Stores the summary of `state`. Returns true if it has changed.
+    fn publish(&self, state: &PartitionState) -> bool {
+        let summary = Summary::new(state, self.broker_id);
+        std::mem::replace(&mut *self.summary.lock(), summary) != summary
+    }
+}
+
+/// The guard for a locked partition.
+#[derive(Debug)]
+#[must_use]
+pub(super) struct PartitionGuard<'a> {
+    lock: &'a PartitionLock,
+    /// `None` only while the guard is dropped.
+    state: Option<CriticalGuard<'a, PartitionState>>,
+    may_have_changed: bool,
+}
+
+impl Deref for PartitionGuard<'_> {
+    type Target = PartitionState;
+
+    fn deref(&self) -> &PartitionState {
+        self.state.as_ref().expect("the lock is held until the guard is dropped")
+    }
+}
+
+impl DerefMut for PartitionGuard<'_> {
+    fn deref_mut(&mut self) -> &mut PartitionState {
+        self.may_have_changed = true;
+        self.state.as_mut().expect("the lock is held until the guard is dropped")
+    }
+}
+
+impl Drop for PartitionGuard<'_> {
+    fn drop(&mut self) {
+        let has_changed = self.may_have_changed && self.lock.publish(self);
+        self.state = None;
+        if self.lock.is_stuck.swap(false, Ordering::AcqRel) {
+            self.lock.waiters.changed();
+        } else if has_changed {
+            self.lock.waiters.watchers().changed();
+        }
+    }
+}
