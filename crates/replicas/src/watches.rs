@@ -1,7 +1,8 @@
 //! Tells a fetch session or a replica fetcher which of its quiet partitions have changed.
 //!
-//! The owner notes a partition's [`Version`], examines the partition, and starts a watch if there is
-//! nothing to do. Starting fails if the version has changed in the meantime, so no change is missed.
+//! To miss no change, the owner either starts a watch before it examines the partition, or checks
+//! after starting it that the partition still has the [`Version`] that it examined.
+//!
 //! The first change ends the watch, and adds the partition to the owner's [`ChangeList`]. A quiet
 //! partition therefore costs its owner nothing, and a busy partition has no watches to notify.
 
@@ -52,7 +53,7 @@ impl ChangeList {
 /// One owner's interest in the next change of one partition.
 #[derive(Debug)]
 pub(crate) struct Watch {
-    partition: TopicIdPartition,
+    pub partition: TopicIdPartition,
     list: Arc<ChangeList>,
     /// Set when the watch ends.
     last_renewal: OnceLock<MonotonicTime>,
@@ -92,21 +93,16 @@ impl Watchers {
         Version(self.version.load(Ordering::Acquire))
     }
 
-    /// Starts a watch. Returns `None` if the partition has changed since `seen`.
+    /// Starts a watch. Afterward, [`Watchers::version`] counts every change that it has missed.
     pub fn watch(
         self: &Arc<Self>,
         partition: TopicIdPartition,
-        seen: Version,
         list: &Arc<ChangeList>,
-    ) -> Option<WatchGuard> {
-        let mut watches = self.watches.lock();
-        if self.version() != seen {
-            return None;
-        }
+    ) -> WatchGuard {
         let list = Arc::clone(list);
         let watch = Arc::new(Watch { partition, list, last_renewal: OnceLock::new() });
-        watches.push(Arc::clone(&watch));
-        Some(WatchGuard { watchers: Arc::clone(self), watch })
+        self.watches.lock().push(Arc::clone(&watch));
+        WatchGuard { watchers: Arc::clone(self), watch }
     }
 
     /// Triggers all watches.

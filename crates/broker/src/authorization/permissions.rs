@@ -111,6 +111,11 @@ impl Permissions {
         self.rules.is_some()
     }
 
+    /// Returns a number that changes with the ACLs, or `None` if there is no authorizer.
+    pub(crate) fn rules_version(&self) -> Option<u64> {
+        self.rules.as_ref().map(|rules| rules.load().number)
+    }
+
     /// Applies the cluster's current ACLs. Must not be called concurrently.
     pub fn publish(&self, security: &Security) {
         let Some(rules) = &self.rules else { return };

@@ -18,7 +18,7 @@ const TOPIC_FAMILIES: [TopicFamily; 11] = [
     ("replicationbytesout", "Bytes sent to followers", |counts| counts.replication_bytes_out),
     ("bytesrejected", "Bytes of batches that were too large", |counts| counts.bytes_rejected),
     ("totalproducerequests", "Partitions in produce requests", |counts| counts.produce_requests),
-    ("totalfetchrequests", "Partitions in fetch requests", |counts| counts.fetch_requests),
+    ("totalfetchrequests", "Partitions read by fetch requests", |counts| counts.fetch_requests),
     ("failedproducerequests", "Appends that failed unexpectedly", |counts| {
         counts.failed_produce_requests
     }),

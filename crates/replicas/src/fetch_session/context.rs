@@ -3,11 +3,12 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use ottla_time::MonotonicTime;
 use ottla_wire::ErrorCode;
 use parking_lot::Mutex;
 
 use super::cache::FetchSessions;
-use super::session::{PartitionKey, ReportedState, Session, TopicKey};
+use super::session::{PartitionKey, Session, SessionResponse, TopicKey};
 use super::{FINAL_EPOCH, INITIAL_EPOCH, NO_SESSION, next_epoch};
 use crate::partition::PartitionRequest;
 
@@ -19,6 +20,10 @@ pub struct SessionRequest {
     /// True if topics are identified by ID (version 13 and later).
     pub uses_topic_ids: bool,
     pub is_from_follower: bool,
+    /// A hash of everything outside a partition that decides the result of reading it, such as the
+    /// isolation level and the ACLs. When it changes, every partition is read again.
+    pub scope: u64,
+    pub received_at: MonotonicTime,
     pub partitions: Vec<(PartitionKey, PartitionRequest)>,
     pub forgotten: Vec<PartitionKey>,
 }
@@ -40,6 +45,7 @@ enum RequestKind {
     Full {
         uses_topic_ids: bool,
         is_from_follower: bool,
+        scope: u64,
     },
     Incremental {
         id: i32,
@@ -69,9 +75,25 @@ impl FetchContext {
             }
         }
     }
-}
 
-impl FetchContext {
+    /// Returns true if the session has partitions that are read only after they change.
+    #[must_use]
+    pub fn has_parked(&self) -> bool {
+        matches!(&self.kind, RequestKind::Incremental { session, .. } if session.lock().has_parked())
+    }
+
+    /// Waits until parked partitions change, and returns them to be read. Returns `None` if a later
+    /// request has taken over the session.
+    pub async fn changed(&self) -> Option<Vec<PartitionToRead>> {
+        let RequestKind::Incremental { expected_epoch, session, .. } = &self.kind else {
+            return std::future::pending().await;
+        };
+        let changes = Arc::clone(&session.lock().changes);
+        changes.changed().await;
+        let mut session = session.lock();
+        (session.epoch == *expected_epoch).then(|| session.take_changed())
+    }
+
     /// Finishes a request whose records are withheld, and returns the session ID for the response.
     /// An existing session is left unchanged, and no new session is created.
     ///
@@ -111,7 +133,7 @@ impl FetchSessions {
             let kind = if epoch == FINAL_EPOCH {
                 RequestKind::Sessionless
             } else {
-                RequestKind::Full { uses_topic_ids, is_from_follower }
+                RequestKind::Full { uses_topic_ids, is_from_follower, scope: request.scope }
             };
             return Ok(FetchContext { kind, to_read: deduplicate(request.partitions, resolve) });
         }
@@ -140,13 +162,10 @@ impl FetchSessions {
         drop(slots);
         let expected_epoch = next_epoch(epoch);
         locked.epoch = expected_epoch;
-        let mut to_read = Vec::with_capacity(locked.len());
-        locked.visit(resolve, |key, topic, request| {
-            let key = key.clone();
-            let topic = topic.cloned();
-            let request = request.clone();
-            to_read.push(PartitionToRead { key, topic, request });
-        });
+        locked.set_scope(request.scope);
+        let to_read = locked.list_active(resolve);
+        // This request counts as a fetch of the partitions that are still parked.
+        locked.changes.renew(request.received_at);
         drop(locked);
         Ok(FetchContext {
             kind: RequestKind::Incremental { id: session_id, expected_epoch, session },
@@ -160,18 +179,18 @@ impl FetchSessions {
     /// # Errors
     /// Returns `INVALID_FETCH_SESSION_EPOCH` and the session ID if another request has used the
     /// session in the meantime.
-    pub fn close<Answer>(
+    pub fn close(
         &self,
         context: FetchContext,
-        responses: &mut Vec<(PartitionKey, Answer)>,
-        state_of: impl Fn(&Answer) -> ReportedState,
+        responses: &mut Vec<(PartitionKey, impl SessionResponse)>,
         now_ms: i64,
         random: impl FnMut() -> u64,
     ) -> Result<i32, (ErrorCode, i32)> {
         match context.kind {
             RequestKind::Sessionless => Ok(NO_SESSION),
-            RequestKind::Full { uses_topic_ids, is_from_follower } => {
+            RequestKind::Full { uses_topic_ids, is_from_follower, scope } => {
                 let mut session = Session::new(uses_topic_ids);
+                session.set_scope(scope);
                 let mut to_read: HashMap<_, _> = context
                     .to_read
                     .into_iter()
@@ -180,7 +199,10 @@ impl FetchSessions {
                 for (key, response) in responses.iter() {
                     if let Some(PartitionToRead { topic, request, .. }) = to_read.remove(key) {
                         session.set(key, topic.as_ref(), request);
-                        session.remember(key, &state_of(response));
+                        if let Some(state) = response.reported_state() {
+                            session.remember(key, &state);
+                        }
+                        session.park_if_idle(key, response);
                     }
                 }
                 Ok(self.insert(session, is_from_follower, now_ms, random))
@@ -190,7 +212,12 @@ impl FetchSessions {
                 if session.epoch != expected_epoch {
                     return Err((ErrorCode::InvalidFetchSessionEpoch, id));
                 }
-                responses.retain(|(key, response)| session.update(key, &state_of(response)));
+                responses.retain(|(key, response)| {
+                    let state = response.reported_state();
+                    let must_include = state.is_some_and(|state| session.update(key, &state));
+                    session.park_if_idle(key, response);
+                    must_include
+                });
                 Ok(id)
             }
         }

@@ -9,7 +9,7 @@ pub mod session;
 
 pub use cache::FetchSessions;
 pub use context::{FetchContext, SessionRequest};
-pub use session::{PartitionKey, ReportedState, TopicKey};
+pub use session::{IdleRead, PartitionKey, ReportedState, SessionResponse, TopicKey};
 
 /// The session ID that means no session.
 pub const NO_SESSION: i32 = 0;

@@ -37,6 +37,8 @@ fn request(session_id: i32, epoch: i32, partitions: &[(PartitionKey, i64)]) -> S
         epoch,
         uses_topic_ids: partitions.first().is_some_and(|(key, _)| key.topic.is_id()),
         is_from_follower: false,
+        scope: 0,
+        received_at: ottla_time::MonotonicTime::ZERO,
         partitions,
         forgotten: Vec::new(),
     }
@@ -57,6 +59,16 @@ const QUIET: ReportedState = ReportedState {
     is_urgent: false,
 };
 
+impl SessionResponse for ReportedState {
+    fn reported_state(&self) -> Option<ReportedState> {
+        Some(*self)
+    }
+
+    fn idle_read(&self) -> Option<IdleRead<'_>> {
+        None
+    }
+}
+
 /// Sends a request and responds for each partition with the state returned by `state_for`. Returns the
 /// session ID and the partitions in the response.
 fn round(
@@ -74,7 +86,7 @@ fn round(
         next = next.wrapping_add(1 << 33);
         next
     };
-    let closed = sessions.close(context, &mut responses, |state| *state, now_ms, random);
+    let closed = sessions.close(context, &mut responses, now_ms, random);
     let keys = responses.into_iter().map(|(key, _)| key).collect();
     closed.map(|session_id| (session_id, keys)).map_err(|(code, _)| code)
 }
@@ -186,7 +198,7 @@ fn overtaken_requests_are_rejected() {
     let first = sessions.open(request(session, 1, &[]), 0, resolve).expect("an open session");
     round(&sessions, request(session, 2, &[]), 0, |_| QUIET).expect("the next epoch");
     let mut responses: Vec<(PartitionKey, ReportedState)> = Vec::new();
-    let closed = sessions.close(first, &mut responses, |state| *state, 0, || 0);
+    let closed = sessions.close(first, &mut responses, 0, || 0);
     assert_eq!(closed, Err((ErrorCode::InvalidFetchSessionEpoch, session)));
 }
 
@@ -255,9 +267,7 @@ fn topic_ids_get_names_once_they_are_known() {
         context.take_partitions_to_read().into_iter().map(|to_read| to_read.topic).collect();
     assert_eq!(names, [Some("seven".into()), None]);
     let mut responses = vec![(id(0), QUIET), (unknown, ReportedState { has_error: true, ..QUIET })];
-    let session = sessions
-        .close(context, &mut responses, |state| *state, 0, || 5 << 33)
-        .expect("a new session");
+    let session = sessions.close(context, &mut responses, 0, || 5 << 33).expect("a new session");
     let next = SessionRequest { uses_topic_ids: true, ..request(session, 1, &[]) };
     let mut context = sessions.open(next, 0, |_| Some("found".into())).expect("open");
     let names: Vec<_> =

@@ -11,8 +11,11 @@
 //! truncate records that the other fetcher has acknowledged, or one fetcher could acknowledge records
 //! that the other has not synced yet. Therefore only the fetcher that has a partition hands it over,
 //! and only between its requests.
+//!
+//! Before each request, a fetcher examines only the partitions that are *unsettled* or whose watch
+//! has ended. A partition is unsettled after any update, and while time alone can change its fetch.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,9 +26,7 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use crate::partition::{FollowPosition, Partition};
-
-/// Time between checks of whether a new follower's log is synced.
-const SYNC_RECHECK_INTERVAL: Duration = Duration::from_millis(10);
+use crate::watches::{ChangeList, WatchGuard};
 
 /// One of the two fetchers of a pair.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,15 +75,38 @@ impl FollowedPartition {
         if is_behind && !self.partition.needs_live_fetcher() { Lane::CatchUp } else { Lane::Live }
     }
 
-    /// Delays the first fetch until the log is synced, because a fetch acknowledges the whole log.
-    /// This broker may have appended to it as the leader, or through another fetcher.
-    fn sync_delay(&self) -> Option<Duration> {
-        if self.high_watermark.is_some() {
-            return None;
+    /// Returns true if the lane and the throttle cannot change unless the partition does.
+    fn is_settled(&self) -> bool {
+        matches!(self.progress, Progress::CaughtUp(_)) || self.partition.summary().is_in_sync
+    }
+
+    fn readiness(&self, now: Instant) -> Readiness {
+        match self.next {
+            NextFetch::At(at) if at > now => return Readiness::Delayed(at),
+            NextFetch::Paused => return Readiness::Stopped,
+            NextFetch::Now | NextFetch::At(_) => {}
         }
-        self.partition.unsynced_end()?;
-        self.partition.request_flush();
-        Some(SYNC_RECHECK_INTERVAL)
+        if self.partition.summary().offsets.is_err() {
+            return Readiness::Stopped;
+        }
+        let Some(position) = self.partition.follow_position(self.leader_epoch) else {
+            return Readiness::Busy;
+        };
+        match self.throttle_delay() {
+            Some(delay) => Readiness::Delayed(now + delay),
+            None if self.awaits_sync() => Readiness::Busy,
+            None => Readiness::Ready(position),
+        }
+    }
+
+    /// Returns true until the log is synced, because a fetch acknowledges the whole log. This broker
+    /// may have appended to it as the leader, in the background, or through another fetcher.
+    fn awaits_sync(&self) -> bool {
+        let is_unsynced = self.partition.unsynced_end().is_some();
+        if is_unsynced {
+            self.partition.request_flush();
+        }
+        is_unsynced
     }
 
     fn throttle_delay(&self) -> Option<Duration> {
@@ -98,26 +122,56 @@ impl FollowedPartition {
 enum NextFetch {
     Now,
     At(Instant),
-    /// Paused, because the leader's epoch is newer than the local metadata or the log is being
-    /// rebuilt from remote storage.
+    /// Paused, because the leader's epoch is newer than the local metadata or another task is
+    /// working on the log.
     Paused,
 }
 
-/// The partitions of a pair of fetchers. Both arrays are indexed by [`Lane`].
-#[derive(Debug, Default)]
-pub(super) struct FollowedPartitions {
-    lanes: Mutex<[BTreeMap<TopicIdPartition, FollowedPartition>; 2]>,
-    changed: [Notify; 2],
+/// Whether a partition can be part of the next request.
+enum Readiness {
+    Ready(FollowPosition),
+    Delayed(Instant),
+    /// The partition's lock is stuck, its log is being synced, or its role is just changing.
+    Busy,
+    /// Paused or offline.
+    Stopped,
 }
 
-/// The partitions that are ready to be fetched, with their positions.
+/// The partitions of a pair of fetchers. The arrays are indexed by [`Lane`].
 #[derive(Debug, Default)]
-pub(super) struct ReadyPartitions {
-    pub partitions: BTreeMap<TopicIdPartition, (FollowedPartition, FollowPosition)>,
+pub(super) struct FollowedPartitions {
+    lanes: Mutex<[LanePartitions; 2]>,
+    changed: [Notify; 2],
+    changed_replicas: [Arc<ChangeList>; 2],
+}
+
+/// The partitions of one fetcher.
+#[derive(Debug, Default)]
+struct LanePartitions {
+    partitions: BTreeMap<TopicIdPartition, FollowedPartition>,
+    watches: BTreeMap<TopicIdPartition, WatchGuard>,
+    /// Also lists the partitions that were removed.
+    unsettled: BTreeSet<TopicIdPartition>,
+}
+
+impl LanePartitions {
+    fn insert(&mut self, id: TopicIdPartition, followed: FollowedPartition) {
+        self.partitions.insert(id, followed);
+        self.unsettled.insert(id);
+    }
+}
+
+/// How a fetcher's next request may differ from its previous one.
+#[derive(Debug, Default)]
+pub(super) struct Changes {
+    /// The partitions that were examined, with their positions if they are to be fetched.
+    pub partitions: Vec<(TopicIdPartition, Option<(FollowedPartition, FollowPosition)>)>,
     /// The earliest time at which another partition becomes ready.
     pub next_at: Option<Instant>,
     /// True if the catch-up fetcher has any partitions.
     pub is_catching_up: bool,
+    /// True if another partition may become ready at any moment.
+    pub has_busy: bool,
 }
 
 impl FollowedPartitions {
@@ -129,12 +183,12 @@ impl FollowedPartitions {
         leader_epoch: LeaderEpoch,
     ) {
         let mut lanes = self.lanes.lock();
-        let is_catching_up = lanes[Lane::CatchUp as usize].contains_key(&id);
+        let is_catching_up = lanes[Lane::CatchUp as usize].partitions.contains_key(&id);
         let lane = if is_catching_up { Lane::CatchUp } else { Lane::Live };
         let is_same = |known: &FollowedPartition| {
             known.leader_epoch == leader_epoch && Arc::ptr_eq(&known.partition, partition)
         };
-        if !lanes[lane as usize].get(&id).is_some_and(is_same) {
+        if !lanes[lane as usize].partitions.get(&id).is_some_and(is_same) {
             let followed = FollowedPartition {
                 partition: Arc::clone(partition),
                 leader_epoch,
@@ -149,28 +203,34 @@ impl FollowedPartitions {
     }
 
     pub(super) fn remove(&self, id: TopicIdPartition) {
-        for (partitions, changed) in self.lanes.lock().iter_mut().zip(&self.changed) {
-            if partitions.remove(&id).is_some() {
+        for (lane, changed) in self.lanes.lock().iter_mut().zip(&self.changed) {
+            if lane.partitions.remove(&id).is_some() {
+                lane.unsettled.insert(id);
                 changed.notify_one();
             }
         }
     }
 
     pub(super) fn all(&self) -> Vec<FollowedPartition> {
-        self.lanes.lock().iter().flat_map(BTreeMap::values).cloned().collect()
+        self.lanes.lock().iter().flat_map(|lane| lane.partitions.values()).cloned().collect()
     }
 
     pub(super) fn contains(&self, lane: Lane, id: &TopicIdPartition) -> bool {
-        self.lanes.lock()[lane as usize].contains_key(id)
+        self.lanes.lock()[lane as usize].partitions.contains_key(id)
     }
 
     pub(super) fn is_empty(&self, lane: Lane) -> bool {
-        self.lanes.lock()[lane as usize].is_empty()
+        self.lanes.lock()[lane as usize].partitions.is_empty()
     }
 
     /// Waits until a fetcher's set of partitions changes.
     pub(super) async fn changed(&self, lane: Lane) {
         self.changed[lane as usize].notified().await;
+    }
+
+    /// Waits until the state of one of a fetcher's replicas changes.
+    pub(super) async fn replica_changed(&self, lane: Lane) {
+        self.changed_replicas[lane as usize].changed().await;
     }
 
     /// Records a replica's log end offset after a response. Returns how far the leader's high
@@ -216,62 +276,79 @@ impl FollowedPartitions {
         leader_epoch: LeaderEpoch,
         change: impl FnOnce(&mut FollowedPartition),
     ) {
-        let mut lanes = self.lanes.lock();
-        if let Some(known) = lanes.iter_mut().find_map(|partitions| partitions.get_mut(&id))
-            && known.leader_epoch == leader_epoch
-        {
-            change(known);
+        for lane in self.lanes.lock().iter_mut() {
+            if let Some(known) = lane.partitions.get_mut(&id)
+                && known.leader_epoch == leader_epoch
+            {
+                change(known);
+                lane.unsettled.insert(id);
+                return;
+            }
         }
     }
 
-    /// Hands over the partitions that now belong to the other fetcher. Only the fetcher of `lane`
-    /// may call this, after it has appended and synced its last response.
-    pub(super) fn hand_over(&self, lane: Lane) {
+    /// Examines the partitions that may have changed, and hands over those that now belong to the
+    /// other fetcher. Only the fetcher of `lane` may call this, after it has appended and synced its
+    /// last response.
+    pub(super) fn take_changes(&self, lane: Lane, now: Instant) -> Changes {
         let mut lanes = self.lanes.lock();
-        let [live, catch_up] = &mut *lanes;
-        match lane {
-            Lane::Live => {
-                for (id, mut followed) in live.extract_if(.., |_, known| known.lane() != lane) {
-                    tracing::debug!(partition = %followed.partition.name(), "a replica starts to catch up in the background");
-                    followed.progress = Progress::Behind;
-                    catch_up.insert(id, followed);
-                    self.changed[Lane::CatchUp as usize].notify_one();
+        let list = &self.changed_replicas[lane as usize];
+        let mut examined = std::mem::take(&mut lanes[lane as usize].unsettled);
+        examined.extend(list.take());
+        let mut changes = Changes::default();
+        for id in examined {
+            let own = &mut lanes[lane as usize];
+            own.watches.remove(&id);
+            let Some(followed) = own.partitions.get(&id) else {
+                changes.partitions.push((id, None));
+                continue;
+            };
+            // The watch starts first, so that it covers everything that is read below.
+            let watch = followed.partition.watch(list);
+            if followed.lane() != lane {
+                self.hand_over(&mut lanes, id, lane);
+                changes.partitions.push((id, None));
+                continue;
+            }
+            own.watches.insert(id, watch);
+            let mut fetch = None;
+            let mut is_settled = false;
+            match followed.readiness(now) {
+                Readiness::Ready(position) => {
+                    fetch = Some((followed.clone(), position));
+                    is_settled = followed.is_settled();
                 }
+                Readiness::Delayed(at) => {
+                    changes.next_at = Some(changes.next_at.map_or(at, |next| next.min(at)));
+                }
+                Readiness::Busy => changes.has_busy = true,
+                Readiness::Stopped => is_settled = true,
+            }
+            if !is_settled {
+                own.unsettled.insert(id);
+            }
+            changes.partitions.push((id, fetch));
+        }
+        changes.is_catching_up = !lanes[Lane::CatchUp as usize].partitions.is_empty();
+        changes
+    }
+
+    fn hand_over(&self, lanes: &mut [LanePartitions; 2], id: TopicIdPartition, from: Lane) {
+        let mut followed =
+            lanes[from as usize].partitions.remove(&id).expect("the caller found it");
+        let partition = followed.partition.name();
+        let to = match from {
+            Lane::Live => {
+                tracing::debug!(%partition, "a replica starts to catch up in the background");
+                followed.progress = Progress::Behind;
+                Lane::CatchUp
             }
             Lane::CatchUp => {
-                for (id, followed) in catch_up.extract_if(.., |_, known| known.lane() != lane) {
-                    tracing::debug!(partition = %followed.partition.name(), "a replica returns to the live fetcher");
-                    live.insert(id, followed);
-                    self.changed[Lane::Live as usize].notify_one();
-                }
+                tracing::debug!(%partition, "a replica returns to the live fetcher");
+                Lane::Live
             }
-        }
-    }
-
-    /// Returns a fetcher's partitions that are ready to be fetched at `now`.
-    pub(super) fn ready(&self, lane: Lane, now: Instant) -> ReadyPartitions {
-        let lanes = self.lanes.lock();
-        let is_catching_up = !lanes[Lane::CatchUp as usize].is_empty();
-        let mut ready = ReadyPartitions { is_catching_up, ..ReadyPartitions::default() };
-        for (id, followed) in &lanes[lane as usize] {
-            match followed.next {
-                NextFetch::At(at) if at > now => {
-                    ready.next_at = Some(ready.next_at.map_or(at, |next| next.min(at)));
-                }
-                NextFetch::Paused => {}
-                NextFetch::Now | NextFetch::At(_) => {
-                    // A partition without a position is about to be removed.
-                    let position = followed.partition.follow_position(followed.leader_epoch);
-                    if let Some(wait) = followed.throttle_delay().or_else(|| followed.sync_delay())
-                    {
-                        let at = now + wait;
-                        ready.next_at = Some(ready.next_at.map_or(at, |next| next.min(at)));
-                    } else if let Some(position) = position {
-                        ready.partitions.insert(*id, (followed.clone(), position));
-                    }
-                }
-            }
-        }
-        ready
+        };
+        lanes[to as usize].insert(id, followed);
+        self.changed[to as usize].notify_one();
     }
 }

@@ -224,6 +224,20 @@ impl ReplicaFetchers {
         }
     }
 
+    /// Replaces all fetchers, because one that hangs in a write to a stalled directory would also
+    /// stop its partitions in the other directories.
+    pub(crate) fn restart(&self) {
+        let mut state = self.state.lock();
+        for (id, fetcher) in &mut state.fetchers {
+            let (previous, tasks) = std::mem::replace(fetcher, self.start(*id));
+            tasks.iter().for_each(AbortHandle::abort);
+            let (followed, _) = fetcher;
+            for FollowedPartition { partition, leader_epoch, .. } in previous.all() {
+                followed.set(partition.key(), &partition, leader_epoch);
+            }
+        }
+    }
+
     fn stop(&self) {
         let mut state = self.state.lock();
         state.is_stopped = true;

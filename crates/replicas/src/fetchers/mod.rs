@@ -4,6 +4,7 @@
 //! with one connection and one request in flight. Each fetcher is paired with a catch-up fetcher,
 //! which copies the replicas that are behind and connects only while there are any. `followed`
 //! explains how partitions pass between the two.
+mod background;
 mod connections;
 mod failures;
 mod fetcher;

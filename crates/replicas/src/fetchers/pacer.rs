@@ -2,9 +2,10 @@
 //! I/O.
 //!
 //! While producers are active, responses are small, and each one is followed by a pause that is
-//! proportional to the time that it took. A slow disk, network or CPU at either end therefore slows
-//! the copy without a configured rate. The copy must still finish, so the pacing is relaxed step by
-//! step, and finally lifted, if the replicas do not gain on their leader fast enough.
+//! proportional to the time that appending it took. A slow disk or CPU therefore slows the copy
+//! without a configured rate. Time on the network is not load, and causes no pause. The copy must
+//! still finish, so the pacing is relaxed step by step, and finally lifted, if the replicas do not
+//! gain on their leader fast enough.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,7 +20,7 @@ const RESPONSE_BYTES_MIN: u128 = 256 * 1024;
 /// link unused.
 const BYTES_PER_ROUND_TRIP_MS: u128 = 128 * 1024;
 
-/// The pause as a multiple of the time taken to fetch and append a response.
+/// The pause as a multiple of the time taken to append a response.
 const PAUSE_FACTOR: u32 = 3;
 const PAUSE_MAX: Duration = Duration::from_millis(50);
 
@@ -78,7 +79,7 @@ impl Pacer {
     pub(super) fn on_response(
         &mut self,
         advance: Advance,
-        sent_at: Instant,
+        received_at: Instant,
         round_trip: Duration,
         now: Instant,
     ) -> Duration {
@@ -94,7 +95,7 @@ impl Pacer {
         if self.boost == BOOST_MAX {
             return Duration::ZERO;
         }
-        ((now - sent_at) * PAUSE_FACTOR).min(PAUSE_MAX) / (1 << self.boost)
+        ((now - received_at) * PAUSE_FACTOR).min(PAUSE_MAX) / (1 << self.boost)
     }
 
     /// Counts bytes that were appended to a replica, and returns true if it should now be flushed.
@@ -130,7 +131,7 @@ mod tests {
 
     const MB: i64 = 1_000_000;
 
-    /// Copies 1 GB of one-byte records over a link of 200 MB/s, while producers add `rate` bytes per
+    /// Copies 1 GB of one-byte records to a disk that takes 200 MB/s, while producers add `rate` bytes per
     /// second. Returns the seconds taken and the fraction of that time spent in pauses.
     fn copy(rate: i64, latency: Duration) -> (f64, f64) {
         let mut pacer = Pacer::default();
@@ -142,12 +143,13 @@ mod tests {
         while lag > 0 {
             assert!(now - start < Duration::from_secs(600), "the copy should finish");
             let copied = i64::from(pacer.response_bytes_max()).min(10 * MB);
-            let round_trip = latency + Duration::from_nanos(5 * copied.unsigned_abs());
-            let micros = i64::try_from((pause + round_trip).as_micros()).expect("a short time");
+            let append = Duration::from_nanos(5 * copied.unsigned_abs());
+            let micros =
+                i64::try_from((pause + latency + append).as_micros()).expect("a short time");
             let produced = rate * micros / 1_000_000;
-            let sent_at = now + pause;
-            now = sent_at + round_trip;
-            pause = pacer.on_response(Advance { copied, produced }, sent_at, round_trip, now);
+            let received_at = now + pause + latency;
+            now = received_at + append;
+            pause = pacer.on_response(Advance { copied, produced }, received_at, latency, now);
             paused += pause;
             lag += produced - copied;
         }
@@ -161,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn copy_finishes_when_producers_need_nearly_the_whole_link() {
+    fn copy_finishes_when_producers_need_nearly_the_whole_disk() {
         let (seconds, _) = copy(190 * MB, Duration::ZERO);
         assert!(seconds < 130.0, "{seconds} s, against 100 s without pacing");
     }

@@ -34,8 +34,10 @@ pub(super) struct SessionRequest {
 pub(super) struct FetchSession {
     id: i32,
     epoch: i32,
-    /// The partitions as cached by the leader.
-    sent: BTreeMap<TopicIdPartition, RequestedPartition>,
+    /// The partitions to fetch.
+    wanted: BTreeMap<TopicIdPartition, RequestedPartition>,
+    /// What the leader has cached for the partitions that were set since the last request.
+    cached: BTreeMap<TopicIdPartition, Option<RequestedPartition>>,
 }
 
 impl FetchSession {
@@ -44,24 +46,37 @@ impl FetchSession {
         self.epoch != INITIAL_EPOCH
     }
 
-    /// Builds the next request for the given partitions.
-    pub(super) fn request(
-        &mut self,
-        requested: BTreeMap<TopicIdPartition, RequestedPartition>,
-    ) -> SessionRequest {
-        let is_new = !self.is_established();
-        let has_changed = |(id, partition): &(&TopicIdPartition, &RequestedPartition)| {
-            is_new || self.sent.get(*id) != Some(*partition)
+    /// Sets a partition's fetch parameters, or removes the partition. No request may be in flight.
+    pub(super) fn set(&mut self, id: TopicIdPartition, requested: Option<RequestedPartition>) {
+        let previous = match requested {
+            Some(requested) => self.wanted.insert(id, requested),
+            None => self.wanted.remove(&id),
         };
-        let to_send = requested.iter().filter(has_changed).map(|(id, partition)| (*id, *partition));
-        let forgotten = self.sent.keys().filter(|id| !is_new && !requested.contains_key(*id));
-        let request = SessionRequest {
+        if previous != requested && self.is_established() {
+            self.cached.entry(id).or_insert(previous);
+        }
+    }
+
+    /// Builds the next request.
+    pub(super) fn request(&mut self) -> SessionRequest {
+        let mut request = SessionRequest {
             id: self.id,
             epoch: self.epoch,
-            to_send: to_send.collect(),
-            forgotten: forgotten.copied().collect(),
+            to_send: Vec::new(),
+            forgotten: Vec::new(),
         };
-        self.sent = requested;
+        let cached = std::mem::take(&mut self.cached);
+        if !self.is_established() {
+            request.to_send.extend(self.wanted.iter().map(|(id, wanted)| (*id, *wanted)));
+            return request;
+        }
+        for (id, cached) in cached {
+            match self.wanted.get(&id).copied() {
+                wanted if wanted == cached => {}
+                Some(wanted) => request.to_send.push((id, wanted)),
+                None => request.forgotten.push(id),
+            }
+        }
         request
     }
 
@@ -88,7 +103,7 @@ mod tests {
 
     use super::*;
 
-    fn partitions(ends: &[(i32, i64)]) -> BTreeMap<TopicIdPartition, RequestedPartition> {
+    fn request_for(session: &mut FetchSession, ends: &[(i32, i64)]) -> SessionRequest {
         let partition = |fetch_offset| RequestedPartition {
             leader_epoch: LeaderEpoch(1),
             bytes_max: 1,
@@ -98,9 +113,12 @@ mod tests {
                 last_fetched_epoch: LeaderEpoch(1),
             },
         };
-        ends.iter()
-            .map(|(index, end)| (TopicIdPartition::new(Uuid::ONE, *index), partition(*end)))
-            .collect()
+        for index in 0..3 {
+            let end = ends.iter().find(|(wanted, _)| *wanted == index);
+            session
+                .set(TopicIdPartition::new(Uuid::ONE, index), end.map(|(_, end)| partition(*end)));
+        }
+        session.request()
     }
 
     fn names(request: &SessionRequest) -> (Vec<i32>, Vec<i32>) {
@@ -111,16 +129,16 @@ mod tests {
     #[test]
     fn later_requests_name_only_changes() {
         let mut session = FetchSession::default();
-        let first = session.request(partitions(&[(0, 5), (1, 5)]));
+        let first = request_for(&mut session, &[(0, 5), (1, 5)]);
         assert_eq!((first.id, first.epoch, names(&first)), (0, 0, (vec![0, 1], vec![])));
         session.on_response(77);
-        let second = session.request(partitions(&[(0, 5), (1, 6), (2, 0)]));
+        let second = request_for(&mut session, &[(0, 5), (1, 6), (2, 0)]);
         assert_eq!((second.id, second.epoch, names(&second)), (77, 1, (vec![1, 2], vec![])));
         session.on_response(77);
-        let third = session.request(partitions(&[(1, 6)]));
+        let third = request_for(&mut session, &[(1, 6)]);
         assert_eq!((third.epoch, names(&third)), (2, (vec![], vec![0, 2])));
         session.on_failure();
-        let after_reset = session.request(partitions(&[(1, 6)]));
+        let after_reset = request_for(&mut session, &[(1, 6)]);
         assert_eq!(
             (after_reset.id, after_reset.epoch, names(&after_reset)),
             (77, 0, (vec![1], vec![]))
@@ -131,7 +149,7 @@ mod tests {
     fn leader_without_sessions_gets_every_partition_each_time() {
         let mut session = FetchSession::default();
         for _ in 0..2 {
-            let request = session.request(partitions(&[(0, 5)]));
+            let request = request_for(&mut session, &[(0, 5)]);
             assert_eq!((request.id, request.epoch, names(&request).0), (0, 0, vec![0]));
             session.on_response(NO_SESSION);
         }

@@ -19,7 +19,7 @@ pub struct ReadableFollower {
 
 impl Partition {
     /// Returns the leader's offsets and the followers that can serve a consumer at `offset`. The
-    /// list is empty on a follower.
+    /// list is empty on a follower, and while the partition's lock is stuck.
     ///
     /// # Errors
     /// Returns `FENCED_LEADER_EPOCH`, `UNKNOWN_LEADER_EPOCH`, `NOT_LEADER_OR_FOLLOWER` or
@@ -29,7 +29,9 @@ impl Partition {
         offset: i64,
         current_leader_epoch: Option<LeaderEpoch>,
     ) -> Result<(Offsets, Vec<ReadableFollower>), ErrorCode> {
-        let state = self.state.lock();
+        let Some(state) = self.state.lock_unless_stuck() else {
+            return Ok((self.summary().offsets?, Vec::new()));
+        };
         let log = state.readable_log(current_leader_epoch, false, self.identity.broker_id)?;
         let followers = state.leadership.followers_in_sync(self.cluster.now());
         let found = followers

@@ -71,7 +71,7 @@ impl Partition {
     /// offset needs one, because the leader waits for that offset before completing DeleteRecords
     /// or adding this replica to the ISR.
     pub(crate) fn follow_position(&self, leader_epoch: LeaderEpoch) -> Option<FollowPosition> {
-        let mut state = self.state.lock();
+        let mut state = self.state.lock_unless_stuck()?;
         let checkpointed_start = state.checkpointed_start;
         let log = Self::follower_log(&mut state, leader_epoch)?;
         let log_start = log.log_start_offset();

@@ -12,15 +12,18 @@
 //! restarted.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_time::MonotonicTime;
 
+use super::PartitionRequest;
 use super::leadership::Assignment;
+use crate::watches::Watch;
 
 /// A follower's progress, as reported by its fetches.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Debug)]
 pub(super) struct Follower {
     pub log_end: i64,
     pub log_start: i64,
@@ -30,6 +33,8 @@ pub(super) struct Follower {
     caught_up_at: Option<MonotonicTime>,
     /// End of the leader's log at the last fetch.
     leader_end: i64,
+    /// Set if the last fetch was at the end of the log, and its session has parked the partition.
+    parked: Option<Arc<Watch>>,
 }
 
 impl Follower {
@@ -41,7 +46,20 @@ impl Follower {
         lag_max: Duration,
     ) -> bool {
         self.log_end >= leader_end
-            || self.caught_up_at.is_some_and(|at| now.duration_since(at) <= lag_max)
+            || self.caught_up_at().is_some_and(|at| now.duration_since(at) <= lag_max)
+    }
+
+    fn fetched_at(&self) -> MonotonicTime {
+        self.repeated_at().map_or(self.fetched_at, |at| at.max(self.fetched_at))
+    }
+
+    fn caught_up_at(&self) -> Option<MonotonicTime> {
+        self.caught_up_at.max(self.repeated_at())
+    }
+
+    /// Returns the time of the session's last request while the partition was parked.
+    fn repeated_at(&self) -> Option<MonotonicTime> {
+        self.parked.as_deref().map(Watch::renewed_at)
     }
 }
 
@@ -99,7 +117,7 @@ impl LeaderState {
 
     /// Returns the time of a follower's last fetch, or the start of the epoch if there was none.
     pub(super) fn last_heard_from(&self, replica: NodeId) -> MonotonicTime {
-        self.followers.get(&replica).map_or(self.started_at, |follower| follower.fetched_at)
+        self.followers.get(&replica).map_or(self.started_at, Follower::fetched_at)
     }
 
     /// Returns a follower's log start and end offsets and the time since it was last caught up.
@@ -109,7 +127,7 @@ impl LeaderState {
         now: MonotonicTime,
     ) -> Option<(i64, i64, Duration)> {
         let follower = self.followers.get(&replica)?;
-        let caught_up_at = follower.caught_up_at.unwrap_or(self.started_at);
+        let caught_up_at = follower.caught_up_at().unwrap_or(self.started_at);
         Some((follower.log_start, follower.log_end, now.duration_since(caught_up_at)))
     }
 
@@ -134,9 +152,9 @@ impl LeaderState {
         let caught_up_at = match known {
             _ if fetch.log_end >= leader_end => Some(now),
             Some(known) if fetch.log_end >= known.leader_end => {
-                known.caught_up_at.max(Some(known.fetched_at))
+                known.caught_up_at().max(Some(known.fetched_at()))
             }
-            known => known.and_then(|known| known.caught_up_at),
+            known => known.and_then(Follower::caught_up_at),
         };
         let follower = Follower {
             log_end: fetch.log_end,
@@ -145,8 +163,31 @@ impl LeaderState {
             fetched_at: now,
             caught_up_at,
             leader_end: known.map_or(leader_end, |known| known.leader_end.max(leader_end)),
+            parked: None,
         };
-        self.followers.insert(fetch.replica, follower);
+        // This may be a late request from an abandoned session, which the current one must correct.
+        let previous = self.followers.insert(fetch.replica, follower);
+        if let Some(watch) = previous.and_then(|previous| previous.parked) {
+            watch.trigger();
+        }
+    }
+
+    /// Counts each renewal of `watch` as a fetch at the end of the log. Returns false if the
+    /// follower's recorded progress does not come from `request`.
+    pub(super) fn park(
+        &mut self,
+        replica: NodeId,
+        request: &PartitionRequest,
+        watch: &Arc<Watch>,
+    ) -> bool {
+        let Some(follower) = self.followers.get_mut(&replica) else { return false };
+        let is_current = follower.parked.is_none()
+            && follower.log_end == request.fetch_offset
+            && follower.log_start == request.log_start_offset;
+        if is_current {
+            follower.parked = Some(Arc::clone(watch));
+        }
+        is_current
     }
 
     /// Returns the smallest log end offset among the in-sync replicas and the replicas accepted by
@@ -238,7 +279,7 @@ impl LeaderState {
         let lags = |replica: &NodeId| {
             let follower = self.followers.get(replica);
             let has_all = follower.is_some_and(|follower| follower.log_end >= leader_end);
-            let caught_up_at = follower.and_then(|follower| follower.caught_up_at);
+            let caught_up_at = follower.and_then(Follower::caught_up_at);
             !has_all && now.duration_since(caught_up_at.unwrap_or(self.started_at)) > lag_max
         };
         let others = assignment.isr.iter().filter(|replica| **replica != assignment.leader);

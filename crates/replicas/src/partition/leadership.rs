@@ -202,7 +202,7 @@ impl Leadership {
     }
 
     /// Returns the leader state and the current assignment.
-    fn leader_state_mut(&mut self) -> Option<(&mut LeaderState, &Assignment)> {
+    pub(super) fn leader_state_mut(&mut self) -> Option<(&mut LeaderState, &Assignment)> {
         match &mut self.role {
             Role::Leader(leader_state) => Some((leader_state, &self.assignment)),
             Role::Recovering(_) | Role::Fenced | Role::Follower => None,

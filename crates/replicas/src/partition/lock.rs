@@ -85,6 +85,11 @@ impl Partition {
         drop(self.state.lock_unless_stuck());
         self.summary()
     }
+
+    /// Returns true if the lock is held for longer than an ordinary append takes.
+    pub(crate) fn is_lock_stuck(&self) -> bool {
+        self.state.lock_unless_stuck().is_none()
+    }
 }
 
 /// The lock that guards a partition's state.

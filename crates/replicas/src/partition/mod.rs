@@ -17,6 +17,7 @@ mod leadership;
 mod lock;
 mod mirroring;
 mod offsets;
+mod parking;
 mod read;
 #[cfg(test)]
 mod replication_tests;

@@ -59,7 +59,7 @@ impl Fetch {
 /// The fetch result for a single partition.
 #[derive(Debug)]
 pub struct FetchResult {
-    /// `None` when the epochs diverge.
+    /// `None` if the log was not read, for example because the epochs diverge.
     pub slice: Option<FileSlice>,
     pub offsets: Offsets,
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
@@ -67,6 +67,18 @@ pub struct FetchResult {
 }
 
 impl FetchResult {
+    /// Creates the result for a log that was not read.
+    #[must_use]
+    pub fn unread(offsets: Offsets) -> Self {
+        Self { slice: None, offsets, aborted_transactions: None, diverging: None }
+    }
+
+    /// Returns the first offset that was not readable under `isolation`.
+    #[must_use]
+    pub fn readable_end(&self, isolation: Isolation) -> i64 {
+        readable_end(self.offsets, isolation)
+    }
+
     /// Returns the size of the records in bytes.
     #[must_use]
     pub fn len(&self) -> usize {
@@ -93,14 +105,22 @@ impl Partition {
         request: &PartitionRequest,
         fetch: &Fetch,
     ) -> Result<FetchResult, ErrorCode> {
-        let mut state = self.state.lock();
+        self.fetch_locked(&mut self.state.lock(), request, fetch)
+    }
+
+    pub(super) fn fetch_locked(
+        &self,
+        state: &mut PartitionState,
+        request: &PartitionRequest,
+        fetch: &Fetch,
+    ) -> Result<FetchResult, ErrorCode> {
         state.readable_log(
             request.current_leader_epoch,
             fetch.only_from_leader,
             self.identity.broker_id,
         )?;
         if let Some(replica) = fetch.replica
-            && !Self::is_replica(&state, replica)
+            && !Self::is_replica(state, replica)
         {
             // Return a retriable error to a follower that is not in the local metadata yet.
             return Err(match request.current_leader_epoch {
@@ -134,7 +154,7 @@ impl Partition {
                 log_end: request.fetch_offset,
                 log_start: request.log_start_offset,
             };
-            self.on_follower_fetch(&mut state, fetch)?;
+            self.on_follower_fetch(state, fetch)?;
             if self.is_leader_throttled() && !state.waits_for(replica, &self.cluster) {
                 fetched.slice = Some(FileSlice::EMPTY);
             }
@@ -163,12 +183,15 @@ impl Partition {
     /// # Errors
     /// The same as for [`Partition::log_offsets`].
     pub fn readable_end(&self, isolation: Isolation) -> Result<i64, ErrorCode> {
-        let offsets = self.log_offsets()?;
-        Ok(match isolation {
-            Isolation::LogEnd => offsets.log_end,
-            Isolation::HighWatermark => offsets.high_watermark,
-            Isolation::TransactionCommitted => offsets.last_stable,
-        })
+        Ok(readable_end(self.log_offsets()?, isolation))
+    }
+}
+
+fn readable_end(offsets: Offsets, isolation: Isolation) -> i64 {
+    match isolation {
+        Isolation::LogEnd => offsets.log_end,
+        Isolation::HighWatermark => offsets.high_watermark,
+        Isolation::TransactionCommitted => offsets.last_stable,
     }
 }
 
@@ -203,12 +226,7 @@ impl PartitionState {
                 return Err(ErrorCode::OffsetOutOfRange);
             }
             if end.leader_epoch < last_epoch || end.end_offset < request.fetch_offset {
-                return Ok(FetchResult {
-                    slice: None,
-                    offsets,
-                    aborted_transactions: None,
-                    diverging: Some(end),
-                });
+                return Ok(FetchResult { diverging: Some(end), ..FetchResult::unread(offsets) });
             }
         }
         match log.read(fetch.options(request)) {

@@ -10,6 +10,7 @@ use ottla_tiered::{Error, LockedLog, PartitionId};
 use ottla_wire::ErrorCode;
 
 use super::settings::TopicTiering;
+use super::state::PartitionState;
 use super::{Fetch, FetchResult, OffsetQuery, Partition, PartitionRequest, timestamp};
 use crate::remote::TieringTaskSpec;
 
@@ -19,8 +20,8 @@ pub enum Tier {
     Local,
     /// The records have been read from remote storage.
     Remote,
-    /// The records are still being read from remote storage. The partition's waiters are woken when
-    /// the fetch should be retried.
+    /// The records are still being read from remote storage, or the partition's lock is stuck. The
+    /// partition's waiters are woken when the fetch should be retried.
     Pending,
 }
 
@@ -35,9 +36,12 @@ impl Partition {
         request: &PartitionRequest,
         fetch: &Fetch,
     ) -> Result<(FetchResult, Tier), ErrorCode> {
-        match self.fetch(request, fetch) {
+        let Some(mut state) = self.state.lock_unless_stuck() else {
+            return Ok((FetchResult::unread(self.summary().offsets?), Tier::Pending));
+        };
+        match self.fetch_locked(&mut state, request, fetch) {
             Err(ErrorCode::OffsetMovedToTieredStorage) if fetch.replica.is_none() => {
-                self.fetch_remote(request, fetch)
+                self.fetch_remote(&state, request, fetch)
             }
             fetched => fetched.map(|fetched| (fetched, Tier::Local)),
         }
@@ -45,11 +49,11 @@ impl Partition {
 
     fn fetch_remote(
         self: &Arc<Self>,
+        state: &PartitionState,
         request: &PartitionRequest,
         fetch: &Fetch,
     ) -> Result<(FetchResult, Tier), ErrorCode> {
         let remote = self.cluster.remote.load_full().ok_or(ErrorCode::KafkaStorageError)?;
-        let state = self.state.lock();
         let log = state.log()?;
         let leader_epoch = state.leadership.leader_epoch();
         let replica = ReplicaLog::in_epoch(self, leader_epoch);

@@ -43,7 +43,14 @@ impl ReplicaManager {
 
     /// Sets the other brokers that clients may be sent to when a leader has stood down.
     pub fn set_successors(&self, brokers: BTreeSet<NodeId>) {
-        self.cluster.lease.successors.store(Arc::new(brokers));
+        let is_cut_off = !brokers.is_empty();
+        let previous = self.cluster.lease.successors.swap(Arc::new(brokers));
+        if is_cut_off && previous.is_empty() {
+            // Consumers of quiet partitions must be sent to the successors too.
+            for partition in self.all() {
+                partition.waiters().watchers().changed();
+            }
+        }
     }
 
     /// Returns the broker that has probably taken over a partition from this broker, if this broker

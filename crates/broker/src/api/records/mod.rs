@@ -32,6 +32,8 @@ mod produce_verify;
 mod read_replica;
 #[cfg(test)]
 mod schema_tests;
+#[cfg(test)]
+mod session_tests;
 pub(crate) mod share;
 #[cfg(test)]
 mod tiered_tests;

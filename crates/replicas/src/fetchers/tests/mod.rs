@@ -16,8 +16,9 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::leader::{PendingFetch, ScriptedLeader};
+use super::followed::{FollowedPartitions, Lane};
 use super::{BrokerListener, FetcherConfig};
-use crate::fixture::{BROKER, Fixture, START_MS, batch_with, config};
+use crate::fixture::{BROKER, Fixture, HeldLock, START_MS, batch_with, config};
 
 const LEADER: i32 = 2;
 /// The partition whose replica is outside the ISR.
@@ -170,7 +171,8 @@ async fn copy_is_paced_only_while_producers_make_progress() {
     let unpaced = (Duration::ZERO, 10 << 20);
     let steps = [
         ("idle", 2 * MS, 100, unpaced),
-        ("producing", 2 * MS, 101, (6 * MS, 256 << 10)),
+        // Appending takes no time on this clock, and the round trip causes no pause.
+        ("producing", 2 * MS, 101, (Duration::ZERO, 256 << 10)),
         ("blocked after a restart", 200 * MS, 101, unpaced),
     ];
     for (offset, (name, round_trip, high_watermark, expected)) in (0..).zip(steps) {
@@ -180,6 +182,52 @@ async fn copy_is_paced_only_while_producers_make_progress() {
         catch_up = follower.next().await;
         assert_eq!((responded_at.elapsed(), catch_up.request.max_bytes), expected, "{name}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn throttled_copy_is_not_paced() {
+    let mut follower = Follower::new(&[("follower.replication.throttled.rate", "1000000")]);
+    let (_live, catch_up) = follower.fall_behind(100).await;
+    catch_up.respond([record(MOVING, 0, 101)]);
+    assert_eq!(follower.next().await.request.max_bytes, 10 << 20);
+}
+
+#[tokio::test]
+async fn replica_with_a_stuck_lock_does_not_delay_the_others() {
+    let mut follower = Follower::new(&[]);
+    let fetch = follower.next().await;
+    let held = HeldLock::new(follower.fixture.partition("t", MOVING));
+    fetch.respond([record(MOVING, 0, 1), record(IN_SYNC, 0, 0)]);
+    let mut fetch = follower.next().await;
+    assert_eq!(fetch.positions(), [(IN_SYNC, 1)]);
+    drop(held);
+    while fetch.positions().len() == 1 {
+        assert_eq!(fetch.request.max_wait_ms, 50);
+        fetch = follower.renew(fetch).await;
+    }
+    assert_eq!(fetch.positions(), [(MOVING, 1), (IN_SYNC, 1)]);
+}
+
+#[test]
+fn only_changed_replicas_are_examined() {
+    let mut fixture = Fixture::new();
+    let replicas = [BROKER, LEADER];
+    let topic_id = fixture.create_replicated("t", 1, &[], &replicas, &replicas);
+    fixture.move_leadership(topic_id, LEADER);
+    let partition = fixture.partition("t", 0);
+    let followed = FollowedPartitions::default();
+    followed.set(partition.key(), &partition, LeaderEpoch(1));
+    let fetch_offsets = || -> Vec<_> {
+        let changes = followed.take_changes(Lane::Live, Instant::now());
+        changes.partitions.into_iter().map(|(_, fetch)| Some(fetch?.1.fetch_offset)).collect()
+    };
+    assert_eq!(fetch_offsets(), [Some(0)]);
+    assert_eq!(fetch_offsets(), []);
+    partition.with_log(|log| log.truncate_fully_and_start_at(7, START_MS).expect("truncated"));
+    assert_eq!(fetch_offsets(), [Some(7)]);
+    followed.remove(partition.key());
+    assert_eq!(fetch_offsets(), [None]);
+    assert_eq!(fetch_offsets(), []);
 }
 
 #[tokio::test(start_paused = true)]

@@ -1,8 +1,10 @@
 //! The parameters of a fetch request.
 
+use std::hash::BuildHasher;
 use std::sync::Arc;
 use std::time::Duration;
 
+use foldhash::fast::FixedState;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_log::Isolation;
 use ottla_metadata::MetadataImage;
@@ -94,8 +96,13 @@ impl FetchParams {
 }
 
 /// Converts the request to the form that the fetch session cache uses.
-pub(super) fn session_request(request: FetchRequest, version: i16) -> SessionRequest {
-    let uses_topic_ids = version >= 13;
+pub(super) fn session_request(
+    broker: &Broker,
+    context: &RequestContext,
+    params: &FetchParams,
+    request: FetchRequest,
+) -> SessionRequest {
+    let uses_topic_ids = params.version >= 13;
     let key = |name: &str, id: Uuid| {
         if uses_topic_ids { TopicKey::Id(id) } else { TopicKey::Name(name.into()) }
     };
@@ -126,9 +133,25 @@ pub(super) fn session_request(request: FetchRequest, version: i16) -> SessionReq
         epoch: request.session_epoch,
         uses_topic_ids,
         is_from_follower: request.replica_id >= 0 || request.replica_state.replica_id >= 0,
+        scope: session_scope(broker, context, params),
+        received_at: broker.monotonic_time(),
         partitions: request.topics.iter().flat_map(requested).collect(),
         forgotten: request.forgotten_topics_data.iter().flat_map(forgotten).collect(),
     }
+}
+
+/// Computes [`SessionRequest::scope`]. The connection determines the principal and the listener.
+fn session_scope(broker: &Broker, context: &RequestContext, params: &FetchParams) -> u64 {
+    FixedState::default().hash_one((
+        context.connection.id,
+        context.connection.groups.fingerprint(),
+        broker.permissions.rules_version(),
+        params.replica,
+        params.replica_epoch,
+        params.version,
+        params.isolation as u8,
+        &params.rack,
+    ))
 }
 
 fn epoch(raw: i32) -> Option<LeaderEpoch> {

@@ -7,7 +7,7 @@ use ottla_log::page_cache;
 use ottla_metadata::MetadataImage;
 use ottla_replicas::fetch_session::TopicKey;
 use ottla_replicas::fetch_session::context::PartitionToRead;
-use ottla_replicas::{Counters, Fetch, FetchResult, Partition, Tier};
+use ottla_replicas::{Counters, Fetch, FetchResult, Partition, Tier, Version};
 use ottla_wire::ErrorCode;
 
 use super::params::FetchParams;
@@ -22,15 +22,26 @@ pub(super) struct PartitionRead {
     pub requested: PartitionToRead,
     pub topic: Arc<str>,
     pub outcome: Result<FoundRecords, ErrorCode>,
+    /// The high watermark at this request's first successful read.
+    pub first_high_watermark: Option<i64>,
 }
 
 /// The result of successfully reading a partition.
 pub(super) struct FoundRecords {
     pub partition: Arc<Partition>,
+    /// The partition's version before the read.
+    pub version: Version,
     pub fetched: FetchResult,
     pub tier: Tier,
     /// The follower that the consumer should read from instead.
     pub preferred_replica: Option<NodeId>,
+}
+
+impl FoundRecords {
+    /// Returns true if the log was not read because the partition's lock is stuck.
+    pub(super) fn is_postponed(&self) -> bool {
+        self.tier == Tier::Pending && self.fetched.slice.is_none()
+    }
 }
 
 /// Reads every partition in order, within the size limits. Returns the number of bytes found.
@@ -73,6 +84,9 @@ fn try_read_all(
             params.rack.as_deref().map(|rack| ReplicaSelector { image: &image, listener, rack });
         partition_read.outcome =
             read_one(broker, &image, partition_read, &fetch, selection, is_first);
+        if let Ok(read) = &partition_read.outcome {
+            partition_read.first_high_watermark.get_or_insert(read.fetched.offsets.high_watermark);
+        }
         let found = partition_read.outcome.as_ref().map_or(0, |read| read.fetched.len());
         // Only the first batch in the response may exceed the limits (KIP-74).
         min_one_batch &= found == 0;
@@ -100,6 +114,7 @@ fn read_one(
         Counters::add(&counters.fetch_requests, 1);
     }
     let partition = found?;
+    let version = partition.version();
     if let TopicKey::Id(id) = key.topic
         && id != partition.topic_id()
     {
@@ -114,13 +129,12 @@ fn read_one(
         let epoch = request.current_leader_epoch;
         let (offsets, followers) = partition.readable_followers(offset, epoch)?;
         if let Some(replica) = selection.choose(broker.node_id, &followers) {
-            let fetched =
-                FetchResult { slice: None, offsets, aborted_transactions: None, diverging: None };
+            let fetched = FetchResult::unread(offsets);
             let tier = Tier::Local;
             let preferred_replica = Some(replica);
-            return Ok(FoundRecords { partition, fetched, tier, preferred_replica });
+            return Ok(FoundRecords { partition, version, fetched, tier, preferred_replica });
         }
     }
     let (fetched, tier) = partition.fetch_any_tier(request, fetch)?;
-    Ok(FoundRecords { partition, fetched, tier, preferred_replica: None })
+    Ok(FoundRecords { partition, version, fetched, tier, preferred_replica: None })
 }

@@ -7,10 +7,10 @@ use ottla_wire::messages::{FetchRequest, FetchResponse};
 use super::params::{FetchParams, session_request, topic_name};
 use super::quota::{throttle, throttled_response};
 use super::response::{
-    FetchOutput, PartitionResponse, assemble, partition_response, reported_state, request_error,
+    FetchOutput, PartitionResponse, assemble, partition_response, request_error,
 };
-use super::selection::{UnauthorizedTopics, split_valid};
-use super::wait::read_enough;
+use super::selection::Selection;
+use super::wait::LongPoll;
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -25,7 +25,7 @@ pub(crate) async fn fetch(
         return request_error(&request, context.version, ErrorCode::UnknownServerError);
     };
     let opened = broker.fetch_sessions.open(
-        session_request(request, context.version),
+        session_request(broker, context, &params, request),
         broker.clock.now_ms(),
         |topic| topic_name(topic, &broker.image()),
     );
@@ -37,20 +37,17 @@ pub(crate) async fn fetch(
             return FetchOutput { response, slices: Vec::new() };
         }
     };
-    let (reads, mut parts) = {
-        let requested = opened.take_partitions_to_read();
-        let unauthorized =
-            UnauthorizedTopics::new(broker, context, params.replica.is_some(), &requested);
-        split_valid(broker, requested, &unauthorized)
-    };
-    let listener = context.connection.listener.as_str();
-    let reads = read_enough(broker, listener, &params, reads).await;
+    let mut selection = Selection::default();
+    selection.add(broker, context, &params, opened.take_partitions_to_read());
+    let poll = LongPoll { broker, context, params: &params, session: &opened };
+    poll.read_enough(&mut selection).await;
+    let Selection { reads, mut rejected } = selection;
     let mut results: Vec<(PartitionKey, PartitionResponse)> =
-        Vec::with_capacity(reads.len() + parts.len());
+        Vec::with_capacity(reads.len() + rejected.len());
     results.extend(
         reads.into_iter().map(|partition_read| partition_response(partition_read, &params)),
     );
-    results.append(&mut parts);
+    results.append(&mut rejected);
     let mut throttle_time_ms = 0;
     if params.replica.is_none() {
         let throttle = throttle(broker, context, &results);
@@ -65,7 +62,7 @@ pub(crate) async fn fetch(
     }
     let random = || broker.random.next_u64();
     let now_ms = broker.clock.now_ms();
-    let closed = broker.fetch_sessions.close(opened, &mut results, reported_state, now_ms, random);
+    let closed = broker.fetch_sessions.close(opened, &mut results, now_ms, random);
     let mut output = match closed {
         Ok(session_id) => assemble(broker, context, &params, session_id, results),
         Err((code, session_id)) => {

@@ -5,8 +5,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_log::FileSlice;
-use ottla_replicas::fetch_session::{PartitionKey, ReportedState, TopicKey};
-use ottla_replicas::{Counters, FetchResult, Partition};
+use ottla_replicas::fetch_session::{
+    IdleRead, PartitionKey, ReportedState, SessionResponse, TopicKey,
+};
+use ottla_replicas::{Counters, FetchResult, Partition, Tier, Version};
 use ottla_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
     PartitionData,
@@ -33,6 +35,33 @@ pub(super) struct PartitionResponse {
     pub data: PartitionData,
     pub slice: Option<FileSlice>,
     pub partition: Option<Arc<Partition>>,
+    pub progress: ReadProgress,
+}
+
+/// What a read means for the partition's place in a fetch session.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReadProgress {
+    /// The next request must read the partition again.
+    Active,
+    /// The fetcher had every readable record at this version of the partition.
+    Idle { version: Version, replica: Option<NodeId> },
+    /// The partition's lock is stuck, so the fetch position has not been validated.
+    Postponed,
+}
+
+impl ReadProgress {
+    fn new(partition_read: &PartitionRead, params: &FetchParams) -> Self {
+        let Ok(read) = &partition_read.outcome else { return Self::Active };
+        let fetch_offset = partition_read.requested.request.fetch_offset;
+        let is_at_end = fetch_offset >= read.fetched.readable_end(params.isolation);
+        if read.is_postponed() {
+            Self::Postponed
+        } else if is_at_end && read.tier == Tier::Local && read.fetched.slice.is_some() {
+            Self::Idle { version: read.version, replica: params.replica }
+        } else {
+            Self::Active
+        }
+    }
 }
 
 /// Converts a partition read into its result.
@@ -40,7 +69,13 @@ pub(super) fn partition_response(
     partition_read: PartitionRead,
     params: &FetchParams,
 ) -> (PartitionKey, PartitionResponse) {
-    let PartitionRead { requested, topic, outcome } = partition_read;
+    let progress = ReadProgress::new(&partition_read, params);
+    let PartitionRead { requested, topic, mut outcome, .. } = partition_read;
+    if progress == ReadProgress::Postponed && params.replica.is_some() {
+        // A full response must list the partition, but a follower whose log diverges must not adopt
+        // the high watermark.
+        outcome = Err(ErrorCode::NotLeaderOrFollower);
+    }
     let partition_index = requested.key.partition;
     let (data, slice, partition) = match outcome {
         Err(error) => {
@@ -83,7 +118,7 @@ pub(super) fn partition_response(
             (data, slice.filter(|slice| !slice.is_empty()), Some(partition))
         }
     };
-    (requested.key, PartitionResponse { topic: Some(topic), data, slice, partition })
+    (requested.key, PartitionResponse { topic: Some(topic), data, slice, partition, progress })
 }
 
 /// Builds the result for a partition that cannot be read.
@@ -97,14 +132,21 @@ pub(super) fn error_data(partition_index: i32, error: ErrorCode) -> PartitionDat
     }
 }
 
-/// Returns the partition state to cache in the fetch session.
-pub(super) fn reported_state(part: &PartitionResponse) -> ReportedState {
-    ReportedState {
-        high_watermark: part.data.high_watermark,
-        log_start_offset: part.data.log_start_offset,
-        has_records: part.slice.is_some(),
-        has_error: part.data.error_code != ErrorCode::None.code(),
-        is_urgent: part.data.diverging_epoch.epoch >= 0 || part.data.preferred_read_replica >= 0,
+impl SessionResponse for PartitionResponse {
+    fn reported_state(&self) -> Option<ReportedState> {
+        let data = &self.data;
+        (self.progress != ReadProgress::Postponed).then(|| ReportedState {
+            high_watermark: data.high_watermark,
+            log_start_offset: data.log_start_offset,
+            has_records: self.slice.is_some(),
+            has_error: data.error_code != ErrorCode::None.code(),
+            is_urgent: data.diverging_epoch.epoch >= 0 || data.preferred_read_replica >= 0,
+        })
+    }
+
+    fn idle_read(&self) -> Option<IdleRead<'_>> {
+        let ReadProgress::Idle { version, replica } = self.progress else { return None };
+        Some(IdleRead { partition: self.partition.as_deref()?, version, replica })
     }
 }
 

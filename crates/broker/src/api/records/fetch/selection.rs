@@ -8,20 +8,21 @@ use ottla_replicas::fetch_session::context::PartitionToRead;
 use ottla_security::acl::Operation;
 use ottla_wire::ErrorCode;
 
+use super::params::FetchParams;
 use super::read::PartitionRead;
-use super::response::{PartitionResponse, error_data};
+use super::response::{PartitionResponse, ReadProgress, error_data};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
 /// Topics that the client may not read. Consumers are authorized per topic, and followers once for
 /// the whole cluster.
-pub(super) enum UnauthorizedTopics {
+enum UnauthorizedTopics {
     All,
     Topics(HashSet<Arc<str>>),
 }
 
 impl UnauthorizedTopics {
-    pub(super) fn new(
+    fn new(
         broker: &Broker,
         context: &RequestContext,
         is_follower: bool,
@@ -56,32 +57,55 @@ impl UnauthorizedTopics {
     }
 }
 
-/// Splits the request into partitions to read and partitions with an error.
-pub(super) fn split_valid(
-    broker: &Broker,
-    requested: Vec<PartitionToRead>,
-    unauthorized: &UnauthorizedTopics,
-) -> (Vec<PartitionRead>, Vec<(PartitionKey, PartitionResponse)>) {
-    let image = broker.image();
-    let mut reads = Vec::with_capacity(requested.len());
-    let mut parts = Vec::new();
-    for requested in requested {
-        let error = match &requested.topic {
-            topic if unauthorized.contains(topic.as_ref()) => ErrorCode::TopicAuthorizationFailed,
-            None => ErrorCode::UnknownTopicId,
-            Some(name) => {
-                let known = image.topics.by_name(name);
-                if known.is_some_and(|known| known.partition(requested.key.partition).is_some()) {
-                    let topic = Arc::clone(name);
-                    reads.push(PartitionRead { requested, topic, outcome: Err(ErrorCode::None) });
-                    continue;
+/// The partitions that a request has examined.
+#[derive(Default)]
+pub(super) struct Selection {
+    pub reads: Vec<PartitionRead>,
+    pub rejected: Vec<(PartitionKey, PartitionResponse)>,
+}
+
+impl Selection {
+    /// Adds each partition either to those to read or to those with an error.
+    pub(super) fn add(
+        &mut self,
+        broker: &Broker,
+        context: &RequestContext,
+        params: &FetchParams,
+        requested: Vec<PartitionToRead>,
+    ) {
+        let unauthorized =
+            UnauthorizedTopics::new(broker, context, params.replica.is_some(), &requested);
+        let image = broker.image();
+        self.reads.reserve(requested.len());
+        for requested in requested {
+            let error = match &requested.topic {
+                topic if unauthorized.contains(topic.as_ref()) => {
+                    ErrorCode::TopicAuthorizationFailed
                 }
-                ErrorCode::UnknownTopicOrPartition
-            }
-        };
-        let data = error_data(requested.key.partition, error);
-        let part = PartitionResponse { topic: requested.topic, data, slice: None, partition: None };
-        parts.push((requested.key, part));
+                None => ErrorCode::UnknownTopicId,
+                Some(name) => {
+                    let known = image.topics.by_name(name);
+                    if known.is_some_and(|known| known.partition(requested.key.partition).is_some())
+                    {
+                        self.reads.push(PartitionRead {
+                            topic: Arc::clone(name),
+                            requested,
+                            outcome: Err(ErrorCode::None),
+                            first_high_watermark: None,
+                        });
+                        continue;
+                    }
+                    ErrorCode::UnknownTopicOrPartition
+                }
+            };
+            let response = PartitionResponse {
+                topic: requested.topic,
+                data: error_data(requested.key.partition, error),
+                slice: None,
+                partition: None,
+                progress: ReadProgress::Active,
+            };
+            self.rejected.push((requested.key, response));
+        }
     }
-    (reads, parts)
 }
