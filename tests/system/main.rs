@@ -122,6 +122,8 @@ mod shutdown;
 mod signals;
 mod slow;
 mod sql_queries;
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod stalls;
 mod startup;
 mod test_cluster;
 mod tiered;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::{Arc, OnceLock, Weak};
 
-use arc_swap::{ArcSwap, Guard};
+use arc_swap::{ArcSwap, ArcSwapOption, Guard};
 use ottla_connection::Network;
 use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_coordinator_runtime::{
@@ -135,6 +135,8 @@ pub struct Broker {
     pub(crate) topics: TopicCreator,
     settings: Arc<ArcSwap<Settings>>,
     image: Arc<ArcSwap<MetadataImage>>,
+    /// See [`Broker::preview_image`].
+    preview: ArcSwapOption<MetadataImage>,
     /// Held while coordinators start and stop.
     coordinator_lock: Mutex<()>,
 }
@@ -219,6 +221,7 @@ impl Broker {
             settings: Arc::clone(&topics.settings),
             image: Arc::clone(&topics.image),
             topics,
+            preview: ArcSwapOption::empty(),
             coordinator_lock: Mutex::default(),
         }
     }
@@ -280,6 +283,41 @@ impl Broker {
         if !deleted.is_empty() {
             self.groups.topics_deleted(&deleted);
         }
+    }
+
+    /// Retries the parts of metadata updates that skipped a partition.
+    pub fn apply_deferred(&self) {
+        if !self.replicas.apply_deferred(self.clock.now_ms()) {
+            return;
+        }
+        if let Some(mirrors) = self.mirror_service() {
+            mirrors.metadata_changed();
+        }
+        for topic in COORDINATOR_TOPICS {
+            self.update_coordinators(topic);
+        }
+    }
+
+    /// Sets a committed image that tells clients where to go while [`Broker::publish`] is delayed.
+    pub fn preview_image(&self, image: Option<Arc<MetadataImage>>) {
+        self.preview.store(image);
+    }
+
+    /// Returns the newest known image, which this broker's partitions may not reflect yet.
+    pub(crate) fn routing_image(&self) -> Arc<MetadataImage> {
+        let published = self.image.load_full();
+        let preview = self.preview.load_full();
+        preview
+            .filter(|image| image.provenance.offset > published.provenance.offset)
+            .unwrap_or(published)
+    }
+
+    /// Returns the broker to send a partition's clients to, given its leader in the routing image.
+    pub(crate) fn route(&self, topic: &str, index: i32, leader: NodeId) -> NodeId {
+        if leader != self.node_id {
+            return leader;
+        }
+        self.replicas.successor(topic, index).unwrap_or(leader)
     }
 
     /// Notifies the group coordinators of changed topics, brokers (for their racks) and configurations.

@@ -20,6 +20,7 @@ pub(crate) mod sql;
 mod tables;
 pub(crate) mod test_cluster;
 
+use std::num::NonZeroUsize;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -29,6 +30,7 @@ use anyhow::{Context as _, Result, bail};
 use ottla_metadata::config::{Notice, ServerConfig, broker};
 use ottla_node::{Environment, Node};
 use ottla_tool_options::options::{EarlyExit, finish, most_similar};
+use ottla_world::worker::ServerRuntime;
 
 use self::local_client::local_address;
 use self::output::Output;
@@ -189,7 +191,7 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
             Notice::Warn(text) => tracing::warn!("{text}"),
         }
     }
-    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
+    let runtime = ServerRuntime::new(runtime_threads()?)?;
     let services_runtime = ServicesRuntime::new(&config)?;
     let outcome = runtime.block_on(async {
         let mut signals = Signals::listen()?;
@@ -233,6 +235,17 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
     services_runtime.shut_down(TASKS_TIMEOUT);
     runtime.shutdown_timeout(TASKS_TIMEOUT);
     outcome
+}
+
+/// Returns the number of threads for requests, which is chosen as in any tokio program.
+fn runtime_threads() -> Result<NonZeroUsize> {
+    let Ok(value) = std::env::var("TOKIO_WORKER_THREADS") else {
+        return Ok(std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN));
+    };
+    let Ok(threads) = value.parse() else {
+        bail!("TOKIO_WORKER_THREADS must be a positive integer, but is {value:?}");
+    };
+    Ok(threads)
 }
 
 /// Returns the startup message: addresses, data directories, the build profile and a first command

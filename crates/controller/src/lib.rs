@@ -42,6 +42,6 @@ mod model;
 pub use brokers::VOLUME_FULL_TAG;
 pub use controller::{Controller, SoftStateUpdate};
 pub use mutation_quota::MutationQuota;
-pub use partitions::failover::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
+pub use partitions::failover::{FAILOVER_VERSION, is_complete_in_storage};
 pub use partitions::raise_epochs::RAISE_EPOCHS_VERSION;
 pub use request::{Request, RequestBody, Response, Settings};

@@ -212,6 +212,12 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.tasks.lock().by_partition.values().map(|task| task.queue.clone()).collect()
     }
 
+    /// Returns the queues of the shards that are not waiting for their partition's disk.
+    pub(crate) fn responsive_queues(&self) -> Vec<Queue<S>> {
+        let shards = self.partitions().into_iter();
+        shards.filter(|(partition, _)| !partition.is_lock_stuck()).map(|(_, queue)| queue).collect()
+    }
+
     /// Returns every shard's partition and queue.
     pub(crate) fn partitions(&self) -> Vec<(Arc<Partition>, Queue<S>)> {
         let tasks = self.tasks.lock();

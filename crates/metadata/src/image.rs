@@ -19,8 +19,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use ottla_ids::{LeaderEpoch, NodeId};
-use ottla_wire::Uuid;
 use ottla_wire::messages::RegisterControllerRecord;
+use ottla_wire::{TopicIdPartition, Uuid};
 
 pub use apply::ApplyError;
 pub use broker::{BrokerImage, Endpoint, VersionRange};
@@ -126,6 +126,24 @@ impl MetadataImage {
                 broker.is_active() && directory.is_some_and(|id| broker.has_online_directory(id))
             })
         })
+    }
+
+    /// Returns true if another broker can take a partition over from `replica`, either as an in-sync
+    /// replica or through a diskless failover.
+    #[must_use]
+    pub fn can_replace(&self, key: TopicIdPartition, replica: NodeId) -> bool {
+        let Some(topic) = self.topics.by_id(key.topic_id) else { return false };
+        let Some(partition) = topic.partition(key.partition) else { return false };
+        if self.can_lead_without(partition, replica) {
+            return true;
+        }
+        let mut others = self.brokers.values().filter(|other| other.id != replica);
+        self.configs.topic(&topic.name).is_some_and(|own| tiering::is_diskless(own))
+            && others.any(|other| {
+                let directory = partition.directory_of(other.id);
+                other.is_failover_target()
+                    && directory.is_none_or(|id| other.has_online_directory(id))
+            })
     }
 
     /// Returns the diskless topics, sorted by name.

@@ -99,7 +99,7 @@ pub(crate) struct BrokerListeners {
 pub(crate) struct RunningBroker {
     network: Network,
     heartbeats: Heartbeats,
-    _stalls: Option<StallWatch>,
+    _stalls: StallWatch,
     _isolation: JoinSet<()>,
     replication: Option<(InSyncChanges, LogStarts)>,
     tiering: Option<RunningTiering>,
@@ -285,7 +285,7 @@ impl RunningBroker {
         let network = Network::for_broker(bound, &broker, &limits.broker, start.network_options);
         let scheduler =
             Scheduler::start(Arc::clone(&broker), Arc::clone(&environment.clock), config)?;
-        let stalls = StallWatch::start(node, Arc::clone(&partitions), Arc::clone(&registration))?;
+        let stalls = StallWatch::start(node, &broker, &registration, &metadata.quorum)?;
         let heartbeats = heartbeats(config, membership, &registration)?;
         let clock = Arc::clone(&environment.clock);
         let forwarding = collector.zip(broker.client_metrics.queue());
@@ -349,6 +349,7 @@ impl RunningLogs {
         let closing = worker::spawn_blocking(move || {
             broker.cleaner.stop();
             broker.copiers.stop();
+            partitions.stop_deferring(clock.now_ms());
             partitions.shutdown(registration.epoch(), clock.now_ms());
         });
         if let Err(error) = closing.await {

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -33,6 +33,8 @@ pub(crate) struct Cluster {
     pub handovers: Handovers,
     pub failovers: Failovers,
     pub lease: Lease,
+    /// True if metadata updates skip a partition instead of waiting for it.
+    pub defers_updates: AtomicBool,
     /// The tiered storage manager, if it is running.
     pub remote: ArcSwapOption<RemoteLogManager>,
     /// The manager for snapshots and the journal in object storage, if it is running.
@@ -69,6 +71,7 @@ impl Cluster {
             handovers: Handovers::default(),
             failovers: Failovers::default(),
             lease: Lease::default(),
+            defers_updates: AtomicBool::new(false),
             remote: ArcSwapOption::empty(),
             log_store: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),

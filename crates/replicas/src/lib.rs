@@ -52,7 +52,7 @@ pub use partition::{
 pub use remote::{RemoteCounts, RemotePartitionReport, RemoteReport, RemoteStorageParts};
 pub use replica_manager::{
     Copiers, DirectoryEvent, DirectorySettings, Environment, LoadError, LoadingProgress,
-    OpenDirectory, Placement, ReplicaManager, ReplicaManagerParts, TopicReplicas,
+    OpenDirectory, Placement, ReplicaManager, ReplicaManagerParts, StallDetector, TopicReplicas,
     assignment_request,
 };
 pub use waiters::{Registration, Waiter, Waiters, WakeCondition};

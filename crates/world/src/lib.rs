@@ -8,6 +8,7 @@
 //! - [`Clock`] and [`Random`]: re-exported from `ottla-clock`
 //! - [`steady`]: monotonic time for in-memory deadlines
 //! - [`disk`]: the [`disk::Disk`] and [`disk::File`] traits, and atomic file replacement
+//! - [`calls`]: the disk calls in progress
 //! - [`worker`]: background workers, which run on threads or in a simulation
 //! - [`lines`]: Kafka's checkpoint file format
 //! - [`descriptors`]: the limit on open files
@@ -15,6 +16,7 @@
 //! - [`real`]: implementations backed by the operating system
 //! - [`platform`]: the choice between Linux-specific and portable system calls
 //! - [`memory`]: an in-memory disk with seeded faults and crashes, and a manual clock
+pub mod calls;
 pub mod descriptors;
 pub mod disk;
 pub mod lines;

@@ -105,6 +105,9 @@ impl Controller {
         let leads = || self.index.led_by(broker.id).next().is_some();
         let follows_many =
             || self.index.served_in_sync(broker.id).nth(PARTITIONS_PER_STEP_MAX).is_some();
+        // Brokers whose disks stall together each see the others in sync, and all ask to be fenced.
+        let is_replaceable =
+            || self.index.led_by(broker.id).all(|key| self.image.can_replace(key, broker.id));
         match current {
             BrokerControlState::Fenced if request.want_shut_down => BrokerControlState::ShutdownNow,
             BrokerControlState::Fenced if request.want_fence => BrokerControlState::Fenced,
@@ -114,7 +117,9 @@ impl Controller {
                 BrokerControlState::Unfenced
             }
             BrokerControlState::Fenced => BrokerControlState::Fenced,
-            BrokerControlState::Unfenced if request.want_fence => BrokerControlState::Fenced,
+            BrokerControlState::Unfenced if request.want_fence && is_replaceable() => {
+                BrokerControlState::Fenced
+            }
             BrokerControlState::Unfenced if !request.want_shut_down => BrokerControlState::Unfenced,
             BrokerControlState::Unfenced if leads() || follows_many() => {
                 BrokerControlState::ControlledShutdown

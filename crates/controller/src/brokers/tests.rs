@@ -120,6 +120,24 @@ fn brokers_that_are_reported_gone_are_fenced_and_register_again_at_once() {
 }
 
 #[test]
+fn last_in_sync_replica_is_not_fenced_on_request() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("t", &[&[1, 2, 3]]);
+    for broker_id in [1, 2, 3] {
+        let broker_epoch = fixture.epoch(broker_id);
+        let request = BrokerHeartbeatRequest {
+            broker_id,
+            broker_epoch,
+            want_fence: true,
+            ..Default::default()
+        };
+        fixture.call(request, 1);
+        assert_eq!(fixture.controller.is_active(NodeId(broker_id)), broker_id == 3);
+    }
+    assert_eq!(fixture.partition("t", 0).leader, NodeId(3));
+}
+
+#[test]
 fn brokers_with_many_partitions_are_fenced_in_steps() {
     let mut fixture = TestController::with_brokers(&[1, 2]);
     let count = PARTITIONS_PER_STEP_MAX + 1;

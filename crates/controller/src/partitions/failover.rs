@@ -60,12 +60,6 @@ pub fn is_complete_in_storage(partition: &PartitionImage, claimed_epoch: LeaderE
             || (matches!(epochs_since_claim, 2 | 3) && is_recovering))
 }
 
-/// Returns true if diskless partitions may fail over to this broker.
-#[must_use]
-pub fn is_failover_target(broker: &BrokerImage) -> bool {
-    broker.is_active() && !broker.is_cordoned() && broker.supports_diskless()
-}
-
 /// How suitable a broker is as a failover target, from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Suitability {
@@ -150,7 +144,7 @@ impl Controller {
 
     /// Picks the most suitable broker, breaking ties by lowest load.
     fn failover_target(&self, partition: &PartitionImage, load: &Load) -> Option<&BrokerImage> {
-        let brokers = self.image.brokers.values().filter(|broker| is_failover_target(broker));
+        let brokers = self.image.brokers.values().filter(|broker| broker.is_failover_target());
         let ranked = brokers.filter_map(|broker| {
             let led = load.get(&broker.id).copied().unwrap_or(0);
             Some(((suitability(broker, partition)?, led), broker.as_ref()))

@@ -275,7 +275,7 @@ fn replicas_stay_eligible_below_min_insync_replicas() {
 }
 
 /// A broker reports which directory holds its `t-0` replica.
-fn assign(fixture: &mut TestController, broker_id: i32, directory: Uuid) {
+pub(super) fn assign(fixture: &mut TestController, broker_id: i32, directory: Uuid) {
     let topic = assignments::TopicData {
         topic_id: fixture.controller.image().topics.id_of("t").expect("the topic exists"),
         partitions: vec![assignments::PartitionData::default()],

@@ -61,7 +61,7 @@ impl GroupCoordinators {
     pub async fn snapshots(&self) -> Vec<GroupsSnapshot> {
         let mut snapshots = vec![self.shard().retired()];
         let now_ms = self.parts().clock.now_ms();
-        for queue in self.queues() {
+        for queue in self.responsive_queues() {
             snapshots.extend(
                 queue.inspect(move |machine| GroupsSnapshot::capture(machine, now_ms)).await,
             );

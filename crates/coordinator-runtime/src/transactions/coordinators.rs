@@ -65,7 +65,7 @@ impl TransactionCoordinators {
     /// Returns the number of transactional IDs in each state, for each loaded shard.
     pub async fn snapshots(&self) -> Vec<BTreeMap<TxnState, usize>> {
         let mut snapshots = Vec::new();
-        for queue in self.queues() {
+        for queue in self.responsive_queues() {
             snapshots.extend(queue.inspect(TransactionCoordinator::transactions_by_state).await);
         }
         snapshots

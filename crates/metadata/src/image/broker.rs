@@ -157,6 +157,12 @@ impl BrokerImage {
         !cordoned.is_empty() && self.directories.iter().all(|id| cordoned.contains(id))
     }
 
+    /// Returns true if diskless partitions may fail over to this broker.
+    #[must_use]
+    pub fn is_failover_target(&self) -> bool {
+        self.is_active() && !self.is_cordoned() && self.supports_diskless()
+    }
+
     /// Returns true if a directory is online. If the broker registered no directories, all are
     /// considered online.
     #[must_use]

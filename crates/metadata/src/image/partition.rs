@@ -31,8 +31,8 @@ pub mod directory {
     const FULL_PREFIX: [u8; 8] = *b"is-full:";
 
     /// Returns the ID under which a broker reports a replica in directory `id` that has no space to
-    /// grow. No broker registers this ID, so every controller, including Apache Kafka's, treats the
-    /// replica as offline.
+    /// grow, or whose disk has stalled. No broker registers this ID, so every controller, including
+    /// Apache Kafka's, treats the replica as offline.
     #[must_use]
     pub fn full(id: Uuid) -> Uuid {
         let mut bytes = *id.as_bytes();

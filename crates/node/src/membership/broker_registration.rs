@@ -24,6 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use super::stalls::STALL_TAG;
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::reserve::Reserve;
 
@@ -83,8 +84,9 @@ pub struct BrokerRegistration {
     retry_timeouts: RetryTimeouts,
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
-    /// True while a log does not respond.
-    is_stalled: AtomicBool,
+    is_fenced: AtomicBool,
+    /// Describes the stall for which this broker asks to be fenced.
+    stall: Mutex<Option<String>>,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
     /// The ineffective settings in the same response.
@@ -167,7 +169,8 @@ impl BrokerRegistration {
             reserve,
             retry_timeouts,
             is_ready: AtomicBool::new(false),
-            is_stalled: AtomicBool::new(false),
+            is_fenced: AtomicBool::new(true),
+            stall: Mutex::default(),
             controller_jobs: Mutex::default(),
             controller_settings: Mutex::default(),
         })
@@ -185,9 +188,14 @@ impl BrokerRegistration {
         *known = offset.max(*known);
     }
 
-    /// Sets whether heartbeats ask the controller to fence this broker.
-    pub(super) fn set_stalled(&self, is_stalled: bool) {
-        self.is_stalled.store(is_stalled, Ordering::Relaxed);
+    /// Makes heartbeats ask the controller to fence this broker because of `stall`, or ends that.
+    pub(super) fn request_fencing(&self, stall: Option<String>) {
+        *self.stall.lock() = stall;
+    }
+
+    /// Returns true if the last heartbeat response said that this broker is fenced.
+    pub(super) fn is_fenced(&self) -> bool {
+        self.is_fenced.load(Ordering::Relaxed)
     }
 
     /// Reports replica-to-directory assignments to the controller.
@@ -323,13 +331,14 @@ impl BrokerRegistration {
         // directory state during startup must not have that effect.
         let is_ready = self.is_ready.load(Ordering::Acquire);
         let current_metadata_offset = if is_ready { *self.metadata_offset.lock() } else { -1 };
+        let stall = self.stall.lock().clone();
         let mut request = BrokerHeartbeatRequest {
             broker_id: self.node_id.0,
             broker_epoch: self.epoch.0,
             current_metadata_offset,
             want_shut_down,
             // Both flags together would report this broker as dead.
-            want_fence: !want_shut_down && self.is_stalled.load(Ordering::Relaxed),
+            want_fence: !want_shut_down && stall.is_some(),
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
             unknown_tagged_fields: vec![JobFailures::question()],
@@ -339,10 +348,16 @@ impl BrokerRegistration {
             request.unknown_tagged_fields.push(field);
         }
         request.unknown_tagged_fields.push(IneffectiveSettings::question());
+        if let Some(stall) = stall {
+            request
+                .unknown_tagged_fields
+                .push(RawTaggedField { tag: STALL_TAG, data: stall.into() });
+        }
         let request = RequestBody::from(request);
         let sent_at = Instant::now();
         match self.controller.send(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
             ResponseBody::BrokerHeartbeat(response) if response.error_code == 0 => {
+                self.is_fenced.store(response.is_fenced, Ordering::Relaxed);
                 if !response.is_fenced {
                     self.partitions.renew_lease(sent_at.elapsed());
                 }

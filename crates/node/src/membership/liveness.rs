@@ -25,6 +25,7 @@ use std::time::Duration;
 use ottla_connection::Network;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
+use ottla_supervision::Job;
 use ottla_time::ExponentialBackoff;
 use ottla_wire::messages::{BrokerHeartbeatRequest, RequestBody};
 use parking_lot::Mutex;
@@ -32,6 +33,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 pub(super) use self::listeners::may_be_running;
 use self::listeners::{Probe, connection_to, passes_probe, wait_for_close};
+use super::stalls::{STALL_JOB, STALL_TAG};
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 
@@ -59,6 +61,9 @@ const FIRST_HEARTBEAT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Interval between probes of a silent broker.
 const PROBE_INTERVAL: Duration = Duration::from_millis(250);
 
+/// How long to wait for a fencing to be committed, in order to log it.
+const COMMIT_TIMEOUT: Duration = Duration::from_secs(3);
+
 const HEARTBEAT_VERSION: i16 = 1;
 
 /// Tracks the brokers' connections to the active controller in this process.
@@ -71,6 +76,8 @@ pub(crate) struct Liveness {
     probes_enabled: bool,
     /// Keyed by broker ID.
     contacts: Mutex<BTreeMap<NodeId, Contact>>,
+    /// Lists the brokers that ask to be fenced because of a stall.
+    stalls: Job,
 }
 
 /// A connection that closes when the broker's process exits.
@@ -142,6 +149,7 @@ impl Liveness {
             network: Arc::clone(&node.environment.network) as _,
             probes_enabled,
             contacts: Mutex::default(),
+            stalls: node.environment.jobs.job(&STALL_JOB),
         });
         tokio::spawn(Arc::clone(&liveness).follow_controllers());
         liveness
@@ -172,6 +180,7 @@ impl Liveness {
         let broker = NodeId(request.broker_id);
         let epoch = BrokerEpoch(request.broker_epoch);
         let link = Link::Heartbeats(connection);
+        self.record_stall(broker, request);
         if let Some(contact) =
             self.contacts.lock().get_mut(&broker).filter(|known| known.link == link)
         {
@@ -179,6 +188,16 @@ impl Liveness {
             return;
         }
         self.track(broker, Contact::new(link, epoch));
+    }
+
+    fn record_stall(&self, broker: NodeId, request: &BrokerHeartbeatRequest) {
+        let stall = request.unknown_tagged_fields.iter().find(|field| field.tag == STALL_TAG);
+        match stall.filter(|_| self.quorum.image().broker(broker).is_some()) {
+            Some(stall) => {
+                self.stalls.failed(stall_subject(broker), String::from_utf8_lossy(&stall.data))
+            }
+            None => self.stalls.succeeded(stall_subject(broker)),
+        }
     }
 
     /// Starts tracking a new connection for a broker, if the broker is registered.
@@ -248,6 +267,7 @@ impl Liveness {
     fn link_lost(self: &Arc<Self>, broker: NodeId, contact: &mut Contact, link: Link) {
         if contact.link == link {
             contact.is_closed = true;
+            self.stalls.succeeded(stall_subject(broker));
             tokio::spawn(Arc::clone(self).probe_after_close(broker, *contact));
         }
     }
@@ -334,8 +354,11 @@ impl Liveness {
         {
             return false;
         }
-        tracing::info!(broker = broker.0, "a broker has exited or is unresponsive: fencing it");
-        self.fence(broker, known.epoch).await
+        let is_accepted = self.fence(broker, known.epoch).await;
+        if is_accepted {
+            tokio::spawn(log_when_fenced(Arc::clone(&self.quorum), broker));
+        }
+        is_accepted
     }
 
     /// Requests fencing on behalf of a broker that can no longer do so. A registration with a
@@ -357,6 +380,24 @@ impl Liveness {
             );
         }
         decided.is_ok()
+    }
+}
+
+fn stall_subject(broker: NodeId) -> String {
+    format!("broker {broker}")
+}
+
+/// Logs a fencing once it is committed. A controller that was itself paused finds every broker
+/// silent, but has lost its leadership and fences none of them.
+async fn log_when_fenced(quorum: Arc<QuorumHandle>, broker: NodeId) {
+    let is_fenced = || quorum.image().broker(broker).is_some_and(|known| known.fenced);
+    let fenced = async {
+        while !is_fenced() {
+            sleep(PROBE_BACKOFF).await;
+        }
+    };
+    if timeout(COMMIT_TIMEOUT, fenced).await.is_ok() {
+        tracing::info!(broker = broker.0, "fenced a broker that has exited or is unresponsive");
     }
 }
 

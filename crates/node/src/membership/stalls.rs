@@ -1,91 +1,190 @@
-//! Fences a broker whose disk has stopped responding.
+//! Watches for log directories that stall, and repeats the metadata updates that skipped a partition.
 //!
-//! A write that never returns keeps its partition locked, but heartbeats continue. As a follower,
-//! such a broker would block its leaders for `replica.lag.time.max.ms`, and as a leader it would
-//! never be replaced. The whole broker is fenced, because its fetchers and its metadata updates
-//! soon wait for the same lock.
-//!
-//! A broker that is the only in-sync replica of any partition just reports the stall. Fencing it
-//! would take that partition offline, or cause an unclean election.
+//! A stalled directory normally gives up only its own replicas. The whole broker asks to be fenced if
+//! the metadata version has no directories, or if its metadata has stopped too, as when the metadata
+//! log is on the same disk. It does not ask while it leads a partition that no other broker can take
+//! over, and the controller checks that again.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use ottla_broker::Broker;
 use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
-use ottla_replicas::ReplicaManager;
-use ottla_supervision::JobKind;
+use ottla_replicas::StallDetector;
+use ottla_supervision::{Job, JobKind};
+use ottla_world::calls::{CallSampler, SlowCall};
 use ottla_world::{Worker, worker};
 use tokio::sync::oneshot;
 
 use super::BrokerRegistration;
 use crate::error::StartError;
+use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::node::{NodeContext, millis};
+use crate::quorum::QuorumHandle;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long a partition may stay locked, unless `broker.session.timeout.ms` is set.
+/// How long a write may wait for one call, unless `broker.session.timeout.ms` is set.
 const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The number of consecutive checks after which a fenced broker rejoins.
-const RECOVERY_CHECKS: u8 = 5;
+/// The pause between attempts to apply deferred updates.
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
 
-const JOB: JobKind = JobKind {
+/// A heartbeat's field with this tag describes the stall for which the broker asks to be fenced. The
+/// controller reports it, because clients do not reach a fenced broker.
+pub(super) const STALL_TAG: u32 = 0x4f8d;
+
+pub(super) const STALL_JOB: JobKind = JobKind {
     name: "log-stall",
-    summary: "A log does not respond",
-    hint: "Check the disk of this partition. If other brokers can lead all of this broker's \
-           partitions, they take over until the disk responds.",
+    summary: "A log directory does not respond",
+    hint: "Check its disk. Until it responds, other brokers lead the partitions that they can take \
+           over, and writes to the remaining partitions wait.",
     // The timeout has already passed.
     grace: Duration::ZERO,
 };
 
-/// A handle to the watching thread, which exits when the handle is dropped.
+/// A handle to the threads, which exit when the handle is dropped.
+#[derive(Default)]
 pub(crate) struct StallWatch {
-    _stop: oneshot::Sender<()>,
+    stop: Vec<oneshot::Sender<()>>,
 }
 
 impl StallWatch {
-    /// Starts the thread, unless no other broker could ever take over.
+    /// Starts the threads.
     ///
     /// # Errors
-    /// The thread cannot be spawned.
+    /// A thread cannot be spawned.
     pub(crate) fn start(
         node: NodeContext<'_>,
-        partitions: Arc<ReplicaManager>,
-        registration: Arc<BrokerRegistration>,
-    ) -> Result<Option<Self>, StartError> {
+        broker: &Arc<Broker>,
+        registration: &Arc<BrokerRegistration>,
+        quorum: &Arc<QuorumHandle>,
+    ) -> Result<Self, StartError> {
         let NodeContext { config, environment, membership, .. } = node;
-        if !membership.may_have_peers {
-            return Ok(None);
-        }
         let key = BROKER_SESSION_TIMEOUT_MS;
         let timeout =
             if config.is_configured(key) { millis(config.long(key)) } else { STALL_TIMEOUT };
-        let job = environment.jobs.job(&JOB);
-        let (stop, mut stopped) = oneshot::channel();
+        let monitor = StallMonitor {
+            broker: Arc::clone(broker),
+            registration: Arc::clone(registration),
+            quorum: Arc::clone(quorum),
+            detector: StallDetector::new(Arc::clone(&broker.replicas), timeout),
+            job: environment.jobs.job(&STALL_JOB),
+            timeout,
+            may_have_peers: membership.may_have_peers,
+            publication: None,
+            wants_fencing: false,
+        };
+        let mut watch = Self::default();
+        watch.spawn("stalls", monitor.run())?;
+        watch.spawn("deferred", apply_deferred(Arc::clone(broker)))?;
+        broker.replicas.start_deferring();
+        Ok(watch)
+    }
+
+    fn spawn(
+        &mut self,
+        name: &str,
+        work: impl Future<Output = ()> + Send + 'static,
+    ) -> Result<(), StartError> {
+        let (stop, stopped) = oneshot::channel();
         let body = async move {
-            // The checks that must still pass before the broker rejoins.
-            let mut checks_left = 0;
-            while worker::timeout(CHECK_INTERVAL, &mut stopped).await.is_none() {
-                let stalled = partitions.find_stalled(timeout);
-                match &stalled {
-                    Some(_) if checks_left > 0 => checks_left = RECOVERY_CHECKS,
-                    Some(partition) if partitions.is_replaceable() => {
-                        tracing::error!(
-                            %partition,
-                            "a log does not respond, so this broker asks to be fenced; hint: check its disk"
-                        );
-                        checks_left = RECOVERY_CHECKS;
-                    }
-                    Some(_) => {}
-                    None => checks_left = u8::saturating_sub(checks_left, 1),
-                }
-                registration.set_stalled(checks_left > 0);
-                let error = |partition| (partition, format!("blocked for more than {timeout:?}"));
-                job.finish_round(stalled.map(error));
+            tokio::select! {
+                biased;
+                _ = stopped => {}
+                () = work => {}
             }
         };
-        Worker::spawn("stalls", body)
-            .map_err(|error| StartError::new("cannot start the thread that watches logs", error))?;
-        Ok(Some(Self { _stop: stop }))
+        Worker::spawn(name, body)
+            .map_err(|error| StartError::new("cannot start a thread that watches logs", error))?;
+        self.stop.push(stop);
+        Ok(())
+    }
+}
+
+async fn apply_deferred(broker: Arc<Broker>) {
+    loop {
+        broker.replicas.wait_for_deferred().await;
+        broker.apply_deferred();
+        worker::sleep(RETRY_INTERVAL).await;
+    }
+}
+
+struct StallMonitor {
+    broker: Arc<Broker>,
+    registration: Arc<BrokerRegistration>,
+    quorum: Arc<QuorumHandle>,
+    detector: StallDetector,
+    job: Job,
+    timeout: Duration,
+    may_have_peers: bool,
+    /// The offset of the broker's image, and how long a newer image has waited to replace it.
+    publication: Option<(i64, Duration)>,
+    wants_fencing: bool,
+}
+
+impl StallMonitor {
+    async fn run(mut self) {
+        let mut sampler = CallSampler::default();
+        loop {
+            worker::sleep(CHECK_INTERVAL).await;
+            self.check(&sampler.sample(CHECK_INTERVAL));
+        }
+    }
+
+    fn check(&mut self, calls: &[SlowCall]) {
+        self.detector.check(calls, CHECK_INTERVAL);
+        let publication_delay = self.check_publication();
+        let stall = self.detector.stalls().next().map(|(_, call)| self.describe(call));
+        if stall.is_none() {
+            self.wants_fencing = false;
+        } else if !self.wants_fencing && self.needs_fencing(calls, publication_delay) {
+            tracing::error!("this broker asks to be fenced until its log directory responds");
+            self.wants_fencing = true;
+        }
+        self.registration.request_fencing(stall.filter(|_| self.wants_fencing));
+        self.detector.update_replicas(self.wants_fencing && self.registration.is_fenced());
+        self.job.finish_round(self.detector.stalls().map(|(directory, call)| {
+            (self.broker.replicas.path(directory).display(), self.describe(call))
+        }));
+    }
+
+    /// Returns how long the broker has been applying one metadata update. Creating or deleting a log
+    /// can hang before a stall is detected, so clients get their leaders from a newer image meanwhile.
+    fn check_publication(&mut self) -> Duration {
+        let committed = self.quorum.image();
+        let published = self.broker.image().provenance.offset;
+        let delay = match self.publication {
+            Some((offset, delay)) if offset == published => delay + CHECK_INTERVAL,
+            _ => Duration::ZERO,
+        };
+        self.publication = (published < committed.provenance.offset).then_some((published, delay));
+        if !delay.is_zero() && self.may_have_peers {
+            self.broker.preview_image(Some(Arc::clone(&committed)));
+        } else if self.publication.is_none() {
+            self.broker.preview_image(None);
+        }
+        delay
+    }
+
+    fn needs_fencing(&self, calls: &[SlowCall], publication_delay: Duration) -> bool {
+        let metadata_delay = calls
+            .iter()
+            .filter(|call| call.path.iter().any(|name| name == METADATA_LOG))
+            .fold(publication_delay, |delay, call| delay.max(call.age));
+        let version = self.broker.image().metadata_version().unwrap_or_default();
+        self.may_have_peers
+            && (!version.supports_directories() || metadata_delay >= self.timeout / 2)
+            && self.broker.replicas.is_replaceable()
+    }
+
+    fn describe(&self, call: &SlowCall) -> String {
+        format!(
+            "writes on broker {} have waited more than {:?} for a call to {} {}",
+            self.broker.replicas.broker_id(),
+            self.timeout,
+            call.operation,
+            call.path.display()
+        )
     }
 }

@@ -86,7 +86,7 @@ impl FollowedPartition {
             NextFetch::Paused => return Readiness::Stopped,
             NextFetch::Now | NextFetch::At(_) => {}
         }
-        if self.partition.summary().offsets.is_err() {
+        if self.partition.is_stalled() || self.partition.summary().offsets.is_err() {
             return Readiness::Stopped;
         }
         let Some(position) = self.partition.follow_position(self.leader_epoch) else {

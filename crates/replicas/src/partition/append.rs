@@ -128,7 +128,13 @@ impl Partition {
         let broker_id = self.identity.broker_id;
         let validated = self.policy.load().validate(records, append.origin, append.now_ms);
         let rejection = check.filter(|_| validated.is_ok()).and_then(|check| check().err());
-        let mut state = self.state.lock();
+        // A coordinator keeps its partition until the leader epoch ends.
+        if (append.origin == AppendOrigin::Client && self.is_stalled())
+            || self.unapplied_leader().is_some()
+        {
+            return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
+        }
+        let mut state = self.state.lock_for_write();
         // Leadership and ISR errors take precedence over validation errors.
         state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
         if leader_epoch.is_some_and(|epoch| epoch != state.leadership.leader_epoch()) {
@@ -255,7 +261,7 @@ impl Partition {
         request: VerificationRequest,
         now_ms: i64,
     ) -> Result<Option<VerificationGuard>, ErrorCode> {
-        let mut state = self.state.lock();
+        let mut state = self.state.lock_for_write();
         Ok(state.leader_log(self.identity.broker_id)?.verify(request, now_ms))
     }
 
@@ -280,7 +286,14 @@ impl Partition {
         appended: &AppendInfo,
         required_acks: i16,
     ) -> Result<bool, ErrorCode> {
-        let mut state = self.state.lock();
+        // The disk may have held the append up until another broker took over.
+        if self.is_replaced() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let Some(mut state) = self.state.lock_unless_stuck() else {
+            self.state.announce_writer();
+            return Ok(false);
+        };
         if !state.leadership.has_led_since(appended.leader_epoch) {
             return match state.is_committed(appended) {
                 Some(true) => Ok(true),
@@ -296,7 +309,13 @@ impl Partition {
     /// An idempotent producer must retry at once instead. It keeps sending later batches to the
     /// next leader, which recognizes a retry only among the producer's last five batches.
     pub fn awaits_next_leader(&self, appended: &AppendInfo) -> bool {
-        let state = self.state.lock();
+        if self.is_stalled() {
+            return false;
+        }
+        if self.is_replaced() {
+            return !appended.is_idempotent;
+        }
+        let Some(state) = self.state.lock_unless_stuck() else { return false };
         !appended.is_idempotent
             && state.leadership.follows(self.identity.broker_id)
             && state.is_committed(appended).is_none()
@@ -320,7 +339,7 @@ impl Partition {
     /// Returns true if the backlog for the disk or object storage is so large that producers must
     /// wait before sending more.
     pub fn is_backlogged(&self) -> bool {
-        let state = self.state.lock();
+        let Some(state) = self.state.lock_unless_stuck() else { return true };
         state.log.as_ref().is_some_and(Log::is_backlogged) || state.stored.is_backlogged()
     }
 

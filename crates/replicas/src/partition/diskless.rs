@@ -26,7 +26,6 @@ use tokio::sync::Notify;
 use super::Partition;
 use super::leadership::Role;
 use super::lock::PartitionGuard;
-use super::settings::SnapshotSettings;
 use super::state::PartitionState;
 use super::storage_state::{JournalProgress, Phase, StorageTaskSpec};
 use crate::object_storage::UploadHandle;
@@ -124,14 +123,6 @@ impl Partition {
             Err(error) => tracing::warn!(%error, "cannot write the marker of an emptied log"),
         }
         stored.checked_emptied_marker = Some(marker);
-    }
-
-    /// Applies the topic's settings for snapshots and the journal.
-    pub(crate) fn set_snapshot_settings(&self, settings: SnapshotSettings) {
-        let mut state = self.state.lock();
-        state.stored.has_been_diskless |= settings.is_diskless;
-        state.stored.settings = settings;
-        state.enable_prefix_guarantee_if_needed();
     }
 
     /// Records that the log has just been created.

@@ -273,7 +273,7 @@ impl Partition {
         leader_epoch: LeaderEpoch,
         work: impl FnOnce(&mut PartitionState) -> Result<Output, LockedFollowerError>,
     ) -> Result<Output, FollowerError> {
-        let mut state = self.state.lock();
+        let mut state = self.state.lock_for_write();
         let outcome = work(&mut state);
         drop(state);
         outcome.map_err(|failure| match failure {

@@ -12,14 +12,21 @@ impl Partition {
     /// Returns true if this leader has stood down. Returns false if the partition cannot be locked
     /// by `deadline`, because its disk hangs.
     pub(crate) fn has_stood_down(&self, deadline: Instant) -> bool {
+        // The followers of a stalled replica are silent for another reason.
+        if self.is_stalled() {
+            return false;
+        }
         let state = self.state.try_lock_until(deadline.into_std());
         state.is_some_and(|state| state.has_stood_down(&self.cluster))
     }
 
-    /// Returns the broker to send clients to if this leader has stood down. This is the replica that
-    /// the controller would elect, unless that broker is known to be down.
+    /// Returns the broker to send clients to if this leader has stood down or is stalled. This is the
+    /// replica that the controller would elect, unless that broker is known to be down.
     #[must_use]
     pub fn successor(&self) -> Option<NodeId> {
+        if self.is_stalled() {
+            return self.successor_in_stall();
+        }
         let successors = self.cluster.lease.successors.load();
         if successors.is_empty() {
             return None;
@@ -31,6 +38,20 @@ impl Partition {
         let assignment = &state.leadership.assignment;
         let mut replicas = assignment.replicas.iter().copied();
         replicas.find(|replica| assignment.isr.contains(replica) && successors.contains(replica))
+    }
+
+    /// A broker whose metadata log is on the stalled disk does not learn the result of the election.
+    fn successor_in_stall(&self) -> Option<NodeId> {
+        let own = self.identity.broker_id;
+        let image = self.cluster.image();
+        let known = image.partition(self.identity.topic_id, self.identity.index)?;
+        if known.leader != own {
+            return None;
+        }
+        let in_sync = known.replicas.iter().copied().filter(|replica| known.isr.contains(replica));
+        // Any broker may have taken over a diskless partition, and each of them knows which one has.
+        let active = image.brokers.values().filter(|broker| broker.is_active());
+        in_sync.chain(active.map(|broker| broker.id)).find(|broker| *broker != own)
     }
 }
 

@@ -26,6 +26,7 @@ use tokio::time::Instant;
 use super::Partition;
 use super::consumers::ReadableFollower;
 use super::leader_state::{Follower, FollowerFetch, IsrProposal, LeaderState};
+use super::lock::PartitionGuard;
 use super::mirroring::MirrorRole;
 use super::state::PartitionState;
 use super::storage_state::Election;
@@ -310,9 +311,13 @@ impl Partition {
     ///
     /// # Errors
     /// Fails if the log cannot be written, which takes the partition offline.
-    pub(crate) fn assign(self: &Arc<Self>, assignment: Assignment) -> Result<(), ottla_log::Error> {
+    pub(super) fn assign(
+        self: &Arc<Self>,
+        guard: PartitionGuard<'_>,
+        assignment: Assignment,
+    ) -> Result<(), ottla_log::Error> {
         let (advanced, waits_for_flush) = {
-            let mut state = self.state.lock();
+            let mut state = guard;
             if self.cluster.has_store() {
                 state.load_restore_marker()?;
                 self.mark_if_emptied_as_leader(&mut state);
@@ -430,12 +435,18 @@ impl Partition {
         }
     }
 
-    /// Returns the leader's ID and the leader epoch.
+    /// Returns the leader's ID and the leader epoch. There is no leader while this broker's election
+    /// is deferred.
     #[must_use]
     pub fn leader(&self) -> (NodeId, LeaderEpoch) {
-        let state = self.state.lock();
-        let Assignment { leader, leader_epoch, .. } = state.leadership.assignment;
-        (leader, leader_epoch)
+        match self.unapplied_leader() {
+            Some((leader, epoch)) if leader == self.identity.broker_id => (NodeId::NONE, epoch),
+            Some(other) => other,
+            None => {
+                let summary = self.current_summary();
+                (summary.leader, summary.leader_epoch)
+            }
+        }
     }
 
     /// Returns true if this broker is the leader.
@@ -550,6 +561,9 @@ impl Partition {
     /// Proposes removing lagging followers from the ISR. Returns false if the partition could not
     /// be locked by `deadline`.
     pub(crate) fn maybe_shrink_isr(&self, deadline: Instant) -> bool {
+        if self.summary().leader != self.identity.broker_id || self.is_stalled() {
+            return true;
+        }
         let Some(mut state) = self.state.try_lock_until(deadline.into_std()) else { return false };
         self.propose_isr_shrink(&mut state);
         // Retry the report, which the controller rejects while the broker is fenced.
@@ -582,7 +596,8 @@ impl Partition {
     /// Applies the controller's decision on a proposal, unless a metadata update has already
     /// resolved it. Returns true if the proposal must be resent.
     pub fn on_isr_decision(&self, proposal: &IsrProposal, decision: IsrDecision) -> bool {
-        let mut state = self.state.lock();
+        // Skipping the decision is equivalent to losing the response.
+        let Some(mut state) = self.lock_for_update() else { return true };
         let Some((leader_state, _)) = state.leadership.leader_state_mut() else { return false };
         if leader_state.proposal() != Some(proposal) {
             return false;

@@ -15,6 +15,7 @@ use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
 use ottla_log::{Log, Offsets};
 use ottla_supervision::panics::{CriticalGuard, CriticalMutex};
 use ottla_wire::ErrorCode;
+use ottla_world::worker;
 use parking_lot::Mutex;
 
 use super::Partition;
@@ -87,7 +88,8 @@ impl Partition {
     }
 
     /// Returns true if the lock is held for longer than an ordinary append takes.
-    pub(crate) fn is_lock_stuck(&self) -> bool {
+    #[must_use]
+    pub fn is_lock_stuck(&self) -> bool {
         self.state.lock_unless_stuck().is_none()
     }
 }
@@ -99,6 +101,8 @@ pub(super) struct PartitionLock {
     summary: Mutex<Summary>,
     /// True if a caller has given up waiting for the current holder.
     is_stuck: AtomicBool,
+    /// True if a write holds the lock, or waits for the current holder.
+    has_writer: AtomicBool,
     waiters: Arc<Waiters>,
     broker_id: NodeId,
 }
@@ -109,14 +113,38 @@ impl PartitionLock {
             summary: Mutex::new(Summary::new(&state, broker_id)),
             state: CriticalMutex::new(state),
             is_stuck: AtomicBool::new(false),
+            has_writer: AtomicBool::new(false),
             waiters,
             broker_id,
         }
     }
 
-    /// Waits for the lock.
+    /// Waits for the lock. During a long wait, another thread runs the runtime's other tasks.
     pub(super) fn lock(&self) -> PartitionGuard<'_> {
-        self.guard(self.state.lock())
+        self.lock_unless_stuck()
+            .unwrap_or_else(|| self.guard(worker::block_in_place(|| self.state.lock())))
+    }
+
+    /// Like [`PartitionLock::lock`], for an append. Only the wait of an append can be a stall.
+    pub(super) fn lock_for_write(&self) -> PartitionGuard<'_> {
+        self.announce_writer();
+        let guard = self.lock();
+        self.announce_writer();
+        guard
+    }
+
+    /// Records that a write waits until the lock is next released.
+    pub(super) fn announce_writer(&self) {
+        self.has_writer.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn has_writer(&self) -> bool {
+        self.has_writer.load(Ordering::Relaxed)
+    }
+
+    /// Returns true if a caller has given up on the current holder, whose release wakes all waiters.
+    pub(super) fn is_known_stuck(&self) -> bool {
+        self.is_stuck.load(Ordering::Acquire)
     }
 
     /// Waits for the lock until a deadline.
@@ -176,6 +204,7 @@ impl DerefMut for PartitionGuard<'_> {
 impl Drop for PartitionGuard<'_> {
     fn drop(&mut self) {
         let has_changed = self.may_have_changed && self.lock.publish(self);
+        self.lock.has_writer.store(false, Ordering::Relaxed);
         self.state = None;
         if self.lock.is_stuck.swap(false, Ordering::AcqRel) {
             self.lock.waiters.changed();

@@ -144,7 +144,7 @@ impl Partition {
         source_start: i64,
         now_ms: i64,
     ) -> Result<(), PartitionAppendError> {
-        let mut state = self.state.lock();
+        let mut state = self.state.lock_for_write();
         let (log, role) = self.mirrored_log(&mut state, leader_epoch)?;
         assert_eq!(role.phase, Phase::Mirroring, "a phase lasts for a whole leader epoch");
         let outcome = match log.increment_log_start_offset(source_start.min(log.high_watermark())) {

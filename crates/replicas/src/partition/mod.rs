@@ -22,10 +22,12 @@ mod read;
 #[cfg(test)]
 mod replication_tests;
 mod settings;
+mod stalls;
 mod state;
 mod storage_state;
 mod tiering;
 mod traffic;
+mod updates;
 mod wal;
 #[cfg(test)]
 mod wal_tests;

@@ -335,24 +335,6 @@ async fn former_leader_does_not_delay_the_retry_of_an_idempotent_producer() {
 }
 
 #[tokio::test]
-async fn a_partition_that_stays_locked_is_stalled() {
-    let mut fixture = Fixture::new();
-    let (_, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
-    let stalled = |timeout| fixture.partitions().find_stalled(timeout);
-    assert_eq!(partition.with_log(|_| stalled(Duration::ZERO)), Some(Some(partition.name())));
-    assert_eq!(stalled(LONG), None);
-}
-
-#[tokio::test]
-async fn the_only_in_sync_replica_is_not_replaceable() {
-    let mut fixture = Fixture::new();
-    let (topic_id, _) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);
-    assert!(fixture.partitions().is_replaceable());
-    fixture.apply([isr_change(topic_id, &[BROKER])]);
-    assert!(!fixture.partitions().is_replaceable());
-}
-
-#[tokio::test]
 async fn deletions_wait_for_every_live_follower_and_for_no_other() {
     let mut fixture = Fixture::new();
     let (id, partition) = leader(&mut fixture, "1", &[BROKER, FOLLOWER]);

@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::time::Duration;
 
 use arc_swap::ArcSwap;
 use ottla_ids::NodeId;
@@ -15,7 +14,7 @@ use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
 use super::future::FutureReplica;
 use super::leadership::Leadership;
-use super::lock::PartitionLock;
+use super::lock::{PartitionGuard, PartitionLock};
 use super::settings::TopicSettings;
 use super::storage_state::ObjectStorageState;
 use super::traffic::TrafficSample;
@@ -67,6 +66,11 @@ pub struct Partition {
     pub(super) cleaning: CleaningLock,
     /// Mirrors `Leadership::is_serving_blocked`, so that requests can check it without the lock.
     pub(super) is_serving_blocked: AtomicBool,
+    /// See [`Partition::is_stalled`].
+    pub(super) is_stalled: AtomicBool,
+    /// True while a metadata update is deferred.
+    pub(super) is_outdated: AtomicBool,
+    last_usage: Mutex<Option<LogUsage>>,
 }
 
 #[derive(Debug)]
@@ -110,6 +114,7 @@ impl Partition {
         };
         let waiters = Arc::<Waiters>::default();
         Self {
+            last_usage: Mutex::new(state.usage(identity.broker_id)),
             state: PartitionLock::new(state, identity.broker_id, Arc::clone(&waiters)),
             identity,
             policy,
@@ -126,6 +131,8 @@ impl Partition {
             queued_tasks: QueuedTasks::default(),
             cleaning: CleaningLock::default(),
             is_serving_blocked: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
+            is_outdated: AtomicBool::new(false),
         }
     }
 
@@ -197,27 +204,25 @@ impl Partition {
     }
 
     /// Returns the log's size and state for metrics and DescribeLogDirs, or `None` if the log is
-    /// closed.
+    /// closed. While the lock is stuck, the result is that of the last call with current offsets.
     #[must_use]
     pub fn usage(&self) -> Option<LogUsage> {
-        let state = self.state.lock();
-        let log = state.log.as_ref()?;
-        Some(LogUsage {
-            offsets: log.offsets(),
-            bytes: log.size(),
-            segments: log.segment_count(),
-            is_leader: state.leadership.is_leader(self.identity.broker_id),
-            is_under_replicated: state.leadership.is_under_replicated(self.identity.broker_id),
-            is_under_min_isr: state.is_under_min_isr(self.identity.broker_id),
-            is_at_min_isr: state.is_at_min_isr(self.identity.broker_id),
-            lag: state.leadership.follows(self.identity.broker_id).then_some(state.lag),
-            is_offline: log.is_offline(),
-        })
+        if let Some(state) = self.state.lock_unless_stuck() {
+            *self.last_usage.lock() = state.usage(self.identity.broker_id);
+        }
+        let mut usage = (*self.last_usage.lock())?;
+        let summary = self.summary();
+        usage.offsets = summary.offsets.unwrap_or(usage.offsets);
+        usage.is_leader = summary.leader == self.identity.broker_id && !self.is_stalled();
+        Some(usage)
     }
 
-    /// Applies changed settings.
-    pub(crate) fn update_settings(self: &Arc<Self>, settings: Arc<TopicSettings>) {
-        let mut state = self.state.lock();
+    /// Applies changed settings, and releases the lock.
+    pub(super) fn update_settings(
+        self: &Arc<Self>,
+        mut state: PartitionGuard<'_>,
+        settings: Arc<TopicSettings>,
+    ) {
         if let Some(log) = &mut state.log {
             log.update_config(Arc::clone(&settings.log));
             self.policy.store(Arc::new(log.append_policy()));
@@ -251,12 +256,6 @@ impl Partition {
     /// Runs maintenance `work` on the log. Returns `None` if the partition is closed.
     pub fn with_log<Outcome>(&self, work: impl FnOnce(&mut Log) -> Outcome) -> Option<Outcome> {
         self.state.lock().log.as_mut().map(work)
-    }
-
-    /// Returns true if the partition cannot be locked within `timeout`. The lock is fair over time,
-    /// so a partition that is only busy does not count.
-    pub(crate) fn is_stalled(&self, timeout: Duration) -> bool {
-        self.state.try_lock_until((ottla_world::worker::now() + timeout).into_std()).is_none()
     }
 
     /// Acquires the compaction lock. Returns `None` if it is already held or the log has been
@@ -338,6 +337,21 @@ impl Partition {
 }
 
 impl PartitionState {
+    fn usage(&self, broker_id: NodeId) -> Option<LogUsage> {
+        let log = self.log.as_ref()?;
+        Some(LogUsage {
+            offsets: log.offsets(),
+            bytes: log.size(),
+            segments: log.segment_count(),
+            is_leader: self.leadership.is_leader(broker_id),
+            is_under_replicated: self.leadership.is_under_replicated(broker_id),
+            is_under_min_isr: self.is_under_min_isr(broker_id),
+            is_at_min_isr: self.is_at_min_isr(broker_id),
+            lag: self.leadership.follows(broker_id).then_some(self.lag),
+            is_offline: log.is_offline(),
+        })
+    }
+
     pub(super) fn log(&self) -> Result<&Log, ErrorCode> {
         let log = self.log.as_ref().ok_or(ErrorCode::NotLeaderOrFollower)?;
         if log.is_offline() { Err(ErrorCode::KafkaStorageError) } else { Ok(log) }

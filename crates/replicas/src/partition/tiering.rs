@@ -9,7 +9,6 @@ use ottla_log::{Isolation, Log, TimestampOffset, page_cache};
 use ottla_tiered::{Error, LockedLog, PartitionId};
 use ottla_wire::ErrorCode;
 
-use super::settings::TopicTiering;
 use super::state::PartitionState;
 use super::{Fetch, FetchResult, OffsetQuery, Partition, PartitionRequest, timestamp};
 use crate::remote::TieringTaskSpec;
@@ -96,24 +95,6 @@ impl Partition {
         let log = ReplicaLog::in_epoch(self, self.leader().1);
         let found = Box::pin(remote.search(&log, query.timestamp, time_limit)).await?;
         self.handle_fetch(query, |_| Ok(found))
-    }
-
-    /// Applies the topic's settings for tiered storage.
-    pub(crate) fn set_tiering(&self, topic: TopicTiering) {
-        let mut state = self.state.lock();
-        state.deletes_on_disable = topic.deletes_on_disable;
-        if let Some(log) = state.log.as_mut().filter(|_| self.cluster.has_store()) {
-            log.allow_tiering();
-        }
-        if topic.tiering.is_some() {
-            state.stored.set_has_full_snapshot(false);
-        }
-        let changed = state.log.as_mut().filter(|log| log.tiering() != topic.tiering.as_ref());
-        let outcome = changed.map(|log| log.set_tiering(topic.tiering));
-        drop(state);
-        if let Some(Err(error)) = outcome {
-            self.on_failure(&error);
-        }
     }
 
     /// Returns the tiered storage work that this replica is currently responsible for.

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_wire::TopicPartition;
+use ottla_wire::TopicIdPartition;
 use ottla_world::worker;
 
 use super::ReplicaManager;
@@ -26,21 +26,16 @@ impl ReplicaManager {
         }
     }
 
-    /// Returns a partition that stays locked for `timeout`. Blocks the thread.
-    #[must_use]
-    pub fn find_stalled(&self, timeout: Duration) -> Option<TopicPartition> {
-        let mut partitions = self.all().into_iter();
-        partitions.find(|partition| partition.is_stalled(timeout)).map(|stalled| stalled.name())
-    }
-
-    /// Returns true if every partition that this broker leads has another in-sync replica. Locks
-    /// no partition.
+    /// Returns true if other brokers can take over every partition that this broker leads. Locks no
+    /// partition.
     #[must_use]
     pub fn is_replaceable(&self) -> bool {
         let image = self.cluster.image();
-        let mut partitions = image.topics.iter().flat_map(|topic| topic.partitions.values());
-        partitions
-            .all(|partition| partition.leader != self.cluster.broker_id || partition.isr.len() > 1)
+        let own = self.cluster.broker_id;
+        image.topics.iter().all(|topic| {
+            let mut led = topic.partitions.iter().filter(|(_, partition)| partition.leader == own);
+            led.all(|(index, _)| image.can_replace(TopicIdPartition::new(topic.id, *index), own))
+        })
     }
 
     /// Waits until an ISR change is proposed.
@@ -56,9 +51,15 @@ impl ReplicaManager {
             let topic = self.topic_by_id(key.topic_id)?;
             self.get(&topic.name, key.partition)
         });
-        partitions
-            .filter_map(|partition| Some((partition.clone(), partition.isr_proposal()?)))
-            .collect()
+        let mut proposals = Vec::new();
+        for partition in partitions {
+            let Some(update) = partition.begin_update() else {
+                self.defer_update(&partition);
+                continue;
+            };
+            proposals.extend(update.isr_proposal().map(|change| (Arc::clone(&partition), change)));
+        }
+        proposals
     }
 
     /// Returns how many replicas have joined and left the ISRs of partitions led by this broker.

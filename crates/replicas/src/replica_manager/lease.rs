@@ -54,12 +54,12 @@ impl ReplicaManager {
     }
 
     /// Returns the broker that has probably taken over a partition from this broker, if this broker
-    /// has stood down.
+    /// has stood down or its replica is stalled.
     #[must_use]
     pub fn successor(&self, topic: &str, index: i32) -> Option<NodeId> {
-        if self.cluster.lease.successors.load().is_empty() {
+        if self.cluster.lease.successors.load().is_empty() && !self.states.has_stalled() {
             return None;
         }
-        self.get(topic, index)?.successor()
+        self.online(&TopicPartition::new(topic, index))?.successor()
     }
 }

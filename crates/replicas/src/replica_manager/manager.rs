@@ -17,6 +17,7 @@ use ottla_world::{Clock, Disk, Random};
 use parking_lot::Mutex;
 
 use super::creation::CreationQueue;
+use super::deferred::Deferred;
 use super::deletion::{DeletedLog, UnclaimedLog, unique_suffix};
 use super::directories::{
     Assignments, DirectorySettings, DirectoryStates, Placement, RequestedDirectories,
@@ -68,6 +69,7 @@ pub struct ReplicaManager {
     pub(super) requested_directories: RequestedDirectories,
     pub(super) moves: Moves,
     pub(super) assignments: Assignments,
+    pub(super) deferred: Deferred,
     /// Held while any topic's partitions are being changed.
     pub(super) state_change_lock: Mutex<()>,
     pub(super) settings: SettingsSource,
@@ -184,6 +186,7 @@ impl ReplicaManager {
             requested_directories: RequestedDirectories::default(),
             moves,
             assignments: Assignments::default(),
+            deferred: Deferred::default(),
             state_change_lock: Mutex::new(()),
             settings: parts.settings,
             flusher: Flusher::start(Arc::clone(&environment.clock)).map_err(LoadError::Thread)?,
@@ -229,7 +232,7 @@ impl ReplicaManager {
     ///
     /// # Errors
     /// - `KAFKA_STORAGE_ERROR` if the replica is offline.
-    /// - `NOT_LEADER_OR_FOLLOWER` if it is hosted elsewhere or is still loading.
+    /// - `NOT_LEADER_OR_FOLLOWER` if it is hosted elsewhere, still loading or stalled.
     /// - `UNKNOWN_TOPIC_OR_PARTITION` if the partition does not exist.
     pub fn find(
         &self,
@@ -244,6 +247,9 @@ impl ReplicaManager {
             if is_other { ReplicaState::Absent } else { self.replica_of(hosted, index) }
         });
         match replica {
+            Some(ReplicaState::Online(partition)) if partition.is_stalled() => {
+                Err(ErrorCode::NotLeaderOrFollower)
+            }
             Some(ReplicaState::Online(partition)) => Ok(partition),
             Some(ReplicaState::Offline) => Err(ErrorCode::KafkaStorageError),
             Some(ReplicaState::Absent | ReplicaState::Planned | ReplicaState::Loading) | None => {

@@ -5,6 +5,7 @@
 //! replica.
 mod creation;
 mod damaged_logs;
+mod deferred;
 mod deletion;
 mod directories;
 mod failed_logs;
@@ -22,7 +23,9 @@ mod tests;
 mod topic;
 mod topics;
 
-pub use directories::{DirectoryEvent, DirectorySettings, Placement, assignment_request};
+pub use directories::{
+    DirectoryEvent, DirectorySettings, Placement, StallDetector, assignment_request,
+};
 pub use loading::LoadingProgress;
 pub use manager::{Environment, LoadError, OpenDirectory, ReplicaManager, ReplicaManagerParts};
 pub use moves::Copiers;

@@ -1,7 +1,8 @@
 //! Reconciles the hosted partitions with the cluster metadata.
 //!
 //! This is the only module that creates and deletes partitions or updates their leaders and
-//! settings. It is called by a single task, in metadata log order.
+//! settings. It is called by a single task, in metadata log order. It does not wait for a partition
+//! whose disk is slow, but leaves it to [`super::deferred`].
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -75,7 +76,11 @@ impl ReplicaManager {
             self.compare_leaderless(image);
         }
         self.cluster.handovers.announce(self.cluster.now());
-        self.reconcile_remote_tasks();
+        // This visits every partition, and most updates are the controller's no-op records.
+        if !(changes.topics.is_empty() && changes.configs.is_empty() && changes.brokers.is_empty())
+        {
+            self.reconcile_remote_tasks();
+        }
     }
 
     /// Retries creating logs that failed for lack of disk space or file descriptors, replaces damaged
@@ -159,7 +164,10 @@ impl ReplicaManager {
                 // Apply the tiering settings and the assignment before requests can find the
                 // partition.
                 if let ReplicaState::Online(partition) = &replica {
-                    partition.set_tiering(*tiering);
+                    match partition.begin_update() {
+                        Some(update) => update.configure(Arc::clone(settings), *tiering, keys),
+                        None => self.defer_update(partition),
+                    }
                 }
                 self.assign(&replica, image, partition, keys);
                 if let ReplicaState::Online(partition) = &replica {
@@ -192,7 +200,7 @@ impl ReplicaManager {
         match replica {
             ReplicaState::Absent => return,
             ReplicaState::Planned => {}
-            ReplicaState::Online(partition) => self.delete(&partition, now_ms),
+            ReplicaState::Online(partition) => self.delete_or_defer(partition, now_ms),
             ReplicaState::Loading => self.delete_when_loaded(&name, topic.id),
             ReplicaState::Offline => {
                 self.missing.lock().remove(&name);
@@ -321,6 +329,9 @@ impl ReplicaManager {
         now_ms: i64,
     ) -> Option<UnclaimedLog> {
         let candidates = self.candidate_directories(name, assigned);
+        if self.postpone_creation(name, topic_id, &candidates) {
+            return None;
+        }
         // Log only the first failure, because creation is retried every few seconds and may fail
         // for days.
         let is_first = !self.missing.lock().contains(name);
@@ -416,19 +427,29 @@ impl ReplicaManager {
             topics.filter_map(|each| self.topic(&each.name)).collect()
         };
         for topic in topics {
-            let settings = Arc::new(self.settings.topic(image, &topic.name));
-            let tiering = self.settings.tiering(image, &topic.name);
-            let keys =
-                self.settings.snapshot_settings(image, &topic.name, self.cluster.has_store());
-            for partition in topic.online() {
-                partition.set_tiering(tiering);
-                partition.set_snapshot_settings(keys);
-                partition.update_settings(Arc::clone(&settings));
+            self.configure_partitions(&topic.name, &topic.online(), image);
+        }
+    }
+
+    /// Applies a topic's settings to some of its partitions.
+    pub(super) fn configure_partitions(
+        &self,
+        topic: &str,
+        partitions: &[Arc<Partition>],
+        image: &MetadataImage,
+    ) {
+        let settings = Arc::new(self.settings.topic(image, topic));
+        let tiering = self.settings.tiering(image, topic);
+        let snapshots = self.settings.snapshot_settings(image, topic, self.cluster.has_store());
+        for partition in partitions {
+            match partition.begin_update() {
+                Some(update) => update.configure(Arc::clone(&settings), tiering, snapshots),
+                None => self.defer_update(partition),
             }
         }
     }
 
-    fn assign(
+    pub(super) fn assign(
         &self,
         replica: &ReplicaState,
         metadata: &MetadataImage,
@@ -436,8 +457,6 @@ impl ReplicaManager {
         snapshot_settings: SnapshotSettings,
     ) {
         let ReplicaState::Online(partition) = replica else { return };
-        // A leader epoch must start with the settings from the same metadata image.
-        partition.set_snapshot_settings(snapshot_settings);
         self.compare_assignment(partition, image);
         let assignment = Assignment {
             leader: image.leader,
@@ -450,12 +469,13 @@ impl ReplicaManager {
         };
         let topic = partition.topic();
         if assignment.mirror.is_some() {
-            partition.update_settings(Arc::new(self.settings.topic(metadata, topic)));
+            self.configure_partitions(topic, std::slice::from_ref(partition), metadata);
         }
         let index = partition.index();
         let leader = image.leader;
         let leader_epoch = image.leader_epoch;
-        match partition.assign(assignment) {
+        let Some(update) = partition.begin_update() else { return self.defer_update(partition) };
+        match update.assign(assignment, snapshot_settings) {
             Ok(()) => {
                 tracing::debug!(%topic, partition = index, leader = leader.0, leader_epoch = leader_epoch.0, "assigned");
                 if let Some(fetchers) = self.fetchers.get() {

@@ -15,9 +15,12 @@ pub(crate) struct StoredSize {
 
 impl ReplicaManager {
     /// Describes how a replica uses object storage, or returns `None` if it is neither tiered nor
-    /// diskless.
+    /// diskless, or if its lock is stuck.
     #[must_use]
     pub fn replica_storage(&self, partition: &Partition) -> Option<ReplicaStorage> {
+        if partition.is_lock_stuck() {
+            return None;
+        }
         let is_tiered = partition.with_log(|log| log.tiering().is_some())?;
         let is_diskless = partition.is_configured_diskless();
         if !is_tiered && !is_diskless {

@@ -13,6 +13,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::lock::RealLock;
+use crate::calls::track;
 use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 use crate::platform::uses_portable_io;
 
@@ -27,13 +28,14 @@ pub struct RealDisk;
 #[derive(Debug)]
 struct RealFile {
     file: fs::File,
+    path: Arc<Path>,
     /// False once `RWF_NOWAIT` is known to be unavailable.
     detects_cache_misses: AtomicBool,
 }
 
 impl File for RealFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.file.read_at(buffer, offset)
+        track("read", &self.path, || self.file.read_at(buffer, offset))
     }
 
     fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<Option<usize>> {
@@ -47,20 +49,20 @@ impl File for RealFile {
 
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         if let [slice] = slices {
-            return self.file.write_at(slice, offset);
+            return track("write", &self.path, || self.file.write_at(slice, offset));
         }
         // Linux and macOS accept at most 1,024 slices per call. The caller writes the rest in its
         // next call.
         let slices = &slices[..slices.len().min(1024)];
-        Ok(rustix::io::pwritev(&self.file, slices, offset)?)
+        Ok(track("write", &self.path, || rustix::io::pwritev(&self.file, slices, offset))?)
     }
 
     fn len(&self) -> io::Result<u64> {
-        Ok(self.file.metadata()?.len())
+        Ok(track("inspect", &self.path, || self.file.metadata())?.len())
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.file.set_len(len)
+        track("resize", &self.path, || self.file.set_len(len))
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
@@ -75,11 +77,11 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.file.sync_data()
+        track("sync", &self.path, || self.file.sync_data())
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        self.file.sync_all()
+        track("sync", &self.path, || self.file.sync_all())
     }
 
     fn is_in_memory(&self, range: Range<u64>) -> bool {
@@ -95,8 +97,8 @@ impl File for RealFile {
 }
 
 impl RealFile {
-    fn new(file: fs::File) -> Self {
-        Self { file, detects_cache_misses: AtomicBool::new(!uses_portable_io()) }
+    fn new(file: fs::File, path: Arc<Path>) -> Self {
+        Self { file, path, detects_cache_misses: AtomicBool::new(!uses_portable_io()) }
     }
 
     /// Reads from the page cache. Only `EAGAIN` means that the read would wait for the disk.
@@ -122,7 +124,8 @@ impl RealFile {
     }
 
     fn reserve(&self, len: u64) -> io::Result<()> {
-        match rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len) {
+        let allocate = || rustix::fs::fallocate(&self.file, FallocateFlags::empty(), 0, len);
+        match track("allocate", &self.path, allocate) {
             // Some file systems cannot reserve space. Fall back to a sparse file, as Kafka does.
             // The two error codes differ on macOS.
             Err(error) if [Errno::OPNOTSUPP, Errno::NOTSUP].contains(&error) => {
@@ -155,11 +158,13 @@ impl Disk for RealDisk {
             OpenMode::CreateNew => options.write(true).create_new(true),
             OpenMode::Truncate => options.write(true).create(true).truncate(true),
         };
-        Ok(Arc::new(RealFile::new(options.open(path)?)))
+        let path: Arc<Path> = path.into();
+        let file = track("open", &path, || options.open(&path))?;
+        Ok(Arc::new(RealFile::new(file, path)))
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        let metadata = fs::metadata(path)?;
+        let metadata = track("inspect", &path.into(), || fs::metadata(path))?;
         Ok(Metadata {
             len: metadata.len(),
             is_dir: metadata.is_dir(),
@@ -170,16 +175,18 @@ impl Disk for RealDisk {
     fn set_modified(&self, path: &Path, modified_ms: i64) -> io::Result<()> {
         let distance = Duration::from_millis(modified_ms.unsigned_abs());
         let time = if modified_ms < 0 { UNIX_EPOCH - distance } else { UNIX_EPOCH + distance };
-        fs::OpenOptions::new().write(true).open(path)?.set_modified(time)
+        track("touch", &path.into(), || {
+            fs::OpenOptions::new().write(true).open(path)?.set_modified(time)
+        })
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::create_dir_all(path)
+        track("create", &path.into(), || fs::create_dir_all(path))
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
         let mut entries = Vec::new();
-        for entry in fs::read_dir(path)? {
+        for entry in track("list", &path.into(), || fs::read_dir(path))? {
             let entry = entry?;
             if let Ok(name) = entry.file_name().into_string() {
                 let is_dir = match entry.file_type() {
@@ -199,23 +206,24 @@ impl Disk for RealDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        fs::rename(from, to)
+        track("rename", &from.into(), || fs::rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        fs::remove_file(path)
+        track("remove", &path.into(), || fs::remove_file(path))
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        fs::remove_dir_all(path)
+        // This makes many calls, so its duration says nothing about the disk.
+        crate::worker::call_disk(|| fs::remove_dir_all(path))
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        fs::File::open(path)?.sync_all()
+        track("sync", &path.into(), || fs::File::open(path)?.sync_all())
     }
 
     fn space(&self, path: &Path) -> io::Result<Space> {
-        let found = rustix::fs::statvfs(path)?;
+        let found = track("inspect", &path.into(), || rustix::fs::statvfs(path))?;
         Ok(Space {
             total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
             free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
@@ -234,7 +242,7 @@ mod tests {
     fn file_with(contents: &[u8]) -> RealFile {
         let file = tempfile::tempfile().unwrap();
         file.write_all_at(contents, 0).unwrap();
-        RealFile::new(file)
+        RealFile::new(file, Path::new("temporary").into())
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub async fn wait_for_disk<T>(read: impl FnOnce() -> T) -> T {
     // permit. `acquire` would assign permits to that handler, and block every reader forever.
     loop {
         if let Ok(permit) = THREADS.try_acquire() {
-            let outcome = tokio::task::block_in_place(read);
+            let outcome = super::block_in_place(read);
             drop(permit);
             RELEASED.notify_one();
             return outcome;

@@ -11,6 +11,7 @@
 mod disk_wait;
 mod group;
 mod handle;
+mod runtime;
 pub mod simulation;
 #[cfg(test)]
 mod tests;
@@ -22,6 +23,8 @@ use std::time::Duration;
 pub use disk_wait::wait_for_disk;
 pub use group::WorkerGroup;
 pub use handle::{Worker, WorkerRef};
+pub(crate) use runtime::call_disk;
+pub use runtime::{ServerRuntime, block_in_place};
 pub use thread::block_on;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -64,7 +67,7 @@ pub fn spawn_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> JoinHandle<T> {
     if !simulation::is_active() {
-        return tokio::task::spawn_blocking(work);
+        return tokio::task::spawn_blocking(|| runtime::allow_blocking(work));
     }
     tokio::spawn(async {
         yield_point().await;

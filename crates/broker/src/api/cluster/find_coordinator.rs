@@ -84,7 +84,7 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
         _ => return error_result(key, ErrorCode::InvalidRequest),
     };
     broker.topics.create_missing(name, Requester::BROKER).await;
-    let image = broker.image();
+    let image = broker.routing_image();
     let Some(topic) = image.topics.by_name(name) else {
         return error_result(key, ErrorCode::CoordinatorNotAvailable);
     };
@@ -92,7 +92,7 @@ async fn find(broker: &Broker, context: &RequestContext, key_type: i8, key: &str
     let index = partition_for(&coordinator_key, count);
     let endpoint = topic
         .partition(index)
-        .map(|partition| broker.replicas.successor(name, index).unwrap_or(partition.leader))
+        .map(|partition| broker.route(name, index, partition.leader))
         .and_then(|leader| image.broker(leader))
         .filter(|leader| leader.is_active())
         // Recovery can outlast startup, and the coordinator does not exist until its log is open.

@@ -44,7 +44,7 @@ pub(crate) async fn metadata(
     }
     let topics = match &request.topics {
         Some(topics) if context.version >= 12 && topics.iter().any(has_id) => {
-            let image = broker.image();
+            let image = broker.routing_image();
             let mut seen = BTreeSet::new();
             topics
                 .iter()
@@ -56,7 +56,7 @@ pub(crate) async fn metadata(
             let mut topics: Vec<MetadataRequestTopic> = topics.clone();
             let mut seen = BTreeSet::new();
             topics.retain(|topic| seen.insert(topic.name.clone()));
-            let image = Arc::clone(&broker.image());
+            let image = broker.routing_image();
             let names = topics.iter().filter_map(|topic| topic.name.as_deref());
             let (visible, denied): (Vec<&str>, Vec<&str>) =
                 names.partition(|name| may_describe(broker, context, name));
@@ -80,7 +80,7 @@ pub(crate) async fn metadata(
         }
         _ => {
             context.audit_listing(broker);
-            let image = broker.image();
+            let image = broker.routing_image();
             let visible = image.topics.iter().filter(|topic| {
                 context.is_allowed_quietly(
                     broker,
@@ -92,7 +92,7 @@ pub(crate) async fn metadata(
             visible.map(|topic| describe(broker, &image, context, topic)).collect()
         }
     };
-    let image = broker.image();
+    let image = broker.routing_image();
     let mut response = MetadataResponse {
         brokers: brokers(broker.node_id, &image, context),
         cluster_id: Some(broker.cluster_id.clone()),
@@ -148,7 +148,7 @@ async fn create_missing(
         return BTreeMap::new();
     }
     let missing: Vec<&str> = {
-        let image = broker.image();
+        let image = broker.routing_image();
         names.iter().copied().filter(|name| image.topics.by_name(name).is_none()).collect()
     };
     if missing.is_empty() {
@@ -247,7 +247,7 @@ fn describe(
     topic: &TopicImage,
 ) -> MetadataResponseTopic {
     let partition = |(index, partition): (&i32, &Arc<PartitionImage>)| {
-        let leader_id = broker.replicas.successor(&topic.name, *index).unwrap_or(partition.leader);
+        let leader_id = broker.route(&topic.name, *index, partition.leader);
         let leader = image.broker(leader_id).filter(|broker| broker.is_active());
         let listed = leader.is_some_and(|leader| listener(leader, context).is_some());
         let code = match leader {

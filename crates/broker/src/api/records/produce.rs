@@ -161,6 +161,10 @@ async fn append_all(
                 continue;
             }
         };
+        if partition.delays_appends() {
+            Box::pin(partition.ready_for_append()).await;
+            now_ms = broker.clock.now_ms();
+        }
         let append = AppendOptions {
             origin: AppendOrigin::Client,
             required_acks: acks,

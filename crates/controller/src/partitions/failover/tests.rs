@@ -8,7 +8,7 @@ use ottla_wire::messages::{
 
 use super::*;
 use crate::fixture::TestController;
-use crate::partitions::tests::{alter, expire_session, isr_request, reassign};
+use crate::partitions::tests::{alter, assign, expire_session, isr_request, reassign};
 
 /// Sets up brokers with object storage and the diskless topic `t`.
 fn fixture_with(brokers: &[i32], replicas: &[&[i32]], has_elr: bool) -> TestController {
@@ -85,7 +85,17 @@ fn crash(fixture: &mut TestController, broker: i32, incarnation: u64) {
 
 #[test]
 fn every_loss_of_a_leader_leaves_its_claim_valid() {
-    let losses: [fn(&mut TestController); 5] = [
+    let losses: [fn(&mut TestController); 7] = [
+        |fixture| assign(fixture, 1, directory::full(directory_of(1))),
+        |fixture| {
+            let request = BrokerHeartbeatRequest {
+                broker_id: 1,
+                broker_epoch: fixture.epoch(1),
+                want_fence: true,
+                ..Default::default()
+            };
+            fixture.call(request, 1);
+        },
         |fixture| expire_session(fixture, 1, &[2]),
         |fixture| {
             while !fixture.heartbeat(1, true).should_shut_down {

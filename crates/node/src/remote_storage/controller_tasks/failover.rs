@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_controller::{FAILOVER_VERSION, is_complete_in_storage, is_failover_target};
+use ottla_controller::{FAILOVER_VERSION, is_complete_in_storage};
 use ottla_diskless::{LogStore, PartitionId};
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::{MetadataImage, PartitionImage};
@@ -180,7 +180,7 @@ impl Failovers {
     fn has_eligible_brokers(&mut self, image: &MetadataImage) -> bool {
         let now = Instant::now();
         let partitions = self.waiting.values().filter(|waiting| waiting.due <= now).count();
-        let has_candidates = image.brokers.values().any(|broker| is_failover_target(broker));
+        let has_candidates = image.brokers.values().any(|broker| broker.is_failover_target());
         let had_lacked =
             std::mem::replace(&mut self.lacks_brokers, partitions > 0 && !has_candidates);
         if self.lacks_brokers && !had_lacked {

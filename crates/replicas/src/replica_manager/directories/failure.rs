@@ -36,6 +36,8 @@ impl ReplicaManager {
                     topic.set(partition.index(), ReplicaState::Offline);
                     *self.retired.lock() += partition.counters().counts();
                     partition.go_offline();
+                    // Producers may be waiting for an update that will never be applied.
+                    partition.set_outdated(false);
                     count += 1;
                 }
             }

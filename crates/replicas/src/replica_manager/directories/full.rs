@@ -63,6 +63,9 @@ impl ReplicaManager {
         known: &PartitionImage,
     ) -> Uuid {
         let id = self.directories[partition.directory()].id;
+        if partition.is_stalled() && self.can_fail_over(partition.key()) {
+            return directory::full(id);
+        }
         if self.can_step_down(known) && partition.is_disk_full() { directory::full(id) } else { id }
     }
 

@@ -115,6 +115,10 @@ impl ReplicaManager {
         if candidates.iter().any(is_open) {
             candidates.retain(is_open);
         }
+        let responds = |directory: &usize| !self.states.is_stalled(*directory);
+        if candidates.iter().any(responds) {
+            candidates.retain(responds);
+        }
         if candidates.len() > 1 {
             self.sort(&mut candidates);
         }

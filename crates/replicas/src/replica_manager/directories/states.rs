@@ -1,4 +1,4 @@
-//! The state of each log directory: whether it is online or cordoned, and its log count.
+//! The state of each log directory: whether it is online, stalled or cordoned, and its log count.
 //!
 //! Storage errors are reported here, and a dedicated thread takes a failed directory's partitions
 //! offline. As in Kafka, the directory stays offline until the node restarts.
@@ -31,6 +31,7 @@ pub enum DirectoryEvent {
 struct State {
     path: PathBuf,
     is_offline: AtomicBool,
+    is_stalled: AtomicBool,
     is_cordoned: AtomicBool,
     logs: AtomicUsize,
 }
@@ -60,6 +61,7 @@ impl DirectoryStates {
         let state = |path| State {
             path,
             is_offline: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
             is_cordoned: AtomicBool::new(false),
             logs: AtomicUsize::new(0),
         };
@@ -97,7 +99,7 @@ impl DirectoryStates {
     }
 
     /// Returns the log directory that contains `path`.
-    fn directory_containing(&self, path: &Path) -> Option<usize> {
+    pub(super) fn directory_containing(&self, path: &Path) -> Option<usize> {
         let holds = |directory: &usize| path.starts_with(&self.states[*directory].path);
         let depth = |directory: &usize| self.states[*directory].path.components().count();
         (0..self.states.len()).filter(holds).max_by_key(depth)
@@ -124,6 +126,20 @@ impl DirectoryStates {
     /// Returns true if the directory has failed.
     pub(crate) fn is_offline(&self, directory: usize) -> bool {
         self.states[directory].is_offline.load(Ordering::Acquire)
+    }
+
+    /// Returns true while the directory's disk does not respond.
+    pub(crate) fn is_stalled(&self, directory: usize) -> bool {
+        self.states[directory].is_stalled.load(Ordering::Acquire)
+    }
+
+    /// Returns true if any directory is stalled.
+    pub(crate) fn has_stalled(&self) -> bool {
+        (0..self.states.len()).any(|directory| self.is_stalled(directory))
+    }
+
+    pub(super) fn set_stalled(&self, directory: usize, is_stalled: bool) {
+        self.states[directory].is_stalled.store(is_stalled, Ordering::Release);
     }
 
     /// Returns true if the directory accepts no new logs (KIP-1066).

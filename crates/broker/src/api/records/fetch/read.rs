@@ -120,6 +120,10 @@ fn read_one(
     {
         return Err(ErrorCode::InconsistentTopicId);
     }
+    // A stall that began after the lookup would not end a watch that starts from this version.
+    if partition.is_stalled() {
+        return Err(ErrorCode::NotLeaderOrFollower);
+    }
     // A leader that has stood down would never have new records for the consumer.
     if fetch.replica.is_none() && partition.successor().is_some() {
         return Err(ErrorCode::NotLeaderOrFollower);

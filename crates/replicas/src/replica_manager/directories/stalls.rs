@@ -1,0 +1,168 @@
+//! Handles log directories whose disk has stopped responding.
+//!
+//! A directory is *stalled* if one system call in it has not returned for the timeout, and a write to
+//! one of its partitions has made no progress for as long. The write may be in that call, or wait
+//! for it through a lock, the WAL or the flush queue. Neither condition is enough: a healthy disk
+//! can take long for many calls, or for a background sync while appends complete.
+//!
+//! The directory's replicas are reported like those of a [full](super::full) volume, so the
+//! controller moves their leadership and removes them from the ISR. They also stop serving and
+//! fetching. A leader that no other broker can replace stays in service.
+//!
+//! Nothing here waits for a disk, or for a lock that is held across a disk call.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use ottla_wire::TopicIdPartition;
+use ottla_world::calls::SlowCall;
+
+use crate::replica_manager::ReplicaManager;
+
+/// How long a stalled directory must be responsive before its replicas return.
+const RECOVERY_TIME: Duration = Duration::from_secs(5);
+
+/// Detects stalled directories, and takes their replicas out of service.
+#[derive(Debug)]
+pub struct StallDetector {
+    replicas: Arc<ReplicaManager>,
+    timeout: Duration,
+    directories: Vec<Condition>,
+    has_stalled_replicas: bool,
+}
+
+#[derive(Debug)]
+enum Condition {
+    /// Lists how long the writes at each offset have waited during a slow call.
+    InService(BTreeMap<(TopicIdPartition, i64), Duration>),
+    Stalled {
+        cause: SlowCall,
+        responsive_for: Duration,
+    },
+}
+
+impl StallDetector {
+    #[must_use]
+    pub fn new(replicas: Arc<ReplicaManager>, timeout: Duration) -> Self {
+        let directories =
+            replicas.directories.iter().map(|_| Condition::InService(BTreeMap::new())).collect();
+        Self { replicas, timeout, directories, has_stalled_replicas: false }
+    }
+
+    /// Updates the directories' conditions from the slow calls, `interval` after the last check.
+    /// Without a slow call, this looks at no partition.
+    pub fn check(&mut self, calls: &[SlowCall], interval: Duration) {
+        let states = &self.replicas.states;
+        for (directory, condition) in self.directories.iter_mut().enumerate() {
+            let path = self.replicas.path(directory).display();
+            let oldest = calls
+                .iter()
+                .filter(|call| states.directory_containing(&call.path) == Some(directory))
+                .max_by_key(|call| call.age);
+            match (&mut *condition, oldest) {
+                (Condition::InService(waits), None) => waits.clear(),
+                (Condition::InService(waits), Some(call)) => {
+                    let waited = |write| waits.get(&write).copied().unwrap_or_default() + interval;
+                    let writes = self.replicas.blocked_writes(directory);
+                    *waits = writes.map(|write| (write, waited(write))).collect();
+                    if waits.values().any(|waited| call.age.min(*waited) >= self.timeout) {
+                        tracing::error!(
+                            directory = %path, operation = call.operation, file = %call.path.display(),
+                            "a log directory does not respond, so other brokers take over its \
+                             partitions if they can; hint: check its disk"
+                        );
+                        let cause = call.clone();
+                        *condition = Condition::Stalled { cause, responsive_for: Duration::ZERO };
+                    }
+                }
+                // The lower limit keeps a disk out of service between consecutive hanging calls.
+                (Condition::Stalled { responsive_for, .. }, Some(call))
+                    if call.age >= self.timeout / 2 =>
+                {
+                    *responsive_for = Duration::ZERO;
+                }
+                (Condition::Stalled { responsive_for, .. }, _) => {
+                    *responsive_for += interval;
+                    if *responsive_for >= RECOVERY_TIME {
+                        tracing::info!(directory = %path, "the log directory responds again");
+                        *condition = Condition::InService(BTreeMap::new());
+                    }
+                }
+            }
+            states.set_stalled(directory, matches!(condition, Condition::Stalled { .. }));
+        }
+    }
+
+    /// Returns the index of each stalled directory, and the call that stalled it.
+    pub fn stalls(&self) -> impl Iterator<Item = (usize, &SlowCall)> {
+        self.directories.iter().enumerate().filter_map(|(directory, condition)| match condition {
+            Condition::InService(_) => None,
+            Condition::Stalled { cause, .. } => Some((directory, cause)),
+        })
+    }
+
+    /// Takes replicas out of service and returns them. If the broker `is_fenced` because of a stall,
+    /// that applies to all directories. Call this after every check, because ISRs change.
+    pub fn update_replicas(&mut self, is_fenced: bool) {
+        let has_stalls = self.stalls().next().is_some();
+        if !std::mem::replace(&mut self.has_stalled_replicas, has_stalls) && !has_stalls {
+            return;
+        }
+        let replicas = &self.replicas;
+        let image = Arc::clone(&replicas.cluster.image());
+        let mut has_stopped_replicas = false;
+        for partition in replicas.all() {
+            let Some(known) = image.partition(partition.topic_id(), partition.index()) else {
+                continue;
+            };
+            let is_dispensable =
+                || known.leader != replicas.broker_id() || replicas.can_fail_over(partition.key());
+            let is_in_stall = replicas.states.is_stalled(partition.directory());
+            if (has_stalls && is_fenced) || (is_in_stall && is_dispensable()) {
+                has_stopped_replicas |= partition.set_stalled(true);
+                replicas.compare_assignment(&partition, known);
+            } else if partition.is_stalled() {
+                // The update reports the real directory again.
+                replicas.defer_update(&partition);
+                partition.set_stalled(false);
+            }
+        }
+        if has_stopped_replicas && let Some(fetchers) = replicas.fetchers.get() {
+            fetchers.restart();
+        }
+    }
+}
+
+impl ReplicaManager {
+    fn blocked_writes(&self, directory: usize) -> impl Iterator<Item = (TopicIdPartition, i64)> {
+        let partitions = self.all().into_iter().filter(move |each| each.directory() == directory);
+        partitions.filter_map(|partition| Some((partition.key(), partition.blocked_write()?)))
+    }
+
+    /// Returns true if reporting a replica as stalled makes another broker take over.
+    pub(super) fn can_fail_over(&self, replica: TopicIdPartition) -> bool {
+        let image = self.cluster.image();
+        image.metadata_version().unwrap_or_default().supports_directories()
+            && image.can_replace(replica, self.broker_id())
+    }
+
+    /// Gives up a replica whose log cannot be created in a stalled directory. A diskless partition
+    /// waits for a retry, so that two stalled brokers do not pass it back and forth without a pause.
+    pub(in crate::replica_manager) fn report_stalled_creation(
+        &self,
+        replica: TopicIdPartition,
+        directory: usize,
+        is_retry: bool,
+    ) {
+        if is_retry && self.can_fail_over(replica) {
+            let id = ottla_metadata::directory::full(self.directories[directory].id);
+            self.report_assignment(replica, id);
+        } else {
+            self.report_no_space_for_log(replica.topic_id, replica.partition, directory);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;
