@@ -2,7 +2,8 @@
 //!
 //! A [`Log`] is meant to be guarded by a mutex: appends and offset changes take `&mut`, and reads
 //! take `&`. Slow work (validating records, reading a slice, syncing) is returned as a value that
-//! the caller runs without the lock.
+//! the caller runs without the lock. Retention and truncation take the lock once per step
+//! ([`LogSteps`]).
 //!
 //! # Layout
 //! - [`log`]: appends, reads, rolling, truncation, recovery, retention and tiering
@@ -46,10 +47,10 @@ pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
     AbortedTransaction, AppendInfo, ClosedSegment, EmptiedMarker, FileSlice, FlushedTo, Isolation,
-    LeaderAppendOptions, Log, LogRead, Offsets, OpenLogOptions, PendingFlush, ProducersAt,
-    RECOVERY_MARKER_FILE, ReadOptions, RecoveryProgress, RemotePart, SegmentIndexes,
+    LeaderAppendOptions, Log, LogLock, LogRead, LogSteps, Offsets, OpenLogOptions, PendingFlush,
+    ProducersAt, RECOVERY_MARKER_FILE, ReadOptions, RecoveryProgress, RemotePart, SegmentIndexes,
     SegmentSummary, SetAside, SliceBatch, SliceBatches, TableHold, TablePosition, TieringConfig,
-    TimestampOffset, UnopenedLog,
+    TimestampOffset, TimestampSearch, TimestampTarget, UnopenedLog,
 };
 pub use names::parse_directory_name;
 pub use ottla_wal::{CommitOutcome, DurablePosition, Replay, Wal, WalSize, WalStats};

@@ -37,6 +37,7 @@ thread_local! {
 }
 
 /// A range that is not in the page cache. It does not keep its file open.
+#[derive(Debug)]
 struct Miss {
     name: FileName,
     position: u64,
@@ -82,6 +83,7 @@ pub(crate) fn suspend_attempt() -> RestoreMode {
 }
 
 /// Restores the thread's previous mode when dropped, even after a panic.
+#[derive(Debug)]
 #[must_use]
 pub(crate) struct RestoreMode(Option<Vec<Miss>>);
 

@@ -2,6 +2,7 @@
 mod append;
 mod compact;
 mod consistency;
+mod deletion;
 mod durability;
 mod early_epochs;
 mod emptied_marker;
@@ -22,11 +23,14 @@ mod set_aside;
 mod slice_batches;
 mod state;
 mod status;
+mod steps;
 mod table_hold;
 #[cfg(test)]
 mod tests;
 mod tiering;
+mod timestamps;
 mod truncate;
+mod truncation_plan;
 
 pub use append::{AppendInfo, LeaderAppendOptions};
 pub use durability::{FlushedTo, PendingFlush, RECOVERY_MARKER_FILE};
@@ -38,8 +42,10 @@ pub use read::{AbortedTransaction, FileSlice, Isolation, LogRead, ReadOptions};
 pub use set_aside::SetAside;
 pub use slice_batches::{SliceBatch, SliceBatches};
 pub use state::Log;
+pub use steps::{LogLock, LogSteps};
 pub use table_hold::{TableHold, TablePosition};
 pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, TieringConfig};
+pub use timestamps::{TimestampSearch, TimestampTarget};
 
 pub(crate) use identity::{topic_id_in, topic_id_written_ms};
 pub(crate) use restore_marker::create_restore_marker_in;

@@ -1,5 +1,4 @@
-//! The high watermark, last stable offset and log start offset, and lookups by leader epoch and
-//! timestamp.
+//! The high watermark, last stable offset and log start offset, and lookups by leader epoch.
 use ottla_ids::LeaderEpoch;
 use ottla_wal::WalEvent;
 use ottla_wire::ErrorCode;
@@ -138,43 +137,6 @@ impl Log {
     /// Returns true if the first segment begins before `offset`.
     pub fn has_segment_before(&self, offset: i64) -> bool {
         self.segments.keys().next().is_some_and(|first| *first < offset)
-    }
-
-    /// Finds the first local record whose timestamp is at least `timestamp`.
-    ///
-    /// # Errors
-    /// Returns [`crate::Error::RecordTooLarge`] if the search reads a record that exceeds a lowered
-    /// `max.decompressed.message.bytes`.
-    pub fn offset_for_timestamp(&self, timestamp: i64) -> Result<Option<TimestampOffset>> {
-        let record_bytes_max = self.config.record_bytes_max();
-        for segment in self.segments.values() {
-            if segment.retention_timestamp()? < timestamp {
-                continue;
-            }
-            let found = segment.find_timestamp(timestamp, self.log_start, record_bytes_max)?;
-            if found.is_some() {
-                return Ok(found.map(TimestampOffset::from));
-            }
-        }
-        Ok(None)
-    }
-
-    /// Finds the first local record with the maximum timestamp.
-    ///
-    /// # Errors
-    /// The same as for [`Log::offset_for_timestamp`].
-    pub fn max_timestamp_offset(&self) -> Result<Option<TimestampOffset>> {
-        let mut latest = None;
-        for segment in self.segments.values() {
-            let timestamp = segment.largest()?.timestamp;
-            if latest.is_none_or(|(known, _)| timestamp > known) {
-                latest = Some((timestamp, segment));
-            }
-        }
-        let Some((_, segment)) = latest else { return Ok(None) };
-        Ok(segment
-            .find_largest_timestamp(self.config.record_bytes_max())?
-            .map(TimestampOffset::from))
     }
 
     /// Returns the timestamp by which retention judges the last records, or `None` for an empty log.

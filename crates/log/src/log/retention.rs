@@ -1,25 +1,18 @@
-//! Retention, which selects and deletes old segments.
-//!
-//! A segment is removed from the log immediately. Its files are renamed, and then deleted after
-//! `file.delete.delay.ms`, by which time readers have finished with them.
-use std::io::ErrorKind;
-use std::ops::Range;
-use std::path::{Path, PathBuf};
-
-use ottla_world::disk::is_disk_full;
-
-use super::Log;
+//! Retention, which selects old segments and moves the log start offset past them. `deletion` then
+//! removes the segments below that offset.
 use super::status::Requirement;
-use crate::cleaner::discard;
-use crate::error::{Error, Result};
-use crate::names::{DELETED_SUFFIX, SWAP_SUFFIX, with_suffix};
+use super::{Log, LogLock, LogSteps};
+use crate::error::Result;
 use crate::segment::Segment;
 
-/// Files scheduled for removal.
-#[derive(Debug)]
-pub(super) struct RetiredFiles {
-    paths: Vec<PathBuf>,
-    due_ms: i64,
+/// Maximum number of segments whose timestamps are read between two steps.
+const READERS_MAX: usize = 64;
+
+/// A limit that retention enforces.
+#[derive(Clone, Copy, Debug)]
+enum Limit {
+    Size,
+    Time,
 }
 
 /// Reason for a deletion.
@@ -28,6 +21,75 @@ pub(super) enum DeletionReason {
     LogStart,
     Size { excess_bytes: u64 },
     Time { now_ms: i64, retention_ms: i64 },
+}
+
+/// The next action for one limit.
+enum Selection {
+    Nothing,
+    /// The timestamps of these segments are needed first.
+    Unread(UnreadTimes),
+    /// The log start offset has moved past the expired segments.
+    Expired,
+    /// The segments below this offset exceed the local retention limit.
+    Copied(i64),
+}
+
+struct UnreadTimes {
+    readers: Vec<Segment>,
+    active_base: i64,
+    /// Reading ends with the first segment that has this timestamp or a later one.
+    kept_from_ms: i64,
+    has_table_hold: bool,
+}
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// See [`Log::delete_old_segments`].
+    pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize> {
+        self.step(Requirement::DirectoryEntries, |log| {
+            log.is_retention_deferred = false;
+            log.expire(DeletionReason::LogStart, now_ms)
+        })?;
+        let mut deleted = self.delete_before_start(usize::MAX, now_ms)?;
+        for limit in [Limit::Size, Limit::Time] {
+            deleted += self.enforce(limit, now_ms)?;
+        }
+        if self.locked(|log| Ok(log.must_reclaim_space()))? {
+            self.remove_deleted_files(i64::MAX)?;
+        }
+        Ok(deleted)
+    }
+
+    fn enforce(&mut self, limit: Limit, now_ms: i64) -> Result<usize> {
+        loop {
+            match self.step(Requirement::DirectoryEntries, |log| log.select(limit, now_ms))? {
+                Selection::Nothing => return Ok(0),
+                Selection::Expired => return self.delete_before_start(usize::MAX, now_ms),
+                Selection::Copied(end) => return self.delete_copied(end, now_ms),
+                Selection::Unread(unread) => {
+                    let outcome = unread.read();
+                    self.step(Requirement::DirectoryEntries, |log| {
+                        if log.adopt_times(&unread.readers) { outcome } else { Ok(()) }
+                    })?;
+                }
+            }
+        }
+    }
+}
+
+impl UnreadTimes {
+    fn read(&self) -> Result<()> {
+        for reader in &self.readers {
+            let has_timestamps = reader.largest()?.timestamp >= 0;
+            reader.release();
+            if reader.base_offset() < self.active_base && (self.has_table_hold || !has_timestamps) {
+                reader.cache_modified_ms()?;
+            }
+            if reader.retention_timestamp()? >= self.kept_from_ms {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
 impl Log {
@@ -41,40 +103,81 @@ impl Log {
     ///
     /// Nothing is deleted during a compaction; see [`Log::is_retention_deferred`].
     pub fn delete_old_segments(&mut self, now_ms: i64) -> Result<usize> {
-        self.mutate(Requirement::DirectoryEntries, |log| {
-            log.is_retention_deferred = false;
-            let mut deleted = log.delete_for(DeletionReason::LogStart, now_ms)?;
-            if let Some(tiering) = log.remote.tiering.filter(|tiering| !tiering.is_copy_disabled) {
-                deleted += log.delete_copied(&tiering, now_ms)?;
-                return log.reclaim_space().map(|()| deleted);
+        LogSteps::new(self).delete_old_segments(now_ms)
+    }
+
+    fn select(&mut self, limit: Limit, now_ms: i64) -> Result<Selection> {
+        let Some(reason) = self.deletion_reason(limit, now_ms) else {
+            return Ok(Selection::Nothing);
+        };
+        if let DeletionReason::Time { retention_ms, .. } = reason
+            && let Some(unread) = self.unread_times(now_ms.saturating_sub(retention_ms))
+        {
+            return Ok(Selection::Unread(unread));
+        }
+        if self.copying_config().is_some() {
+            return self.select_copied(reason, now_ms).map(Selection::Copied);
+        }
+        Ok(if self.expire(reason, now_ms)? { Selection::Expired } else { Selection::Nothing })
+    }
+
+    /// Returns `None` if the limit does not apply to this log.
+    fn deletion_reason(&self, limit: Limit, now_ms: i64) -> Option<DeletionReason> {
+        let (retention_bytes, retention_ms) = match self.copying_config() {
+            Some(_) if self.remote.highest_offset.is_none() => return None,
+            Some(tiering) => (
+                tiering.effective_local_retention_bytes(&self.config),
+                tiering.effective_local_retention_ms(&self.config),
+            ),
+            None if !self.config.cleanup_policy.delete => return None,
+            None => (self.config.retention_bytes, self.config.retention_ms),
+        };
+        match limit {
+            Limit::Size => {
+                let kept = u64::try_from(retention_bytes).ok()?;
+                Some(DeletionReason::Size { excess_bytes: self.size().checked_sub(kept)? })
             }
-            if !log.config.cleanup_policy.delete {
-                return Ok(deleted);
+            Limit::Time => {
+                (retention_ms >= 0).then_some(DeletionReason::Time { now_ms, retention_ms })
             }
-            let size = log.size();
-            if let Ok(kept) = u64::try_from(log.config.retention_bytes)
-                && size >= kept
-            {
-                deleted +=
-                    log.delete_for(DeletionReason::Size { excess_bytes: size - kept }, now_ms)?;
+        }
+    }
+
+    /// Returns the oldest segments that may have expired, but whose timestamps are not cached.
+    fn unread_times(&self, kept_from_ms: i64) -> Option<UnreadTimes> {
+        let active_base = self.active().base_offset();
+        let has_table_hold = self.table_hold().is_some();
+        let may_have_expired = |segment: &&Segment| {
+            segment.cached_retention_timestamp().is_none_or(|timestamp| timestamp < kept_from_ms)
+        };
+        let is_unread = |segment: &&Segment| {
+            if segment.base_offset() == active_base {
+                return segment.cached_largest().is_none();
             }
-            let retention_ms = log.config.retention_ms;
-            if retention_ms >= 0 {
-                deleted += log.delete_for(DeletionReason::Time { now_ms, retention_ms }, now_ms)?;
-            }
-            log.reclaim_space()?;
-            Ok(deleted)
+            segment.cached_retention_timestamp().is_none()
+                || (has_table_hold && segment.cached_modified_ms().is_none())
+        };
+        let committed = self.segments.range(..self.high_watermark).map(|(_, segment)| &**segment);
+        let unread = committed.take_while(may_have_expired).filter(is_unread);
+        let readers: Vec<Segment> = unread.take(READERS_MAX).map(Segment::reader).collect();
+        (!readers.is_empty()).then_some(UnreadTimes {
+            readers,
+            active_base,
+            kept_from_ms,
+            has_table_hold,
         })
     }
 
-    fn delete_for(&mut self, reason: DeletionReason, now_ms: i64) -> Result<usize> {
+    /// Moves the log start offset past the segments to which `reason` applies. Returns false if
+    /// there are none.
+    pub(super) fn expire(&mut self, reason: DeletionReason, now_ms: i64) -> Result<bool> {
         let mut deletable = self.deletable(reason)?;
         if !deletable.is_empty() {
             let first_held = self.first_held_from_retention(reason, now_ms)?;
             deletable.retain(|base_offset| *base_offset < first_held);
         }
         if deletable.is_empty() || self.defer_retention() {
-            return Ok(0);
+            return Ok(false);
         }
         if deletable.len() == self.segments.len() {
             // A log always has a segment. An empty active segment can be kept instead of rolling.
@@ -88,33 +191,16 @@ impl Log {
                 deletable.pop();
             }
         }
-        let Some(last) = deletable.last().copied() else { return Ok(0) };
+        let Some(last) = deletable.last().copied() else { return Ok(false) };
         let next = self.segments.range(last + 1..).next().map(|(base_offset, _)| *base_offset);
         let new_start = next.expect("a segment always follows the deletable ones");
         self.warn_if_table_is_overtaken("retention", new_start);
-        let relied_on_checkpoint = self.log_start_is_within_segment();
         self.move_log_start(new_start)?;
-        if self.remote.tiering.is_some() || new_start == self.active().base_offset() {
-            // A crash must not leave the log without a segment.
-            self.sync_directory_entries()?;
-        }
-        for base_offset in &deletable {
-            self.retire_segment(*base_offset, now_ms)?;
-            if self.has_prefix_guarantee || self.wal_state.is_some() {
-                // If a crash brought back this segment but not the next, recovery would take the gap
-                // for a torn tail and remove all later segments.
-                self.sync_directory_entries()?;
-            }
-        }
-        if relied_on_checkpoint {
-            // The next checkpoint may omit this log, so a crash must not bring the segments back.
-            self.sync_directory_entries()?;
-        }
         tracing::info!(
             partition = %self.name, ?reason, segments = deletable.len(), log_start_offset = self.log_start,
             "old segments deleted"
         );
-        Ok(deletable.len())
+        Ok(true)
     }
 
     /// Rolls an empty segment so that all other segments can be deleted.
@@ -173,115 +259,5 @@ impl Log {
                 now_ms.saturating_sub(segment.retention_timestamp()?) > *retention_ms
             }
         })
-    }
-
-    /// Removes a segment from the log and renames its files for later deletion.
-    pub(super) fn retire_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
-        self.revoke_compaction();
-        // Otherwise, the next startup would restore the segment from the cleaner's swap files.
-        discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
-        self.retire_compacted(base_offset, true, now_ms)
-    }
-
-    /// Removes a segment from the log. If `with_snapshot` is false, its producer snapshot is kept
-    /// for the replacement segment.
-    pub(super) fn retire_compacted(
-        &mut self,
-        base_offset: i64,
-        with_snapshot: bool,
-        now_ms: i64,
-    ) -> Result<()> {
-        let Some(segment) = self.segments.remove(&base_offset) else { return Ok(()) };
-        self.unsynced.has_deleted_files = true;
-        let mut paths = Vec::new();
-        for (index, path) in segment.paths().into_iter().enumerate() {
-            // Durably remove the `.log` file first. If a crash brought it back followed by a gap,
-            // or without its transaction index, it would be read instead of the remote copy.
-            if index == 1 && self.remote.tiering.is_some() {
-                self.sync_directory_entries()?;
-            }
-            let retired = with_suffix(&path, DELETED_SUFFIX);
-            match self.disk.rename(&path, &retired) {
-                Ok(()) => paths.push(retired),
-                Err(error) if error.kind() == ErrorKind::NotFound => {}
-                // The directory has no space for a longer name.
-                Err(error) if is_disk_full(&error) => self.remove_file(&path)?,
-                Err(error) => return Err(Error::io("rename", &path)(error)),
-            }
-        }
-        if with_snapshot {
-            paths.extend(self.producers.retire_snapshot(base_offset)?);
-        }
-        let due_ms = now_ms.saturating_add(self.config.file_delete_delay_ms);
-        self.retired.push(RetiredFiles { paths, due_ms });
-        Ok(())
-    }
-
-    /// Removes a segment whose records were truncated.
-    pub(super) fn remove_segment_now(&mut self, base_offset: i64) -> Result<()> {
-        let Some(segment) = self.segments.remove(&base_offset) else { return Ok(()) };
-        for path in segment.paths() {
-            self.remove_file(&path)?;
-        }
-        self.unsynced.names = true;
-        Ok(())
-    }
-
-    /// Removes files that were deleted `file.delete.delay.ms` ago.
-    pub fn remove_deleted_files(&mut self, now_ms: i64) -> Result<()> {
-        while self.remove_next_deleted(now_ms)? {}
-        Ok(())
-    }
-
-    /// Like [`Log::remove_deleted_files`], for one segment. Returns false if none is due.
-    pub fn remove_next_deleted(&mut self, now_ms: i64) -> Result<bool> {
-        let Some(index) = self.retired.iter().position(|retired| retired.due_ms <= now_ms) else {
-            return Ok(false);
-        };
-        self.mutate(Requirement::DirectoryEntries, |log| log.remove_retired(index..index + 1))?;
-        Ok(true)
-    }
-
-    pub(super) fn remove_all_retired(&mut self) -> Result<()> {
-        self.remove_retired(0..self.retired.len())
-    }
-
-    /// Removes deleted files immediately if the disk is full. Fetches hold their files open, but
-    /// the cleaner does not, so a compacted log still waits for `file.delete.delay.ms`.
-    fn reclaim_space(&mut self) -> Result<()> {
-        if self.is_disk_full() && !self.config.cleanup_policy.compact {
-            self.remove_all_retired()?;
-        }
-        Ok(())
-    }
-
-    /// Deletes the segments below the log start offset if the disk is full. Otherwise, the next
-    /// retention check deletes them.
-    pub(super) fn delete_before_start_if_full(&mut self) -> Result<()> {
-        if !self.is_disk_full() {
-            return Ok(());
-        }
-        match self.delete_for(DeletionReason::LogStart, self.last_flush_ms) {
-            // There is no space to create a new segment. Retention will retry.
-            Err(error) if error.is_disk_full() => Ok(()),
-            deleted => deleted.and_then(|_| self.reclaim_space()),
-        }
-    }
-
-    fn remove_retired(&mut self, indexes: Range<usize>) -> Result<()> {
-        let due: Vec<RetiredFiles> = self.retired.drain(indexes).collect();
-        self.unsynced.has_deleted_files |= !due.is_empty();
-        for path in due.iter().flat_map(|retired| &retired.paths) {
-            self.remove_file(path)?;
-        }
-        Ok(())
-    }
-
-    pub(crate) fn remove_file(&self, path: &Path) -> Result<()> {
-        match self.disk.remove_file(path) {
-            Ok(()) => Ok(()),
-            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
-            Err(error) => Err(Error::io("remove", path)(error)),
-        }
     }
 }

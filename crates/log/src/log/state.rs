@@ -7,9 +7,9 @@ use ottla_ids::ProducerEpoch;
 use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
+use super::deletion::{RetiredFiles, UnsyncedDeletion};
 use super::durability::{RecoveryMarker, UnsyncedChanges, WalState};
 use super::recent::RecentBatches;
-use super::retention::RetiredFiles;
 use super::status::LogStatus;
 use super::table_hold::TablePosition;
 use super::tiering::RemoteState;
@@ -66,6 +66,7 @@ pub struct Log {
     pub(super) is_retention_deferred: bool,
     pub(super) recent: RecentBatches,
     pub(super) retired: Vec<RetiredFiles>,
+    pub(super) unsynced_deletion: Option<UnsyncedDeletion>,
     /// True if the log's directory and its entries are durable.
     pub(super) is_directory_durable: bool,
     /// Set by [`Log::enable_prefix_guarantee`].

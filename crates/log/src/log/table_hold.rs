@@ -86,7 +86,7 @@ impl Log {
         let segments = || self.segments.range(self.floor_base(hold.offset)..);
         let ends = segments().skip(1).map(|(next, _)| *next).chain([self.log_end]);
         for ((base_offset, segment), next_offset) in segments().zip(ends) {
-            let since_ms = segment.records().modified_ms()?.saturating_add(delay_ms);
+            let since_ms = segment.modified_ms()?.saturating_add(delay_ms);
             if hold.retains(next_offset, since_ms, now_ms) {
                 return Ok(*base_offset);
             }

@@ -1,17 +1,136 @@
 //! Log truncation, which a follower uses to remove records that its leader does not have.
+//!
+//! A long truncation is a series of shorter ones. Each is durable and leaves a prefix of the log,
+//! as a crash during a single truncation would. The producer state is rebuilt before each of them,
+//! while the log is still unchanged.
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use ottla_wal::WalEvent;
+use ottla_world::File;
 
 use super::status::Requirement;
-use super::{Log, RemotePart};
+use super::truncation_plan::{PlanOutcome, RemainingState, TruncationPlan};
+use super::{Log, LogLock, LogSteps, RemotePart};
 use crate::cleaner::discard;
 use crate::directory::WatermarkCheckpoint;
 use crate::epochs::EPOCHS_FILE;
 use crate::error::{Error, Result};
 use crate::names::{FileKind, SWAP_SUFFIX};
 use crate::segment::{Segment, SegmentLocation};
+
+/// Maximum number of segments that a truncation removes per step.
+const SEGMENTS_PER_STEP: usize = 4;
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// See [`Log::truncate_to`].
+    pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<bool> {
+        self.truncate(offset, false, now_ms)
+    }
+
+    /// See [`Log::truncate_as_follower`].
+    pub fn truncate_as_follower(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        let may_be_compacted =
+            self.locked(|log| Ok(offset < log.high_watermark.max(log.cleaned_to)))?;
+        self.truncate(offset, may_be_compacted, now_ms).map(drop)
+    }
+
+    /// Restarts the log at `offset`, below which the partition's records have been deleted. An
+    /// interruption can leave the log without its oldest segments.
+    pub fn skip_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        self.step(Requirement::IntactRecords, |log| {
+            log.revoke_compaction();
+            if log.segments.len() > 1 {
+                log.move_log_start(log.floor_base(offset))?;
+            }
+            Ok(())
+        })?;
+        self.delete_before_start(usize::MAX, now_ms)?;
+        // The records that replace them may need the space.
+        self.remove_deleted_files(i64::MAX)?;
+        self.locked(|log| log.truncate_fully_and_start_at(offset, now_ms))
+    }
+
+    fn truncate(&mut self, offset: i64, removes_gap: bool, now_ms: i64) -> Result<bool> {
+        let offset = offset.max(0);
+        let has_records = self.step(Requirement::IntactRecords, |log| {
+            let high_watermark = log.high_watermark;
+            if offset < high_watermark {
+                tracing::warn!(partition = %log.name, offset, high_watermark, "truncating below the high watermark");
+            }
+            if offset >= log.log_end {
+                log.epochs.truncate_from_end(offset)?;
+            }
+            Ok(offset < log.log_end)
+        })?;
+        if has_records {
+            self.flush_before_truncation(offset, now_ms)?;
+            while self.truncate_toward(offset, removes_gap, now_ms)? > offset {}
+        }
+        Ok(has_records)
+    }
+
+    /// Writes back the log's records, so that little remains to sync under the lock.
+    fn flush_before_truncation(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        let prepared = self.locked(|log| {
+            if !Lock::IS_SHARED || log.is_disk_full() {
+                return Ok(None);
+            }
+            // A higher recovery point would have to be lowered again, which takes more syncs.
+            let kept = log.floor_base(offset);
+            Ok(log.prepare_flush()?.map(|pending| pending.up_to(kept)))
+        });
+        let flushed = prepared.and_then(|pending| {
+            let Some(pending) = pending else { return Ok(()) };
+            let outcome = pending.run();
+            self.report(|log| log.finish_flush(outcome, now_ms))
+        });
+        match flushed {
+            // The truncation itself needs no space.
+            Err(error) if error.is_disk_full() && !error.is_failed_sync() => Ok(()),
+            flushed => flushed,
+        }
+    }
+
+    /// Attempts one truncation on the way to `offset`, and returns the log end offset.
+    fn truncate_toward(&mut self, offset: i64, removes_gap: bool, now_ms: i64) -> Result<i64> {
+        let (end, plan, _open_files) = self.step(Requirement::IntactRecords, |log| {
+            let lowest =
+                log.segments.keys().nth_back(SEGMENTS_PER_STEP).filter(|_| Lock::IS_SHARED);
+            let mut end = lowest.map_or(offset, |lowest| offset.max(*lowest));
+            if end >= log.log_end {
+                return Ok((log.log_end, None, Vec::new()));
+            }
+            if log.floor_base(end) > end {
+                log.truncate_fully_at(end.min(log.log_start_offset()), now_ms)?;
+                log.sync_truncation()?;
+                return Ok((log.log_end, None, Vec::new()));
+            }
+            if removes_gap {
+                end = log.records_end_below(end)?.max(log.log_start.min(end));
+            }
+            Ok((end, Some(TruncationPlan::new(log, end)), log.open_records_after(end)))
+        })?;
+        let Some(mut plan) = plan else { return Ok(end) };
+        let outcome = plan.read(now_ms);
+        self.step(Requirement::IntactRecords, |log| {
+            if !plan.applies_to(log) {
+                return Ok(log.log_end);
+            }
+            match outcome? {
+                PlanOutcome::DamagedSnapshot(snapshot) => {
+                    log.producers.remove_snapshot(snapshot)?
+                }
+                PlanOutcome::Ready(remaining) => {
+                    log.truncate_segments(end, *remaining, now_ms)?;
+                    assert!(log.cleaned_to <= end, "{} is cleaned beyond its end", log.name);
+                    log.sync_truncation()?;
+                }
+            }
+            Ok(log.log_end)
+        })
+    }
+}
 
 impl Log {
     /// Removes all records at or after `offset`. Returns false if there were none.
@@ -22,26 +141,7 @@ impl Log {
     /// On a full disk the truncation may remain unsynced. [`Log::try_resume`] syncs it before the
     /// next write.
     pub fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<bool> {
-        let offset = offset.max(0);
-        if offset < self.high_watermark {
-            let high_watermark = self.high_watermark;
-            tracing::warn!(partition = %self.name, offset, high_watermark, "truncating below the high watermark");
-        }
-        self.mutate(Requirement::IntactRecords, |log| {
-            if offset >= log.log_end {
-                log.epochs.truncate_from_end(offset)?;
-                return Ok(false);
-            }
-            let first = log.segments.first_key_value().map(|(base_offset, _)| *base_offset);
-            if first.is_some_and(|first| first > offset) {
-                log.truncate_fully_at(offset.min(log.log_start_offset()), now_ms)?;
-            } else {
-                log.truncate_segments(offset, now_ms)?;
-            }
-            assert!(log.cleaned_to <= log.log_end, "{} is cleaned beyond its end", log.name);
-            log.sync_truncation()?;
-            Ok(true)
-        })
+        LogSteps::new(self).truncate_to(offset, now_ms)
     }
 
     /// Like [`Log::truncate_to`], for a follower that fetches the rest from its leader.
@@ -50,16 +150,36 @@ impl Log {
     /// ends at its last batch instead. Otherwise it would not fetch the leader's records in that
     /// gap, and its consumers could not reach its end.
     pub fn truncate_as_follower(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        let may_be_compacted = offset < self.high_watermark.max(self.cleaned_to);
-        if self.truncate_to(offset, now_ms)? && may_be_compacted {
-            let last = self.segments.values().rfind(|segment| segment.bytes() > 0);
-            let end = last.map_or(Ok(0), |segment| segment.next_offset())?;
-            self.truncate_to(end.max(self.log_start), now_ms)?;
-        }
-        Ok(())
+        LogSteps::new(self).truncate_as_follower(offset, now_ms)
     }
 
-    fn truncate_segments(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+    /// Returns the offset after the last batch that a truncation to `offset` keeps, or 0.
+    fn records_end_below(&self, offset: i64) -> Result<i64> {
+        let segments = self.segments.range(..offset).rev();
+        for (_, segment) in segments.filter(|(_, segment)| segment.bytes() > 0) {
+            let mut reader = segment.reader();
+            reader.truncate_in_memory(offset)?;
+            if reader.bytes() > 0 {
+                return reader.next_offset();
+            }
+        }
+        Ok(0)
+    }
+
+    /// Opens the segments that a step is about to remove. Freeing a large file's blocks takes
+    /// time, and happens when its last descriptor is closed. A full disk needs the space at once.
+    fn open_records_after(&self, offset: i64) -> Vec<Arc<dyn File>> {
+        let count = if self.is_disk_full() { 0 } else { SEGMENTS_PER_STEP };
+        let segments = self.segments.range(offset + 1..).take(count);
+        segments.filter_map(|(_, segment)| segment.records().handle().ok()).collect()
+    }
+
+    fn truncate_segments(
+        &mut self,
+        offset: i64,
+        remaining: RemainingState,
+        now_ms: i64,
+    ) -> Result<()> {
         self.location.truncations.fetch_add(1, Ordering::SeqCst);
         let keeps = self.floor_base(offset);
         self.revoke_compaction();
@@ -79,7 +199,7 @@ impl Log {
         }
         let config = Arc::clone(&self.config);
         let active = self.active_mut();
-        active.truncate_to(offset, now_ms)?;
+        active.truncate_to(offset, Some(remaining.largest), now_ms)?;
         active.unseal(&config)?;
         self.records_end = self.active().next_offset()?;
         if self.records_end < offset {
@@ -92,7 +212,10 @@ impl Log {
         self.log_start = self.log_start.min(offset);
         self.assert_offsets_ordered();
         self.write_wal_event(WalEvent::Truncated(offset));
-        self.reload_producers(now_ms)
+        match remaining.producers {
+            Some(producers) => self.producers.rewind_to(producers, self.retained_start_offset()),
+            None => self.reload_producers(now_ms),
+        }
     }
 
     /// Syncs the truncation. Otherwise, a crash could bring back the removed records in place of
@@ -182,6 +305,8 @@ impl Log {
     /// Replaces all segments with one empty segment. The new start offset is already in
     /// `ottla-doubt`, so recovery can finish the job after a crash.
     fn replace_all(&mut self, offset: i64, remote: Option<&RemotePart>, now_ms: i64) -> Result<()> {
+        // The new segment may have the same name.
+        self.finish_deletion()?;
         let all: Vec<i64> = self.segments.keys().copied().collect();
         for base_offset in all.into_iter().rev() {
             // Otherwise, the next startup would install the result of an interrupted compaction.

@@ -24,16 +24,8 @@ impl Producers {
         self.log_start = log_start;
         self.end_offset = log_start;
         while let Some(offset) = self.snapshots.last().copied() {
-            let path = self.snapshot_path(offset);
-            match snapshot::read(self.disk.as_ref(), &path) {
-                Ok(producers) => {
-                    let alive: Vec<Producer> = producers
-                        .into_iter()
-                        .filter(|producer| !self.is_expired(producer, now_ms))
-                        .collect();
-                    self.load(offset, alive);
-                    break;
-                }
+            match self.load_unexpired(offset, now_ms) {
+                Ok(()) => break,
                 Err(error @ Error::Corrupt { .. }) => {
                     tracing::warn!(%error, "damaged producer snapshot removed");
                     self.remove_snapshot(offset)?;
@@ -41,6 +33,35 @@ impl Producers {
                 Err(error) => return Err(error),
             }
         }
+        Ok(())
+    }
+
+    /// Returns the offset of the latest snapshot in `(log_start, end]`.
+    pub(crate) fn newest_snapshot_within(&self, log_start: i64, end: i64) -> Option<i64> {
+        self.snapshots.range(..=end).next_back().copied().filter(|offset| *offset > log_start)
+    }
+
+    /// Loads the snapshot at `offset` into an empty state, without its expired producers.
+    pub(crate) fn load_unexpired(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        let mut producers = snapshot::read(self.disk.as_ref(), &self.snapshot_path(offset))?;
+        producers.retain(|producer| !self.is_expired(producer, now_ms));
+        self.load(offset, producers);
+        Ok(())
+    }
+
+    /// Replaces this state with an `earlier` state of the same log, and removes the later snapshots.
+    pub(crate) fn rewind_to(&mut self, earlier: Producers, log_start: i64) -> Result<()> {
+        self.remove_snapshots_after(earlier.end_offset)?;
+        self.clear();
+        self.producers = earlier.producers;
+        self.ongoing = earlier.ongoing;
+        self.unreplicated = earlier.unreplicated;
+        self.ended_from = self.ended_from.into_iter().chain(earlier.ended_from).min();
+        self.end_offset = earlier.end_offset;
+        self.unread_before = earlier.unread_before;
+        self.ends_unread_before = earlier.ends_unread_before;
+        self.saves_earlier |= earlier.saves_earlier;
+        self.log_start_moved(log_start);
         Ok(())
     }
 
@@ -213,7 +234,7 @@ impl Producers {
         }
     }
 
-    pub(super) fn remove_snapshot(&mut self, offset: i64) -> Result<()> {
+    pub(crate) fn remove_snapshot(&mut self, offset: i64) -> Result<()> {
         self.snapshots.remove(&offset);
         let path = self.snapshot_path(offset);
         match self.disk.remove_file(&path) {

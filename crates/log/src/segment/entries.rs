@@ -59,6 +59,17 @@ impl<const N: usize> EntryFile<N> {
         Ok(EntryFile { file, written, tail: Vec::new(), capacity, is_growing: true, last_hit })
     }
 
+    /// Returns an independent copy for searching the present entries.
+    pub(super) fn reader(&self) -> EntryFile<N> {
+        EntryFile {
+            file: self.file.duplicate(),
+            written: self.written.clone(),
+            tail: self.tail.clone(),
+            last_hit: AtomicUsize::new(0),
+            ..*self
+        }
+    }
+
     fn written(&self) -> Result<usize> {
         if let Some(written) = self.written.get() {
             return Ok(*written);

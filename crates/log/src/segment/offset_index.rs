@@ -34,6 +34,10 @@ impl OffsetIndex {
         Ok(OffsetIndex { base_offset, entries: EntryFile::create(file, bytes_max)? })
     }
 
+    pub(super) fn reader(&self) -> OffsetIndex {
+        OffsetIndex { entries: self.entries.reader(), ..*self }
+    }
+
     pub(super) fn entries(&mut self) -> &mut EntryFile<ENTRY_BYTES> {
         &mut self.entries
     }

@@ -25,6 +25,8 @@ pub(crate) struct AppendedBatch {
 #[derive(Debug)]
 pub(crate) struct Segment {
     pub(super) base_offset: i64,
+    /// Shared with the readers, and replaced when batches are removed or rescanned.
+    pub(super) identity: Arc<()>,
     pub(super) records: LazyFile,
     pub(super) bytes: u64,
     pub(super) padding: Padding,
@@ -34,6 +36,8 @@ pub(crate) struct Segment {
     pub(super) bytes_since_index_entry: u64,
     /// Largest timestamp and the last offset of its batch, read from the time index on demand.
     pub(super) largest: OnceLock<TimestampAt>,
+    /// Modification time of a closed segment, if retention has needed it.
+    pub(super) modified_ms: OnceLock<i64>,
     /// Maximum timestamp of the first batch, from which the segment's age is measured.
     pub(super) first_timestamp: Option<i64>,
     pub(super) created_ms: i64,
@@ -67,6 +71,7 @@ impl Segment {
         let records = file(FileKind::Records);
         Segment {
             base_offset,
+            identity: Arc::default(),
             bytes: 0,
             padding: Padding::default(),
             records,
@@ -75,6 +80,7 @@ impl Segment {
             transaction_index: TransactionIndex::open(file(FileKind::TransactionIndex)),
             bytes_since_index_entry: 0,
             largest: OnceLock::new(),
+            modified_ms: OnceLock::new(),
             first_timestamp: None,
             created_ms: now_ms,
             jitter_ms: 0,
@@ -109,6 +115,7 @@ impl Segment {
         transaction_index.clear()?;
         Ok(Segment {
             base_offset,
+            identity: Arc::default(),
             bytes: 0,
             padding,
             records,
@@ -117,6 +124,7 @@ impl Segment {
             transaction_index,
             bytes_since_index_entry: 0,
             largest: OnceLock::from(TimestampAt { timestamp: -1, offset: base }),
+            modified_ms: OnceLock::new(),
             first_timestamp: None,
             created_ms: now_ms,
             jitter_ms: 0,
@@ -251,7 +259,12 @@ impl Segment {
     /// time.
     pub(crate) fn retention_timestamp(&self) -> Result<i64> {
         let largest = self.largest()?;
-        if largest.timestamp >= 0 { Ok(largest.timestamp) } else { self.records.modified_ms() }
+        if largest.timestamp >= 0 { Ok(largest.timestamp) } else { self.modified_ms() }
+    }
+
+    /// Returns the time of the last write.
+    pub(crate) fn modified_ms(&self) -> Result<i64> {
+        self.cached_modified_ms().map_or_else(|| self.records.modified_ms(), Ok)
     }
 
     /// Returns true if `bytes` more bytes do not fit, an index is full, or `last_offset` is too

@@ -39,6 +39,14 @@ impl TimeIndex {
         Ok(TimeIndex { base_offset, entries, last: None, is_plausible: OnceLock::from(true) })
     }
 
+    pub(super) fn reader(&self) -> TimeIndex {
+        TimeIndex {
+            entries: self.entries.reader(),
+            is_plausible: self.is_plausible.clone(),
+            ..*self
+        }
+    }
+
     /// Returns the entries for bulk modification, and invalidates the cached last entry.
     pub(super) fn entries(&mut self) -> &mut EntryFile<ENTRY_BYTES> {
         self.last = None;

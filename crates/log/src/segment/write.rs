@@ -1,7 +1,7 @@
 //! Appends to, seals and truncates a segment.
 use std::io::IoSlice;
 use std::path::PathBuf;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use ottla_world::padding::{Padding, ZEROS};
 
@@ -91,6 +91,8 @@ impl Segment {
 
     /// Makes the segment active again by restoring the capacity of its indexes.
     pub(crate) fn unseal(&mut self, config: &LogConfig) -> Result<()> {
+        self.identity = Arc::default();
+        self.modified_ms = OnceLock::new();
         let bytes_max = index_bytes(config);
         self.offset_index.entries().set_capacity(bytes_max)?;
         self.time_index.entries().set_capacity(bytes_max)
@@ -98,6 +100,7 @@ impl Segment {
 
     /// Clears the indexes and in-memory state before the records are rescanned.
     pub(crate) fn reset(&mut self) -> Result<()> {
+        self.identity = Arc::default();
         self.offset_index.entries().clear()?;
         self.time_index.clear()?;
         self.transaction_index.clear()?;
@@ -114,16 +117,22 @@ impl Segment {
         self.records.set_len(self.bytes)
     }
 
-    /// Removes the batch that contains `offset` and all later batches.
-    pub(crate) fn truncate_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        let Some(location) = self.find_offset(offset)? else { return Ok(()) };
-        self.offset_index.truncate_to(offset)?;
-        self.time_index.truncate_to(offset)?;
+    /// Removes the batch that contains `offset` and all later batches. `largest` is the result of
+    /// [`Segment::largest_below`] if a reader has found it.
+    pub(crate) fn truncate_to(
+        &mut self,
+        offset: i64,
+        largest: Option<TimestampAt>,
+        now_ms: i64,
+    ) -> Result<()> {
+        if !self.truncate_in_memory(offset)? {
+            return Ok(());
+        }
+        self.identity = Arc::default();
         self.transaction_index.truncate_to(offset)?;
-        self.bytes = location.position;
         self.truncate_to_tracked_size()?;
         self.bytes_since_index_entry = 0;
-        self.largest = OnceLock::from(self.largest_remaining()?);
+        self.largest = OnceLock::from(largest.map_or_else(|| self.largest_below(offset), Ok)?);
         if self.bytes == 0 {
             self.created_ms = now_ms;
             self.first_timestamp = None;
@@ -131,9 +140,22 @@ impl Segment {
         Ok(())
     }
 
-    /// Finds the maximum timestamp of the remaining batches. This needs a scan, because the index
-    /// is current only up to its last entry.
-    fn largest_remaining(&self) -> Result<TimestampAt> {
+    /// Hides the batch that contains `offset` and all later batches, without changing a file.
+    /// Returns false if there are none.
+    pub(crate) fn truncate_in_memory(&mut self, offset: i64) -> Result<bool> {
+        let Some(location) = self.find_offset(offset)? else { return Ok(false) };
+        self.offset_index.truncate_to(offset)?;
+        self.time_index.truncate_to(offset)?;
+        self.bytes = location.position;
+        Ok(true)
+    }
+
+    /// Finds the maximum timestamp after a truncation to `offset`. If its batch was removed, this
+    /// needs a scan, because the index is current only up to its last entry.
+    pub(crate) fn largest_below(&self, offset: i64) -> Result<TimestampAt> {
+        if let Some(largest) = self.largest.get().filter(|largest| largest.offset < offset) {
+            return Ok(*largest);
+        }
         let mut largest = self.time_index.last()?;
         let mut scan = self.scan_from(largest.offset)?;
         while let Some(located) = scan.next()? {
@@ -148,7 +170,7 @@ impl Segment {
     /// Rolls back a failed append: removes the batches from `log_end` on and any partial batch, and
     /// unseals the indexes. Needs no free disk space.
     pub(crate) fn roll_back_to(&mut self, log_end: i64, config: &LogConfig) -> Result<()> {
-        self.truncate_to(log_end, self.created_ms)?;
+        self.truncate_to(log_end, None, self.created_ms)?;
         self.truncate_to_tracked_size()?;
         self.transaction_index.repeat_truncation()?;
         self.unseal(config)

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendError, EpochEnd, Log};
+use ottla_log::{AppendError, EpochEnd, Log, LogLock, LogSteps};
 
 use super::Partition;
 use super::state::PartitionState;
+use super::steps::unless_stopped;
 use crate::waiters::{Waiter, WakeCondition};
 
 /// Maximum time that a throttled replica waits before checking again, since the quota may change.
@@ -189,7 +190,7 @@ impl Partition {
 
     /// Truncates the records that diverge from the leader, and returns the number of offsets
     /// removed. `leader` is the leader's end offset for this log's last epoch, or for the largest
-    /// epoch before it.
+    /// epoch before it. This blocks on the disk, and stops early if the leader changes.
     pub(crate) fn truncate_to_leader(
         &self,
         leader_epoch: LeaderEpoch,
@@ -197,11 +198,8 @@ impl Partition {
         leader: EpochEnd,
         now_ms: i64,
     ) -> Result<i64, FollowerError> {
-        self.with_follower_state(leader_epoch, |state| {
+        let offset = self.with_follower_state(leader_epoch, |state| {
             let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
-            if !position.is_end_of(log) {
-                return Ok(0);
-            }
             let own = log.end_offset_for_epoch(leader.leader_epoch);
             let offset = match own {
                 Some(own) if own.leader_epoch == leader.leader_epoch => {
@@ -210,20 +208,15 @@ impl Partition {
                 Some(own) => own.end_offset,
                 None => leader.end_offset,
             };
-            let end = log.log_end_offset();
-            log.truncate_as_follower(offset.min(end), now_ms)?;
-            Ok(end - log.log_end_offset())
-        })
-        .inspect(|removed| {
-            if *removed > 0 {
-                // Produce requests from when this broker was the leader may be waiting for the
-                // truncated records.
-                self.waiters.changed();
-            }
-        })
+            Ok(offset.min(position.fetch_offset))
+        })?;
+        let mut log = FollowerLog { partition: self, leader_epoch, position, leader_start: None };
+        log.truncate(|steps| steps.truncate_as_follower(offset, now_ms))?;
+        Ok(position.fetch_offset - log.position.fetch_offset)
     }
 
     /// Handles an out-of-range fetch by moving the log end offset into the leader's offset range.
+    /// This blocks on the disk, and stops early if the leader changes.
     pub(crate) fn handle_out_of_range(
         &self,
         leader_epoch: LeaderEpoch,
@@ -232,19 +225,23 @@ impl Partition {
         leader_end: i64,
         now_ms: i64,
     ) -> Result<(), FollowerError> {
-        self.with_follower_state(leader_epoch, |state| {
-            let log = Self::follower_log(state, leader_epoch).ok_or(FollowerError::Cancelled)?;
-            if !position.is_end_of(log) {
-                return Ok(());
-            }
-            let end = log.log_end_offset();
+        let end = position.fetch_offset;
+        let mut log = FollowerLog {
+            partition: self,
+            leader_epoch,
+            position,
+            leader_start: Some(leader_start),
+        };
+        // An empty log gets its marker even if it needs no truncation.
+        log.with_log(|_| ());
+        log.truncate(|steps| {
             if end < leader_start {
-                log.truncate_fully_and_start_at(leader_start, now_ms)?;
+                steps.skip_to(leader_start, now_ms)
             } else if end > leader_end {
-                log.truncate_as_follower(leader_end, now_ms)?;
+                steps.truncate_as_follower(leader_end, now_ms)
+            } else {
+                Ok(())
             }
-            self.mark_if_emptied(state, leader_start);
-            Ok(())
         })
     }
 
@@ -286,6 +283,55 @@ impl Partition {
                 if error.is_disk_full() { FollowerError::DiskFull } else { FollowerError::Storage }
             }
         })
+    }
+}
+
+/// Gives a truncation access to a follower's log until its leader changes, or until something else
+/// changes the end of the log.
+struct FollowerLog<'a> {
+    partition: &'a Partition,
+    leader_epoch: LeaderEpoch,
+    /// The end of the log after the previous step.
+    position: FollowPosition,
+    /// The leader's log start offset, if known.
+    leader_start: Option<i64>,
+}
+
+impl FollowerLog<'_> {
+    fn truncate(
+        &mut self,
+        work: impl FnOnce(&mut LogSteps<'_, Self>) -> ottla_log::Result<()>,
+    ) -> Result<(), FollowerError> {
+        let outcome = work(&mut LogSteps::new(self));
+        // Produce requests from when this broker was the leader may be waiting for the truncated
+        // records.
+        self.partition.waiters.changed();
+        self.partition.with_follower_state(self.leader_epoch, |state| {
+            unless_stopped(outcome)?;
+            Partition::follower_log(state, self.leader_epoch).ok_or(FollowerError::Cancelled)?;
+            Ok(())
+        })
+    }
+}
+
+impl LogLock for FollowerLog<'_> {
+    fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        let mut state = self.partition.state.lock();
+        let log = Partition::follower_log(&mut state, self.leader_epoch)?;
+        if !self.position.is_end_of(log) {
+            return None;
+        }
+        let outcome = step(log);
+        self.position.fetch_offset = log.log_end_offset();
+        self.position.last_fetched_epoch = log.latest_epoch().unwrap_or(LeaderEpoch::NONE);
+        if let Some(leader_start) = self.leader_start {
+            self.partition.mark_if_emptied(&mut state, leader_start);
+        }
+        Some(outcome)
+    }
+
+    fn with_open_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.partition.with_log(step)
     }
 }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
-    AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions,
+    AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions, RemotePart,
 };
 use ottla_world::worker;
 
@@ -20,6 +20,13 @@ use crate::replica_manager::DirectorySlot;
 pub(super) struct FutureReplica {
     log: Log,
     slot: DirectorySlot,
+}
+
+/// A truncation of the future log, which runs without the current log's lock.
+enum Truncation {
+    To(i64),
+    StartAt(i64),
+    StartAfter(RemotePart),
 }
 
 /// The size and offset lag of a future log.
@@ -124,11 +131,14 @@ impl Partition {
     pub(crate) fn copy_chunk(&self, bytes: usize, now_ms: i64) -> Result<CopyOutcome, CopyError> {
         let mut future = self.future.lock();
         let Some(future) = future.as_mut() else { return Ok(CopyOutcome::Cancelled) };
-        let read = {
+        let read = loop {
             let mut state = self.state.lock();
             let Ok(log) = state.log_mut() else { return Ok(CopyOutcome::Cancelled) };
-            future.align_with(log, now_ms)?;
-            future.read(log, bytes).map_err(|error| self.unreadable(error))?
+            let Some(truncation) = future.align_with(log)? else {
+                break future.read(log, bytes).map_err(|error| self.unreadable(error))?;
+            };
+            drop(state);
+            future.truncate(truncation, now_ms)?;
         };
         match read {
             Some(read) => {
@@ -181,7 +191,9 @@ impl Partition {
             state.leadership.has_led_since(leader_epoch) && !state.follows_source();
         let settings = Arc::clone(&state.settings);
         let Ok(log) = state.log_mut() else { return Ok(PromoteOutcome::Cancelled) };
-        future.align_with(log, now_ms)?;
+        if future.align_with(log)?.is_some() {
+            return Ok(PromoteOutcome::Lagging);
+        }
         if let Some(read) = future.read(log, bytes_max).map_err(|error| self.unreadable(error))? {
             let records = read.slice.read().map_err(|error| self.unreadable(error))?;
             future.append(records, read.offsets.high_watermark, now_ms)?;
@@ -271,24 +283,31 @@ impl FutureReplica {
         })
     }
 
-    /// Truncates either end of the future log to match the current log.
-    fn align_with(&mut self, log: &Log, now_ms: i64) -> Result<(), CopyError> {
+    fn truncate(&mut self, truncation: Truncation, now_ms: i64) -> Result<(), CopyError> {
+        self.with_log(|copy| match truncation {
+            Truncation::To(offset) => copy.truncate_as_follower(offset, now_ms),
+            Truncation::StartAt(offset) => copy.truncate_fully_and_start_at(offset, now_ms),
+            Truncation::StartAfter(remote) => copy.start_after_remote(&remote, now_ms),
+        })
+    }
+
+    /// Adopts the current log's start offset, or returns a truncation that must come first.
+    fn align_with(&mut self, log: &Log) -> Result<Option<Truncation>, CopyError> {
         let log_start = log.log_start_offset();
         let local_start = log.local_log_start_offset();
         let tiering = log.tiering().copied();
         if self.log.tiering() != tiering.as_ref() {
             self.with_log(|copy| copy.set_tiering(tiering))?;
         }
-        while let Some(offset) = self.diverging_offset(log) {
-            self.with_log(|copy| copy.truncate_as_follower(offset, now_ms))?;
+        if let Some(offset) = self.diverging_offset(log) {
+            return Ok(Some(Truncation::To(offset)));
         }
         let lacks_remote = tiering.is_some() && self.log.log_start_offset() > log_start;
         if self.log.log_end_offset() < local_start || lacks_remote {
             let remote = log.remote_part().map_err(CopyError::Read)?;
-            return self.with_log(|copy| match &remote {
-                Some(remote) => copy.start_after_remote(remote, now_ms),
-                None => copy.truncate_fully_and_start_at(local_start, now_ms),
-            });
+            return Ok(Some(
+                remote.map_or(Truncation::StartAt(local_start), Truncation::StartAfter),
+            ));
         }
         if log_start > self.log.log_start_offset() {
             self.with_log(|copy| {
@@ -299,7 +318,7 @@ impl FutureReplica {
                 }
             })?;
         }
-        Ok(())
+        Ok(None)
     }
 
     /// Returns an offset from which the future log's records are not in the current log. As for a
@@ -327,7 +346,7 @@ impl FutureReplica {
         match log.read(options) {
             Ok(read) if read.slice.is_empty() => Ok(None),
             Ok(read) => Ok(Some(read)),
-            // `follow` has just checked both ends under the same lock.
+            // `align_with` has just checked both ends under the same lock.
             Err(ReadError::OutOfRange { .. }) => Ok(None),
             Err(ReadError::Storage(error)) => Err(error),
         }

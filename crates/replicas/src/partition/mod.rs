@@ -24,6 +24,7 @@ mod replication_tests;
 mod settings;
 mod stalls;
 mod state;
+mod steps;
 mod storage_state;
 mod tiering;
 mod traffic;

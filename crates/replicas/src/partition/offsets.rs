@@ -1,7 +1,9 @@
 //! Offset lookups by timestamp and leader epoch, and DeleteRecords.
 
 use ottla_ids::LeaderEpoch;
-use ottla_log::{ActiveProducer, AppendError, EpochEnd, Isolation, Log, TimestampOffset};
+use ottla_log::{
+    ActiveProducer, AppendError, EpochEnd, Isolation, Log, TimestampOffset, TimestampTarget,
+};
 use ottla_wire::ErrorCode;
 
 use super::Partition;
@@ -42,6 +44,7 @@ pub struct DeleteRecordsOutcome {
 
 impl Partition {
     /// Looks up an offset by timestamp in the local log. Returns `None` if all records are older.
+    /// A search by timestamp reads the disk without the lock.
     ///
     /// # Errors
     /// - Epoch and leadership errors, or `KAFKA_STORAGE_ERROR`.
@@ -49,10 +52,24 @@ impl Partition {
     ///   tiered.
     /// - `INVALID_RECORD` if a record exceeds `max.decompressed.message.bytes`.
     pub fn offset_for(&self, query: &OffsetQuery) -> Result<Option<TimestampOffset>, ErrorCode> {
-        self.handle_fetch(query, |log| match query.timestamp {
-            timestamp::MAX => log.max_timestamp_offset(),
-            timestamp => log.offset_for_timestamp(timestamp),
-        })
+        let target = match query.timestamp {
+            timestamp::MAX => TimestampTarget::Max,
+            timestamp => TimestampTarget::AtLeast(timestamp),
+        };
+        let mut completed = None;
+        loop {
+            let mut prepared = None;
+            let found = self.handle_fetch(query, |log| match completed.take() {
+                Some((search, outcome)) if log.finish_search(&search) => outcome,
+                _ => {
+                    prepared = Some(log.prepare_search(target));
+                    Ok(None)
+                }
+            });
+            let Some(mut search) = prepared else { return found };
+            let outcome = search.run();
+            completed = Some((search, outcome));
+        }
     }
 
     /// Resolves a query, calling `search` if it requires a search by timestamp.

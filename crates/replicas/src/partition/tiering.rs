@@ -81,7 +81,7 @@ impl Partition {
         query: &OffsetQuery,
         time_limit: Option<Duration>,
     ) -> Result<Option<TimestampOffset>, ErrorCode> {
-        let local = page_cache::look_up(|| self.offset_for(query)).await;
+        let local = page_cache::read_unlocked(|| self.offset_for(query)).await;
         let is_search = query.timestamp >= 0 || query.timestamp == timestamp::MAX;
         if !is_search || !matches!(local, Ok(_) | Err(ErrorCode::OffsetNotAvailable)) {
             return local;

@@ -92,11 +92,7 @@ impl ReplicaManager {
     /// Removes the files that were deleted `file.delete.delay.ms` ago.
     pub fn remove_deleted(&self, now_ms: i64) {
         for partition in self.all() {
-            // Removing a large file takes time, so other requests get the lock in between.
-            let remove_next = || partition.with_log(|log| log.remove_next_deleted(now_ms));
-            let outcome =
-                std::iter::from_fn(remove_next).find(|removed| !matches!(removed, Ok(true)));
-            if let Some(Err(error)) = outcome {
+            if let Err(error) = partition.remove_deleted_files(now_ms) {
                 let topic = partition.topic();
                 let index = partition.index();
                 tracing::error!(%topic, partition = index, %error, "cannot remove deleted files, will retry");
@@ -278,13 +274,13 @@ impl ReplicaManager {
 fn apply_retention(partition: &Partition, now_ms: i64) -> ottla_log::Result<()> {
     let topic = partition.topic();
     let index = partition.index();
-    match partition.with_recovered_log(|log| log.delete_old_segments(now_ms)) {
-        Some(Ok(segments)) if segments > 0 => {
+    match partition.delete_old_segments(now_ms) {
+        Ok(segments) if segments > 0 => {
             tracing::info!(%topic, partition = index, segments, "segments deleted by retention");
         }
         // An offline log was reported when it went offline.
-        Some(Ok(_) | Err(Error::Offline { .. })) | None => {}
-        Some(Err(error)) => {
+        Ok(_) | Err(Error::Offline { .. }) => {}
+        Err(error) => {
             tracing::error!(%topic, partition = index, %error, "retention failed");
             partition.report(&error);
             return Err(error);

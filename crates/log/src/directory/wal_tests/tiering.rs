@@ -51,7 +51,7 @@ fn assert_has_no_hole(log: &Log, seed: u64) {
 #[test]
 fn log_start_and_epochs_survive_a_crash_in_local_retention_without_checkpoints() {
     let mut local_starts = std::collections::BTreeSet::new();
-    for seed in 0..240 {
+    for seed in 0..320 {
         let mut fixture = tiered(seed);
         fixture.logs[0].set_highest_remote_offset(8);
         fixture.disk.stop_after(seed / 8);

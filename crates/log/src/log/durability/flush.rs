@@ -97,6 +97,12 @@ pub struct FlushedTo {
 }
 
 impl PendingFlush {
+    /// Keeps the flush from advancing the recovery point beyond `offset`.
+    pub(in crate::log) fn up_to(mut self, offset: i64) -> PendingFlush {
+        self.flushed.offset = self.flushed.offset.min(offset);
+        self
+    }
+
     /// Syncs the files, blocking until done. Pass errors to `finish_flush` too, so that the log
     /// goes offline.
     pub fn run(self) -> Result<FlushedTo> {
@@ -274,6 +280,7 @@ impl Log {
             log.on_flushed(flushed.offset)?;
             log.release_wal_entries();
             log.last_flush_ms = now_ms;
+            log.finish_deletion()?;
             log.remove_all_retired()?;
             log.segments.values().for_each(|segment| segment.release());
             Ok(log.recovery_point().max(log.log_start))

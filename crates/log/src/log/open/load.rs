@@ -110,6 +110,7 @@ impl UnopenedLog {
             is_retention_deferred: false,
             recent: RecentBatches::default(),
             retired: Vec::new(),
+            unsynced_deletion: None,
             is_directory_durable: options.clean,
             has_prefix_guarantee: false,
             unsynced_segments,

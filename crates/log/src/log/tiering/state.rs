@@ -85,6 +85,7 @@ impl Log {
     pub fn log_start_needs_checkpoint(&self) -> bool {
         self.may_open_as_tiered()
             || self.log_start_is_within_segment()
+            || self.unsynced_deletion.is_some()
             || self.status == LogStatus::Offline
     }
 
