@@ -40,8 +40,8 @@ pub use cleaner::{
 };
 pub use config::{BrokerCompression, CleanupPolicy, Durability, LogConfig};
 pub use directory::{
-    DirectoryListing, FutureLog, Inventory, LoadOptions, LoadedLogs, LogContents, LogDirectory,
-    OffsetsByPartition, can_move,
+    Checkpoint, DirectoryListing, FutureLog, Inventory, LoadOptions, LoadedLogs, LogContents,
+    LogDirectory, OffsetsByPartition, PendingWork, can_move,
 };
 pub use epochs::{EpochEnd, EpochStart};
 pub use error::{AppendError, Error, ReadError, Result};

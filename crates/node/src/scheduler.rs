@@ -1,6 +1,6 @@
-//! Runs periodic tasks. Retention, flushes and checkpoints share a thread, since they can all block
-//! on disk I/O. ISR shrinking has its own thread, because `acks=all` requests wait until lagging
-//! followers are removed from the ISR.
+//! Runs periodic tasks. Each log directory has a thread for its retention, checkpoints and file
+//! removals, so that a slow disk delays no other. ISR shrinking has its own thread too, because
+//! `acks=all` requests wait until lagging followers are removed from the ISR.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,7 +35,11 @@ struct ScheduledTask {
 enum TaskFunction {
     ReplicaManager(fn(&ReplicaManager, i64)),
     Broker(fn(&Broker, i64)),
+    /// Also receives the index of a log directory.
+    Directory(DirectoryFunction, usize),
 }
+
+type DirectoryFunction = fn(&ReplicaManager, usize, i64);
 
 /// The running threads.
 #[derive(Debug)]
@@ -55,8 +59,15 @@ impl Scheduler {
         config: &ServerConfig,
     ) -> Result<Self, StartError> {
         let mut scheduler = Self { stop: Vec::new(), workers: Vec::new() };
-        let (on_disks, in_memory) = tasks(&clock, config);
-        for (name, tasks) in [("scheduler", on_disks), ("in-sync-sets", in_memory)] {
+        let now = clock.monotonic_time();
+        let mut threads = vec![
+            ("scheduler".to_owned(), broker_tasks(now, config)),
+            ("in-sync-sets".to_owned(), isr_tasks(now, config)),
+        ];
+        for directory in broker.replicas.directory_indexes() {
+            threads.push((format!("log-dir-{directory}"), directory_tasks(directory, now, config)));
+        }
+        for (name, tasks) in threads {
             let (stop, stopped) = oneshot::channel();
             let broker = Arc::clone(&broker);
             let clock = Arc::clone(&clock);
@@ -89,6 +100,9 @@ async fn run(
         for task in tasks.iter_mut().filter(|task| task.due <= now) {
             match task.run {
                 TaskFunction::ReplicaManager(run) => run(&broker.replicas, clock.now_ms()),
+                TaskFunction::Directory(run, directory) => {
+                    run(&broker.replicas, directory, clock.now_ms())
+                }
                 TaskFunction::Broker(run) => run(&broker, clock.now_ms()),
             }
             task.due = now.saturating_add(task.interval);
@@ -102,76 +116,87 @@ async fn run(
     }
 }
 
-/// Returns two lists: the tasks that can block on disk I/O, and the tasks that cannot.
-fn tasks(
-    clock: &Arc<dyn Clock>,
+impl ScheduledTask {
+    /// Creates a task that first runs one interval after `now`.
+    fn new(now: MonotonicTime, interval: Duration, run: TaskFunction) -> Self {
+        Self { interval, due: now + interval, run }
+    }
+}
+
+/// Returns the tasks that wait for one log directory's disk.
+fn directory_tasks(
+    directory: usize,
+    now: MonotonicTime,
     config: &ServerConfig,
-) -> (Vec<ScheduledTask>, Vec<ScheduledTask>) {
-    let started_at = clock.monotonic_time();
-    let first = millis(config.long(broker::LOG_INITIAL_TASK_DELAY_MS));
-    let lag_max =
-        millis(config.long(broker::REPLICA_LAG_TIME_MAX_MS)).max(Duration::from_millis(2));
-    let task = |setting, run: fn(&ReplicaManager, i64)| ScheduledTask {
-        interval: millis(config.long(setting)).max(Duration::from_millis(1)),
-        due: started_at + first,
-        run: TaskFunction::ReplicaManager(run),
+) -> Vec<ScheduledTask> {
+    let interval = |setting| millis(config.long(setting)).max(Duration::from_millis(1));
+    let task = |interval, run: DirectoryFunction| {
+        ScheduledTask::new(now, interval, TaskFunction::Directory(run, directory))
     };
-    let mut forget_producers =
-        task(broker::PRODUCER_ID_EXPIRATION_CHECK_INTERVAL_MS, ReplicaManager::expire_producers);
-    // As in Kafka, do not run right after startup. A producer's age comes from its latest record,
-    // which may be old.
-    forget_producers.due = started_at + forget_producers.interval;
+    let first = now + millis(config.long(broker::LOG_INITIAL_TASK_DELAY_MS));
+    let delayed =
+        |interval, run: DirectoryFunction| ScheduledTask { due: first, ..task(interval, run) };
+    vec![
+        delayed(
+            interval(broker::LOG_RETENTION_CHECK_INTERVAL_MS),
+            ReplicaManager::run_retention_in,
+        ),
+        delayed(interval(broker::LOG_FLUSH_SCHEDULER_INTERVAL_MS), ReplicaManager::flush_due_in),
+        delayed(
+            interval(broker::LOG_FLUSH_OFFSET_CHECKPOINT_INTERVAL_MS),
+            |replicas, directory, _| {
+                replicas.checkpoint_recovery_points_in(directory);
+            },
+        ),
+        delayed(
+            interval(broker::LOG_FLUSH_START_OFFSET_CHECKPOINT_INTERVAL_MS),
+            |replicas, directory, _| {
+                replicas.checkpoint_log_starts_in(directory);
+            },
+        ),
+        // As in Kafka, do not run right after startup. A producer's age comes from its latest
+        // record, which may be old.
+        task(
+            interval(broker::PRODUCER_ID_EXPIRATION_CHECK_INTERVAL_MS),
+            ReplicaManager::expire_producers_in,
+        ),
+        delayed(REMOVAL_INTERVAL, |replicas, directory, now_ms| {
+            replicas.remove_deleted_in(directory, now_ms);
+            // Removing the files has freed disk space.
+            replicas.retry_wal_creation_in(directory);
+        }),
+        task(RESUMPTION_INTERVAL, ReplicaManager::resume_full_logs_in),
+        delayed(
+            interval(broker::REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS),
+            |replicas, directory, _| {
+                replicas.checkpoint_high_watermarks_in(directory);
+            },
+        ),
+    ]
+}
+
+/// Returns the tasks that belong to no single directory.
+fn broker_tasks(now: MonotonicTime, config: &ServerConfig) -> Vec<ScheduledTask> {
     let prune_interval =
         millis(config.long(broker::SHARE_COORDINATOR_STATE_TOPIC_PRUNE_INTERVAL_MS));
-    let on_disks = vec![
-        task(broker::LOG_RETENTION_CHECK_INTERVAL_MS, ReplicaManager::run_retention),
-        task(broker::LOG_FLUSH_SCHEDULER_INTERVAL_MS, ReplicaManager::flush_due),
-        task(broker::LOG_FLUSH_OFFSET_CHECKPOINT_INTERVAL_MS, |partitions, _| {
-            partitions.checkpoint_recovery_points();
-        }),
-        task(broker::LOG_FLUSH_START_OFFSET_CHECKPOINT_INTERVAL_MS, |partitions, _| {
-            partitions.checkpoint_log_starts();
-        }),
-        forget_producers,
-        ScheduledTask {
-            interval: REMOVAL_INTERVAL,
-            due: started_at + first,
-            run: TaskFunction::ReplicaManager(|partitions, now_ms| {
-                partitions.remove_deleted(now_ms);
-                // Removing the files has freed disk space.
-                partitions.retry_wal_creation();
-            }),
-        },
-        ScheduledTask {
-            interval: RESUMPTION_INTERVAL,
-            due: started_at + RESUMPTION_INTERVAL,
-            run: TaskFunction::ReplicaManager(ReplicaManager::resume_full_logs),
-        },
-        ScheduledTask {
-            interval: CREATION_INTERVAL,
-            due: started_at + CREATION_INTERVAL,
-            run: TaskFunction::Broker(Broker::create_missing_logs),
-        },
-        ScheduledTask {
-            interval: SAMPLE_INTERVAL,
-            due: started_at + SAMPLE_INTERVAL,
-            run: TaskFunction::Broker(Broker::sample_traffic),
-        },
-        ScheduledTask {
-            interval: prune_interval,
-            due: started_at + prune_interval,
-            run: TaskFunction::Broker(Broker::prune_share_state),
-        },
-        task(broker::REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS, |partitions, _| {
-            partitions.checkpoint_high_watermarks();
-        }),
-    ];
-    let in_memory = vec![ScheduledTask {
-        interval: lag_max / 2,
-        due: started_at + lag_max / 2,
-        run: TaskFunction::ReplicaManager(|partitions, _| partitions.maybe_shrink_isrs()),
-    }];
-    (on_disks, in_memory)
+    let task = |interval, run| ScheduledTask::new(now, interval, run);
+    vec![
+        task(
+            RESUMPTION_INTERVAL,
+            TaskFunction::ReplicaManager(ReplicaManager::restart_postponed_moves),
+        ),
+        task(CREATION_INTERVAL, TaskFunction::Broker(Broker::create_missing_logs)),
+        task(SAMPLE_INTERVAL, TaskFunction::Broker(Broker::sample_traffic)),
+        task(prune_interval, TaskFunction::Broker(Broker::prune_share_state)),
+    ]
+}
+
+/// Returns the tasks that must not wait for a disk.
+fn isr_tasks(now: MonotonicTime, config: &ServerConfig) -> Vec<ScheduledTask> {
+    let lag_max =
+        millis(config.long(broker::REPLICA_LAG_TIME_MAX_MS)).max(Duration::from_millis(2));
+    let shrink = TaskFunction::ReplicaManager(|replicas, _| replicas.maybe_shrink_isrs());
+    vec![ScheduledTask::new(now, lag_max / 2, shrink)]
 }
 
 /// Converts milliseconds to a duration, capped at one day because longer waits can overflow system

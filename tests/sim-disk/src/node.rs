@@ -153,8 +153,6 @@ impl Simulation {
 
     fn close_all(&mut self) -> Result<(), Interruption> {
         let Some(directory) = self.directory.take() else { return Err(Interruption::Fault) };
-        let mut high_watermarks = BTreeMap::new();
-        let mut recovery_points = BTreeMap::new();
         let mut log_starts = BTreeMap::new();
         for index in 0..self.partitions.len() {
             // A failed log cannot be closed cleanly, and neither can its directory.
@@ -162,14 +160,12 @@ impl Simulation {
                 return Err(Interruption::Fault);
             };
             let name = self.partitions[index].name.clone();
-            high_watermarks.insert(name.clone(), log.high_watermark());
             if log.log_start_is_within_segment() {
-                log_starts.insert(name.clone(), log.log_start_offset());
+                log_starts.insert(name, log.log_start_offset());
             }
             let closed = log.close(self.now_ms);
             let point = closed.map_err(|error| self.fault("closing", &error))?;
             self.partitions[index].history.synced = point;
-            recovery_points.insert(name, point);
         }
         for partition in &mut self.partitions {
             let kept = &mut partition.history.durable_log_start;
@@ -177,9 +173,7 @@ impl Simulation {
         }
         let wal = directory.wal();
         let written = directory
-            .checkpoint_high_watermarks(&high_watermarks)
-            .and_then(|()| directory.checkpoint_recovery_points(&recovery_points))
-            .and_then(|()| directory.checkpoint_log_start_offsets(&log_starts))
+            .write_checkpoints()
             .and_then(|()| wal.map_or(Ok(()), |wal| Ok(wal.close()?)))
             .and_then(|()| directory.mark_clean_shutdown(BrokerEpoch(1)));
         written.map_err(|error| self.fault("writing the last checkpoints", &error))?;

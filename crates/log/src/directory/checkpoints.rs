@@ -4,17 +4,16 @@
 //! recreated, and when a replica is reassigned away and back. Stale offsets from the earlier log
 //! would hide the new log's records or exclude them from recovery. A name is therefore durably
 //! removed from every checkpoint before a log is created under it.
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use ottla_wire::TopicPartition;
 use ottla_world::Disk;
 
 use super::log_directory::LogDirectory;
-use crate::checkpoint::{read_offsets, write_offsets};
+use crate::checkpoint::read_offsets;
 use crate::error::{Error, Result};
 use crate::log::topic_id_written_ms;
-use crate::names::parse_directory_name;
 
 pub(super) const RECOVERY_POINTS: &str = "recovery-point-offset-checkpoint";
 pub(super) const HIGH_WATERMARKS: &str = "replication-offset-checkpoint";
@@ -23,9 +22,30 @@ pub(super) const LOG_STARTS: &str = "log-start-offset-checkpoint";
 /// Offsets by partition, as stored in checkpoint files.
 pub type OffsetsByPartition = BTreeMap<TopicPartition, i64>;
 
-/// For each checkpoint file, the partitions with an offset above zero. A file with no entry here
-/// must be read from disk.
-pub(super) type CheckpointedNames = BTreeMap<&'static str, HashSet<TopicPartition>>;
+/// A checkpoint file in a log directory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Checkpoint {
+    /// `replication-offset-checkpoint`.
+    HighWatermarks,
+    /// `recovery-point-offset-checkpoint`.
+    RecoveryPoints,
+    /// `log-start-offset-checkpoint`. As in Kafka it lists only some logs: see
+    /// [`crate::Log::log_start_needs_checkpoint`].
+    LogStarts,
+}
+
+impl Checkpoint {
+    /// Every checkpoint file.
+    pub const ALL: [Self; 3] = [Self::HighWatermarks, Self::RecoveryPoints, Self::LogStarts];
+
+    pub(super) fn file_name(self) -> &'static str {
+        match self {
+            Self::HighWatermarks => HIGH_WATERMARKS,
+            Self::RecoveryPoints => RECOVERY_POINTS,
+            Self::LogStarts => LOG_STARTS,
+        }
+    }
+}
 
 impl LogDirectory {
     /// Returns the high watermarks that were in the checkpoint when the directory was opened.
@@ -33,131 +53,60 @@ impl LogDirectory {
         &self.high_watermarks
     }
 
-    /// Lowers entries of [`LogDirectory::high_watermarks`] to the end offsets that recovery has
-    /// found, so that they can be written again.
-    pub fn limit_to_recovered_ends(&self, offsets: &mut OffsetsByPartition) {
-        let ends = self.watermark_checkpoint.recovered_ends.lock();
-        for (partition, offset) in offsets {
-            if let Some(end) = ends.get(partition) {
-                *offset = *end;
-            }
+    /// Makes the logs' current offsets durable. An unchanged file is not written.
+    pub fn write_checkpoint(&self, kind: Checkpoint) -> Result<()> {
+        // An idle directory has no other way to notice that it has been removed or unmounted.
+        if self.disk.metadata(&self.path.join(kind.file_name())).is_err() {
+            self.checkpoints.mark_outdated(kind);
         }
+        self.checkpoints.write(kind)
     }
 
-    /// Makes the next [`LogDirectory::checkpoint_high_watermarks`] respect all truncations from now
-    /// on. This must precede the collection of its offsets if logs can be truncated concurrently.
-    pub fn begin_high_watermark_checkpoint(&self) {
-        self.watermark_checkpoint.begin();
+    /// Calls [`LogDirectory::write_checkpoint`] for every file.
+    pub fn write_checkpoints(&self) -> Result<()> {
+        Checkpoint::ALL.into_iter().try_for_each(|kind| self.write_checkpoint(kind))
     }
 
-    /// Writes `replication-offset-checkpoint`.
-    pub fn checkpoint_high_watermarks(&self, offsets: &OffsetsByPartition) -> Result<()> {
-        // Without its inventory entry, an offset would count as evidence that a later topic with
-        // the same name has lost records.
-        self.inventory.sync();
-        self.watermark_checkpoint
-            .finish(offsets, |offsets| self.checkpoint(HIGH_WATERMARKS, offsets))
+    /// Makes the log start offsets durable. Returns the logs whose entries have changed since the
+    /// last successful call.
+    pub fn write_log_starts(&self) -> Result<BTreeSet<TopicPartition>> {
+        self.checkpoints.write_log_starts()
     }
 
-    /// Writes `recovery-point-offset-checkpoint`.
-    pub fn checkpoint_recovery_points(&self, offsets: &OffsetsByPartition) -> Result<()> {
-        self.checkpoint(RECOVERY_POINTS, offsets)
-    }
-
-    /// Writes `log-start-offset-checkpoint`. As in Kafka it lists only some logs: see
-    /// [`crate::Log::log_start_needs_checkpoint`].
-    pub fn checkpoint_log_start_offsets(&self, offsets: &OffsetsByPartition) -> Result<()> {
-        self.checkpoint(LOG_STARTS, offsets)
-    }
-
-    /// Removes a partition from every checkpoint. All other partitions without a log are removed in the same write, so that
-    /// recreating a large topic rewrites each file once.
+    /// Durably removes a partition from every checkpoint. All other partitions without a log leave
+    /// in the same write, so that recreating a large topic rewrites each file once.
     pub(super) fn remove_from_checkpoints(&self, partition: &TopicPartition) -> Result<()> {
-        let mut limits = self.watermark_checkpoint.limits.lock();
-        limits.pending.remove(partition);
         self.cleaner_checkpoint.set(partition, 0)?;
-        let mut checkpointed = self.checkpointed.lock();
-        for file in [LOG_STARTS, RECOVERY_POINTS, HIGH_WATERMARKS] {
-            if checkpointed.get(file).is_some_and(|names| !names.contains(partition)) {
-                continue;
-            }
-            let mut offsets = read_offsets_or_empty(self.disk.as_ref(), &self.path.join(file))?;
-            if offsets.remove(partition).is_some_and(|offset| offset > 0) {
-                let present = self.present_partitions()?;
-                offsets.retain(|name, _| present.contains(name));
-                self.write_checkpoint(&mut checkpointed, file, &offsets)?;
-            } else {
-                checkpointed.insert(file, names_with_offsets(&offsets));
+        let row = self.checkpoints.row(partition);
+        row.clear();
+        Checkpoint::ALL.into_iter().try_for_each(|kind| row.sync_limit(kind, 0))
+    }
+
+    /// Drops the offsets of logs that were created after a checkpoint was written.
+    ///
+    /// Such offsets are left behind only when a release without an inventory crashes. Modification
+    /// times are the only evidence, so they are not consulted in any other case.
+    pub(super) fn drop_stale_offsets(&self, kind: Checkpoint) {
+        if self.clean_shutdown.is_some() || self.inventory.is_complete() {
+            return;
+        }
+        let file = kind.file_name();
+        let Ok(checkpoint) = self.disk.metadata(&self.path.join(file)) else { return };
+        let mut has_dropped = false;
+        for (partition, offset) in self.checkpoints.offsets(kind) {
+            let created_ms = topic_id_written_ms(self.disk.as_ref(), &self.log_path(&partition));
+            if offset > 0 && created_ms.is_some_and(|ms| ms > checkpoint.modified_ms) {
+                tracing::warn!(%partition, offset, file, "checkpointed offset ignored: it is older than the log");
+                self.checkpoints.row(&partition).set(kind, None);
+                has_dropped = true;
             }
         }
-        Ok(())
-    }
-
-    /// Reads a checkpoint at startup, without the offsets of earlier logs.
-    pub(super) fn read_and_repair_offsets(&self, file: &'static str) -> Result<OffsetsByPartition> {
-        let mut offsets = read_offsets_or_empty(self.disk.as_ref(), &self.path.join(file))?;
-        self.repair_offsets(file, &mut offsets);
-        Ok(offsets)
-    }
-
-    /// Removes the offsets of earlier logs from a checkpoint, in memory and on disk.
-    pub(super) fn repair_offsets(&self, file: &'static str, offsets: &mut OffsetsByPartition) {
-        if self.drop_stale_offsets(file, offsets)
-            && let Err(error) = self.checkpoint(file, offsets)
-        {
+        if has_dropped && let Err(error) = self.checkpoints.write(kind) {
             // A node must be able to start on a full disk. The next periodic checkpoint replaces
             // the file.
             tracing::warn!(%error, "cannot remove stale offsets from a checkpoint");
         }
     }
-
-    /// Drops the offsets of logs that were created after the checkpoint was written, and returns true if there were any.
-    ///
-    /// Such offsets are left behind only when a release without an inventory crashes. Modification
-    /// times are the only evidence, so they are not consulted in any other case.
-    fn drop_stale_offsets(&self, file: &str, offsets: &mut OffsetsByPartition) -> bool {
-        if self.clean_shutdown.is_some() || self.inventory.is_complete() {
-            return false;
-        }
-        let Ok(checkpoint) = self.disk.metadata(&self.path.join(file)) else { return false };
-        let count = offsets.len();
-        offsets.retain(|partition, offset| {
-            let created_ms = topic_id_written_ms(self.disk.as_ref(), &self.log_path(partition));
-            let is_stale = *offset > 0 && created_ms.is_some_and(|ms| ms > checkpoint.modified_ms);
-            if is_stale {
-                tracing::warn!(%partition, offset = *offset, file, "checkpointed offset ignored: it is older than the log");
-            }
-            !is_stale
-        });
-        offsets.len() < count
-    }
-
-    /// Returns the partitions that have a log or a future log in this directory.
-    fn present_partitions(&self) -> Result<HashSet<TopicPartition>> {
-        let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
-        Ok(entries.iter().filter_map(|entry| parse_directory_name(&entry.name)).collect())
-    }
-
-    fn checkpoint(&self, file: &'static str, offsets: &OffsetsByPartition) -> Result<()> {
-        self.write_checkpoint(&mut self.checkpointed.lock(), file, offsets)
-    }
-
-    fn write_checkpoint(
-        &self,
-        checkpointed: &mut CheckpointedNames,
-        file: &'static str,
-        offsets: &OffsetsByPartition,
-    ) -> Result<()> {
-        // After a failure the disk may have either version of the file.
-        checkpointed.remove(file);
-        write_offsets(self.disk.as_ref(), &self.path.join(file), offsets)?;
-        checkpointed.insert(file, names_with_offsets(offsets));
-        Ok(())
-    }
-}
-
-fn names_with_offsets(offsets: &OffsetsByPartition) -> HashSet<TopicPartition> {
-    offsets.iter().filter(|(_, offset)| **offset > 0).map(|(name, _)| name.clone()).collect()
 }
 
 /// Reads a checkpoint, treating a corrupt file as empty. Recovery then has to scan more data.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_wire::{TopicPartition, Uuid};
 
+use super::checkpoints::Checkpoint;
 use super::log_directory::{LogDirectory, NAME_BYTES_MAX, STRAY_SUFFIX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
@@ -98,7 +99,15 @@ impl LogDirectory {
         let recovered_to = future.close(now_ms)?;
         let path = self.free_log_path(future.partition())?;
         // The copy may have records that have since been compacted in the original.
-        self.cleaner_checkpoint.set(future.partition(), 0)?;
+        self.remove_from_checkpoints(future.partition())?;
+        let retained_start = future.retained_start_offset();
+        if retained_start > 0 {
+            // Deleted records must not reappear from the copy.
+            self.checkpoints
+                .row(future.partition())
+                .set(Checkpoint::LogStarts, Some(retained_start));
+            self.checkpoints.write(Checkpoint::LogStarts)?;
+        }
         self.disk
             .rename(future.directory(), &path)
             .map_err(Error::io("rename", future.directory()))?;

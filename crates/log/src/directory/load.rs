@@ -7,7 +7,7 @@ use ottla_wire::TopicPartition;
 use ottla_world::worker;
 use parking_lot::Mutex;
 
-use super::checkpoints::{LOG_STARTS, OffsetsByPartition, RECOVERY_POINTS};
+use super::checkpoints::Checkpoint;
 use super::future_logs::FutureLog;
 use super::log_directory::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
 use crate::config::LogConfig;
@@ -18,7 +18,7 @@ use crate::names::{FUTURE_SUFFIX, parse_directory_name};
 /// The metadata log, which the node manages separately.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
-/// The contents of a log directory, according to its entries and checkpoints.
+/// The contents of a log directory, according to its entries.
 #[derive(Debug, Default)]
 pub struct DirectoryListing {
     /// Partitions that have a log, in name order.
@@ -27,10 +27,6 @@ pub struct DirectoryListing {
     pub deleted: Vec<PathBuf>,
     /// Future logs of partitions that were being moved to this directory.
     pub futures: Vec<FutureLog>,
-    /// `recovery-point-offset-checkpoint`.
-    pub recovery_points: OffsetsByPartition,
-    /// `log-start-offset-checkpoint`.
-    pub log_starts: OffsetsByPartition,
 }
 
 /// Options for loading a log directory.
@@ -58,11 +54,7 @@ impl LogDirectory {
     /// Lists the logs without opening them. Skips `__cluster_metadata`, which the node manages, and
     /// any directory that does not belong to a partition.
     pub fn list(&self) -> Result<DirectoryListing> {
-        let mut listing = DirectoryListing {
-            recovery_points: self.read_and_repair_offsets(RECOVERY_POINTS)?,
-            log_starts: self.read_and_repair_offsets(LOG_STARTS)?,
-            ..DirectoryListing::default()
-        };
+        let mut listing = DirectoryListing::default();
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
         for entry in entries.into_iter().filter(|entry| entry.is_dir) {
             if entry.name.ends_with(DELETE_SUFFIX) {
@@ -84,6 +76,7 @@ impl LogDirectory {
             }
         }
         let present: BTreeSet<&TopicPartition> = listing.partitions.iter().collect();
+        self.checkpoints.retain(|partition| present.contains(partition));
         self.cleaner_checkpoint.retain(|partition| present.contains(partition));
         self.expect_logs(listing.partitions.len())?;
         Ok(listing)
@@ -93,16 +86,15 @@ impl LogDirectory {
     pub fn find_log(
         &self,
         partition: &TopicPartition,
-        listing: &DirectoryListing,
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<UnopenedLog> {
         let mut options =
             OpenLogOptions::new(self.path.join(partition.to_string()), config, now_ms);
-        let offset_of = |offsets: &OffsetsByPartition| offsets.get(partition).copied().unwrap_or(0);
-        options.recovery_point = offset_of(&listing.recovery_points);
-        options.log_start_offset = offset_of(&listing.log_starts);
-        options.high_watermark = offset_of(&self.high_watermarks);
+        let row = self.checkpoints.row(partition);
+        options.recovery_point = row.get(Checkpoint::RecoveryPoints).unwrap_or(0);
+        options.log_start_offset = row.get(Checkpoint::LogStarts).unwrap_or(0);
+        options.high_watermark = row.get(Checkpoint::HighWatermarks).unwrap_or(0);
         options.cleaned_to = self.cleaner_checkpoint.get(partition);
         options.clean = self.clean_shutdown.is_some();
         options.descriptors = Arc::clone(&self.descriptors);
@@ -127,15 +119,11 @@ impl LogDirectory {
         });
         let mut log = self.restore(opened, synced_to, now_ms)?;
         log.attach_inventory(Arc::clone(&self.inventory));
-        log.attach_watermark_checkpoint(Arc::clone(&self.watermark_checkpoint));
-        if let Some(high_watermark) = self.high_watermarks.get(log.partition()) {
-            log.update_high_watermark(*high_watermark)?;
-            if log.log_end_offset() < *high_watermark {
-                let mut ends = self.watermark_checkpoint.recovered_ends.lock();
-                ends.insert(log.partition().clone(), log.log_end_offset());
-            }
-            log.limit_checkpointed_watermark(*high_watermark);
+        let row = self.checkpoints.row(log.partition());
+        if let Some(high_watermark) = row.get(Checkpoint::HighWatermarks) {
+            log.update_high_watermark(high_watermark)?;
         }
+        log.begin_publishing(row, self.work_requests(log.partition()));
         Ok(log)
     }
 
@@ -145,7 +133,7 @@ impl LogDirectory {
         let partitions = std::mem::take(&mut listing.partitions);
         let open = |partition: &TopicPartition| {
             let config = (options.config_for)(partition);
-            let found = self.find_log(partition, &listing, config, options.now_ms)?;
+            let found = self.find_log(partition, config, options.now_ms)?;
             self.open_log(found, &RecoveryProgress::default())
         };
         let opened = in_parallel(partitions, options.threads, &open);

@@ -9,13 +9,12 @@ use ottla_world::disk::{Lock, read_file, replace_file};
 use ottla_world::{DescriptorCache, Disk};
 use parking_lot::Mutex;
 
-use super::checkpoints::{
-    CheckpointedNames, HIGH_WATERMARKS, OffsetsByPartition, read_offsets_or_empty,
-};
+use super::checkpoint_table::CheckpointTable;
+use super::checkpoints::{Checkpoint, OffsetsByPartition};
 use super::cleaner_checkpoint::CleanerCheckpoint;
 use super::inventory::Inventory;
+use super::pending_work::WaitingLogs;
 use super::wal::DirectoryWal;
-use super::watermark_checkpoint::WatermarkCheckpoint;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, OpenLogOptions, create_restore_marker_in, topic_id_in};
@@ -35,10 +34,9 @@ pub struct LogDirectory {
     pub(super) disk: Arc<dyn Disk>,
     pub(super) path: PathBuf,
     pub(super) high_watermarks: OffsetsByPartition,
-    /// Held while a checkpoint is written.
-    pub(super) checkpointed: Mutex<CheckpointedNames>,
+    pub(super) checkpoints: Arc<CheckpointTable>,
     pub(super) cleaner_checkpoint: Arc<CleanerCheckpoint>,
-    pub(super) watermark_checkpoint: Arc<WatermarkCheckpoint>,
+    pub(super) waiting_logs: Arc<WaitingLogs>,
     pub(super) inventory: Arc<Inventory>,
     /// True if a power failure could return a deleted or stray log to its former name.
     has_unsynced_renames: Mutex<bool>,
@@ -66,17 +64,17 @@ impl LogDirectory {
             }
             Err(error) => return Err(Error::io("lock", &lock_path)(error)),
         };
+        let inventory = Arc::new(Inventory::read(Arc::clone(&disk), path));
         // If this fails, the clean shutdown marker remains.
-        let mut high_watermarks =
-            read_offsets_or_empty(disk.as_ref(), &path.join(HIGH_WATERMARKS))?;
+        let checkpoints = CheckpointTable::read(Arc::clone(&disk), path, Arc::clone(&inventory))?;
         let mut directory = LogDirectory {
             cleaner_checkpoint: Arc::new(CleanerCheckpoint::read(Arc::clone(&disk), path)?),
-            watermark_checkpoint: Arc::new(WatermarkCheckpoint::new(Arc::clone(&disk), path)),
-            inventory: Arc::new(Inventory::read(Arc::clone(&disk), path)),
+            checkpoints: Arc::new(checkpoints),
+            inventory,
             disk,
             path: path.to_owned(),
             high_watermarks: OffsetsByPartition::new(),
-            checkpointed: Mutex::default(),
+            waiting_logs: Arc::default(),
             has_unsynced_renames: Mutex::new(false),
             clean_shutdown: None,
             wal: None,
@@ -89,8 +87,10 @@ impl LogDirectory {
             // directory.
             sync_parent_directory(directory.disk.as_ref(), path)?;
         }
-        directory.repair_offsets(HIGH_WATERMARKS, &mut high_watermarks);
-        directory.high_watermarks = high_watermarks;
+        for kind in Checkpoint::ALL {
+            directory.drop_stale_offsets(kind);
+        }
+        directory.high_watermarks = directory.checkpoints.offsets(Checkpoint::HighWatermarks);
         Ok(directory)
     }
 
@@ -165,9 +165,7 @@ impl LogDirectory {
             .map_err(Error::io("write", &path))
     }
 
-    /// Creates the log for a new partition, or completes an earlier failed attempt. The caller must
-    /// ensure that no checkpoint write in progress contains offsets from an earlier log with this
-    /// name.
+    /// Creates the log for a new partition, or completes an earlier failed attempt.
     ///
     /// # Errors
     /// Returns [`Error::Occupied`] if the directory belongs to another log, which is left
@@ -313,6 +311,7 @@ impl LogDirectory {
         if directory == self.log_path(partition) {
             *self.has_unsynced_renames.lock() = true;
             self.inventory.remove(partition);
+            self.checkpoints.row(partition).clear();
             self.cleaner_checkpoint.forget(partition);
         }
         Ok(renamed)

@@ -47,18 +47,18 @@ fn logs_are_loaded_with_their_checkpoints() {
     let disk = MemoryDisk::new(1);
     let directory = open(&disk);
     let id = Uuid::from_bytes([3; 16]);
-    let mut points = OffsetsByPartition::new();
     for number in 0..5 {
         let mut log = directory.create_log(&partition(number), Some(id), config(), NOW).unwrap();
         for _ in 0..=number {
             append(&mut log);
         }
-        points.insert(partition(number), log.close(NOW).unwrap());
+        log.update_high_watermark(i64::MAX).unwrap();
+        if number == 4 {
+            log.increment_log_start_offset(3).unwrap();
+        }
+        log.close(NOW).unwrap();
     }
-    directory.checkpoint_recovery_points(&points).unwrap();
-    directory.checkpoint_high_watermarks(&points).unwrap();
-    let starts = OffsetsByPartition::from([(partition(4), 3)]);
-    directory.checkpoint_log_start_offsets(&starts).unwrap();
+    directory.write_checkpoints().unwrap();
     directory.mark_clean_shutdown(BrokerEpoch(42)).unwrap();
     drop(directory);
 
@@ -162,7 +162,7 @@ fn new_directory_and_parents_survive_a_power_loss() {
 fn clean_shutdown_marker_is_used_once() {
     let mut killed = 0;
     let mut used_up = 0;
-    for (seed, operations) in (0..40).flat_map(|seed| (0..6).map(move |after| (seed, after))) {
+    for (seed, operations) in (0..40).flat_map(|seed| (0..8).map(move |after| (seed, after))) {
         let disk = MemoryDisk::new(seed);
         open(&disk).mark_clean_shutdown(BrokerEpoch(7)).unwrap();
         disk.stop_after(operations);
@@ -183,14 +183,14 @@ fn clean_shutdown_marker_is_used_once() {
 }
 
 /// Creates a log with five committed records, and checkpoints its high watermark.
-fn committed_log(directory: &LogDirectory) -> (Log, OffsetsByPartition) {
+fn committed_log(directory: &LogDirectory) -> Log {
     let mut log = directory.create_log(&partition(0), None, config(), NOW).unwrap();
     for _ in 0..5 {
         append(&mut log);
     }
-    let offsets = OffsetsByPartition::from([(partition(0), log.update_high_watermark(5).unwrap())]);
-    directory.checkpoint_high_watermarks(&offsets).unwrap();
-    (log, offsets)
+    log.update_high_watermark(5).unwrap();
+    directory.write_checkpoints().unwrap();
+    log
 }
 
 /// Appends an uncommitted record, and returns the high watermark after a power failure.
@@ -207,7 +207,7 @@ fn record_that_replaces_committed_ones_is_uncommitted_after_a_crash() {
     for is_full_truncation in [false, true] {
         let disk = MemoryDisk::new(1);
         let directory = open(&disk);
-        let (mut log, _) = committed_log(&directory);
+        let mut log = committed_log(&directory);
         if is_full_truncation {
             log.truncate_fully_and_start_at(2, NOW).unwrap();
         } else {
@@ -218,19 +218,60 @@ fn record_that_replaces_committed_ones_is_uncommitted_after_a_crash() {
 }
 
 #[test]
-fn truncation_limits_only_the_high_watermark_checkpoint_that_is_in_progress() {
-    for (checkpoints, expected) in [(1, 2), (2, 4)] {
-        let disk = MemoryDisk::new(1);
+fn truncation_limits_a_high_watermark_checkpoint_that_is_in_progress() {
+    for seed in 0..50 {
+        let disk = MemoryDisk::new(seed);
         let directory = open(&disk);
-        let (mut log, offsets) = committed_log(&directory);
-        directory.begin_high_watermark_checkpoint();
-        log.truncate_to(2, NOW).unwrap();
+        let mut log = committed_log(&directory);
         append(&mut log);
-        for _ in 0..checkpoints {
-            directory.checkpoint_high_watermarks(&offsets).unwrap();
-        }
-        assert_eq!(recovered_high_watermark(&disk, directory, log), expected);
+        log.update_high_watermark(6).unwrap();
+        std::thread::scope(|scope| {
+            scope.spawn(|| directory.write_checkpoints().unwrap());
+            log.truncate_to(5, NOW).unwrap();
+            append(&mut log);
+        });
+        assert_eq!(recovered_high_watermark(&disk, directory, log), 5);
     }
+}
+
+#[test]
+fn truncation_does_not_limit_later_high_watermarks() {
+    let disk = MemoryDisk::new(1);
+    let directory = open(&disk);
+    let mut log = committed_log(&directory);
+    log.truncate_to(2, NOW).unwrap();
+    append(&mut log);
+    log.update_high_watermark(3).unwrap();
+    directory.write_checkpoints().unwrap();
+    assert_eq!(recovered_high_watermark(&disk, directory, log), 3);
+}
+
+#[test]
+fn record_that_replaces_deleted_ones_survives_a_crash() {
+    let disk = MemoryDisk::new(1);
+    let directory = open(&disk);
+    let mut log = committed_log(&directory);
+    log.increment_log_start_offset(4).unwrap();
+    directory.write_checkpoints().unwrap();
+    log.truncate_to(2, NOW).unwrap();
+    assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
+    let offsets = load(&open(&disk)).logs[0].offsets();
+    assert_eq!((offsets.log_start, offsets.log_end), (2, 3));
+}
+
+#[test]
+fn unchanged_checkpoint_is_written_only_if_it_is_missing() {
+    let disk = MemoryDisk::new(1);
+    let directory = open(&disk);
+    let mut log = committed_log(&directory);
+    append(&mut log);
+    let before = disk.operations();
+    directory.write_checkpoints().unwrap();
+    assert_eq!(disk.operations(), before);
+    let path = directory.path.join(HIGH_WATERMARKS);
+    disk.remove_file(&path).unwrap();
+    directory.write_checkpoints().unwrap();
+    assert!(disk.exists(&path).unwrap());
 }
 
 #[test]
@@ -238,7 +279,7 @@ fn restart_before_the_next_append_does_not_keep_the_old_high_watermark() {
     for checkpoints_while_loading in [0, 2] {
         let disk = MemoryDisk::new(1);
         let directory = open(&disk);
-        let (mut log, _) = committed_log(&directory);
+        let mut log = committed_log(&directory);
         log.truncate_to(2, NOW).unwrap();
         drop((log, directory));
         disk.crash();
@@ -246,9 +287,7 @@ fn restart_before_the_next_append_does_not_keep_the_old_high_watermark() {
         let directory = open(&disk);
         let log = load(&directory).logs.remove(0);
         for _ in 0..checkpoints_while_loading {
-            let mut offsets = directory.high_watermarks().clone();
-            directory.limit_to_recovered_ends(&mut offsets);
-            directory.checkpoint_high_watermarks(&offsets).unwrap();
+            directory.write_checkpoints().unwrap();
         }
         assert_eq!(recovered_high_watermark(&disk, directory, log), 2);
     }
@@ -260,7 +299,7 @@ fn high_watermark_of_an_earlier_topic_stays_ignored_once_there_is_an_inventory()
     let directory = open(&disk);
     // A release without an inventory recreated the topic after its last checkpoint, and crashed.
     directory.create_log(&partition(0), Some(Uuid::from_bytes([7; 16])), config(), NOW).unwrap();
-    directory.checkpoint_high_watermarks(&[(partition(0), 5)].into()).unwrap();
+    replace_file(&disk, &directory.path.join(HIGH_WATERMARKS), b"0\n1\na-b 0 5\n").unwrap();
     disk.set_modified(&directory.path.join(HIGH_WATERMARKS), NOW - 1).unwrap();
     disk.set_modified(&directory.log_path(&partition(0)).join("partition.metadata"), NOW).unwrap();
     drop(directory);

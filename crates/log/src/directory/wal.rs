@@ -106,7 +106,10 @@ impl LogDirectory {
     /// Attaches the inventory, the checkpoints and the WAL to a new log.
     pub(super) fn attach(&self, log: &mut Log) {
         log.attach_inventory(Arc::clone(&self.inventory));
-        log.attach_watermark_checkpoint(Arc::clone(&self.watermark_checkpoint));
+        log.begin_publishing(
+            self.checkpoints.row(log.partition()),
+            self.work_requests(log.partition()),
+        );
         log.attach_cleaner_checkpoint(Arc::clone(&self.cleaner_checkpoint));
         if let Some(directory_wal) = &self.wal {
             log.attach_wal(Arc::clone(&directory_wal.wal));

@@ -320,10 +320,19 @@ impl Log {
         if start != self.log_end || first.header.last_offset() < start {
             return Err(self.unexpected_offset(&first.header, &last.header));
         }
-        self.truncate_fully_and_start_at(first.header.base_offset, batches.now_ms)?;
-        let appended = self.append_batches(&batches, kept)?;
-        self.mutate(Requirement::DirectoryEntries, |log| log.move_log_start(start))?;
-        Ok(AppendInfo { log_start_offset: start, ..appended })
+        self.mutate(Requirement::FreeSpace, Log::sync_lowered_offsets)?;
+        // No checkpoint may see the lower start offset, which would expose deleted records.
+        let published = self.published.take();
+        let appended = self
+            .truncate_fully_and_start_at(first.header.base_offset, batches.now_ms)
+            .and_then(|()| self.append_batches(&batches, kept))
+            .and_then(|appended| {
+                self.mutate(Requirement::DirectoryEntries, |log| log.move_log_start(start))?;
+                Ok(AppendInfo { log_start_offset: start, ..appended })
+            });
+        self.published = published;
+        self.publish();
+        Ok(appended?)
     }
 
     /// Appends batches that the log has lost, ignoring the current segment size limit.
@@ -472,7 +481,7 @@ impl Log {
 
     /// Writes batches whose headers are final, first rolling the segment if they do not fit.
     fn write(&mut self, pieces: [&[u8]; 2], batches: &[ValidatedBatch], now_ms: i64) -> Result<()> {
-        self.sync_watermark_limit()?;
+        self.sync_lowered_offsets()?;
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         for batch in batches {
             let epoch = LeaderEpoch(batch.header.partition_leader_epoch);

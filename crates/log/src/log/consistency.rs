@@ -34,6 +34,7 @@ impl Log {
         if let Some(latest) = epochs.last() {
             check_order("start of the latest epoch <= log end", &[latest.start_offset, log_end])?;
         }
+        self.check_published()?;
         self.producers.check_consistency()
     }
 

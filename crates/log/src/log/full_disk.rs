@@ -109,7 +109,7 @@ impl Log {
             Ok(true) => self.sync_before_resuming(now_ms),
             Err(error) => Err(error),
         };
-        match resumed {
+        let outcome = match resumed {
             Ok(()) => {
                 self.status = LogStatus::Online;
                 tracing::info!(partition = %self.name, log_end = self.log_end, "disk space is available again: the log accepts writes");
@@ -127,7 +127,9 @@ impl Log {
                 self.fail(&error);
                 Err(error)
             }
-        }
+        };
+        self.publish();
+        outcome
     }
 
     fn has_space_for_batch(&mut self) -> Result<bool> {

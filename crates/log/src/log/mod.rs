@@ -13,6 +13,7 @@ mod inspect;
 mod memory_slice;
 mod offsets;
 mod open;
+mod published;
 mod read;
 mod recent;
 mod replay;

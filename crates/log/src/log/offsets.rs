@@ -81,6 +81,7 @@ impl Log {
         self.require(Requirement::IntactRecords)?;
         self.high_watermark = offset.clamp(self.log_start, self.log_end);
         self.producers.release_before(self.high_watermark);
+        self.publish();
         Ok(self.high_watermark)
     }
 

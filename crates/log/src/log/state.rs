@@ -9,13 +9,14 @@ use ottla_world::Disk;
 
 use super::deletion::{RetiredFiles, UnsyncedDeletion};
 use super::durability::{RecoveryMarker, UnsyncedChanges, WalState};
+use super::published::Published;
 use super::recent::RecentBatches;
 use super::status::LogStatus;
 use super::table_hold::TablePosition;
 use super::tiering::RemoteState;
 use crate::append::AppendPolicy;
 use crate::config::LogConfig;
-use crate::directory::{CleanerCheckpoint, Inventory, WatermarkCheckpoint};
+use crate::directory::{CleanerCheckpoint, Inventory};
 use crate::epochs::LeaderEpochs;
 use crate::producers::{ActiveProducer, Producers};
 use crate::segment::{Segment, SegmentLocation};
@@ -43,9 +44,7 @@ pub struct Log {
     pub(super) table_position: TablePosition,
     pub(super) high_watermark: i64,
     /// Absent for a log outside a log directory.
-    pub(super) watermark_checkpoint: Option<Arc<WatermarkCheckpoint>>,
-    /// True if the checkpointed high watermark may exceed the log end offset.
-    pub(super) has_stale_watermark: bool,
+    pub(super) published: Option<Published>,
     pub(super) log_end: i64,
     /// Offset after the last record. Lower than the log end offset if a truncation left a gap.
     pub(super) records_end: i64,

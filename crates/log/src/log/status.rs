@@ -50,6 +50,7 @@ impl Log {
     /// Takes the log offline because its directory or WAL has failed.
     pub fn go_offline(&mut self) {
         self.status = LogStatus::Offline;
+        self.publish();
     }
 
     pub(super) fn require(&self, requirement: Requirement) -> Result<()> {
@@ -81,6 +82,7 @@ impl Log {
         {
             self.fail(error);
         }
+        self.publish();
         outcome
     }
 

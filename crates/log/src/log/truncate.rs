@@ -13,7 +13,6 @@ use super::status::Requirement;
 use super::truncation_plan::{PlanOutcome, RemainingState, TruncationPlan};
 use super::{Log, LogLock, LogSteps, RemotePart};
 use crate::cleaner::discard;
-use crate::directory::WatermarkCheckpoint;
 use crate::epochs::EPOCHS_FILE;
 use crate::error::{Error, Result};
 use crate::names::{FileKind, SWAP_SUFFIX};
@@ -230,36 +229,10 @@ impl Log {
         self.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.producers.set_synced_to(self.recovery_point);
-        self.limit_checkpointed_watermark(self.high_watermark);
         self.high_watermark = self.high_watermark.min(offset);
         self.remote.highest_offset = None;
         self.truncations += 1;
         self.recent.clear();
-    }
-
-    pub(crate) fn attach_watermark_checkpoint(&mut self, checkpoint: Arc<WatermarkCheckpoint>) {
-        self.watermark_checkpoint = Some(checkpoint);
-    }
-
-    /// Limits the checkpoint to the log end offset if the `previous` high watermark exceeds it.
-    pub(crate) fn limit_checkpointed_watermark(&mut self, previous: i64) {
-        if self.log_end < previous
-            && let Some(checkpoint) = &self.watermark_checkpoint
-        {
-            checkpoint.limit(&self.partition, self.log_end);
-            self.has_stale_watermark = true;
-        }
-    }
-
-    /// Makes that limit durable. This must precede an append.
-    pub(super) fn sync_watermark_limit(&mut self) -> Result<()> {
-        if self.has_stale_watermark
-            && let Some(checkpoint) = &self.watermark_checkpoint
-        {
-            checkpoint.sync(&self.partition)?;
-            self.has_stale_watermark = false;
-        }
-        Ok(())
     }
 
     /// Removes all records and restarts the log at `offset`.

@@ -7,32 +7,45 @@ use std::sync::Arc;
 
 use ottla_replicas::ReplicaManager;
 use ottla_world::worker::spawn_blocking;
-use tokio::task::JoinHandle;
+use tokio::sync::watch;
+use tokio::task::JoinSet;
 
-/// Handle to the task, which is aborted on drop.
+/// Handle to the tasks, which are aborted on drop.
 #[derive(Debug)]
-pub(crate) struct LogStarts(JoinHandle<()>);
+pub(crate) struct LogStarts {
+    _tasks: JoinSet<()>,
+}
 
 impl LogStarts {
-    /// Starts the task on the current runtime.
+    /// Starts a task for each log directory on the current runtime.
     pub(crate) fn start(partitions: Arc<ReplicaManager>) -> Self {
-        Self(tokio::spawn(async move {
+        let raised = watch::Sender::new(());
+        let mut tasks = JoinSet::new();
+        for directory in partitions.directory_indexes() {
+            tasks.spawn(checkpoint(Arc::clone(&partitions), directory, raised.subscribe()));
+        }
+        tasks.spawn(async move {
             loop {
                 partitions.log_start_raised().await;
-                let partitions = Arc::clone(&partitions);
-                // Deletions that arrive in the meantime share the next checkpoint.
-                let written = spawn_blocking(move || partitions.checkpoint_log_starts()).await;
-                if let Err(error) = written {
-                    tracing::error!(%error, "checkpointing log start offsets panicked");
-                }
+                raised.send_replace(());
             }
-        }))
+        });
+        Self { _tasks: tasks }
     }
 }
 
-impl Drop for LogStarts {
-    fn drop(&mut self) {
-        self.0.abort();
+async fn checkpoint(
+    partitions: Arc<ReplicaManager>,
+    directory: usize,
+    mut raised: watch::Receiver<()>,
+) {
+    while raised.changed().await.is_ok() {
+        let partitions = Arc::clone(&partitions);
+        // Deletions that arrive in the meantime share the next checkpoint.
+        let written = spawn_blocking(move || partitions.checkpoint_log_starts_in(directory)).await;
+        if let Err(error) = written {
+            tracing::error!(%error, "checkpointing log start offsets panicked");
+        }
     }
 }
 

@@ -93,7 +93,7 @@ async fn compact(
     let started_at = shared.clock.monotonic_time();
     // Crash recovery can mistake a gap after the checkpointed recovery point for lost records. It
     // would then truncate the log there, or refill the gap from the WAL.
-    if shared.partitions.checkpoint_recovery_points().contains(&partition.directory()) {
+    if !shared.partitions.checkpoint_recovery_points_in(partition.directory()) {
         let reason = "the recovery point could not be checkpointed";
         return shared.schedule.defer(partition, &reason, now_ms);
     }

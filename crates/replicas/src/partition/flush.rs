@@ -1,4 +1,4 @@
-//! The thread that flushes logs.
+//! The threads that flush logs, one per log directory.
 //!
 //! A partition that needs a flush, for example after reaching `flush.messages`, queues itself at
 //! most once. The flush covers everything appended until it runs and wakes the requests waiting for
@@ -34,19 +34,23 @@ pub(super) struct QueuedTasks {
     trim: AtomicBool,
 }
 
-/// A handle to the flush thread, which exits when the last handle is dropped.
+/// A handle to the flush threads, which exit when the last handle is dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct Flusher(UnboundedSender<Task>);
+pub(crate) struct Flusher(Arc<[UnboundedSender<Task>]>);
 
 impl Flusher {
-    /// Starts the thread.
+    /// Starts the threads.
     ///
     /// # Errors
-    /// Fails if the thread cannot be spawned.
-    pub(crate) fn start(clock: Arc<dyn Clock>) -> io::Result<Self> {
-        let (queue, receiver) = unbounded_channel();
-        Worker::spawn("ottla-flush", FlushThread { clock, receiver, untrimmed: Vec::new() }.run())?;
-        Ok(Self(queue))
+    /// Fails if a thread cannot be spawned.
+    pub(crate) fn start(clock: &Arc<dyn Clock>, directories: usize) -> io::Result<Self> {
+        let start = |directory| {
+            let (queue, receiver) = unbounded_channel();
+            let thread = FlushThread { clock: Arc::clone(clock), receiver, untrimmed: Vec::new() };
+            Worker::spawn(format!("ottla-flush-{directory}"), thread.run())?;
+            Ok(queue)
+        };
+        (0..directories).map(start).collect::<io::Result<_>>().map(Self)
     }
 }
 
@@ -111,7 +115,7 @@ impl Partition {
     }
 
     fn enqueue(&self, task: Task) {
-        if self.flusher.0.send(task).is_err() {
+        if self.flusher.0[self.directory()].send(task).is_err() {
             // The thread can only have exited by panicking. Requests that wait for a flush will
             // never be acknowledged.
             tracing::error!(

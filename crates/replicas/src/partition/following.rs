@@ -98,9 +98,12 @@ impl Partition {
         Some(position)
     }
 
-    /// Records that a log start offset has been checkpointed.
-    pub(crate) fn on_log_start_checkpointed(&self, log_start: i64) {
-        self.state.lock().checkpointed_start = log_start;
+    /// Lets the next fetch report the log start offset that has been checkpointed.
+    pub(crate) fn on_log_start_checkpointed(&self) {
+        let mut state = self.state.lock();
+        if let Some(log) = &state.log {
+            state.checkpointed_start = log.checkpointed_start_offset();
+        }
     }
 
     /// Returns how long the replication throttle delays this replica. In-sync replicas are never

@@ -85,20 +85,18 @@ impl Partition {
         self.future.lock().as_ref().map(|future| future.slot.directory())
     }
 
-    /// Returns the log start offset and the directories that must checkpoint it, which are those
-    /// where the log may be tiered or has a segment below that offset. A log that is being moved may
-    /// end up in either directory after a crash.
-    pub(crate) fn start_to_checkpoint(&self) -> Option<(i64, Vec<usize>)> {
-        let future = self.future.lock();
-        let state = self.state.lock();
-        let log = state.log.as_ref()?;
-        let start = log.log_start_offset();
-        let copy = future.as_ref().map(|future| (&future.log, future.slot.directory()));
-        let files = [(log, self.directory())].into_iter().chain(copy);
-        let may_be_tiered = log.may_open_as_tiered();
-        let before = files.filter(|(log, _)| may_be_tiered || log.has_segment_before(start));
-        let directories: Vec<usize> = before.map(|(_, directory)| directory).collect();
-        (!directories.is_empty()).then_some((start, directories))
+    /// Empties the future log of a compacted log. The cleaner may have removed tombstones since the
+    /// records that they delete were copied. The caller holds the compaction lock.
+    pub(crate) fn restart_future_if_compacted(&self, now_ms: i64) -> Result<(), CopyError> {
+        let is_compacted =
+            |log: &mut Log| log.config().cleanup_policy.compact || log.cleaned_to() > 0;
+        if self.with_log(is_compacted) != Some(true) {
+            return Ok(());
+        }
+        match self.future.lock().as_mut().filter(|future| future.log.size() > 0) {
+            Some(future) => future.truncate(Truncation::StartAt(0), now_ms),
+            None => Ok(()),
+        }
     }
 
     /// Returns the progress of the future log.

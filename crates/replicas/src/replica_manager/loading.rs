@@ -12,8 +12,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use ottla_log::{
-    DirectoryListing, Error, Log, LogConfig, LogDirectory, OffsetsByPartition, RecoveryProgress,
-    UnopenedLog,
+    DirectoryListing, Error, Log, LogConfig, LogDirectory, RecoveryProgress, UnopenedLog,
 };
 use ottla_metadata::MetadataImage;
 use ottla_wire::TopicPartition;
@@ -42,7 +41,6 @@ pub(super) struct LogLoader {
 /// A log directory's state.
 #[derive(Debug)]
 struct LoadingDirectory {
-    listing: DirectoryListing,
     total: usize,
     queues: Mutex<Queues>,
     unopened: Mutex<UnopenedLogs>,
@@ -58,8 +56,6 @@ struct UnopenedLogs {
     waiting: HashSet<TopicPartition>,
     /// Logs that failed to open.
     failed: HashSet<TopicPartition>,
-    /// A log that has just been opened. Checkpoints cannot find it until its partition is online.
-    attaching: Option<TopicPartition>,
 }
 
 #[derive(Debug, Default)]
@@ -82,11 +78,9 @@ pub struct LoadingProgress<'a> {
 impl LogLoader {
     /// Queues the listed logs. Nothing is opened until [`ReplicaManager::start_loading`] is called.
     pub(super) fn new(listings: Vec<DirectoryListing>, threads: usize) -> Self {
-        let directory_state = |mut listing: DirectoryListing| {
-            let partitions = std::mem::take(&mut listing.partitions);
+        let directory_state = |DirectoryListing { partitions, .. }| {
             let threads = threads.clamp(1, partitions.len().max(1));
             LoadingDirectory {
-                listing,
                 total: partitions.len(),
                 unopened: Mutex::new(UnopenedLogs {
                     waiting: partitions.iter().cloned().collect(),
@@ -118,17 +112,9 @@ impl LogLoader {
             .position(|directory_state| directory_state.unopened.lock().waiting.contains(name))
     }
 
-    /// Drops the checkpointed offsets for a log that failed to open and is no longer in its
-    /// directory.
+    /// Forgets a log that failed to open and is no longer in its directory.
     pub(super) fn forget_failed(&self, directory: usize, name: &TopicPartition) {
         self.directories[directory].unopened.lock().failed.remove(name);
-    }
-
-    /// Drops the checkpointed offsets for an opened log, which has been attached or discarded.
-    pub(super) fn finish_attaching(&self, name: &TopicPartition) {
-        for directory_state in &self.directories {
-            directory_state.unopened.lock().attaching.take_if(|attaching| attaching == name);
-        }
     }
 
     /// Returns true once every log has been opened or has failed to open.
@@ -136,31 +122,6 @@ impl LogLoader {
         self.directories
             .iter()
             .all(|directory_state| directory_state.unopened.lock().waiting.is_empty())
-    }
-
-    /// Returns the offsets that the previous process checkpointed for logs that are not open.
-    pub(super) fn checkpointed<'a>(
-        &'a self,
-        directory: usize,
-        offsets: impl Fn(&'a DirectoryListing) -> &'a OffsetsByPartition,
-    ) -> OffsetsByPartition {
-        let Some(directory_state) = self.directories.get(directory) else {
-            return OffsetsByPartition::new();
-        };
-        let offsets = offsets(&directory_state.listing);
-        let unopened = directory_state.unopened.lock();
-        let known = |name: &TopicPartition| Some((name.clone(), *offsets.get(name)?));
-        let names = unopened.waiting.iter().chain(&unopened.failed).chain(&unopened.attaching);
-        names.filter_map(known).collect()
-    }
-
-    /// Returns the start offset that the previous process checkpointed for a log.
-    pub(super) fn checkpointed_start(
-        &self,
-        directory: usize,
-        name: &TopicPartition,
-    ) -> Option<i64> {
-        self.directories.get(directory)?.listing.log_starts.get(name).copied()
     }
 
     /// Returns true if a directory has an unopened log, which rules out a clean shutdown. A log
@@ -298,10 +259,7 @@ impl ReplicaManager {
             return;
         }
         match outcome {
-            Ok(log) => {
-                self.register_log(directory, log);
-                directory_state.unopened.lock().attaching = Some(name.clone());
-            }
+            Ok(log) => self.register_log(directory, log),
             Err(error) => {
                 tracing::error!(partition = %name, %error, "cannot open a log: its partition stays offline; hint: check its files and the disk, then restart the node");
                 self.states.report(directory, &error);
@@ -320,7 +278,6 @@ impl ReplicaManager {
             tracing::info!(directory = %path, "{opened}/{total} logs are open");
         }
         self.attach_opened_log(name);
-        self.loading.finish_attaching(name);
     }
 }
 
@@ -350,8 +307,7 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
     /// Opens a log if it needs little recovery, and defers it otherwise.
     async fn open_or_defer(&mut self, directory_state: &LoadingDirectory, name: &TopicPartition) {
         let config = self.config(name);
-        let found =
-            self.log_directory().find_log(name, &directory_state.listing, config, self.now_ms);
+        let found = self.log_directory().find_log(name, config, self.now_ms);
         match found {
             Ok(found) if found.bytes_to_recover() > QUICK_BYTES_MAX => {
                 let sort_key = (found.bytes_to_recover(), name.clone());

@@ -24,7 +24,6 @@ use super::directories::{
 };
 use super::failed_logs::FailedLog;
 use super::loading::LogLoader;
-use super::maintenance::CheckpointGate;
 use super::moves::{self, Moves};
 use super::topic::{ReplicaState, TopicReplicas};
 use super::topics::Topics;
@@ -94,8 +93,6 @@ pub struct ReplicaManager {
     pub(super) unknown_partitions: Counters,
     pub(super) loading: LogLoader,
     pub(super) creation: CreationQueue,
-    /// Held while a checkpoint is gathered and written, so that an older one never replaces a newer one.
-    pub(super) checkpointing: Mutex<CheckpointGate>,
     /// The most recently reconciled metadata image.
     pub(super) image: Mutex<Option<Arc<MetadataImage>>>,
     /// True once the broker has caught up with the metadata, after which any log not in it is a
@@ -167,6 +164,8 @@ impl ReplicaManager {
         moves::settle_duplicate_logs(&parts.directories, &mut listings, known, unique)?;
         let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
         let wals = Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
+        let flusher = Flusher::start(&environment.clock, parts.directories.len())
+            .map_err(LoadError::Thread)?;
         let values = parts.settings.values(&parts.image);
         let lag_max = values.number(REPLICA_LAG_TIME_MAX_MS).unwrap_or(0);
         let lag_max = Duration::from_millis(u64::try_from(lag_max).unwrap_or(0));
@@ -189,7 +188,7 @@ impl ReplicaManager {
             deferred: Deferred::default(),
             state_change_lock: Mutex::new(()),
             settings: parts.settings,
-            flusher: Flusher::start(Arc::clone(&environment.clock)).map_err(LoadError::Thread)?,
+            flusher,
             jobs: Arc::new(LogJobs::new(&environment.jobs)),
             created_logs: AtomicU64::new(0),
             cluster: Arc::new(cluster),
@@ -202,7 +201,6 @@ impl ReplicaManager {
             unknown_partitions: Counters::default(),
             loading: LogLoader::new(listings, parts.directory_settings.recovery_threads),
             creation: CreationQueue::default(),
-            checkpointing: Mutex::default(),
             image: Mutex::default(),
             is_caught_up: AtomicBool::new(false),
             delete_when_loaded: Mutex::default(),

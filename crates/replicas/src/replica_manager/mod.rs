@@ -3,12 +3,14 @@
 //! Lookups are lock-free and do not allocate. Only the metadata determines which partitions exist.
 //! A log that is opened before the metadata is available stays *unclaimed* until it is matched to a
 //! replica.
+mod checkpoints;
 mod creation;
 mod damaged_logs;
 mod deferred;
 mod deletion;
 mod directories;
 mod failed_logs;
+mod full_volumes;
 mod isr;
 mod lease;
 mod loading;

@@ -338,9 +338,6 @@ impl ReplicaManager {
         if candidates.is_empty() && is_first {
             tracing::error!(partition = %name, "cannot create a log: its directory is offline");
         }
-        // The new log may replace one that has just been opened, and must not inherit its offsets.
-        self.loading.finish_attaching(name);
-        self.wait_for_checkpoints();
         let mut full_directory = None;
         for directory in candidates {
             let log_directory = &self.directories[directory].log_directory;

@@ -1,8 +1,10 @@
 //! Closes all logs at shutdown, using several threads per directory.
 //! Closing a log waits for a sync, and disks can handle several syncs concurrently.
 
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use ottla_ids::BrokerEpoch;
-use ottla_log::{Log, OffsetsByPartition};
+use ottla_log::{Checkpoint, Log};
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::NUM_RECOVERY_THREADS_PER_DATA_DIR;
 use ottla_wire::TopicPartition;
@@ -10,7 +12,6 @@ use ottla_world::worker;
 use parking_lot::Mutex;
 
 use super::deletion::UnclaimedLog;
-use super::maintenance::{Checkpoint, own_log_start};
 use super::{ReplicaManager, ReplicaState};
 
 /// Closing threads mostly wait for the disk, so there are more of them than recovery threads.
@@ -19,21 +20,13 @@ const DEFAULT_CLOSING_THREADS: usize = 16;
 /// A log waiting to be closed.
 struct ClosingLog {
     log: Log,
-    /// True for a future log, which is not checkpointed.
     is_future: bool,
 }
 
 /// A directory's logs, and the outcome of closing them.
 struct ClosingDirectory {
     waiting: Mutex<std::vec::IntoIter<ClosingLog>>,
-    outcome: Mutex<ShutdownOutcome>,
-}
-
-struct ShutdownOutcome {
-    high_watermarks: OffsetsByPartition,
-    recovery_points: OffsetsByPartition,
-    log_starts: OffsetsByPartition,
-    is_clean: bool,
+    is_clean: AtomicBool,
 }
 
 impl ReplicaManager {
@@ -42,7 +35,6 @@ impl ReplicaManager {
     pub fn shutdown(&self, broker_epoch: BrokerEpoch, now_ms: i64) {
         self.stop_loading();
         self.finish_creating();
-        self.checkpointing.lock().is_shutting_down = true;
         let directory_states = self.directories_to_close();
         let threads = self.closing_threads();
         let tasks: Vec<(usize, ClosingDirectory)> = directory_states
@@ -53,22 +45,13 @@ impl ReplicaManager {
             })
             .collect();
         on_threads(&tasks, &|directory_state| directory_state.close_all(now_ms));
-        let outcomes: Vec<ShutdownOutcome> = tasks
-            .into_iter()
-            .map(|(_, directory_state)| directory_state.outcome.into_inner())
-            .collect();
-        let all =
-            |offsets: fn(&ShutdownOutcome) -> &OffsetsByPartition| -> Vec<OffsetsByPartition> {
-                outcomes.iter().map(|outcome| offsets(outcome).clone()).collect()
-            };
-        let high_watermarks = all(|outcome| &outcome.high_watermarks);
-        self.write_checkpoints(Checkpoint::HighWatermarks, &high_watermarks);
-        let recovery_points = all(|outcome| &outcome.recovery_points);
-        self.write_checkpoints(Checkpoint::RecoveryPoints, &recovery_points);
-        let log_starts = all(|outcome| &outcome.log_starts);
-        self.write_checkpoints(Checkpoint::LogStarts, &log_starts);
-        let directories = self.directories.iter().enumerate().zip(&outcomes);
-        for ((directory, open), _) in directories.filter(|(_, outcome)| outcome.is_clean) {
+        for (directory, (open, (_, closing))) in self.directories.iter().zip(tasks).enumerate() {
+            for kind in Checkpoint::ALL {
+                self.write_checkpoint(kind, directory);
+            }
+            if !closing.is_clean.into_inner() {
+                continue;
+            }
             let settled = self.wals.close(directory);
             let marked =
                 settled.and_then(|()| open.log_directory.mark_clean_shutdown(broker_epoch));
@@ -90,35 +73,21 @@ impl ReplicaManager {
                 waiting[partition.directory()].push(ClosingLog { log, is_future: false });
             }
         }
-        let mut log_starts = self.last_checkpoints(Checkpoint::LogStarts);
         for UnclaimedLog { directory, log } in
             std::mem::take(&mut *self.unclaimed.lock()).into_values()
         {
-            // Without its topic's settings, the log cannot tell whether it still needs this entry.
-            if let Some(start) = self.loading.checkpointed_start(directory, log.partition()) {
-                log_starts[directory].insert(log.partition().clone(), start);
-            }
             waiting[directory].push(ClosingLog { log, is_future: false });
         }
-        let high_watermarks = self.last_checkpoints(Checkpoint::HighWatermarks);
-        let recovery_points = self.last_checkpoints(Checkpoint::RecoveryPoints);
-        let known = high_watermarks.into_iter().zip(recovery_points).zip(log_starts);
-        let directory_state = |(directory, (waiting, known)): (usize, (Vec<ClosingLog>, _))| {
-            let ((high_watermarks, recovery_points), log_starts) = known;
+        let directory_state = |(directory, waiting): (usize, Vec<ClosingLog>)| {
             let is_clean = !self.states.is_offline(directory)
                 && !self.loading.has_unopened(directory, |name| self.may_need(name))
                 && !self.has_unclean_future_log(directory);
             ClosingDirectory {
                 waiting: Mutex::new(waiting.into_iter()),
-                outcome: Mutex::new(ShutdownOutcome {
-                    high_watermarks,
-                    recovery_points,
-                    log_starts,
-                    is_clean,
-                }),
+                is_clean: AtomicBool::new(is_clean),
             }
         };
-        waiting.into_iter().zip(known).enumerate().map(directory_state).collect()
+        waiting.into_iter().enumerate().map(directory_state).collect()
     }
 
     /// Returns true if a log that failed to open may belong to a replica on this broker.
@@ -153,29 +122,12 @@ impl ClosingDirectory {
         loop {
             let next = self.waiting.lock().next();
             let Some(ClosingLog { mut log, is_future }) = next else { return };
-            let closed = log.close(now_ms);
-            self.outcome.lock().record(&log, is_future, closed);
+            if let Err(error) = log.close(now_ms) {
+                self.is_clean.store(false, Ordering::Relaxed);
+                let what = if is_future { "a copy" } else { "the log" };
+                tracing::error!(partition = %log.partition(), %error, "{what} could not be closed cleanly: the next start will recover it");
+            }
         }
-    }
-}
-
-impl ShutdownOutcome {
-    fn record(&mut self, log: &Log, is_future: bool, closed: ottla_log::Result<i64>) {
-        let partition = log.partition();
-        self.is_clean &= closed.is_ok();
-        if let Err(error) = &closed {
-            let what = if is_future { "a copy" } else { "the log" };
-            tracing::error!(%partition, %error, "{what} could not be closed cleanly: the next start will recover it");
-        }
-        if is_future {
-            return;
-        }
-        self.high_watermarks.insert(partition.clone(), log.high_watermark());
-        if let Some(start) = own_log_start(log) {
-            self.log_starts.insert(partition.clone(), start);
-        }
-        let point = closed.unwrap_or_else(|_| log.recovery_point());
-        self.recovery_points.insert(partition.clone(), point);
     }
 }
 

@@ -2,12 +2,25 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use ottla_log::{CleanerMemory, CleanupPolicy, Durability, Log, LogConfig};
+use ottla_log::{
+    Checkpoint, CleanerMemory, CleanupPolicy, Durability, Log, LogConfig, LogLock, LogSteps,
+};
 
 use crate::batches::read_all;
 use crate::check::last_write_per_key;
 use crate::history::CleanerRun;
 use crate::simulation::{Interruption, Partition, Simulation};
+
+/// Makes work take the same steps as in a broker, and checks the log after each.
+struct SharedLog<'a>(&'a mut Log);
+
+impl LogLock for SharedLog<'_> {
+    fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        let outcome = step(self.0);
+        self.0.check_consistency().expect("every step leaves a consistent log");
+        Some(outcome)
+    }
+}
 
 impl Simulation {
     /// Flushes a log, sometimes with another operation interleaved.
@@ -115,10 +128,12 @@ impl Simulation {
         history.synced = history.synced.min(offset);
         let later = history.sent.iter_mut().filter(|sent| sent.batch.base_offset >= offset);
         later.for_each(|sent| sent.acked = false);
-        let outcome = log
-            .truncate_to(offset, now_ms)
-            .map(drop)
-            .map_err(|error| self.fault("truncating", &error));
+        let truncated = if offset % 2 == 0 {
+            LogSteps::new(&mut SharedLog(log)).truncate_to(offset, now_ms)
+        } else {
+            log.truncate_to(offset, now_ms)
+        };
+        let outcome = truncated.map(drop).map_err(|error| self.fault("truncating", &error));
         self.persist_truncation(index, outcome)?;
         self.partitions[index].history.truncate(offset);
         Ok(())
@@ -184,7 +199,7 @@ impl Simulation {
         // If the node crashes during retention, it may have deleted anything up to the high
         // watermark.
         history.delete_before(log.high_watermark());
-        let outcome = log.delete_old_segments(now_ms);
+        let outcome = LogSteps::new(&mut SharedLog(log)).delete_old_segments(now_ms);
         if outcome.is_ok() {
             history.log_start = log.log_start_offset();
         }
@@ -271,30 +286,26 @@ impl Simulation {
 
     fn checkpoint_recovery_points(&mut self) -> Result<(), Interruption> {
         let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
-        let logs = self.partitions.iter().filter_map(|partition| partition.log.as_ref());
-        let points = logs.map(|log| (log.partition().clone(), log.recovery_point())).collect();
-        let written = directory.checkpoint_recovery_points(&points);
+        let written = directory.write_checkpoint(Checkpoint::RecoveryPoints);
         written.map_err(|error| self.fault("a checkpoint", &error))
     }
 
     /// Writes one of the directory's checkpoints.
     pub(super) fn checkpoint(&mut self) -> Result<(), Interruption> {
         let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
-        let offsets = |offset: fn(&Log) -> Option<i64>| -> BTreeMap<_, _> {
-            let logs = self.partitions.iter().filter_map(|partition| partition.log.as_ref());
-            logs.filter_map(|log| Some((log.partition().clone(), offset(log)?))).collect()
-        };
         let written = match self.rng.below(4) {
             0 => return self.checkpoint_recovery_points(),
             3 => directory
                 .wal()
                 .map_or(Ok(()), |wal| Ok(wal.resume_if_space_available().map(drop)?)),
-            1 => directory.checkpoint_high_watermarks(&offsets(|log| Some(log.high_watermark()))),
+            1 => directory.write_checkpoint(Checkpoint::HighWatermarks),
             _ => {
-                let starts = offsets(|log| {
-                    log.log_start_is_within_segment().then(|| log.log_start_offset())
-                });
-                let written = directory.checkpoint_log_start_offsets(&starts);
+                let logs = self.partitions.iter().filter_map(|partition| partition.log.as_ref());
+                let starts: BTreeMap<_, _> = logs
+                    .filter(|log| log.log_start_is_within_segment())
+                    .map(|log| (log.partition().clone(), log.log_start_offset()))
+                    .collect();
+                let written = directory.write_checkpoint(Checkpoint::LogStarts);
                 for partition in &mut self.partitions {
                     // The first segment's base offset is only as durable as the directory entries.
                     let kept = starts.get(&partition.name).copied().unwrap_or(0);

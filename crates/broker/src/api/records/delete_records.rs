@@ -4,7 +4,7 @@
 //! means the high watermark. The new log start offset is checkpointed before the response is sent,
 //! so deleted records do not reappear after a crash.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -90,10 +90,15 @@ async fn checkpoint(
     response: &mut DeleteRecordsResponse,
 ) {
     let partitions = Arc::clone(&broker.replicas);
-    let written =
-        ottla_world::worker::spawn_blocking(move || partitions.checkpoint_log_starts()).await;
+    let mut directories: BTreeSet<usize> =
+        to_checkpoint.iter().map(|(_, directory)| *directory).collect();
+    let written = ottla_world::worker::spawn_blocking(move || {
+        directories.retain(|directory| partitions.checkpoint_log_starts_in(*directory));
+        directories
+    })
+    .await;
     for ((topic, partition), directory) in to_checkpoint {
-        let is_persisted = written.as_ref().is_ok_and(|unwritten| !unwritten.contains(directory));
+        let is_persisted = written.as_ref().is_ok_and(|written| written.contains(directory));
         if !is_persisted {
             let result = &mut response.topics[*topic].partitions[*partition];
             result.low_watermark = -1;

@@ -8,6 +8,8 @@ use std::io::IoSlice;
 
 use super::*;
 use crate::CleanupPolicy;
+use crate::checkpoint::write_offsets;
+use crate::directory::checkpoints::{LOG_STARTS, RECOVERY_POINTS};
 
 const WAL: &str = "/data/ottla-journal-0";
 /// Commit alignment.
@@ -247,7 +249,8 @@ fn holes_not_left_by_compaction_are_filled() {
         fixture.put(log, 3..6);
         fixture.commit();
         let points = [(TopicPartition::new("topic", 0), synced_to)].into();
-        fixture.directory.checkpoint_recovery_points(&points).expect("no disk error");
+        write_offsets(&disk, &fixture.directory.path().join(RECOVERY_POINTS), &points)
+            .expect("no disk error");
         drop(fixture);
         // The file size is stale: a whole batch is missing, but nothing looks torn.
         cut(&disk, "00000000000000000000.log", whole);
@@ -272,7 +275,8 @@ fn restored_batch_keeps_the_log_start() {
     fixture.logs[log].append(records, AppendOrigin::Client, leader(0)).expect("accepted");
     fixture.commit();
     let starts = [(TopicPartition::new("topic", 0), 2)].into();
-    fixture.directory.checkpoint_log_start_offsets(&starts).expect("no disk error");
+    write_offsets(&disk, &fixture.directory.path().join(LOG_STARTS), &starts)
+        .expect("no disk error");
     drop(fixture);
     cut(&disk, "00000000000000000000.log", 0);
     let fixture = TestDirectory::open(&disk);

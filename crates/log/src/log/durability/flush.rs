@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use ottla_world::{Disk, File, OpenMode};
 
+use crate::directory::Checkpoint;
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::status::Requirement;
@@ -269,7 +270,7 @@ impl Log {
     /// Flushes, trims and closes the log, and returns the recovery point. Nothing may be appended
     /// afterward.
     pub fn close(&mut self, now_ms: i64) -> Result<i64> {
-        self.mutate(Requirement::IntactRecords, |log| {
+        let recovery_point = self.mutate(Requirement::IntactRecords, |log| {
             log.rewrite_metadata_files()?;
             log.active_mut().seal()?;
             log.producers.set_end_offset(log.log_end);
@@ -284,6 +285,10 @@ impl Log {
             log.remove_all_retired()?;
             log.segments.values().for_each(|segment| segment.release());
             Ok(log.recovery_point().max(log.log_start))
-        })
+        })?;
+        if let Some(published) = &self.published {
+            published.row.set(Checkpoint::RecoveryPoints, Some(recovery_point));
+        }
+        Ok(recovery_point)
     }
 }

@@ -43,17 +43,20 @@ impl Log {
             self.remote.highest_offset = None;
             self.remote.start = self.remote.start.filter(|_| self.has_remote_epochs());
             self.epochs.set_irreplaceable(self.remote.start.is_some());
+            self.publish();
             return Ok(());
         }
         self.epochs.set_irreplaceable(true);
         self.producers.save_earlier_batches();
+        self.publish();
         if was_tiered { Ok(()) } else { self.complete_local_epochs() }
     }
 
     /// Records that the broker has remote storage, so the topic can be tiered by the next startup.
-    /// Call this only once the topic's settings are known.
+    /// Call this only after [`Log::set_tiering`] has been given the topic's settings.
     pub fn allow_tiering(&mut self) {
         self.remote.is_allowed = true;
+        self.publish();
     }
 
     /// Returns true if the next startup may take the log for a tiered one, whose first segment does
@@ -136,7 +139,7 @@ impl Log {
     }
 
     /// Returns the offset from which epochs and producer snapshots are retained.
-    pub(in crate::log) fn retained_start_offset(&self) -> i64 {
+    pub(crate) fn retained_start_offset(&self) -> i64 {
         let may_be_tiered = self.remote.tiering.is_some() || self.has_remote_epochs();
         self.remote.start.filter(|_| may_be_tiered).unwrap_or(self.log_start)
     }

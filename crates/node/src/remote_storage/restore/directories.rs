@@ -8,14 +8,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ottla_ids::{BrokerEpoch, NodeId};
-use ottla_log::{DescriptorCache, Log, LogDirectory, OffsetsByPartition};
+use ottla_log::{DescriptorCache, Log, LogDirectory};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::OTTLA_LOG_OPEN_FILES_MAX;
 use ottla_node_network::connections::descriptors_for_logs;
 use ottla_wire::Uuid;
 use ottla_world::disk::{DirEntry, read_file, replace_file};
 use ottla_world::{Disk, Random};
-use parking_lot::Mutex;
 
 use super::records::BoxError;
 use crate::error::StartError;
@@ -37,23 +36,21 @@ pub(super) struct Directories {
     metadata: usize,
 }
 
-/// A directory and the checkpoints for its logs.
+/// An open directory and its ID.
 pub(super) struct Directory {
     pub open: LogDirectory,
     pub id: Uuid,
-    ends: Mutex<OffsetsByPartition>,
-    starts: Mutex<OffsetsByPartition>,
 }
 
 impl Directory {
     /// Syncs and closes a log, all of whose records are committed.
     pub(super) fn close(&self, mut log: Log, now_ms: i64) -> Result<(), BoxError> {
-        let end = log.log_end_offset();
-        log.update_high_watermark(end)?;
-        if log.log_start_needs_checkpoint() {
-            self.starts.lock().insert(log.partition().clone(), log.log_start_offset());
-        }
-        self.ends.lock().insert(log.partition().clone(), end);
+        assert_eq!(
+            log.directory().parent(),
+            Some(self.open.path()),
+            "this directory checkpoints the log"
+        );
+        log.update_high_watermark(log.log_end_offset())?;
         log.close(now_ms)?;
         Ok(())
     }
@@ -94,7 +91,7 @@ impl Directories {
             let mut open = opened.map_err(|error| directory_error(path, &error))?;
             open.share_descriptors(&descriptors);
             let id = Uuid::from_bytes(random_id(random));
-            all.push(Directory { open, id, ends: Mutex::default(), starts: Mutex::default() });
+            all.push(Directory { open, id });
         }
         let named: String = paths.iter().map(|path| format!("{}\n", path.display())).collect();
         replace_file(disk.as_ref(), &marker, named.as_bytes()).map_err(failed(&marker))?;
@@ -129,7 +126,7 @@ impl Directories {
         node_id: NodeId,
         broker_epoch: BrokerEpoch,
     ) -> Result<(), StartError> {
-        for (index, Directory { open, id, ends, starts }) in self.all.iter().enumerate() {
+        for (index, Directory { open, id }) in self.all.iter().enumerate() {
             let properties = MetaProperties {
                 cluster_id: Some(cluster_id.to_owned()),
                 node_id: Some(node_id),
@@ -137,9 +134,7 @@ impl Directories {
             };
             let write = || {
                 if index < self.for_logs {
-                    open.checkpoint_high_watermarks(&ends.lock())?;
-                    open.checkpoint_recovery_points(&ends.lock())?;
-                    open.checkpoint_log_start_offsets(&starts.lock())?;
+                    open.write_checkpoints()?;
                     open.mark_clean_shutdown(broker_epoch)?;
                 }
                 properties.write(open.disk().as_ref(), open.path())

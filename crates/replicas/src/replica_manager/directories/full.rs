@@ -9,7 +9,6 @@
 //! The replica keeps fetching, to learn of deleted records. Once its log accepts writes again, the
 //! broker reports the real directory, and the replica joins the ISR when it has caught up.
 
-use ottla_log::Log;
 use ottla_metadata::{PartitionImage, directory};
 use ottla_wire::{TopicIdPartition, Uuid};
 
@@ -20,31 +19,6 @@ use crate::replica_manager::ReplicaManager;
 const FREE_BYTES_MIN: u64 = 1_100_000;
 
 impl ReplicaManager {
-    /// Frees space in full directories, resumes the logs and moves that have space again, and
-    /// tells the controller which replicas have none.
-    pub fn resume_full_logs(&self, now_ms: i64) {
-        let mut full_logs = self.all();
-        full_logs.retain(|partition| partition.is_disk_full());
-        let is_full = |directory: &usize| {
-            !self.states.is_offline(*directory)
-                && (self.is_out_of_space(*directory)
-                    || full_logs.iter().any(|partition| partition.directory() == *directory))
-        };
-        let full_directories: Vec<usize> = (0..self.directories.len()).filter(is_full).collect();
-        if !full_directories.is_empty() {
-            self.free_space(&full_directories, now_ms);
-        }
-        for partition in full_logs {
-            partition.resume(now_ms);
-            let _state_change_guard = self.state_change_lock.lock();
-            let image = self.cluster.image();
-            if let Some(known) = image.partition(partition.topic_id(), partition.index()) {
-                self.compare_assignment(&partition, known);
-            }
-        }
-        self.restart_postponed_moves(now_ms);
-    }
-
     /// Returns true if a directory's volume has next to no free space.
     pub(super) fn is_out_of_space(&self, directory: usize) -> bool {
         self.lacks_space_for(directory, 0)
@@ -92,42 +66,4 @@ impl ReplicaManager {
         image.metadata_version().unwrap_or_default().supports_directories()
             && image.can_lead_without(known, self.settings.broker_id)
     }
-
-    /// Applies retention and removes deleted files now, instead of after
-    /// `log.retention.check.interval.ms` and `file.delete.delay.ms`.
-    fn free_space(&self, directories: &[usize], now_ms: i64) {
-        let mut partitions = self.all();
-        partitions.retain(|partition| directories.contains(&partition.directory()));
-        let for_each_log = |work: fn(&mut Log, i64) -> ottla_log::Result<()>| {
-            for partition in &partitions {
-                // The log has logged the error itself.
-                if let Some(Err(error)) = partition.with_recovered_log(|log| work(log, now_ms)) {
-                    partition.report(&error);
-                }
-            }
-        };
-        for_each_log(roll_if_all_deleted);
-        self.run_retention(now_ms);
-        for_each_log(|log, _| {
-            // The cleaner opens segments by name, so the files of a compacted log have to wait.
-            if log.config().cleanup_policy.compact {
-                return Ok(());
-            }
-            log.remove_deleted_files(i64::MAX)
-        });
-        for deleted in self.deleted.lock().iter_mut() {
-            if directories.contains(&deleted.directory) {
-                deleted.due_ms = now_ms;
-            }
-        }
-        self.remove_deleted(now_ms);
-    }
-}
-
-/// Rolls a log whose records have all been deleted, so that its last segment can be removed.
-fn roll_if_all_deleted(log: &mut Log, now_ms: i64) -> ottla_log::Result<()> {
-    if log.log_start_offset() < log.log_end_offset() || log.is_disk_full() || log.is_offline() {
-        return Ok(());
-    }
-    log.roll(now_ms)
 }

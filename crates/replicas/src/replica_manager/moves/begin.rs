@@ -204,7 +204,6 @@ impl ReplicaManager {
         let id = partition.topic_id();
         let unique = self.unique_suffix();
         let config = Arc::clone(&settings.log);
-        self.wait_for_checkpoints();
         let created = log_directory.create_future(name, id, &unique, config, now_ms);
         let log = created.map_err(|error| {
             tracing::error!(partition = %name, %error, "cannot move a log to another directory");

@@ -130,6 +130,7 @@ impl Shared {
         partition: &Partition,
         cleaning_guard: &CleaningGuard<'_>,
     ) -> Result<(), CopyError> {
+        partition.restart_future_if_compacted(self.clock.now_ms())?;
         while !cleaning_guard.is_cancelled() && !self.partitions.moves.is_stopped() {
             worker::yield_point().await;
             let now_ms = self.clock.now_ms();
@@ -189,10 +190,6 @@ impl ReplicaManager {
         now_ms: i64,
     ) -> Result<bool, CopyError> {
         let Some(destination) = partition.future_directory() else { return Ok(true) };
-        if partition.start_to_checkpoint().is_some() {
-            // Deleted records must not reappear from the future log.
-            self.checkpoint_log_starts();
-        }
         worker::yield_point().await;
         let open = &self.directories[destination];
         let retire = |old: Log, directory| {
@@ -205,7 +202,7 @@ impl ReplicaManager {
         let promoted = partition.promote_future(&open.log_directory, retire, bytes_max, now_ms)?;
         if promoted == PromoteOutcome::Done {
             // Without a recovery point, a crash would let recovery truncate any part of the copy.
-            self.checkpoint_recovery_points();
+            self.checkpoint_recovery_points_in(destination);
         }
         Ok(promoted != PromoteOutcome::Lagging)
     }

@@ -97,7 +97,7 @@ impl ReplicaManager {
     }
 
     /// Starts the postponed moves that fit. Their failures are cleared only when they complete.
-    pub(in crate::replica_manager) fn restart_postponed_moves(&self, now_ms: i64) {
+    pub fn restart_postponed_moves(&self, now_ms: i64) {
         if self.moves.postponed.lock().is_empty() {
             return;
         }

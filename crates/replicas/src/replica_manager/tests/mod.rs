@@ -7,3 +7,4 @@ mod loading;
 mod lost;
 mod reconcile;
 mod reused_names;
+mod workers;
