@@ -58,3 +58,15 @@ impl From<AppendError> for Error {
         }
     }
 }
+
+impl From<ottla_tiered::Error> for Error {
+    fn from(error: ottla_tiered::Error) -> Self {
+        match error {
+            ottla_tiered::Error::Cancelled => Self::Cancelled,
+            ottla_tiered::Error::Store(error) => Self::Store(error),
+            ottla_tiered::Error::Log(error) => Self::Log(error),
+            ottla_tiered::Error::Unreadable { url, detail } => Self::Unreadable { url, detail },
+            error => Self::Batch { detail: error.to_string() },
+        }
+    }
+}

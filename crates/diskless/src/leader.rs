@@ -254,7 +254,9 @@ impl<L: LeaderLog> Leader<L> {
                 self.store.fence_and_read_tail(self.key, self.leadership_id, manifest).await?;
             let log = self.log.as_ref();
             let building_from = &mut self.building_from;
-            self.store.build(self.key, manifest, tail, log, building_from).await?;
+            self.store
+                .build(&self.leadership.partition, manifest, tail, log, building_from)
+                .await?;
         }
         with_locked_log(self.log.as_ref(), |log| {
             // Without a claim, the local disk is the source of truth again, so the records must be
@@ -418,7 +420,8 @@ impl<L: LeaderLog> Leader<L> {
             let segments =
                 store.segment_list(partition, offsets, previous, &mut self.pieces).await?;
             let producers = store.blocking(move || Ok(producers.read(now_ms)?)).await?;
-            manifest.remote = Some(RemoteSegments { producers, segments });
+            manifest.remote =
+                Some(RemoteSegments { producers, segments }.with_local_start(plan.local_start));
         }
         manifest.pieces = self.pieces.write_all(store, reused, rest).await?;
         if !is_exact && manifest.pieces[reused_count..].iter().any(|piece| piece.has_gaps()) {
@@ -439,7 +442,9 @@ impl<L: LeaderLog> Drop for Leader<L> {
 
 /// Returns true if two manifests describe the same records.
 fn is_same_log(one: &Manifest, other: &Manifest) -> bool {
-    let segments = |manifest: &Manifest| manifest.remote.as_ref().map(|remote| remote.segments.id);
+    let segments = |manifest: &Manifest| {
+        manifest.remote.as_ref().map(|remote| (remote.segments.id, remote.local_start()))
+    };
     (one.log_start, one.start, one.end) == (other.log_start, other.start, other.end)
         && one.pieces == other.pieces
         && segments(one) == segments(other)

@@ -25,6 +25,7 @@
 //! - `journal`: uploads, fencing and trimming
 //! - `lineage`: compares a local log with a stored log
 //! - `rebuild`: downloads missing records
+//! - `untiered`: downloads remote segments after tiering was disabled
 //! - `sweep`: garbage collection
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
@@ -43,6 +44,7 @@ mod snapshot;
 mod storage;
 mod sweep;
 mod traits;
+mod untiered;
 
 pub use error::{Error, Result};
 pub use journal::{Journal, UploadStats};

@@ -120,7 +120,7 @@ impl LogStore {
             let built = async {
                 let tail = self.read_unfenced_tail(key, &manifest).await?;
                 let stored = tail.describe_log(&manifest);
-                self.build(key, &manifest, tail, &log, &mut None).await?;
+                self.build(partition, &manifest, tail, &log, &mut None).await?;
                 with_locked_log(&log, |log| Ok(log.update_high_watermark(stored.log_end)?))?;
                 Ok(stored)
             };
@@ -157,12 +157,13 @@ impl LogStore {
     /// for the next attempt.
     pub(crate) async fn build(
         &self,
-        key: TopicIdPartition,
+        partition: &PartitionId,
         manifest: &Manifest,
         tail: JournalTail,
         log: &impl LockedLog,
         building_from: &mut Option<u64>,
     ) -> Result<()> {
+        let key = partition.key();
         let stored = tail.describe_log(manifest);
         let now_ms = self.now_ms();
         let is_resumed = *building_from == Some(manifest.number);
@@ -177,10 +178,22 @@ impl LogStore {
             newer_start,
             is_resumed,
         };
+        let needs_untiering = with_locked_log(log, |log| {
+            Ok(log.tiering().is_none() && plan_repair(log, manifest, local) == Repair::Rebuild)
+        })?;
+        let (download, untiered) = if needs_untiering {
+            self.plan_untiering(partition, manifest, stored.log_start).await?.unzip()
+        } else {
+            (None, None)
+        };
+        let manifest = untiered.as_ref().unwrap_or(manifest);
         if !with_locked_log(log, |log| truncate_divergent(log, manifest, local, now_ms))? {
             return Ok(());
         }
         *building_from = Some(manifest.number);
+        if let Some(download) = download {
+            self.append_remote(download, log).await?;
+        }
         let pieces = manifest.pieces.iter().filter(|piece| piece.bytes > 0);
         self.append_all(
             pieces.map(|piece| BatchLocation::from_piece(key, piece)).collect(),
@@ -213,20 +226,25 @@ impl LogStore {
         let mut downloads = pin!(downloads.buffered(REQUESTS_MAX));
         while let Some((source, bytes, _memory)) = downloads.try_next().await? {
             with_locked_log(log, |log| {
-                let end = log.log_end_offset();
                 if !allows_gaps {
-                    self.check_continuity(&source, end)?;
+                    self.check_continuity(&source, log.log_end_offset())?;
                 }
-                let missing = from_offset(&bytes, end);
-                if !missing.is_empty() {
-                    // Drop the new leader's epoch, which was already announced at the log end
-                    // offset. Otherwise, appending more records from the previous epoch would also
-                    // remove that epoch's start offset.
-                    log.truncate_to(end, self.now_ms())?;
-                    log.append_as_follower(missing, LeaderEpoch(i32::MAX), self.now_ms())?;
-                }
-                Ok(())
+                self.append_missing(log, &bytes)
             })?;
+        }
+        Ok(())
+    }
+
+    /// Appends the batches that end after the log end offset.
+    pub(crate) fn append_missing(&self, log: &mut Log, batches: &Bytes) -> Result<()> {
+        let end = log.log_end_offset();
+        let missing = from_offset(batches, end);
+        if !missing.is_empty() {
+            // Drop the new leader's epoch, which was already announced at the log end offset.
+            // Otherwise, appending more records from the previous epoch would also remove that
+            // epoch's start offset.
+            log.truncate_to(end, self.now_ms())?;
+            log.append_as_follower(missing, LeaderEpoch(i32::MAX), self.now_ms())?;
         }
         Ok(())
     }
@@ -302,6 +320,14 @@ impl JournalTail {
     }
 }
 
+fn plan_repair(log: &Log, manifest: &Manifest, local: RepairContext) -> Repair {
+    match Lineage::from_log(log).repair(manifest, local) {
+        // The cleaner may have processed any record below the high watermark.
+        Repair::KeepUpTo(offset) if offset < log.high_watermark() => Repair::Rebuild,
+        repair => repair,
+    }
+}
+
 /// Truncates the local records that diverge from the stored log or cannot be kept. Returns false if
 /// the log must be left unchanged.
 fn truncate_divergent(
@@ -310,15 +336,13 @@ fn truncate_divergent(
     local: RepairContext,
     now_ms: i64,
 ) -> Result<bool> {
-    let lineage = Lineage::from_log(log);
-    match lineage.repair(manifest, local) {
+    match plan_repair(log, manifest, local) {
         Repair::KeepAll => return Ok(false),
-        Repair::KeepUpTo(offset) if offset == lineage.end => {}
-        // The cleaner may have processed any record below the high watermark.
-        Repair::KeepUpTo(offset) if offset >= log.high_watermark() => {
+        Repair::KeepUpTo(offset) if offset == log.log_end_offset() => {}
+        Repair::KeepUpTo(offset) => {
             log.truncate_to(offset, now_ms)?;
         }
-        Repair::KeepUpTo(_) | Repair::Rebuild => {
+        Repair::Rebuild => {
             let producers = manifest.remote.as_ref().map(|remote| remote.producers.clone());
             let part = RemotePart {
                 log_start: manifest.log_start,

@@ -170,11 +170,7 @@ impl RemoteSegment {
         log_start: i64,
     ) -> Result<RemotePart> {
         let keys = SegmentKeys::new(partition, self);
-        let manifest = store.get(&keys.manifest).await?;
-        let indexes = store.get(&keys.indexes).await?;
-        let indexes = Manifest::parse(&manifest, &indexes)
-            .map_err(|detail| unreadable(store, &keys.manifest, &detail))?
-            .indexes;
+        let indexes = Manifest::download(store, &keys).await?.indexes;
         crate::follower::build_remote_part(indexes, self, log_start)
             .ok_or_else(|| unreadable(store, &keys.indexes, "its leader epochs are damaged"))
     }
@@ -194,7 +190,7 @@ fn placeholder_segment(start_offset: i64, id: Uuid) -> RemoteSegment {
     }
 }
 
-fn unreadable(store: &dyn ObjectStore, key: &str, detail: &str) -> Error {
+pub(crate) fn unreadable(store: &dyn ObjectStore, key: &str, detail: &str) -> Error {
     Error::Unreadable { url: store.url(key), detail: detail.to_owned() }
 }
 

@@ -8,7 +8,6 @@ use ottla_log::{EpochEnd, EpochStart, RemotePart, SegmentIndexes};
 use crate::error::{Error, Result};
 use crate::lineage::Lineage;
 use crate::metadata::{PartitionId, RemoteSegment};
-use crate::objects::SegmentKeys;
 use crate::storage::{RemoteStorage, with_tiered};
 use crate::traits::LockedLog;
 
@@ -137,9 +136,7 @@ impl RemoteStorage {
         segment: &RemoteSegment,
         log_start: i64,
     ) -> Result<RemotePart> {
-        let keys = SegmentKeys::new(partition, segment);
-        build_remote_part(self.download(&keys).await?.indexes, segment, log_start)
-            .ok_or_else(|| self.unreadable(&keys.indexes, "its leader epochs are damaged"))
+        segment.download_remote_part(self.parts.store.as_ref(), partition, log_start).await
     }
 }
 

@@ -17,11 +17,13 @@
 //! - `deletion`: deletes segments
 //! - `reader`: fetches and timestamp lookups
 //! - `discovery`: discovers segments by listing the bucket, for a restore
+//! - `download`: reads whole segments, for a log that is no longer tiered
 //! - `unlisted`: reconciles the bucket with `__remote_log_metadata`
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
 
 mod deletion;
 mod discovery;
+mod download;
 mod error;
 mod follower;
 #[doc(hidden)]
@@ -37,6 +39,7 @@ mod unlisted;
 
 pub use deletion::Deleter;
 pub use discovery::{FoundSegment, FoundSegments};
+pub use download::{Download, DownloadRequest};
 pub use error::{Error, MetadataError, Result};
 pub use follower::LeaderStart;
 pub use leader::{CopyOutcome, Leader, TieringStatus};

@@ -76,13 +76,7 @@ impl RemoteStorage {
         key: &str,
         request: impl Future<Output = std::result::Result<T, StoreError>>,
     ) -> Result<T> {
-        match timeout(REQUEST_TIMEOUT, request).await {
-            Ok(outcome) => Ok(outcome?),
-            Err(_) => {
-                let detail = format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
-                Err(StoreError::Failed { url: self.parts.store.url(key), detail }.into())
-            }
-        }
+        self::request(self.parts.store.as_ref(), key, request).await
     }
 
     /// Appends an event and waits until the catalog has applied or ignored it.
@@ -115,18 +109,6 @@ impl RemoteStorage {
         .await
     }
 
-    /// Runs disk-bound or long-running work off the async threads.
-    pub(crate) async fn blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T> {
-        worker::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
-            Ok(panic) => std::panic::resume_unwind(panic),
-            // The runtime is shutting down.
-            Err(_) => Error::Cancelled,
-        })
-    }
-
     pub(crate) fn now_ms(&self) -> i64 {
         self.parts.clock.now_ms()
     }
@@ -134,6 +116,32 @@ impl RemoteStorage {
     pub(crate) fn unreadable(&self, key: &str, detail: impl ToString) -> Error {
         Error::Unreadable { url: self.parts.store.url(key), detail: detail.to_string() }
     }
+}
+
+/// Awaits a request to `store`, with a timeout.
+pub(crate) async fn request<T, E: Into<Error>>(
+    store: &dyn ObjectStore,
+    key: &str,
+    request: impl Future<Output = std::result::Result<T, E>>,
+) -> Result<T> {
+    match timeout(REQUEST_TIMEOUT, request).await {
+        Ok(outcome) => outcome.map_err(Into::into),
+        Err(_) => {
+            let detail = format!("no response within {} s", REQUEST_TIMEOUT.as_secs());
+            Err(StoreError::Failed { url: store.url(key), detail }.into())
+        }
+    }
+}
+
+/// Runs disk-bound or long-running work off the async threads.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T> {
+    worker::spawn_blocking(work).await.map_err(|error| match error.try_into_panic() {
+        Ok(panic) => std::panic::resume_unwind(panic),
+        // The runtime is shutting down.
+        Err(_) => Error::Cancelled,
+    })
 }
 
 /// Runs `work` under the log's lock, provided that the log is still tiered.

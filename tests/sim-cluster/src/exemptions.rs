@@ -21,7 +21,6 @@ pub(crate) enum Exemption {
     ManualElectionAfterLoss,
     IncompleteDisklessCandidate,
     DisklessTruncation,
-    FaultWhileTieringEnds,
     ExitWithFaultyDisk,
     RestartAfterFaultyDisk,
     RestartAfterFullVolume,
@@ -90,11 +89,6 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::DisklessTruncation,
         "A replica of a diskless partition may discard committed records when the leader changes, \
          because the bucket has them.",
-    ),
-    (
-        Exemption::FaultWhileTieringEnds,
-        "A diskless leader that fails between the end of tiering and its next snapshot loses the \
-         records that were in remote segments (docs/diskless.md).",
     ),
     (Exemption::ExitWithFaultyDisk, "A node may exit while one of its disks fails."),
     (

@@ -116,7 +116,6 @@ impl Simulation {
         for step in steps {
             self.run_until(start + step.at)?;
             self.check_all()?;
-            self.expiry.observe(&step.action);
             let remaining = duration - step.at;
             match step.action.clone() {
                 Action::Admin(operation) => {

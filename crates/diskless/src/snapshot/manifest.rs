@@ -62,7 +62,8 @@ pub(crate) struct Piece {
 pub(crate) struct RemoteSegments {
     /// Producer state at the manifest's `start`.
     pub(crate) producers: Bytes,
-    /// An object that lists the remote segments.
+    /// An object that lists the remote segments. It has no batches, so its `compacted_to` holds
+    /// [`RemoteSegments::local_start`].
     pub(crate) segments: Piece,
 }
 
@@ -158,6 +159,19 @@ impl Manifest {
             .pop(),
             claim: list(reader, Claim::read)?.pop(),
         })
+    }
+}
+
+impl RemoteSegments {
+    /// Returns the writer's local log start offset. Releases before 0.4.0 wrote a log start offset,
+    /// which is a lower bound.
+    pub(crate) fn local_start(&self) -> i64 {
+        self.segments.compacted_to
+    }
+
+    pub(crate) fn with_local_start(mut self, local_start: i64) -> Self {
+        self.segments.compacted_to = local_start;
+        self
     }
 }
 

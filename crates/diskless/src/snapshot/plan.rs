@@ -41,6 +41,7 @@ pub(crate) struct PlanOptions<'a> {
 #[derive(Debug)]
 pub(crate) struct SnapshotPlan {
     pub(crate) log_start: i64,
+    pub(crate) local_start: i64,
     pub(crate) start: i64,
     pub(crate) end: i64,
     pub(crate) epochs: Vec<EpochStart>,
@@ -107,6 +108,7 @@ impl SnapshotPlan {
         let remote_producers = (start > log_start).then(|| log.producers_at(start, at_start));
         Ok(Self {
             log_start,
+            local_start: log.local_log_start_offset(),
             start,
             end,
             epochs: Lineage::up_to(log.leader_epochs(), end).epochs,

@@ -6,10 +6,11 @@ use std::ops::Range;
 use bytes::Bytes;
 use ottla_ids::NodeId;
 use ottla_tiered::{PartitionId, RemoteSegment, SegmentChange, SegmentEvent, SegmentState};
+use ottla_wire::TopicIdPartition;
 use ottla_wire::codec::Reader;
 use ottla_wire::records::crc32c;
 
-use super::{Manifest, Piece, PieceWriter};
+use super::{Manifest, Piece, PieceWriter, RemoteSegments};
 use crate::batches::Chunk;
 use crate::error::{Error, Result};
 use crate::format::{FormatError, body, frame, list, put_bytes, put_list};
@@ -29,13 +30,22 @@ impl LogStore {
         let Some(remote) = manifest.as_ref().and_then(|manifest| manifest.remote.as_ref()) else {
             return Ok(Vec::new());
         };
-        let source = BatchLocation::from_piece(key, &remote.segments);
-        let bytes = self.download(&source).await?;
-        let mut segments = decode(&bytes).map_err(|cause| self.format_error(&source.key, cause))?;
+        let mut segments = self.listed_segments(key, remote).await?;
         let listed = self.list(&partition.key_prefix()).await?;
         let present: BTreeSet<String> = listed.into_iter().map(|object| object.key).collect();
         segments.retain(|it| partition.object_keys(it).iter().all(|key| present.contains(key)));
         Ok(segments)
+    }
+
+    /// Downloads a snapshot's list of remote segments.
+    pub(crate) async fn listed_segments(
+        &self,
+        key: TopicIdPartition,
+        remote: &RemoteSegments,
+    ) -> Result<Vec<RemoteSegment>> {
+        let source = BatchLocation::from_piece(key, &remote.segments);
+        let bytes = self.download(&source).await?;
+        decode(&bytes).map_err(|cause| self.format_error(&source.key, cause))
     }
 
     /// Returns the piece that lists the segments covering `offsets`, uploading it unless the

@@ -111,8 +111,8 @@ impl ReplicaManager {
         if timeout(LAST_SNAPSHOTS_TIMEOUT, replaced).await.is_err() {
             tracing::warn!(
                 "shutting down before the local records of a topic whose tiering was disabled \
-                 are in a snapshot: another leader will keep only the records after the last \
-                 remote segment"
+                 are in a snapshot: the next leader will have to download them from remote \
+                 segments"
             );
         }
     }

@@ -12,7 +12,7 @@ use crate::deletion::COPY_TIMEOUT;
 use crate::error::{Error, Result};
 use crate::metadata::{PartitionId, RemoteSegment, SegmentChange, SegmentState, Writer};
 use crate::objects::{SegmentKeys, pack};
-use crate::storage::{RemoteStorage, with_tiered};
+use crate::storage::{RemoteStorage, blocking, with_tiered};
 use crate::traits::{Activity, LockedLog};
 
 /// One attempt to copy a segment.
@@ -96,7 +96,7 @@ impl<'a> SegmentCopy<'a> {
         let closed = Arc::clone(&self.closed);
         // Intact replicas delete their copies once the segment is in remote storage.
         let read = move || closed.verify().and_then(|()| closed.read_indexes());
-        let indexes = storage.blocking(read).await?;
+        let indexes = blocking(read).await?;
         // A replica that has become a follower may have truncated the segment, which is no damage.
         with_tiered(log, |_| Ok(()))?;
         let indexes = indexes?;
@@ -136,7 +136,7 @@ impl<'a> SegmentCopy<'a> {
             self.require(log, SegmentState::CopyStarted)?;
             let closed = Arc::clone(&self.closed);
             let end = bytes.min(start + storage.part_bytes as u64);
-            let part = storage.blocking(move || closed.read(start..end)).await??;
+            let part = blocking(move || closed.read(start..end)).await??;
             storage.request(key, upload.write(&part)).await?;
         }
         storage.request(key, upload.finish()).await

@@ -2,12 +2,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use ottla_object_store::ObjectStore;
 use ottla_wire::Uuid;
 
+use crate::discovery::unreadable;
 use crate::error::Result;
 use crate::metadata::RemoteSegment;
 use crate::objects::{Chunks, Manifest, SegmentKeys};
-use crate::storage::RemoteStorage;
+use crate::storage::{RemoteStorage, request};
 
 /// Maximum memory for cached indexes, enough for about 25 segments of 1 GiB. Kafka's larger default
 /// is meant for an on-disk cache.
@@ -91,18 +93,19 @@ impl RemoteStorage {
         if let Some(manifest) = cached {
             return Ok(manifest);
         }
-        let manifest = Arc::new(self.download(keys).await?);
+        let manifest = Arc::new(Manifest::download(self.parts.store.as_ref(), keys).await?);
         self.cache.lock().insert(segment.id, Arc::clone(&manifest));
         Ok(manifest)
     }
+}
 
-    pub(crate) async fn download(&self, keys: &SegmentKeys) -> Result<Manifest> {
-        let store = &self.parts.store;
+impl Manifest {
+    pub(crate) async fn download(store: &dyn ObjectStore, keys: &SegmentKeys) -> Result<Self> {
         let (manifest, indexes) = tokio::try_join!(
-            self.request(&keys.manifest, store.get(&keys.manifest)),
-            self.request(&keys.indexes, store.get(&keys.indexes))
+            request(store, &keys.manifest, store.get(&keys.manifest)),
+            request(store, &keys.indexes, store.get(&keys.indexes))
         )?;
-        Manifest::parse(&manifest, &indexes)
-            .map_err(|detail| self.unreadable(&keys.manifest, detail))
+        Self::parse(&manifest, &indexes)
+            .map_err(|detail| unreadable(store, &keys.manifest, &detail))
     }
 }

@@ -3,13 +3,15 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::{Buf, Bytes};
+use ottla_object_store::ObjectStore;
 use ottla_wire::records::{BatchHeader, HEADER_BYTES};
 
+use crate::discovery::unreadable;
 use crate::error::{Error, Result};
 use crate::lineage::SegmentRange;
 use crate::metadata::PartitionId;
 use crate::objects::{Manifest, SegmentKeys};
-use crate::storage::RemoteStorage;
+use crate::storage::{RemoteStorage, blocking, request};
 
 /// Extra bytes read to cover the distance from an index entry to the target batch. This is four
 /// times the default `index.interval.bytes`.
@@ -125,25 +127,32 @@ impl<'a> Cursor<'a> {
         Ok(Some(header))
     }
 
-    /// Reads from the start of a range: the whole range or, if the segment is compressed, the rest
-    /// of one chunk.
     async fn read(&self, range: Range<u64>) -> Result<Bytes> {
-        let storage = self.storage;
-        let key = &self.keys.records;
-        let start = range.start;
-        let stored = match &self.manifest.chunks {
-            None => start..range.end.min(self.segment_bytes),
-            Some(chunks) => {
-                chunks.stored_range(start).ok_or_else(|| self.damaged("no chunk holds it"))?
-            }
-        };
-        let mut bytes = storage.request(key, storage.parts.store.get_range(key, stored)).await?;
-        if self.manifest.chunks.is_some() {
-            let manifest = Arc::clone(&self.manifest);
-            let unpack =
-                move || manifest.chunks.as_ref().expect("checked above").unpack(&bytes, start);
-            bytes = storage.blocking(unpack).await?.map_err(|detail| self.damaged(detail))?;
-        }
-        if bytes.is_empty() { Err(self.damaged("the object ends too early")) } else { Ok(bytes) }
+        let range = range.start..range.end.min(self.segment_bytes);
+        let store = self.storage.parts.store.as_ref();
+        read_records(store, &self.keys.records, &self.manifest, range).await
     }
+}
+
+/// Reads from the start of a range in a segment: the whole range or, if the segment is compressed,
+/// the rest of one chunk.
+pub(crate) async fn read_records(
+    store: &dyn ObjectStore,
+    key: &str,
+    manifest: &Arc<Manifest>,
+    range: Range<u64>,
+) -> Result<Bytes> {
+    let start = range.start;
+    let damaged = |detail: &str| unreadable(store, key, &format!("position {start}: {detail}"));
+    let stored = match &manifest.chunks {
+        None => range,
+        Some(chunks) => chunks.stored_range(start).ok_or_else(|| damaged("no chunk holds it"))?,
+    };
+    let mut bytes = request(store, key, store.get_range(key, stored)).await?;
+    if manifest.chunks.is_some() {
+        let manifest = Arc::clone(manifest);
+        let unpack = move || manifest.chunks.as_ref().expect("checked above").unpack(&bytes, start);
+        bytes = blocking(unpack).await?.map_err(|detail| damaged(&detail))?;
+    }
+    if bytes.is_empty() { Err(damaged("the object ends too early")) } else { Ok(bytes) }
 }

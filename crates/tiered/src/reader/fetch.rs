@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
 use crate::objects::SegmentKeys;
-use crate::storage::{RemoteStorage, with_tiered};
+use crate::storage::{RemoteStorage, blocking, with_tiered};
 use crate::traits::LockedLog;
 
 /// The result of a read, consisting of complete batches from one segment.
@@ -162,7 +162,7 @@ impl RemoteStorage {
             })
         })?;
         let slice = read.slice;
-        let bytes = self.blocking(move || slice.read()).await??;
+        let bytes = blocking(move || slice.read()).await??;
         let records = bytes.slice(..headers(&bytes).map(|header| header.size()).sum::<usize>());
         Ok(RemoteRecords { records, aborted_transactions: read.aborted_transactions })
     }

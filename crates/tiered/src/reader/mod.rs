@@ -7,4 +7,5 @@ mod timestamps;
 
 pub use cache::INDEX_CACHE_BYTES_MAX;
 pub(crate) use cache::IndexCache;
+pub(crate) use cursor::read_records;
 pub use fetch::RemoteRecords;

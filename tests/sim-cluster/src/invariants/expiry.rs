@@ -4,7 +4,6 @@
 //! limit is fixed once every replica has applied the change.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use ottla_ids::NodeId;
 use ottla_metadata::{MetadataImage, PartitionImage};
@@ -12,12 +11,8 @@ use ottla_wire::TopicIdPartition;
 
 use super::recovery::{self, Statuses};
 use super::{RunningNode, require};
-use crate::exemptions::Exemption;
-use crate::scenario::{Action, AdminOperation, MembershipChange, NodeFault, Scenario};
-use crate::{Violation, trace};
-
-/// The time after a fault within which it may still cause a failover.
-const FAILOVER_DELAY_MAX: Duration = Duration::from_secs(4);
+use crate::Violation;
+use crate::scenario::{AdminOperation, Scenario};
 
 #[derive(Default)]
 pub struct ExpiryBound {
@@ -25,7 +20,6 @@ pub struct ExpiryBound {
     topics: Vec<String>,
     /// The highest log start offset that each partition may have.
     limits: BTreeMap<TopicIdPartition, i64>,
-    suspended_until: Duration,
 }
 
 impl ExpiryBound {
@@ -37,32 +31,15 @@ impl ExpiryBound {
             let deletes_records = scenario.has_operation(|operation| {
                 matches!(*operation, AdminOperation::DeleteRecords { topic, .. } if topic == index)
             });
-            changes_tiering && !deletes_records && !spec.has_retention
+            let may_lose_records = scenario.permits_loss
+                && scenario.always_diskless_topics().all(|topic| topic.name != spec.name);
+            changes_tiering && !may_lose_records && !deletes_records && !spec.has_retention
         });
         Self { topics: topics.map(|(_, spec)| spec.name.clone()).collect(), ..Self::default() }
     }
 
-    /// Suspends the check for any fault except a clean shutdown.
-    pub fn observe(&mut self, action: &Action) {
-        let duration = match *action {
-            Action::Membership(MembershipChange::Die { .. }) => Duration::ZERO,
-            Action::Admin(_)
-            | Action::Membership(_)
-            | Action::PauseWrites { .. }
-            | Action::Node { fault: NodeFault::Stop, .. } => return,
-            Action::Node { duration, .. } | Action::Bucket { duration, .. } => duration,
-        };
-        let until = trace::now() + duration + FAILOVER_DELAY_MAX;
-        self.suspended_until = self.suspended_until.max(until);
-        Exemption::FaultWhileTieringEnds.applies_if(!self.limits.is_empty());
-        self.limits.clear();
-    }
-
     /// `image` is the newest metadata on any of the nodes.
     pub fn check(&mut self, image: &MetadataImage, nodes: &[RunningNode]) -> Result<(), Violation> {
-        if trace::now() < self.suspended_until {
-            return Ok(());
-        }
         for topic in self.topics.iter().filter_map(|name| image.topics.by_name(name)) {
             for (index, metadata) in &topic.partitions {
                 let key = TopicIdPartition::new(topic.id, *index);

@@ -160,6 +160,38 @@ async fn remote_segments_are_deleted_only_after_a_snapshot_has_their_local_recor
 }
 
 #[tokio::test(start_paused = true)]
+async fn failover_right_after_the_end_of_tiering_keeps_exactly_the_leaders_records() {
+    for has_remote_only_records in [false, true] {
+        let mut host = Host::tiered().await;
+        let mut local_start = 0;
+        if has_remote_only_records {
+            local_start = offload(host.fixture.partitions(), &host.partition).await;
+        }
+        host.produce(30).await;
+        sleep(OUTAGE).await;
+        host.fixture.partitions().stop_remote_storage().await;
+        host.end_tiering();
+
+        let next = host.successor(MemoryDisk::new(2), &[]);
+        next.served().await;
+        let size = |host: &Host| host.partition.with_log(|log| log.size());
+        assert_eq!(size(&next), size(&host));
+        wait_until(|| next.copied_segments() == 0).await;
+        assert_eq!(next.offsets_after_failover().await, (local_start, 60));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn failover_after_the_end_of_tiering_starts_after_a_deleted_segment() {
+    let mut host = Host::tiered().await;
+    host.fixture.partitions().stop_remote_storage().await;
+    host.end_tiering();
+    let (deleted, _) = &host.bucket.catalog.segments(&host.partition.remote_id())[1];
+    host.lose_objects(&deleted.id.to_string()).await;
+    assert_eq!(host.offsets_after_failover().await, (deleted.next_offset(), 30));
+}
+
+#[tokio::test(start_paused = true)]
 async fn shutdown_right_after_the_end_of_tiering_writes_the_snapshot_first() {
     let mut host = Host::tiered().await;
     host.end_tiering();
