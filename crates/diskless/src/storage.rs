@@ -21,7 +21,8 @@ use crate::journal::FailoverState;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Minimum transfer rate, used to extend the timeout of a request with a payload.
 const BYTES_PER_SECOND_MIN: u64 = 32 << 10;
-/// Target size of a piece or journal object. A single batch may exceed it.
+/// Target size of a piece or journal object. A single batch may exceed it, and journal objects
+/// grow during a backlog.
 const OBJECT_BYTES: usize = 8 << 20;
 /// A node's memory limit for pieces being uploaded or downloaded.
 const MEMORY_BYTES_MAX: usize = 64 << 20;

@@ -28,6 +28,7 @@ pub(super) enum GatherOutcome {
 #[derive(Debug)]
 pub(super) struct Contribution {
     chunk: Chunk,
+    crc: u32,
     log_start: i64,
     /// True if the log has no further records to upload.
     pub(super) is_drained: bool,
@@ -62,7 +63,9 @@ pub(super) fn gather<L: LeaderLog>(
             // A follower may truncate its log, so the bytes are valid only if this broker is still
             // the leader.
             with_locked_log(log.as_ref(), |_| Ok(()))?;
-            Ok(Some(Contribution { chunk: chunk?, log_start, is_drained: batches.is_done() }))
+            let chunk = chunk?;
+            let crc = crc32c(&chunk.bytes);
+            Ok(Some(Contribution { chunk, crc, log_start, is_drained: batches.is_done() }))
         });
         let outcome = match contribution {
             Ok(Some(contribution)) => {
@@ -130,7 +133,7 @@ pub(super) fn encode(contributions: &[(QueuedMember, Contribution)], time_ms: i6
             offsets: offsets.clone(),
             position: position - bytes.len() as u64,
             bytes: bytes.len(),
-            crc: crc32c(bytes),
+            crc: contribution.crc,
         }
     };
     let mut entries: Vec<IndexEntry> = contributions.iter().map(entry).collect();

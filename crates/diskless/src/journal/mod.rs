@@ -21,6 +21,7 @@ mod members;
 pub(crate) mod object;
 mod pacing;
 mod reading;
+mod sizing;
 mod trim;
 mod upload;
 mod write;

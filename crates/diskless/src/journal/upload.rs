@@ -14,11 +14,13 @@ use ottla_tiered::PartitionId;
 use ottla_wire::TopicIdPartition;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell};
+use tokio::time::Instant;
 
 use super::gather::{GatherOutcome, encode, gather};
 use super::members::{MemberState, Members, Membership, QueuedMember};
 use super::object::ObjectIndex;
 use super::pacing::Pacing;
+use super::sizing::next_limit;
 use super::write::{Write, WriteOutcome};
 use crate::error::{Error, Result};
 use crate::keys::JournalId;
@@ -52,6 +54,8 @@ pub struct Journal<L> {
 pub struct UploadStats {
     pub bytes: u64,
     pub partitions: usize,
+    /// True if enough records were waiting to fill an object. The next upload should start at once.
+    pub had_backlog: bool,
 }
 
 #[derive(Default)]
@@ -59,6 +63,8 @@ struct UploadState {
     object: Option<PendingObject>,
     /// Creation time of the last object whose sequence number the writer has passed.
     last_completed_ms: Option<i64>,
+    /// The size limit for objects, once a backlog has shown how fast large writes are.
+    bytes_max: Option<usize>,
 }
 
 struct PendingObject {
@@ -67,6 +73,7 @@ struct PendingObject {
     bytes: Bytes,
     /// The offsets that each entry reaches, and whether that is the end of its log.
     entries: Vec<(QueuedMember, JournaledOffsets, bool)>,
+    has_backlog: bool,
 }
 
 impl<L> std::fmt::Debug for Journal<L> {
@@ -120,20 +127,26 @@ impl<L: LeaderLog> Journal<L> {
     pub async fn upload(&self) -> Result<Option<UploadStats>> {
         let mut upload_state = self.upload_state.lock().await;
         if upload_state.object.is_none() {
-            upload_state.object = self.build_object().await?;
+            let bytes_max = upload_state.bytes_max.unwrap_or(self.store.object_bytes);
+            upload_state.object = self.build_object(bytes_max).await?;
         }
         let Some(object) = &upload_state.object else { return Ok(None) };
         let key = self.id.object_key(object.number);
         // With a backlog, the network is the limit, and a hedge would compete for it.
-        let is_drained = object.entries.iter().all(|(_, _, is_drained)| *is_drained);
-        let hedge_delay = self.pacing.lock().on_started().filter(|_| is_drained);
+        let hedge_delay = self.pacing.lock().on_started().filter(|_| !object.has_backlog);
         let bytes = object.bytes.clone();
         let write = Write { store: &self.store, pacing: &self.pacing, key: &key, bytes };
+        let started_at = Instant::now();
         let other = match write.run(hedge_delay).await? {
             WriteOutcome::Written => None,
             WriteOutcome::Taken(found) => Some(ObjectIndex::decode(&found)),
         };
         let Some(object) = upload_state.object.take() else { return Ok(None) };
+        if object.has_backlog && other.is_none() {
+            let limit =
+                next_limit(self.store.object_bytes, object.bytes.len(), started_at.elapsed());
+            upload_state.bytes_max = Some(limit);
+        }
         let since_ms = upload_state
             .last_completed_ms
             .replace(object.created_ms)
@@ -168,12 +181,15 @@ impl<L: LeaderLog> Journal<L> {
         stored.iter().for_each(|(log, offsets)| log.on_journaled(*offsets));
         let bytes = object.bytes.len() as u64;
         let partitions = object.entries.len();
-        Ok(other.is_none().then_some(UploadStats { bytes, partitions }))
+        Ok(other.is_none().then_some(UploadStats {
+            bytes,
+            partitions,
+            had_backlog: object.has_backlog,
+        }))
     }
 
-    async fn build_object(&self) -> Result<Option<PendingObject>> {
+    async fn build_object(&self, bytes_max: usize) -> Result<Option<PendingObject>> {
         let queued_members = self.members.lock().queued_members();
-        let bytes_max = self.store.object_bytes;
         if queued_members.is_empty() {
             return Ok(None);
         }
@@ -215,12 +231,14 @@ impl<L: LeaderLog> Journal<L> {
         let entries = contributions.iter().map(|(queued, contribution)| {
             (*queued, contribution.offsets(), contribution.is_drained)
         });
-        Ok((!contributions.is_empty()).then(|| PendingObject {
-            number,
-            created_ms,
-            bytes: encode(&contributions, created_ms),
-            entries: entries.collect(),
-        }))
+        if contributions.is_empty() {
+            return Ok(None);
+        }
+        let bytes = encode(&contributions, created_ms);
+        let has_backlog = bytes.len() >= self.store.object_bytes
+            || contributions.iter().any(|(_, contribution)| !contribution.is_drained);
+        let entries = entries.collect();
+        Ok(Some(PendingObject { number, created_ms, bytes, entries, has_backlog }))
     }
 
     /// Records a successful upload and returns the logs to notify.

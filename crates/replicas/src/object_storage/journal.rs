@@ -60,6 +60,9 @@ impl LogStoreManager {
                     Ok(None) => break started_at,
                     Ok(Some(uploaded)) => {
                         self.counts.lock().uploaded(uploaded.bytes, started_at.elapsed());
+                        if uploaded.had_backlog {
+                            break started_at;
+                        }
                         let configured = self.intervals.borrow().upload;
                         break started_at + self.journal.upload_interval(configured);
                     }

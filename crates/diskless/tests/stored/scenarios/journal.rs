@@ -36,11 +36,11 @@ async fn a_backlog_fills_objects_of_bounded_size_and_delays_no_other_partition()
     let world = World::new(1, &[Kind::Plain; 2], 1000);
     let node = broker(&world, 1);
     let _leaders = (fail_over(&node, 0, 0).await, fail_over(&node, 1, 0).await);
-    produce(&node, 0, 0, 100);
-    for count in 1..4 {
+    produce(&node, 0, 0, 200);
+    for (count, limit) in [(1, 1000), (2, 4000), (3, 4000)] {
         produce(&node, 1, 0, 1);
         let bytes = node.journal.upload().await.unwrap().unwrap().bytes;
-        assert!((900..1200).contains(&bytes), "{bytes}");
+        assert!((limit - 100..limit + 200).contains(&bytes), "{bytes}");
         assert_eq!(acknowledged(&world, 1), count);
     }
 }

@@ -93,3 +93,20 @@ async fn failed_upload_does_not_wait_for_a_hanging_hedge() {
     assert_eq!(acknowledged(&world, 0), 11);
     assert!(started_at.elapsed() < Duration::from_secs(1), "{:?}", started_at.elapsed());
 }
+
+#[tokio::test(start_paused = true)]
+async fn objects_grow_during_a_backlog_unless_writes_are_slow() {
+    let world = World::new(1, &[Kind::Plain], 1000);
+    let node = broker(&world, 1);
+    let _leader = fail_over(&node, 0, 0).await;
+    produce(&node, 0, 0, 400);
+    let mut kilobytes = Vec::new();
+    for write_ms in [150, 150, 1900, 1900, 150] {
+        node.link.delay_journal_writes(move || (Duration::from_millis(write_ms), Duration::ZERO));
+        let uploaded = node.journal.upload().await.unwrap().unwrap();
+        assert!(uploaded.had_backlog);
+        kilobytes.push((uploaded.bytes + 500) / 1000);
+    }
+    assert_eq!(kilobytes, [1, 4, 4, 2, 1]);
+    fail_over(&broker(&world, 2), 0, 1).await;
+}

@@ -6,7 +6,7 @@ use ottla_ids::LeaderEpoch;
 use ottla_metadata::config::topic::OTTLA_DISKLESS_ENABLE;
 use ottla_wire::ErrorCode;
 use ottla_world::memory::MemoryDisk;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::wait_until;
@@ -65,6 +65,26 @@ async fn uploads_respect_their_interval() {
     let counts =
         host.fixture.partitions().log_store_report().expect("object storage is configured").counts;
     assert!((1..=12).contains(&counts.uploads), "{counts:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn backlog_does_not_wait_for_the_interval() {
+    let interval = Duration::from_secs(10);
+    let host = Host::new(&DISKLESS);
+    host.served().await;
+    let manager = host.fixture.partitions().cluster.log_store.load_full().expect("started");
+    manager.intervals.send_modify(|intervals| intervals.upload = interval);
+    // The first periodic snapshot would upload the records too.
+    sleep(interval).await;
+    let large = batch(&[&"x".repeat(1_000_000)]);
+    let started_at = Instant::now();
+    for _ in 0..10 {
+        host.partition.append(large.clone(), append(1)).expect("the leader should be serving");
+    }
+    wait_until(|| host.high_watermark() == 10).await;
+    assert!(started_at.elapsed() < interval);
+    host.produce(1).await;
+    assert!(started_at.elapsed() >= interval, "the backlog has ended");
 }
 
 #[tokio::test(start_paused = true)]
