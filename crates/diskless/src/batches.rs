@@ -3,13 +3,18 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use bytes::Bytes;
-use ottla_log::{FileSlice, Log};
+use ottla_log::FileSlice;
+use ottla_tiered::LockedLog;
 use ottla_wire::records::{BatchHeader, BatchViews, HEADER_BYTES};
 
 use crate::error::{Error, Result};
+use crate::storage::with_locked_log;
+
+/// Maximum number of segments that are opened in one hold of the log's lock.
+const SEGMENTS_PER_STEP: usize = 8;
 
 /// A reader for the remaining batches in an offset range.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct BatchReader {
     offsets: Range<i64>,
     slices: VecDeque<FileSlice>,
@@ -25,8 +30,25 @@ pub(crate) struct Chunk {
 }
 
 impl BatchReader {
-    pub(crate) fn new(log: &Log, offsets: Range<i64>) -> Result<Self> {
-        Ok(Self { slices: log.slices(offsets.clone())?.into(), offsets })
+    /// Opens the segments in several holds of the log's lock.
+    ///
+    /// # Errors
+    /// Returns [`Error::Conflict`] if records are deleted before their segment is open.
+    pub(crate) fn open(log: &impl LockedLog, offsets: Range<i64>) -> Result<Self> {
+        let mut slices = VecDeque::new();
+        let mut next = offsets.start;
+        while next < offsets.end {
+            next = with_locked_log(log, |log| {
+                if next < log.local_log_start_offset() {
+                    return Err(Error::Conflict);
+                }
+                let last = log.closed_segments(next).nth(SEGMENTS_PER_STEP - 1);
+                let end = last.map_or(offsets.end, |last| last.next_offset.min(offsets.end));
+                slices.extend(log.slices(next..end)?);
+                Ok(end)
+            })?;
+        }
+        Ok(Self { offsets, slices })
     }
 
     pub(crate) fn is_done(&self) -> bool {

@@ -258,12 +258,14 @@ impl<L: LeaderLog> Leader<L> {
                 .build(&self.leadership.partition, manifest, tail, log, building_from)
                 .await?;
         }
+        // Without a claim, the local disk is the source of truth again, so the records must be
+        // durable there.
+        if !self.is_claiming {
+            let log = Arc::clone(&self.log);
+            let now_ms = self.store.now_ms();
+            self.store.blocking(move || log.flush(now_ms)).await?;
+        }
         with_locked_log(self.log.as_ref(), |log| {
-            // Without a claim, the local disk is the source of truth again, so the records must be
-            // durable there.
-            if !self.is_claiming {
-                log.flush(self.store.now_ms())?;
-            }
             Ok(log.assign_epoch_start(self.fencing_token.leader_epoch)?)
         })
     }
@@ -373,7 +375,7 @@ impl<L: LeaderLog> Leader<L> {
             is_urgent,
             piece_bytes: self.store.object_bytes,
         };
-        let plan = with_locked_log(self.log.as_ref(), |log| SnapshotPlan::new(log, &options))?;
+        let plan = SnapshotPlan::new(self.log.as_ref(), &options)?;
         if let Some(previous) = previous.filter(|_| plan.drops_records) {
             tracing::warn!(
                 partition = %self.leadership.partition, snapshot_end = previous.end, end = plan.end,

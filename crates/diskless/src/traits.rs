@@ -3,6 +3,8 @@ use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_tiered::LockedLog;
 use ottla_wire::Uuid;
 
+use crate::error::Result;
+
 /// The part of a log that is in object storage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct JournaledOffsets {
@@ -37,6 +39,12 @@ pub trait LeaderLog: LockedLog + 'static {
     /// Requests a prompt call to [`crate::Leader::snapshot`]. Acknowledgments may be waiting for
     /// it.
     fn request_snapshot(&self);
+
+    /// Syncs the log without holding its lock meanwhile. Blocks on disk I/O.
+    ///
+    /// # Errors
+    /// Fails unless all records are durable.
+    fn flush(&self, now_ms: i64) -> Result<()>;
 }
 
 /// An image of the cluster metadata.

@@ -91,7 +91,7 @@ fn pending_batches(
     queued: &QueuedMember,
     log: &impl LeaderLog,
 ) -> Result<Option<(BatchReader, i64)>> {
-    with_locked_log(log, |log| {
+    let pending = with_locked_log(log, |log| {
         let stored = queued.stored;
         let end = end_in_epoch(log, queued.leader_epoch);
         let log_start = log.log_start_offset().min(end);
@@ -101,8 +101,10 @@ fn pending_batches(
         if queued.is_waiting || stored.end < log.local_log_start_offset() {
             return Err(Error::Conflict);
         }
-        Ok(Some((BatchReader::new(log, stored.end..end.max(stored.end))?, log_start)))
-    })
+        Ok(Some((stored.end..end.max(stored.end), log_start)))
+    })?;
+    let Some((offsets, log_start)) = pending else { return Ok(None) };
+    Ok(Some((BatchReader::open(log, offsets)?, log_start)))
 }
 
 /// Returns the largest per-member limit at which everything fits. Space that small members do not

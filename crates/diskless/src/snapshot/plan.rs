@@ -1,5 +1,4 @@
-//! Plans a snapshot under the log's lock: its offsets, the pieces to reuse, and the batches to
-//! upload.
+//! Plans a snapshot: its offsets, the pieces to reuse, and the batches to upload.
 //!
 //! Old pieces followed by all later records form a valid log, no matter how much the local log has
 //! been compacted. If a new piece has compaction gaps, however, every old piece must be compared
@@ -9,11 +8,13 @@ use std::path::PathBuf;
 
 use ottla_ids::LeaderEpoch;
 use ottla_log::{EpochStart, Log, ProducersAt};
+use ottla_tiered::LockedLog;
 
 use super::{Manifest, Piece};
 use crate::batches::BatchReader;
 use crate::error::{Error, Result};
 use crate::lineage::{Lineage, end_in_epoch};
+use crate::storage::with_locked_log;
 
 /// A value that changes whenever a log is compacted. It includes the path because the count resets
 /// when the log moves.
@@ -59,7 +60,37 @@ pub(crate) struct SnapshotPlan {
 }
 
 impl SnapshotPlan {
-    pub(crate) fn new(log: &Log, options: &PlanOptions<'_>) -> Result<Self> {
+    /// Returns [`Error::Conflict`] if the log is compacted while its segments are being opened, or
+    /// if retention deletes one of them first.
+    pub(crate) fn new(log: &impl LockedLog, options: &PlanOptions<'_>) -> Result<Self> {
+        let (mut plan, mut pieces, is_compacted) = with_locked_log(log, |log| {
+            let (plan, pieces) = Self::without_batches(log, options)?;
+            Ok((plan, pieces, log.config().cleanup_policy.compact))
+        })?;
+        let Self { start, end, .. } = plan;
+        let after = |pieces: &[Piece]| pieces.last().map_or(start, |last| last.offsets.end)..end;
+        plan.rest = BatchReader::open(log, after(&pieces))?;
+        if !plan.rest.is_done() {
+            pieces.truncate(unmerged_count(&pieces, plan.rest.bytes(), options.piece_bytes));
+            plan.rest = BatchReader::open(log, after(&pieces))?;
+        }
+        let is_known = pieces.is_empty() || options.verified_compactions == Some(&plan.compactions);
+        let is_due = is_compacted && !options.is_urgent;
+        let compares = !is_known && (options.must_compare || is_due);
+        plan.is_exact = is_known || compares;
+        for piece in pieces {
+            let offsets = piece.offsets.start.max(start)..piece.offsets.end;
+            let batches = compares.then(|| BatchReader::open(log, offsets)).transpose()?;
+            plan.reused.push((piece, batches));
+        }
+        if with_locked_log(log, |log| Ok(compaction_version(log)))? != plan.compactions {
+            return Err(Error::Conflict);
+        }
+        Ok(plan)
+    }
+
+    /// Chooses the offsets. Also returns the old pieces that could be reused.
+    fn without_batches(log: &Log, options: &PlanOptions<'_>) -> Result<(Self, Vec<Piece>)> {
         let log_start = log.log_start_offset();
         let log_end = end_in_epoch(log, options.leader_epoch);
         if log_end < log.local_log_start_offset() {
@@ -80,22 +111,6 @@ impl SnapshotPlan {
         let committed = log.high_watermark().max(shared).clamp(start, log_end);
         let end = if options.includes_uncommitted { log_end } else { committed };
 
-        let mut pieces = usable_pieces(previous, start, shared);
-        let after = |pieces: &[Piece]| pieces.last().map_or(start, |last| last.offsets.end)..end;
-        let mut rest = BatchReader::new(log, after(&pieces))?;
-        if !rest.is_done() {
-            pieces.truncate(unmerged_count(&pieces, rest.bytes(), options.piece_bytes));
-            rest = BatchReader::new(log, after(&pieces))?;
-        }
-        let compactions = (log.directory().to_owned(), log.compactions());
-        let is_known = pieces.is_empty() || options.verified_compactions == Some(&compactions);
-        let is_due = log.config().cleanup_policy.compact && !options.is_urgent;
-        let compares = !is_known && (options.must_compare || is_due);
-        let with_batches = |piece: Piece| {
-            let offsets = piece.offsets.start.max(start)..piece.offsets.end;
-            Ok((piece, compares.then(|| BatchReader::new(log, offsets)).transpose()?))
-        };
-
         // Producer state cannot be compared, so it is not reused from another leader's snapshot if
         // that snapshot is in doubt.
         let is_trusted = options.is_own || !options.must_compare;
@@ -106,7 +121,7 @@ impl SnapshotPlan {
             .filter(|previous| previous.start <= shared)
             .and_then(|it| Some((it.start, &it.remote.as_ref()?.producers)));
         let remote_producers = (start > log_start).then(|| log.producers_at(start, at_start));
-        Ok(Self {
+        let plan = Self {
             log_start,
             local_start: log.local_log_start_offset(),
             start,
@@ -114,14 +129,19 @@ impl SnapshotPlan {
             epochs: Lineage::up_to(log.leader_epochs(), end).epochs,
             producers: log.producers_at(end, at_end)?,
             remote_producers: remote_producers.transpose()?,
-            reused: pieces.into_iter().map(with_batches).collect::<Result<_>>()?,
-            rest,
-            compactions,
-            is_exact: is_known || compares,
+            reused: Vec::new(),
+            rest: BatchReader::default(),
+            compactions: compaction_version(log),
+            is_exact: false,
             drops_records: previous
                 .is_some_and(|it| it.end > shared.max(log_start).max(it.log_start)),
-        })
+        };
+        Ok((plan, usable_pieces(previous, start, shared)))
     }
+}
+
+fn compaction_version(log: &Log) -> CompactionVersion {
+    (log.directory().to_owned(), log.compactions())
 }
 
 /// Returns the first offset that is not in a remote segment.

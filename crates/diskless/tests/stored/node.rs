@@ -468,6 +468,10 @@ impl LeaderLog for Handle {
         *self.is_fenced.lock() = true;
     }
 
+    fn flush(&self, now_ms: i64) -> ottla_diskless::Result<()> {
+        Ok(self.with_log(|log| log.flush(now_ms)).ok_or(ottla_diskless::Error::Cancelled)??)
+    }
+
     fn request_snapshot(&self) {
         self.snapshot_requested.notify_one();
     }

@@ -73,6 +73,7 @@ impl LogStoreManager {
         let mut stalled = self.partition_tasks.progress();
         stalled.retain(|(partition, progress)| {
             progress.as_of.elapsed() > limit
+                && !partition.is_lock_stuck()
                 && (progress.phase == StoragePhase::Recovering || progress.lag(partition).is_some())
         });
         let oldest = stalled.iter().min_by_key(|(_, progress)| progress.as_of);

@@ -72,9 +72,11 @@ impl ReplicaManager {
         let mut by_topic: BTreeMap<Arc<str>, StoredTopicReport> = BTreeMap::new();
         for (partition, progress) in manager.partition_tasks.progress() {
             let topic = by_topic.entry(Arc::clone(partition.topic())).or_default();
-            let lag = progress.lag(&partition).unwrap_or_default();
-            topic.snapshot_lag = topic.snapshot_lag.max(lag);
-            topic.unjournaled_bytes += partition.unjournaled_bytes();
+            if !partition.is_lock_stuck() {
+                let lag = progress.lag(&partition).unwrap_or_default();
+                topic.snapshot_lag = topic.snapshot_lag.max(lag);
+                topic.unjournaled_bytes += partition.unjournaled_bytes();
+            }
             match progress.phase {
                 StoragePhase::Recovering => topic.recovering += 1,
                 StoragePhase::Switching => topic.unclaimed += 1,

@@ -128,7 +128,11 @@ impl LogStoreManager {
         loop {
             let Some(replicas) = replicas.upgrade() else { return };
             self.reconcile(&replicas);
-            let fenced = replicas.all().into_iter().filter(|partition| partition.is_fenced());
+            let fenced = replicas.all().into_iter().filter(|partition| {
+                partition.is_serving_blocked()
+                    && !partition.is_lock_stuck()
+                    && partition.is_fenced()
+            });
             let error =
                 "object storage has a leader with a higher epoch than this broker's metadata";
             fenced_job.finish_round(fenced.map(|partition| (partition.remote_id(), error)));
@@ -150,8 +154,14 @@ impl LogStoreManager {
         let mut former = std::mem::take(&mut *tasks);
         let mut due = Vec::new();
         for partition in replicas.all() {
-            let Some(task_spec) = partition.storage_task_spec() else { continue };
             let id = partition.key();
+            // A slow disk must not delay the failover of other partitions.
+            if partition.is_lock_stuck() {
+                tasks.extend(former.remove_entry(&id));
+                self.request_reconcile();
+                continue;
+            }
+            let Some(task_spec) = partition.storage_task_spec() else { continue };
             let is_same = |task: &Task| {
                 task.task_spec == task_spec && Arc::ptr_eq(&task.log.partition, &partition)
             };

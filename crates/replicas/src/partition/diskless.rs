@@ -368,4 +368,17 @@ impl LeaderLog for LeaderLogHandle {
     fn request_snapshot(&self) {
         self.snapshot_requested.notify_one();
     }
+
+    fn flush(&self, now_ms: i64) -> Result<(), Error> {
+        let slot = || self.partition.slot.load_full();
+        let prepared = self.with_log(|log| (log.prepare_flush(), slot()));
+        let (pending, flushed_slot) = prepared.ok_or(Error::Cancelled)?;
+        let Some(pending) = pending? else { return Ok(()) };
+        let outcome = pending.run();
+        // The log must learn of a failed sync even if the leader epoch has ended.
+        let finished = self.partition.with_log(|log| {
+            Arc::ptr_eq(&flushed_slot, &slot()).then(|| log.finish_flush(outcome, now_ms))
+        });
+        Ok(finished.flatten().ok_or(Error::Cancelled)??)
+    }
 }

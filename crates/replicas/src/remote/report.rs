@@ -64,6 +64,7 @@ impl ReplicaManager {
         let led: Vec<_> =
             remote.partition_tasks.tasks.lock().values().filter_map(leader_status).collect();
         let mut partitions: Vec<_> = (led.into_iter())
+            .filter(|(partition, ..)| !partition.is_lock_stuck())
             .filter_map(|(partition, status, since)| partition_report(&partition, status, since))
             .collect();
         partitions

@@ -104,7 +104,9 @@ impl RemoteLogManager {
     }
 
     fn reconcile(self: &Arc<Self>, partitions: &[Arc<Partition>]) {
-        let due: Vec<_> = (partitions.iter())
+        let (stuck, available): (Vec<_>, Vec<_>) =
+            partitions.iter().partition(|partition| partition.is_lock_stuck());
+        let due: Vec<_> = (available.into_iter())
             .filter_map(|partition| {
                 let task_spec = partition.tiering_task_spec()?;
                 Some((partition, task_spec, partition.with_log(|log| log.highest_remote_offset())?))
@@ -113,6 +115,11 @@ impl RemoteLogManager {
         let interval = self.config.load().interval;
         let mut tasks = self.partition_tasks.tasks.lock();
         let mut former = std::mem::take(&mut *tasks);
+        // A slow disk must not delay the tasks of other partitions.
+        for partition in stuck {
+            tasks.extend(former.remove_entry(&partition.key()));
+            self.request_reconcile();
+        }
         for (partition, task_spec, highest_remote_offset) in due {
             let id = partition.key();
             let is_same = |task: &Task| {
