@@ -60,6 +60,9 @@ const OBSERVED: &[&str] = &[
     "bit flipped",
     "tombstone expired",
     "compaction under load",
+    "quiet partition woken",
+    "many segments expired",
+    "week-long outage",
 ];
 
 /// Operations that may fail in any one run, but must succeed in some run.
@@ -76,6 +79,7 @@ const OPERATIONS: &[&str] = &[
     "LimitInternalBatches",
     "SetQuota",
     "LowerRetention",
+    "SetRetentionMs",
     "SetBrokerConfig",
     "SetTiering",
     "SetDiskless",

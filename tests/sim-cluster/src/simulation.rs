@@ -4,6 +4,7 @@ mod compaction;
 mod cut_off;
 mod damage;
 mod full_volumes;
+mod scale;
 mod self_managed;
 
 use std::sync::Arc;
@@ -178,6 +179,9 @@ impl Simulation {
         self.wait_for("clients stop", Self::clients_idle)?;
         // The final writes would repair a replica that is stuck only while its partition is idle.
         self.wait_for("idle cluster recovers", Self::recovered)?;
+        if let Some(plan) = scenario.scale {
+            self.exercise_scale(plan)?;
+        }
         if scenario.damages_files {
             self.damage_files()?;
         }
@@ -186,6 +190,9 @@ impl Simulation {
             self.clients.history.check_epoch_bump(topic)?;
         }
         self.compact_fully()?;
+        if let Some(plan) = scenario.scale {
+            self.take_long_outage(plan.outage)?;
+        }
         self.clients.check(|workloads| async move { workloads.finish().await });
         self.wait_for("clients finish", Self::clients_idle)?;
         self.wait_for("cluster recovers", Self::recovered)?;

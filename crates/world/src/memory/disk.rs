@@ -23,6 +23,17 @@ use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 #[derive(Clone, Debug)]
 pub struct MemoryDisk(Arc<Mutex<State>>);
 
+/// The kind of a call that could wait for a real disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum DiskCall {
+    Read,
+    Write,
+    /// Syncs a file or a directory.
+    Sync,
+    /// Opens, lists, renames or removes by path.
+    Path,
+}
+
 #[derive(Debug)]
 struct State {
     names: Namespace,
@@ -41,6 +52,7 @@ struct State {
     page_cache: PageCache,
     countdown: Countdown,
     random: SeededRandom,
+    observer: fn(DiskCall),
 }
 
 impl MemoryDisk {
@@ -59,6 +71,7 @@ impl MemoryDisk {
             page_cache: PageCache::default(),
             countdown: Countdown::default(),
             random: SeededRandom::new(seed),
+            observer: |_| {},
         })))
     }
 
@@ -90,6 +103,11 @@ impl MemoryDisk {
         for (id, contents) in &state.files {
             state.page_cache.evict(*id, contents.bytes.len());
         }
+    }
+
+    /// Calls `observer` before each call that could wait for a real disk.
+    pub fn set_observer(&self, observer: fn(DiskCall)) {
+        self.state().observer = observer;
     }
 
     /// Sets the faults for the whole disk.
@@ -167,6 +185,11 @@ impl MemoryDisk {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.0.lock()
+    }
+
+    fn observe(&self, call: DiskCall) {
+        let observer = self.state().observer;
+        observer(call);
     }
 
     /// Runs a mutating operation, which fails if the machine has halted or halts during it.
@@ -299,6 +322,7 @@ impl State {
 
 impl Disk for MemoryDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
+        self.observe(DiskCall::Path);
         let exists = self.state().names.find(path).is_some();
         let id = if exists && mode != OpenMode::Truncate {
             let state = &mut *self.state();
@@ -319,6 +343,7 @@ impl Disk for MemoryDisk {
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
+        self.observe(DiskCall::Path);
         let state = self.state();
         state.countdown.require_running()?;
         Ok(match state.names.node(path)? {
@@ -332,6 +357,7 @@ impl Disk for MemoryDisk {
     }
 
     fn set_modified(&self, path: &Path, modified_ms: i64) -> io::Result<()> {
+        self.observe(DiskCall::Path);
         self.change(|state, _| {
             if let Node::File(id) = state.names.node(path)? {
                 state.contents(id).modified_ms = modified_ms;
@@ -341,6 +367,7 @@ impl Disk for MemoryDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.observe(DiskCall::Path);
         let mut ancestors: Vec<&Path> = path.ancestors().collect();
         ancestors.reverse();
         for ancestor in ancestors {
@@ -360,6 +387,7 @@ impl Disk for MemoryDisk {
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
+        self.observe(DiskCall::Path);
         let state = self.state();
         state.countdown.require_running()?;
         fail(&state.random, state.faults.at(path).read_error_one_in)?;
@@ -377,10 +405,12 @@ impl Disk for MemoryDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
+        self.observe(DiskCall::Path);
         self.change_namespace(from, |state| state.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
+        self.observe(DiskCall::Path);
         self.change_namespace(path, |state| match state.names.node(path)? {
             Node::Directory(_) => Err(ErrorKind::IsADirectory.into()),
             Node::File(_) => {
@@ -391,6 +421,7 @@ impl Disk for MemoryDisk {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
+        self.observe(DiskCall::Path);
         self.change_namespace(path, |state| {
             state.names.node(path)?;
             state.names.change(NamespaceChange::Remove(path.to_owned()));
@@ -399,6 +430,7 @@ impl Disk for MemoryDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
+        self.observe(DiskCall::Sync);
         self.change(|state, _| {
             state.names.node(path)?;
             fail_sync(&state.random, &state.faults.at(path))?;
@@ -497,6 +529,7 @@ impl MemoryFile {
 
 impl File for MemoryFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
+        self.disk.observe(DiskCall::Read);
         let wait = self.state()?.page_cache.load(self.id, offset, buffer.len());
         if let Some(wait) = wait {
             wait();
@@ -521,6 +554,7 @@ impl File for MemoryFile {
     }
 
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
+        self.disk.observe(DiskCall::Write);
         let mut bytes = Vec::new();
         slices.iter().for_each(|slice| bytes.extend_from_slice(slice));
         let offset = usize::try_from(offset).map_err(|_| ErrorKind::FileTooLarge)?;
@@ -545,6 +579,7 @@ impl File for MemoryFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
+        self.disk.observe(DiskCall::Write);
         let len = usize::try_from(len).map_err(|_| ErrorKind::FileTooLarge)?;
         self.change(|state, _, _| {
             state.contents(self.id).apply(ContentChange::Resize(len));
@@ -553,6 +588,7 @@ impl File for MemoryFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
+        self.disk.observe(DiskCall::Write);
         let len = usize::try_from(len).map_err(|_| ErrorKind::FileTooLarge)?;
         self.change(|state, _, _| {
             if state.allowed_size(self, len) < len {
@@ -566,6 +602,7 @@ impl File for MemoryFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        self.disk.observe(DiskCall::Sync);
         let state = &mut *self.state()?;
         state.run(|state, _| {
             let faults = state.faults.at(&self.path);

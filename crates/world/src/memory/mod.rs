@@ -8,6 +8,6 @@ mod page_cache;
 #[cfg(test)]
 mod tests;
 
-pub use disk::MemoryDisk;
+pub use disk::{DiskCall, MemoryDisk};
 pub use faults::Faults;
 pub use ottla_clock::{ManualClock, SeededRandom};

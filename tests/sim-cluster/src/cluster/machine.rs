@@ -13,7 +13,7 @@ use ottla_object_store::ObjectStore;
 use ottla_sim_support::SimRng;
 use ottla_supervision::JobMonitor;
 use ottla_wire::ErrorCode;
-use ottla_world::memory::{Faults, MemoryDisk, SeededRandom};
+use ottla_world::memory::{DiskCall, Faults, MemoryDisk, SeededRandom};
 use ottla_world::{Disk as _, Random as _};
 use tokio::task::AbortHandle;
 
@@ -25,7 +25,7 @@ use crate::coverage::{self, NO_SPACE_FOR_REPLAY, OFFLINE_AT_STARTUP};
 use crate::exemptions::Exemption;
 use crate::invariants::RunningNode;
 use crate::scenario::{CrashPoint, NodeSpec, Scenario};
-use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network, START_MS};
+use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network, START_MS, charge_sync};
 use crate::{Violation, trace};
 
 /// How long the supervisor waits after the node has exited by itself.
@@ -118,6 +118,11 @@ impl Machine {
         let disk = MemoryDisk::new(random.next_u64()).with_file_time(START_MS);
         // Each miss is a point where faults and other tasks can overtake a reader.
         disk.set_cache_misses([0, 100, 10][(seed % 3) as usize]);
+        disk.set_observer(|call| {
+            if call == DiskCall::Sync {
+                charge_sync();
+            }
+        });
         let host = HostId::Node(spec.id);
         let interface = Interface { network: network.clone(), host, disk: Some(disk.clone()) };
         Self {
@@ -226,6 +231,10 @@ impl Machine {
     pub(super) fn schedule_restore(&mut self) {
         self.restores = true;
         self.down_until = trace::now() + RESTART_DELAY;
+    }
+
+    pub fn delay_start(&mut self, delay: Duration) {
+        self.down_until = trace::now() + delay;
     }
 
     pub fn await_unregistration(&mut self, task: AbortHandle) {

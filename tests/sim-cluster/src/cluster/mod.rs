@@ -33,7 +33,9 @@ impl Cluster {
         let network = Network::new(seeds.next_u64());
         let bucket = Bucket::new(seeds.next_u64());
         let machines = new_machines(scenario, &network, &bucket, seeds);
-        Self { machines, network, bucket, delays: Rc::new(WorkerDelays::install(seeds.next_u64())) }
+        let sync_latency = scenario.scale.map_or(Duration::ZERO, |plan| plan.sync_latency);
+        let delays = Rc::new(WorkerDelays::install(seeds.next_u64(), sync_latency));
+        Self { machines, network, bucket, delays }
     }
 
     /// Creates another cluster on the same network.

@@ -33,6 +33,9 @@ impl Display for Scenario {
                 join(&topic.configs)
             )?;
         }
+        if let Some(plan) = &self.scale {
+            writeln!(formatter, "{plan:?}")?;
+        }
         if let Some(plan) = &self.self_management {
             writeln!(formatter, "reuses_node_id={}", plan.reuses_node_id)?;
             plan.formation.iter().try_for_each(|step| writeln!(formatter, "formation {step}"))?;

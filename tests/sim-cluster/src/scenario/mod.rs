@@ -6,6 +6,7 @@
 mod display;
 mod generate;
 mod mirrors;
+mod scale;
 mod self_management;
 mod step;
 
@@ -13,6 +14,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 pub use mirrors::{MigrationPlan, MirrorScenario, MirrorStep, SECOND_CLUSTER_BASE, Switch};
+pub use scale::{LongOutage, QUIET_TOPIC, SEGMENTED_TOPIC, ScalePlan, SegmentRemoval};
 pub use self_management::{
     BalancerMode, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
 };
@@ -59,6 +61,7 @@ pub struct Scenario {
     /// Whether one broker runs with flipped bits in its segments after the faults, until an operator
     /// restores those files.
     pub damages_files: bool,
+    pub scale: Option<ScalePlan>,
     /// `None` if the nodes are formatted in advance and the balancer is off.
     pub self_management: Option<SelfManagement>,
 }

@@ -200,6 +200,11 @@ pub enum AdminOperation {
     LowerRetention {
         topic: usize,
     },
+    /// Repeats the request until the cluster accepts it. The topic must have retention.
+    SetRetentionMs {
+        topic: usize,
+        value: &'static str,
+    },
     /// Changes the default for all brokers.
     SetBrokerConfig {
         key: &'static str,

@@ -65,7 +65,10 @@ pub(super) async fn execute(
             set_quota(actor, &client_name(workload, 0), key, Some(rate)).await
         }
         AdminOperation::LowerRetention { topic } => {
-            lower_retention(actor, actor.topic(topic)).await
+            set_retention(actor, actor.topic(topic), "retention.bytes", "1").await
+        }
+        AdminOperation::SetRetentionMs { topic, value } => {
+            set_retention(actor, actor.topic(topic), "retention.ms", value).await
         }
         AdminOperation::SetBrokerConfig { key, value } => {
             set_configs(actor, Broker, "", &[(key, value)]).await
@@ -148,9 +151,9 @@ async fn limit_internal_batches(actor: &Actor) -> Result<()> {
     Ok(())
 }
 
-async fn lower_retention(actor: &Actor, topic: &str) -> Result<()> {
-    let configs = [("retention.bytes", "1")];
-    until_ok("lower the retention", || {
+async fn set_retention(actor: &Actor, topic: &str, key: &str, value: &str) -> Result<()> {
+    let configs = [(key, value)];
+    until_ok("set the retention", || {
         set_configs(actor, ConfigResourceKind::Topic, topic, &configs)
     })
     .await;

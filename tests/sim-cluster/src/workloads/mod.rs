@@ -17,6 +17,7 @@ mod reader;
 mod recovery;
 mod restore;
 mod retry;
+mod scale;
 mod share;
 mod site;
 mod topics;
@@ -31,7 +32,6 @@ use ottla_client::admin::ConfigResourceKind;
 use ottla_client::connection::Network;
 use ottla_client::{TopicPartition, Uuid};
 use ottla_metadata::config::broker::OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND;
-use ottla_wire::records::BatchOptions;
 use ottla_world::{Clock, Random};
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
@@ -42,6 +42,7 @@ use crate::scenario::{Action, AdminOperation, ProducerMode, Scenario, WorkloadSp
 use crate::{Violation, coverage, trace};
 use actor::{Actor, Context};
 pub(crate) use retry::until_ok;
+pub(crate) use scale::LedPartitions;
 pub(crate) use site::{Contents, Offsets, Site};
 use topics::Topics;
 
@@ -146,8 +147,8 @@ impl Workloads {
         partition: &TopicPartition,
     ) -> bool {
         let actor = Actor::new(&self.context, "probe");
-        let options = BatchOptions::default();
-        matches!(probes::write_batch(&actor, broker, topic_id, partition, options).await, Ok(Ok(_)))
+        let writer = probes::DirectWriter::new(&actor, broker);
+        matches!(writer.write(topic_id, partition).await, Ok(Ok(_)))
     }
 
     /// Reads all topics for `duration`, and ignores errors and wrong records.

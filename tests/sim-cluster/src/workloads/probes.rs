@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use ottla_client::consumer::OffsetReset;
-use ottla_client::{Consumer, ConsumerConfig, TopicPartition, Uuid};
-use ottla_wire::messages::ProduceRequest;
+use ottla_client::{Cluster, Consumer, ConsumerConfig, TopicPartition, Uuid};
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use ottla_wire::messages::{MetadataRequest, ProduceRequest};
 use ottla_wire::records::{BatchBuilder, BatchOptions, HeaderView};
 use ottla_wire::{ErrorCode, Records};
 use tokio::time::{sleep, timeout};
@@ -16,7 +16,7 @@ use super::reader::Reader;
 use super::retry::{RETRY_BACKOFF, until_ok};
 use super::{admin, payload};
 use crate::Violation;
-use crate::history::{Event, Value, Write};
+use crate::history::{Event, Session, Value, Write};
 use crate::world::now_ms;
 
 /// A batch of the bulk topic exceeds what this rate allows in all quota windows together.
@@ -24,46 +24,72 @@ const SMALL_BYTE_RATE: f64 = 1000.0;
 
 const THROTTLED_READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Sends one record with `acks=1` to this broker, whether or not it is the leader. Returns the
-/// record's offset, or the broker's error.
-pub(super) async fn write_batch(
-    actor: &Actor,
+/// Sends single records to one broker, whether or not it is the leader.
+pub(super) struct DirectWriter<'a> {
+    actor: &'a Actor,
     broker: i32,
-    topic_id: Uuid,
-    partition: &TopicPartition,
-    options: BatchOptions,
-) -> Result<Result<i64, ErrorCode>> {
-    let (session, cluster) = actor.connect_to(broker);
-    let value = Value(actor.next_id());
-    let record = payload::encode(value, partition);
-    let headers = record.headers.iter();
-    let headers: Vec<_> =
-        headers.map(|it| HeaderView { key: &it.key, value: it.value.as_deref() }).collect();
-    let mut batch = BatchBuilder::new(options);
-    batch.append(now_ms(), record.key.as_deref(), record.value.as_deref(), &headers)?;
-    let partition_data = vec![PartitionProduceData {
-        index: partition.partition,
-        records: Some(Records::Bytes(batch.build()?.freeze())),
-        ..PartitionProduceData::default()
-    }];
-    let topic = TopicProduceData { topic_id, partition_data, ..TopicProduceData::default() };
-    let request = ProduceRequest {
-        acks: 1,
-        timeout_ms: 1000,
-        topic_data: vec![topic],
-        ..ProduceRequest::default()
-    };
-    let partition = partition.clone();
-    let write = Write { session, partition, is_idempotent: false, transaction: None, source: None };
-    actor.history().record(Event::Sent(value, write));
-    let response = cluster.call(broker, &request).await?;
-    let mut results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-    let result = results.next().context("the response is empty")?;
-    Ok(if result.error_code == 0 {
-        Ok(result.base_offset)
-    } else {
-        Err(ErrorCode::from_code(result.error_code))
-    })
+    session: Session,
+    cluster: Cluster,
+    pub acks: i16,
+    pub options: BatchOptions,
+    /// How far the timestamps are in the future.
+    pub timestamp_lead_ms: i64,
+}
+
+impl<'a> DirectWriter<'a> {
+    /// Creates a writer that uses `acks=1`.
+    pub fn new(actor: &'a Actor, broker: i32) -> Self {
+        let (session, cluster) = actor.connect_to(broker);
+        let options = BatchOptions::default();
+        Self { actor, broker, session, cluster, acks: 1, options, timestamp_lead_ms: 0 }
+    }
+
+    /// Opens the connection, which the first write would otherwise do.
+    pub async fn connect(&self) -> Result<()> {
+        self.cluster.call(self.broker, &MetadataRequest::default()).await?;
+        Ok(())
+    }
+
+    /// Returns the record's offset, or the broker's error.
+    pub async fn write(
+        &self,
+        topic_id: Uuid,
+        partition: &TopicPartition,
+    ) -> Result<Result<i64, ErrorCode>> {
+        let Self { actor, session, .. } = *self;
+        let value = Value(actor.next_id());
+        let record = payload::encode(value, partition);
+        let headers = record.headers.iter();
+        let headers: Vec<_> =
+            headers.map(|it| HeaderView { key: &it.key, value: it.value.as_deref() }).collect();
+        let mut batch = BatchBuilder::new(self.options.clone());
+        let timestamp_ms = now_ms() + self.timestamp_lead_ms;
+        batch.append(timestamp_ms, record.key.as_deref(), record.value.as_deref(), &headers)?;
+        let partition_data = vec![PartitionProduceData {
+            index: partition.partition,
+            records: Some(Records::Bytes(batch.build()?.freeze())),
+            ..PartitionProduceData::default()
+        }];
+        let topic = TopicProduceData { topic_id, partition_data, ..TopicProduceData::default() };
+        let request = ProduceRequest {
+            acks: self.acks,
+            timeout_ms: 1000,
+            topic_data: vec![topic],
+            ..ProduceRequest::default()
+        };
+        let partition = partition.clone();
+        let write =
+            Write { session, partition, is_idempotent: false, transaction: None, source: None };
+        actor.history().record(Event::Sent(value, write));
+        let response = self.cluster.call(self.broker, &request).await?;
+        let mut results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
+        let result = results.next().context("the response is empty")?;
+        Ok(if result.error_code == 0 {
+            Ok(result.base_offset)
+        } else {
+            Err(ErrorCode::from_code(result.error_code))
+        })
+    }
 }
 
 /// Requires that a quota delays a consumer, but does not stop it. No partition may be empty.

@@ -94,9 +94,10 @@ impl Site {
         let topic_id = topics::describe(&actor, &partition.topic).await?.topic_id;
         let leader = topics::describe_partition(&actor, partition).await?.leader;
         let leader = leader.context("the partition has no leader")?.id;
-        let options =
+        let mut writer = probes::DirectWriter::new(&actor, leader);
+        writer.options =
             BatchOptions { producer_id, producer_epoch: 0, base_sequence: 0, ..Default::default() };
-        probes::write_batch(&actor, leader, topic_id, partition, options).await
+        writer.write(topic_id, partition).await
     }
 
     /// Joins a group, and commits after the first record that it receives from each partition.

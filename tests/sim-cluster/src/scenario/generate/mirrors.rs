@@ -133,6 +133,7 @@ fn first_side(rng: &SimRng, seed: u64, focus: Focus, permits_loss: bool) -> Scen
         write_pause_max_ms: 400,
         volume_free_bytes: None,
         damages_files: false,
+        scale: None,
         self_management: None,
     }
 }

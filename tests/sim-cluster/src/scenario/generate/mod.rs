@@ -7,6 +7,7 @@ mod cluster;
 mod focus;
 mod limits;
 mod mirrors;
+mod scale;
 mod schedule;
 mod self_managed;
 mod topics;
@@ -20,6 +21,9 @@ use super::{SELF_MANAGED_SEED_STRIDE, Scenario};
 
 /// Settings, each with the values that a seed chooses from.
 type Choices = &'static [(&'static str, &'static [&'static str])];
+
+/// The last digit of the seeds that have a [`ScalePlan`](super::ScalePlan).
+const SCALE_DIGIT: u64 = 8;
 
 impl Scenario {
     pub fn generate(seed: u64) -> Self {
@@ -52,12 +56,16 @@ impl Scenario {
             write_pause_max_ms: focus.write_pause_max_ms(),
             volume_free_bytes: None,
             damages_files: rng.one_in(5),
+            scale: None,
             cluster,
             self_management: None,
         };
         scenario.steps = schedule::generate(&rng, &scenario, focus);
         if focus == Focus::Limits {
             limits::add_bulk_topic(&rng, &mut scenario);
+        }
+        if seed % 10 == SCALE_DIGIT {
+            scale::add(&rng, &mut scenario);
         }
         scenario
     }

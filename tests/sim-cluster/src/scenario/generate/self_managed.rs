@@ -50,6 +50,7 @@ pub(super) fn generate(seed: u64) -> Scenario {
         write_pause_max_ms: Focus::None.write_pause_max_ms(),
         volume_free_bytes: None,
         damages_files: false,
+        scale: None,
         cluster,
         self_management: None,
     };

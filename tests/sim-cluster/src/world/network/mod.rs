@@ -72,6 +72,7 @@ pub(crate) struct Network(Arc<Mutex<State>>);
 struct State {
     rng: SimRng,
     extra_ticks_max: u64,
+    is_calm: bool,
     connections: u64,
     sockets: BTreeMap<SocketId, OpenSocket>,
     listeners: BTreeMap<(HostId, u16), OpenPort>,
@@ -90,6 +91,7 @@ impl Network {
         let rng = SimRng::new(seed);
         Self(Arc::new(Mutex::new(State {
             extra_ticks_max: rng.pick(&[1, 2, 8]),
+            is_calm: false,
             rng,
             connections: 0,
             sockets: BTreeMap::new(),
@@ -116,6 +118,11 @@ impl Network {
         for packet in arrived {
             state.deliver(packet);
         }
+    }
+
+    /// Limits the latency to two ticks, or lifts the limit.
+    pub fn set_calm(&self, is_calm: bool) {
+        self.0.lock().is_calm = is_calm;
     }
 
     /// Holds back the packets in one direction.
@@ -191,7 +198,8 @@ impl State {
         let Some(socket) = self.sockets.get_mut(&from) else { return false };
         let mut due = trace::now() + TICK;
         if self.rng.one_in(4) {
-            due += TICK * self.rng.below(self.extra_ticks_max + 1) as u32;
+            let extra_ticks_max = if self.is_calm { 1 } else { self.extra_ticks_max };
+            due += TICK * self.rng.below(extra_ticks_max + 1) as u32;
         }
         socket.last_due = socket.last_due.max(due);
         self.in_flight.push(Packet { from, due: socket.last_due, payload });
