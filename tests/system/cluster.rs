@@ -1,5 +1,6 @@
 //! Clusters of three combined nodes, and clusters with a separate controller and broker.
 
+mod compaction;
 mod restarts;
 
 use std::time::{Duration, Instant};

@@ -108,12 +108,14 @@ fn compact(criterion: &mut Criterion) {
     log.roll(0).expect("rolled");
     log.flush(0).expect("flushed");
     log.update_high_watermark(log.log_end_offset()).expect("committed");
-    let plan = log.plan_compaction(0).expect("readable").expect("the whole log is dirty");
     let memory = CleanerMemory::default();
     let mut group = criterion.benchmark_group("compact");
     group.throughput(Throughput::Elements(10_000));
     group.bench_function("distinct-keys", |bencher| {
-        bencher.iter(|| plan.run(black_box(&memory), 0).expect("compacted"));
+        bencher.iter(|| {
+            let plan = log.plan_full_compaction(0).expect("readable").expect("a closed segment");
+            plan.run(&mut log, black_box(&memory), 0).expect("compacted")
+        });
     });
     group.finish();
 }

@@ -35,9 +35,7 @@ pub mod producers;
 mod segment;
 
 pub use append::{AppendOrigin, AppendPolicy, AppendRejection, RecordError, ValidatedBatches};
-pub use cleaner::{
-    CleanedSegments, CleanerMemory, CleanerStats, Compaction, DirtyStats, IoThrottle,
-};
+pub use cleaner::{CleanerMemory, CleanerStats, Clearance, Compaction, DirtyStats, IoThrottle};
 pub use config::{BrokerCompression, CleanupPolicy, Durability, LogConfig};
 pub use directory::{
     Checkpoint, DirectoryListing, FutureLog, Inventory, LoadOptions, LoadedLogs, LogContents,

@@ -83,6 +83,15 @@ pub(crate) const CLEANER: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
+pub(crate) const TOMBSTONES: JobKind = JobKind {
+    name: "log-tombstones",
+    summary: "Expired tombstones and transaction markers are kept for an unavailable replica",
+    hint: "Compaction continues, but these logs grow by their deletions. Start the broker in the error, or reassign \
+           its replicas.",
+    // A restart of the other broker needs no attention.
+    grace: Duration::from_secs(600),
+};
+
 pub(crate) const FETCH: JobKind = JobKind {
     name: "replica-fetch",
     summary: "Followers cannot fetch from their leaders",

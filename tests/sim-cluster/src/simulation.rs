@@ -102,6 +102,7 @@ impl Simulation {
         if scenario.self_management.is_some() {
             self.await_voters()?;
         }
+        self.expire_tombstones_early()?;
         self.limit_volumes(scenario.volume_free_bytes);
         self.apply_steps(&scenario.steps, scenario.duration)?;
         self.recover()?;

@@ -75,11 +75,8 @@ impl TestLog {
         self.log.delete_old_segments(now_ms).expect("no faults are injected");
         self.log.remove_deleted_files(now_ms).expect("no faults are injected");
         if let Some(plan) = self.log.plan_compaction(now_ms).expect("no faults are injected") {
-            let cleaned =
-                plan.run(&CleanerMemory::default(), now_ms).expect("no faults are injected");
-            let to = cleaned.cleaned_to();
-            assert!(self.log.install_compaction(cleaned, now_ms).expect("no faults are injected"));
-            self.cleaned_to = Some(to);
+            let stats = plan.run(&mut self.log, &CleanerMemory::default(), now_ms);
+            self.cleaned_to = Some(stats.expect("no faults are injected").cleaned_to);
         }
     }
 

@@ -44,6 +44,11 @@ pub(crate) fn cleaner(metrics: &mut MetricsWriter<'_>, report: &CleanerReport) -
         "Time since the cleaner last ran",
         report.since_last_run_ms,
     )?;
+    one(
+        "ottla_log_cleaner_held_partitions",
+        "Logs that keep expired tombstones or transaction markers for another copy of the log",
+        i64::try_from(report.holding_deletions).unwrap_or(i64::MAX),
+    )?;
     let all = || report.uncleanable.iter().map(|(path, one)| ([("logDirectory", &**path)], one));
     let counts = all().map(|(labels, one)| (labels, one.partitions));
     let name = format!("{MANAGER}uncleanable_partitions_count");

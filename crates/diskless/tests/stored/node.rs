@@ -370,7 +370,7 @@ impl Node {
             let memory =
                 CleanerMemory { dedupe_bytes: 4096, io_bytes: 1024, ..CleanerMemory::default() };
             match log.plan_compaction(now_ms)? {
-                Some(plan) => log.install_compaction(plan.run(&memory, now_ms)?, now_ms),
+                Some(plan) => plan.run(log, &memory, now_ms).map(|_| true),
                 None => Ok(false),
             }
         };

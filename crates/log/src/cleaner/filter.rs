@@ -5,6 +5,7 @@ use bytes::Bytes;
 use ottla_ids::{LeaderEpoch, ProducerEpoch};
 use ottla_wire::records::{BatchError, BatchView, RecordView, retain};
 
+use super::Clearance;
 use super::offset_map::OffsetMap;
 use super::rewrite::LastSafeBatch;
 use super::transactions::CleanedTransactions;
@@ -30,6 +31,9 @@ pub(super) struct Filter<'a> {
     pub(super) record_bytes_max: usize,
     pub(super) now_ms: i64,
     pub(super) delete_retention_ms: i64,
+    pub(super) clearance: Clearance,
+    /// The offset after the last expired tombstone or marker beyond the clearance's offset.
+    pub(super) held_to: Option<i64>,
 }
 
 /// The outcome of filtering a batch.
@@ -56,11 +60,9 @@ impl Filter<'_> {
             self.enter_epoch(batch);
             return Ok(FilterOutcome::Retained);
         }
-        let now_ms = self.now_ms;
-        let horizon_passed = batch.delete_horizon_ms().is_some_and(|horizon| horizon <= now_ms);
         let (is_aborted, is_marker_obsolete) = if batch.is_control() {
             let is_obsolete = self.transactions.is_marker_obsolete(batch, marker);
-            (is_obsolete && horizon_passed, is_obsolete)
+            (is_obsolete && self.may_remove_deletions(batch), is_obsolete)
         } else {
             (self.transactions.is_aborted(batch), false)
         };
@@ -72,6 +74,14 @@ impl Filter<'_> {
             return Ok(FilterOutcome::Dropped);
         }
         self.filter_records(batch, is_aborted, is_marker_obsolete, keeps_empty)
+    }
+
+    /// Returns true if the batch's tombstones, or its marker, have expired and no copy of the log
+    /// needs them.
+    fn may_remove_deletions(&self, batch: &BatchView<'_>) -> bool {
+        has_expired(batch, self.now_ms)
+            && batch.last_offset() < self.clearance.offset
+            && (!batch.is_control() || has_expired(batch, self.clearance.markers_expired_ms))
     }
 
     /// Returns true for the first batch of a leader epoch. It is retained, even if empty, because a
@@ -111,28 +121,34 @@ impl Filter<'_> {
     }
 
     fn filter_records(
-        &self,
+        &mut self,
         batch: &BatchView<'_>,
         is_aborted: bool,
         is_marker_obsolete: bool,
         keeps_empty: bool,
     ) -> Result<FilterOutcome, BatchError> {
-        let is_kept = |record: &RecordView<'_>| {
-            !is_aborted && (batch.is_control() || self.should_retain(batch, record))
-        };
         // The first pass only counts, because a batch's records may not fit in memory.
         let mut records = batch.reader()?.with_record_limit(self.record_bytes_max);
         let mut kept = 0;
         let mut has_tombstones = false;
         while let Some(record) = records.next_view() {
             let record = record?;
-            if is_kept(&record) {
+            if !is_aborted && self.should_retain(batch, &record) {
                 has_tombstones |= !batch.is_control() && record.value.is_none();
                 kept += 1;
             }
         }
-        let needs_horizon =
-            batch.delete_horizon_ms().is_none() && (has_tombstones || is_marker_obsolete);
+        let has_deletions = has_tombstones || is_marker_obsolete;
+        if has_deletions
+            && has_expired(batch, self.now_ms)
+            && batch.last_offset() >= self.clearance.offset
+        {
+            self.held_to = Some(batch.next_offset());
+        }
+        // Beyond the offset map, the older values remain, so a tombstone's retention cannot begin.
+        let needs_horizon = has_deletions
+            && batch.delete_horizon_ms().is_none()
+            && batch.last_offset() < self.end_offset;
         if kept == 0 && !keeps_empty {
             return Ok(FilterOutcome::Dropped);
         }
@@ -140,6 +156,7 @@ impl Filter<'_> {
             return Ok(FilterOutcome::Retained);
         }
         let horizon = needs_horizon.then(|| self.now_ms.saturating_add(self.delete_retention_ms));
+        let is_kept = |record: &RecordView<'_>| !is_aborted && self.should_retain(batch, record);
         Ok(FilterOutcome::Rewritten(match retain(batch, horizon, usize::MAX, is_kept)? {
             Some(rewritten) => rewritten.freeze(),
             None => Bytes::copy_from_slice(&batch.header().emptied()),
@@ -147,6 +164,9 @@ impl Filter<'_> {
     }
 
     fn should_retain(&self, batch: &BatchView<'_>, record: &RecordView<'_>) -> bool {
+        if batch.is_control() {
+            return true;
+        }
         // The offset map filled up before this offset, so the remaining keys are unknown.
         if record.offset >= self.end_offset {
             return true;
@@ -156,8 +176,10 @@ impl Filter<'_> {
         if self.map.get(key).is_some_and(|last| record.offset < last) {
             return false;
         }
-        let is_old_tombstone = record.value.is_none()
-            && batch.delete_horizon_ms().is_some_and(|horizon| horizon <= self.now_ms);
-        !is_old_tombstone
+        record.value.is_some() || !self.may_remove_deletions(batch)
     }
+}
+
+fn has_expired(batch: &BatchView<'_>, now_ms: i64) -> bool {
+    batch.delete_horizon_ms().is_some_and(|horizon| horizon <= now_ms)
 }

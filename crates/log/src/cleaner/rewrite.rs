@@ -1,5 +1,6 @@
 //! A compaction run, which rewrites segments into fewer, smaller segments.
 use std::collections::HashMap;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -10,9 +11,9 @@ use ottla_world::{DescriptorCache, Disk, worker};
 use super::filter::{Filter, FilterOutcome};
 use super::limits::Unthrottled;
 use super::offset_map::OffsetMap;
-use super::swap::discard;
+use super::swap::remove_uncommitted;
 use super::transactions::CleanedTransactions;
-use super::{CleanerMemory, IoThrottle};
+use super::{CleanerMemory, Clearance, IoThrottle};
 use crate::append::transaction_marker;
 use crate::config::LogConfig;
 use crate::epochs::{EPOCHS_FILE, EpochStart, contradicting_epoch};
@@ -22,6 +23,7 @@ use crate::producers::LastBatch;
 use crate::segment::{
     AbortedRange, AppendedBatch, LazyFile, LocatedBatch, Scan, Segment, SegmentLocation,
 };
+use crate::{LogLock, LogSteps};
 
 /// A closed segment that is an input to compaction.
 #[derive(Debug)]
@@ -31,6 +33,7 @@ pub(crate) struct SourceSegment {
     pub(crate) next_base: i64,
     pub(crate) records: LazyFile,
     pub(crate) bytes: u64,
+    /// Zero until the run has loaded the indexes.
     pub(crate) index_bytes: u64,
 }
 
@@ -46,6 +49,8 @@ pub struct Compaction {
     /// First dirty offset. Everything below it is already compacted.
     pub(crate) first_dirty: i64,
     pub(crate) high_watermark: i64,
+    pub(crate) clearance: Clearance,
+    /// Empty until the run has loaded the indexes.
     pub(crate) aborted: Vec<AbortedRange>,
     pub(crate) epochs: Vec<EpochStart>,
     pub(crate) last_batches: HashMap<i64, LastBatch>,
@@ -61,17 +66,6 @@ pub(super) struct LastSafeBatch {
     pub(super) last_offset: i64,
 }
 
-/// Compacted segments, ready to be swapped in by [`crate::Log::install_compaction`].
-#[derive(Debug)]
-pub struct CleanedSegments {
-    /// For each new segment, the base offsets of the segments it replaces. The first is also the
-    /// new segment's base offset.
-    pub(crate) groups: Vec<Vec<i64>>,
-    pub(crate) cleaned_to: i64,
-    pub(crate) lease: Arc<()>,
-    stats: CleanerStats,
-}
-
 /// Statistics for a compaction run.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct CleanerStats {
@@ -81,18 +75,11 @@ pub struct CleanerStats {
     pub bytes_written: u64,
     /// Fraction of the offset map that was used, between 0 and 1.
     pub map_utilization: f64,
-}
-
-impl CleanedSegments {
-    /// Returns the offset up to which the log is compacted once the result is installed.
-    pub fn cleaned_to(&self) -> i64 {
-        self.cleaned_to
-    }
-
-    /// Returns the compaction statistics.
-    pub fn stats(&self) -> CleanerStats {
-        self.stats
-    }
+    /// The offset up to which the log is now compacted.
+    pub cleaned_to: i64,
+    /// The offset that the [`Clearance`] must reach before the expired tombstones and markers that
+    /// remain can be removed.
+    pub held_to: Option<i64>,
 }
 
 /// The throttle and read size.
@@ -102,53 +89,81 @@ struct IoBudget<'a, Throttle> {
 }
 
 impl Compaction {
-    /// Returns the first offset that has not been compacted yet.
-    pub fn first_dirty(&self) -> i64 {
-        self.first_dirty
+    /// Returns the offsets that this plan compacts for the first time.
+    pub fn dirty_range(&self) -> Range<i64> {
+        self.first_dirty..self.sources.last().map_or(0, |last| last.next_base)
+    }
+
+    /// Keeps the tombstones and markers that other replicas still need.
+    pub fn restrict_to(&mut self, clearance: Clearance) {
+        self.clearance =
+            Clearance { offset: clearance.offset.min(self.clearance.offset), ..clearance };
     }
 
     /// Returns true if the log no longer accepts the result of this plan.
-    pub fn is_revoked(&self) -> bool {
+    fn is_revoked(&self) -> bool {
         Arc::weak_count(&self.lease) == 0
     }
 
     /// Like [`Compaction::run_throttled`], but runs to completion at full speed.
-    pub fn run(&self, memory: &CleanerMemory, now_ms: i64) -> Result<CleanedSegments> {
-        worker::block_on(self.run_throttled(memory, now_ms, &Unthrottled))
+    pub fn run(
+        self,
+        log: &mut impl LogLock,
+        memory: &CleanerMemory,
+        now_ms: i64,
+    ) -> Result<CleanerStats> {
+        worker::block_on(self.run_throttled(log, memory, now_ms, &Unthrottled))
     }
 
-    /// Writes and syncs the new segments, leaving the old segments in place.
+    /// Compacts the log, one group of segments at a time and oldest first.
     ///
     /// # Errors
-    /// Returns [`Error::Stopped`] if `throttle` aborts the run or the log revokes the plan. The new
-    /// files are removed after any error.
+    /// Returns [`Error::Stopped`] if `throttle` aborts the run or the log revokes the plan. After any
+    /// error, the groups that were completed stay compacted, but count as dirty.
     pub async fn run_throttled(
-        &self,
+        mut self,
+        log: &mut impl LogLock,
         memory: &CleanerMemory,
         now_ms: i64,
         throttle: &impl IoThrottle,
-    ) -> Result<CleanedSegments> {
-        match self.compact(memory, now_ms, throttle).await {
+    ) -> Result<CleanerStats> {
+        let error = match self.compact(log, memory, now_ms, throttle).await {
+            Ok(stats) => return Ok(stats),
             // The sources may have been truncated or deleted while they were read.
-            Err(error) if self.is_revoked() && !error.is_disk_failure() => Err(self.stopped()),
-            outcome => outcome,
+            Err(error) if self.is_revoked() && !error.is_disk_failure() => self.stopped(),
+            Err(error) => error,
+        };
+        // A log that cannot roll back its swap reports that itself, and goes offline.
+        let _ = LogSteps::new(log).revoke_compaction();
+        if let Err(error) = remove_uncommitted(self.disk.as_ref(), &self.directory) {
+            tracing::warn!(%error, "cannot remove the files of a failed compaction; the next compaction or \
+                 startup will remove them");
         }
+        Err(error)
     }
 
     async fn compact(
-        &self,
+        &mut self,
+        log: &mut impl LogLock,
         memory: &CleanerMemory,
         now_ms: i64,
         throttle: &impl IoThrottle,
-    ) -> Result<CleanedSegments> {
-        let mut map = OffsetMap::new(memory);
+    ) -> Result<CleanerStats> {
+        self.load_indexes(log)?;
+        remove_uncommitted(self.disk.as_ref(), &self.directory)?;
+        let dirty = self.dirty_range();
+        let records_max = usize::try_from((dirty.end - dirty.start).max(0)).unwrap_or(usize::MAX);
+        let mut map = OffsetMap::new(memory, records_max);
         let budget = &IoBudget { throttle, chunk_bytes: memory.io_bytes.max(1) };
         let cleaned_to = self.build_offset_map(&mut map, budget).await?;
-        let mut stats =
-            CleanerStats { map_utilization: map.utilization(), ..CleanerStats::default() };
+        let mut stats = CleanerStats {
+            map_utilization: map.utilization(),
+            cleaned_to,
+            ..CleanerStats::default()
+        };
         let mut filter = Filter {
             map: &map,
-            transactions: CleanedTransactions::new(self.aborted.clone()),
+            transactions: CleanedTransactions::new(std::mem::take(&mut self.aborted)),
             last_batches: &self.last_batches,
             last_safe: self.last_safe()?,
             end_offset: cleaned_to,
@@ -157,36 +172,38 @@ impl Compaction {
             record_bytes_max: self.config.record_bytes_max(),
             now_ms,
             delete_retention_ms: self.config.delete_retention_ms,
+            clearance: self.clearance,
+            held_to: None,
         };
-        let mut groups: Vec<Vec<i64>> = Vec::new();
         for group in self.groups(cleaned_to) {
             stats.bytes_read += group.iter().map(|source| source.bytes).sum::<u64>();
-            match self.rewrite(group, &mut filter, budget, now_ms).await {
-                Ok(bytes) => stats.bytes_written += bytes,
-                Err(error) => {
-                    let partial_base = group.first().map(|source| source.base_offset);
-                    self.discard(groups.iter().map(|group| group[0]).chain(partial_base));
-                    return Err(error);
-                }
-            }
-            groups.push(group.iter().map(|source| source.base_offset).collect());
+            stats.bytes_written += self.rewrite(group, &mut filter, budget, now_ms).await?;
+            self.install(log, group, now_ms).await?;
         }
-        Ok(CleanedSegments { groups, cleaned_to, lease: Arc::clone(&self.lease), stats })
+        stats.held_to = filter.held_to;
+        self.step(log, |log| log.finish_compaction(cleaned_to))?;
+        Ok(stats)
     }
 
-    /// Removes the files left by a failed run. Any that cannot be removed are deleted at the next
-    /// startup.
-    fn discard(&self, bases: impl Iterator<Item = i64>) {
-        for base_offset in bases {
-            let removed = discard(self.disk.as_ref(), &self.directory, base_offset, CLEANED_SUFFIX);
-            if let Err(error) = removed {
-                tracing::warn!(%error, "cannot remove the files of a failed compaction; they will be removed at \
-                     the next startup");
-            }
+    /// Reads the index sizes and the aborted transactions, taking the lock once per segment. The
+    /// log's segments remember the sizes, which they could not look up during a swap.
+    fn load_indexes(&mut self, log: &mut impl LogLock) -> Result<()> {
+        for index in 0..self.sources.len() {
+            let source = &self.sources[index];
+            let index_bytes = self.step(log, |log| log.checked_index_bytes(source))?;
+            self.sources[index].index_bytes = index_bytes;
         }
+        // A transaction is indexed in the segment of its marker, which may follow the sources.
+        let end = self.dirty_range().end;
+        let mut from = 0;
+        while let Some((base_offset, aborted)) = self.step(log, |log| log.next_aborted(from))? {
+            self.aborted.extend(aborted.into_iter().filter(|range| range.first_offset < end));
+            from = base_offset + 1;
+        }
+        Ok(())
     }
 
-    fn stopped(&self) -> Error {
+    pub(super) fn stopped(&self) -> Error {
         Error::Stopped { path: self.directory.clone() }
     }
 
@@ -268,6 +285,8 @@ impl Compaction {
     ) -> Result<bool> {
         let batch =
             BatchView::first(bytes).map_err(|error| corrupt_batch(source, located, error))?;
+        // A damaged key would remove another key's records from an earlier group.
+        batch.check_crc().map_err(|error| corrupt_batch(source, located, error))?;
         if batch.is_control() {
             let marker = transaction_marker(&batch)
                 .map_err(|error| corrupt_batch(source, located, error))?;
@@ -339,6 +358,8 @@ impl Compaction {
         let mut cleaned = Segment::create(&location, first.base_offset, &config, now_ms)?;
         for source in group {
             self.copy(source, &mut cleaned, filter, budget).await?;
+            // An open file would keep its space after the swap.
+            source.records.release();
         }
         cleaned.seal()?;
         let modified_ms = last.records.modified_ms()?;
@@ -366,8 +387,7 @@ impl Compaction {
             let bytes = scan.borrow(&located)?;
             let batch =
                 BatchView::first(bytes).map_err(|error| corrupt_batch(source, &located, error))?;
-            // A rewritten batch gets a new checksum, and a damaged key would remove another key's
-            // records. Every batch in the offset map passes here before the result is installed.
+            // A rewritten batch gets a new checksum, which would hide the damage.
             batch.check_crc().map_err(|error| corrupt_batch(source, &located, error))?;
             let marker = transaction_marker(&batch)
                 .map_err(|error| corrupt_batch(source, &located, error))?;

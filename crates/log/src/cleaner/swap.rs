@@ -1,9 +1,12 @@
 //! Crash-safe replacement of segments with a compacted segment.
 //!
-//! The new segment is written with the suffix `.cleaned` and synced. The log then renames it to
-//! `.swap` under its lock. The `.log` file is renamed last, and that rename is the commit point:
-//! after it, crash recovery completes the replacement. Finally, the old segments are deleted and the
-//! `.swap` suffix is removed.
+//! The directory is synced after each of these steps:
+//!
+//! 1. The new segment is written with the suffix `.cleaned`, and its indexes are renamed to `.swap`.
+//! 2. Its `.log` file is renamed to `.swap`. This is the commit point: after it, crash recovery
+//!    completes the replacement.
+//! 3. The old segments are renamed to `.deleted`.
+//! 4. The `.swap` suffix is removed.
 use std::io::ErrorKind;
 use std::path::Path;
 use std::sync::Arc;
@@ -14,29 +17,58 @@ use crate::error::{Error, Result};
 use crate::names::{CLEANED_SUFFIX, FileKind, SWAP_SUFFIX, with_suffix};
 use crate::segment::{LazyFile, Scan, SegmentLocation};
 
-/// Changes the suffix of a segment's files, skipping missing files. The `.log` file is renamed
-/// last, with a directory sync before and after.
-pub(crate) fn rename_all(
+/// Changes the suffix of a file.
+pub(crate) fn rename(disk: &dyn Disk, path: &Path, [from, to]: [&str; 2]) -> Result<()> {
+    let old = with_suffix(path, from);
+    disk.rename(&old, &with_suffix(path, to)).map_err(Error::io("rename", &old))
+}
+
+/// Like [`rename`], but returns false if the file does not exist.
+pub(crate) fn rename_if_present(disk: &dyn Disk, path: &Path, suffixes: [&str; 2]) -> Result<bool> {
+    match rename(disk, path, suffixes) {
+        Err(Error::Io { cause, .. }) if cause.kind() == ErrorKind::NotFound => Ok(false),
+        renamed => renamed.map(|()| true),
+    }
+}
+
+/// Changes the suffix of a segment's indexes.
+pub(crate) fn rename_indexes(
     disk: &dyn Disk,
     directory: &Path,
     base_offset: i64,
-    [from, to]: [&str; 2],
+    suffixes: [&str; 2],
 ) -> Result<()> {
-    let others = [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TransactionIndex];
-    for kind in others.into_iter().chain([FileKind::Records]) {
-        if kind == FileKind::Records {
-            disk.sync_dir(directory).map_err(Error::io("sync", directory))?;
+    for kind in [FileKind::OffsetIndex, FileKind::TimeIndex, FileKind::TransactionIndex] {
+        rename_if_present(disk, &kind.path(directory, base_offset), suffixes)?;
+    }
+    Ok(())
+}
+
+pub(crate) fn sync_directory(disk: &dyn Disk, directory: &Path) -> Result<()> {
+    disk.sync_dir(directory).map_err(Error::io("sync", directory))
+}
+
+/// Removes the files of swaps that were never committed. A leftover `.cleaned` file would make
+/// recovery discard a later swap, even after its old segments are gone.
+pub(super) fn remove_uncommitted(disk: &dyn Disk, directory: &Path) -> Result<()> {
+    let entries = disk.read_dir(directory).map_err(Error::io("list", directory))?;
+    let files = |suffix: &'static str| {
+        entries.iter().filter_map(move |entry| FileKind::parse(entry.name.strip_suffix(suffix)?))
+    };
+    if files(SWAP_SUFFIX).any(|file| is_records(&file)) {
+        // The log went offline during a swap, which the next startup completes.
+        return Ok(());
+    }
+    for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
+        // After a crash, `.swap` indexes must be either complete or accompanied by `.cleaned`.
+        if files(suffix).next().is_some() {
+            sync_directory(disk, directory)?;
         }
-        let path = kind.path(directory, base_offset);
-        let old = with_suffix(&path, from);
-        match disk.rename(&old, &with_suffix(&path, to)) {
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                return Err(Error::io("rename", &old)(error));
-            }
-            _ => {}
+        for (base_offset, kind) in files(suffix) {
+            remove(disk, &with_suffix(&kind.path(directory, base_offset), suffix))?;
         }
     }
-    disk.sync_dir(directory).map_err(Error::io("sync", directory))
+    Ok(())
 }
 
 /// Deletes a compacted segment that will not be installed. The `.log` file is deleted first, so a
@@ -80,6 +112,7 @@ pub(crate) fn complete_swap(location: &SegmentLocation, names: &[String]) -> Res
         parsed(SWAP_SUFFIX).into_iter().partition(is_incomplete);
     for (base_offset, kind) in incomplete {
         remove(disk.as_ref(), &with_suffix(&kind.path(directory, base_offset), SWAP_SUFFIX))?;
+        sync_directory(disk.as_ref(), directory)?;
     }
     for (base_offset, _) in swapped.iter().copied().filter(is_records) {
         let end = end_of(LazyFile::new(&swapping, base_offset, FileKind::Records), base_offset)?;
@@ -89,7 +122,22 @@ pub(crate) fn complete_swap(location: &SegmentLocation, names: &[String]) -> Res
                 remove(disk.as_ref(), &kind.path(directory, *replaced))?;
             }
         }
-        rename_all(disk.as_ref(), directory, base_offset, [SWAP_SUFFIX, ""])?;
+        let transactions = (base_offset, FileKind::TransactionIndex);
+        if !segments.contains(&base_offset)
+            && parsed("").contains(&transactions)
+            && !swapped.contains(&transactions)
+        {
+            // That index may be the old or the new segment's. A missing offset index makes the log
+            // rebuild all of them.
+            let path = FileKind::OffsetIndex.path(directory, base_offset);
+            remove(disk.as_ref(), &with_suffix(&path, SWAP_SUFFIX))?;
+            remove(disk.as_ref(), &path)?;
+        }
+        sync_directory(disk.as_ref(), directory)?;
+        rename_indexes(disk.as_ref(), directory, base_offset, [SWAP_SUFFIX, ""])?;
+        sync_directory(disk.as_ref(), directory)?;
+        rename(disk.as_ref(), &FileKind::Records.path(directory, base_offset), [SWAP_SUFFIX, ""])?;
+        sync_directory(disk.as_ref(), directory)?;
     }
     for (base_offset, kind) in swapped.into_iter().filter(|swapped| !is_records(swapped)) {
         let path = kind.path(directory, base_offset);
@@ -98,7 +146,7 @@ pub(crate) fn complete_swap(location: &SegmentLocation, names: &[String]) -> Res
         if !exists(&left)? {
             continue;
         }
-        // Kafka renames the `.log` file first and may have crashed before renaming the indexes.
+        // The `.log` file's new name may have reached the disk before those of the indexes.
         if segments.contains(&base_offset) && !exists(&path)? {
             disk.rename(&left, &path).map_err(Error::io("rename", &left))?;
         } else {
@@ -122,7 +170,7 @@ fn end_of(records: LazyFile, base_offset: i64) -> Result<i64> {
     Ok(end)
 }
 
-fn remove(disk: &dyn Disk, path: &Path) -> Result<()> {
+pub(super) fn remove(disk: &dyn Disk, path: &Path) -> Result<()> {
     match disk.remove_file(path) {
         Ok(()) => Ok(()),
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),

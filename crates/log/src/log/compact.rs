@@ -1,4 +1,4 @@
-//! Selects segments for compaction and installs the result.
+//! Selects segments for compaction.
 //!
 //! A plan holds a lease on its segments. Retention waits for the lease to end, because each deleted
 //! segment would make the cleaner start again. A truncation cannot wait, and revokes the lease.
@@ -6,16 +6,36 @@ use std::sync::{Arc, Weak};
 
 use super::Log;
 use super::status::Requirement;
-use crate::cleaner::{CleanedSegments, Compaction, DirtyStats, SourceSegment, discard, rename_all};
+use crate::LogLock;
+use crate::cleaner::{Clearance, Compaction, DirtyStats, SourceSegment};
 use crate::directory::CleanerCheckpoint;
-use crate::error::Result;
-use crate::names::{CLEANED_SUFFIX, SWAP_SUFFIX};
+use crate::error::{Error, Result};
 use crate::segment::{AbortedRange, Segment};
 
 impl Log {
     /// Returns the offset below which the cleaner has seen every record.
     pub fn cleaned_to(&self) -> i64 {
         self.cleaned_to
+    }
+
+    /// Returns the offset below which this log has no record that a tombstone or an abort marker
+    /// below that offset has deleted. The cleaner never sees the records in remote storage.
+    pub fn deletions_applied_to(&self) -> i64 {
+        if self.tiering().is_some() || self.hides_remote_start() {
+            return 0;
+        }
+        self.first_dirty(self.cleaned_to)
+    }
+
+    /// Returns the earliest modification time of the log's files, by which the log already existed.
+    /// This accesses every file, so it is only for a log that is not in use.
+    pub fn oldest_file_ms(&self) -> Result<i64> {
+        let entries =
+            self.disk.read_dir(&self.directory).map_err(Error::io("list", &self.directory))?;
+        entries.iter().try_fold(i64::MAX, |oldest, entry| {
+            let path = self.directory.join(&entry.name);
+            Ok(oldest.min(self.disk.metadata(&path).map_err(Error::io("stat", &path))?.modified_ms))
+        })
     }
 
     pub(crate) fn attach_cleaner_checkpoint(&mut self, checkpoint: Arc<CleanerCheckpoint>) {
@@ -37,13 +57,60 @@ impl Log {
         checkpoint.map_or(Ok(()), |checkpoint| checkpoint.set(&self.partition, offset))
     }
 
+    /// Returns true if the log is compacted and has a closed segment that the cleaner has not seen.
+    /// This takes constant time.
+    pub fn has_dirty_segments(&self) -> bool {
+        self.is_dirty_from(self.cleaned_to)
+    }
+
+    fn is_dirty_from(&self, cleaned_to: i64) -> bool {
+        self.config.cleanup_policy.compact
+            && !self.is_offline()
+            && self.first_dirty(cleaned_to) < self.active().base_offset()
+    }
+
+    /// Reads the timestamps that the compaction lag settings need, taking the lock once per dirty
+    /// segment. [`Log::dirty_stats`] then finds them in memory.
+    pub fn load_dirty_timestamps(log: &mut impl LogLock) -> Result<()> {
+        let mut from = 0;
+        while let Some(reader) = log.with_log(|log| log.next_lagging(from)).transpose()?.flatten() {
+            from = reader.base_offset() + 1;
+            if reader.cached_largest().is_none() {
+                let largest = reader.largest();
+                if log.with_log(|log| log.adopt_times(&[reader])) == Some(true) {
+                    largest?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a reader for the next dirty segment, if a compaction lag is set.
+    fn next_lagging(&mut self, from: i64) -> Result<Option<Segment>> {
+        let has_min_lag = self.config.min_compaction_lag_ms > 0;
+        let has_max_lag = self.config.max_compaction_lag_ms < i64::MAX;
+        if !self.has_dirty_segments() || !(has_min_lag || has_max_lag) {
+            return Ok(None);
+        }
+        let active = self.active().base_offset();
+        let from = from.max(self.floor_base(self.cleaned_to)).min(active);
+        let Some((_, segment)) = self.segments.range_mut(from..active).next() else {
+            return Ok(None);
+        };
+        if has_max_lag {
+            // The segment keeps the first timestamp, from which its age is measured.
+            segment.age_ms(0, 0)?;
+        }
+        Ok(Some(segment.reader()))
+    }
+
     /// Measures the dirty section, or returns `None` if there is nothing to compact.
     pub fn dirty_stats(&self, now_ms: i64) -> Result<Option<DirtyStats>> {
         self.dirty_stats_from(self.cleaned_to, now_ms)
     }
 
     fn dirty_stats_from(&self, cleaned_to: i64, now_ms: i64) -> Result<Option<DirtyStats>> {
-        if !self.config.cleanup_policy.compact || self.is_offline() || self.segments.len() < 2 {
+        if !self.is_dirty_from(cleaned_to) {
             return Ok(None);
         }
         let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
@@ -77,22 +144,22 @@ impl Log {
         self.dirty_stats_from(0, now_ms)?.map(|_| self.plan(0, now_ms)).transpose()
     }
 
+    /// Plans a compaction regardless of the dirty ratio, for tombstones that an earlier compaction
+    /// had to keep.
+    pub fn plan_repeated_compaction(&mut self, now_ms: i64) -> Result<Option<Compaction>> {
+        self.is_dirty_from(0).then(|| self.plan(self.cleaned_to, now_ms)).transpose()
+    }
+
     fn plan(&mut self, cleaned_to: i64, now_ms: i64) -> Result<Compaction> {
         let (first_dirty, bound) = self.cleanable_range(cleaned_to, now_ms)?;
         if let Some((_, end_offset)) = self.closed_segments_below(bound).last() {
             self.warn_if_table_is_overtaken("compaction", end_offset);
         }
-        // Read all segments, because a transaction is indexed in the segment of its marker, which
-        // may be past `bound`.
-        let mut aborted = Vec::new();
-        for segment in self.segments.values() {
-            aborted.extend(segment.aborted()?);
-        }
-        aborted.retain(|range: &AbortedRange| range.first_offset < bound);
         if let Some(end) = self.producers.unread_end() {
             // The cleaner must know every batch that a producer may retry.
             self.read_back_producers(end)?;
         }
+        self.revoke_compaction()?;
         let lease = Arc::new(());
         self.compaction_lease = Arc::downgrade(&lease);
         Ok(Compaction {
@@ -100,10 +167,13 @@ impl Log {
             directory: self.directory.clone(),
             descriptors: Arc::clone(&self.location.descriptors),
             config: Arc::clone(&self.config),
-            sources: self.sources(bound)?,
+            sources: self.sources(bound),
             first_dirty,
             high_watermark: self.high_watermark,
-            aborted,
+            // A tombstone can arrive from the leader already expired. It still outlasts the older
+            // values by one compaction, so that a crash during a swap cannot leave only a value.
+            clearance: Clearance { offset: self.deletions_applied_to(), ..Clearance::UNLIMITED },
+            aborted: Vec::new(),
             epochs: self.epochs.entries().to_vec(),
             last_batches: self.producers.last_batches(self.recovery_point.min(self.high_watermark)),
             lease,
@@ -113,10 +183,15 @@ impl Log {
     /// Returns the first dirty offset and the first uncleanable offset. The latter can be lower if
     /// a new Iceberg table has yet to read records that are already compacted.
     fn cleanable_range(&self, cleaned_to: i64, now_ms: i64) -> Result<(i64, i64)> {
-        // Records below the log start offset are included, because a crash can make them readable
-        // again.
-        let first_dirty = cleaned_to.max(self.floor_base(i64::MIN));
-        Ok((first_dirty, self.first_uncleanable(now_ms)?.min(self.first_held(0, now_ms)?)))
+        let first_dirty = self.first_dirty(cleaned_to);
+        let bound = self.first_uncleanable(first_dirty, now_ms)?;
+        Ok((first_dirty, bound.min(self.first_held(0, now_ms)?)))
+    }
+
+    /// Records below the log start offset count as dirty, because a crash can make them readable
+    /// again.
+    fn first_dirty(&self, cleaned_to: i64) -> i64 {
+        cleaned_to.max(self.floor_base(i64::MIN))
     }
 
     /// Returns the first offset that must not be compacted. Compaction excludes the active segment
@@ -126,7 +201,7 @@ impl Log {
     /// marker and keep the records. The same applies to a marker above the high watermark, which
     /// could be truncated. If those markers are unknown, the cleaner waits for the high watermark
     /// to pass them, which happens soon after startup.
-    fn first_uncleanable(&self, now_ms: i64) -> Result<i64> {
+    fn first_uncleanable(&self, first_dirty: i64, now_ms: i64) -> Result<i64> {
         if !self.producers.knows_ends_from(self.high_watermark) {
             return Ok(0);
         }
@@ -135,7 +210,8 @@ impl Log {
         let mut bound = self.active().base_offset().min(stable);
         let lag_ms = self.config.min_compaction_lag_ms;
         if lag_ms > 0 {
-            for (base_offset, segment) in self.segments.range(..bound) {
+            let from = self.floor_base(first_dirty).min(bound);
+            for (base_offset, segment) in self.segments.range(from..bound) {
                 if segment.retention_timestamp()? > now_ms.saturating_sub(lag_ms) {
                     bound = *base_offset;
                     break;
@@ -155,18 +231,28 @@ impl Log {
         segments.zip(bases).take_while(move |(_, next_base)| *next_base <= bound)
     }
 
-    fn sources(&self, bound: i64) -> Result<Vec<SourceSegment>> {
-        let source = |(segment, next_base): (&Segment, i64)| {
-            segment.check_complete(next_base)?;
-            Ok(SourceSegment {
-                base_offset: segment.base_offset(),
-                next_base,
-                records: segment.records().duplicate(),
-                bytes: segment.bytes(),
-                index_bytes: segment.index_bytes()?,
-            })
+    fn sources(&self, bound: i64) -> Vec<SourceSegment> {
+        let source = |(segment, next_base): (&Segment, i64)| SourceSegment {
+            base_offset: segment.base_offset(),
+            next_base,
+            records: segment.records().duplicate(),
+            bytes: segment.bytes(),
+            index_bytes: 0,
         };
         self.closed_segments_below(bound).map(source).collect()
+    }
+
+    /// Checks that a leased segment has lost no records, and returns the size of its larger index.
+    pub(crate) fn checked_index_bytes(&self, source: &SourceSegment) -> Result<u64> {
+        let segment = &self.segments[&source.base_offset];
+        segment.check_complete(source.next_base)?;
+        segment.index_bytes()
+    }
+
+    /// Returns the first base offset at or after `from`, and that segment's aborted transactions.
+    pub(crate) fn next_aborted(&self, from: i64) -> Result<Option<(i64, Vec<AbortedRange>)>> {
+        let next = self.segments.range(from..).next();
+        next.map(|(base_offset, segment)| Ok((*base_offset, segment.aborted()?))).transpose()
     }
 
     /// Returns the milliseconds by which the oldest dirty record in a closed segment has exceeded
@@ -185,9 +271,15 @@ impl Log {
         Ok(now_ms.saturating_sub(lag_ms).saturating_sub(oldest).max(0))
     }
 
-    /// Stops the compaction in progress, if any, and makes its result unusable.
-    pub(super) fn revoke_compaction(&mut self) {
+    /// Returns true if `lease` belongs to this log and has not been revoked.
+    pub(crate) fn has_leased(&self, lease: &Arc<()>) -> bool {
+        self.compaction_lease.as_ptr() == Arc::as_ptr(lease)
+    }
+
+    /// Stops the compaction in progress, if any. This must precede any change to a closed segment.
+    pub(crate) fn revoke_compaction(&mut self) -> Result<()> {
         self.compaction_lease = Weak::new();
+        self.cancel_swap()
     }
 
     /// Returns true if retention must leave the segments to a compaction in progress. A full disk
@@ -205,55 +297,17 @@ impl Log {
         self.is_retention_deferred
     }
 
-    /// Swaps in compacted segments. If the log was truncated in the meantime, discards them and
-    /// returns false.
-    pub fn install_compaction(&mut self, cleaned: CleanedSegments, now_ms: i64) -> Result<bool> {
+    /// Records that a compaction has swapped in all of its segments.
+    pub(crate) fn finish_compaction(&mut self, cleaned_to: i64) -> Result<()> {
         self.mutate(Requirement::IntactRecords, |log| {
-            if !log.compaction_lease.ptr_eq(&Arc::downgrade(&cleaned.lease)) {
-                return log.discard_cleaned(&cleaned.groups).map(|()| false);
-            }
-            log.revoke_compaction();
-            log.compactions += 1;
-            for (index, group) in cleaned.groups.iter().enumerate() {
-                if let Err(error) = log.replace(group, now_ms) {
-                    // The next startup removes any files that remain.
-                    let _ = log.discard_cleaned(&cleaned.groups[index + 1..]);
-                    return Err(error);
-                }
-            }
-            log.recent.clear();
-            log.cleaned_to = log.cleaned_to.max(cleaned.cleaned_to);
+            log.cleaned_to = log.cleaned_to.max(cleaned_to);
             if let Err(error) = log.checkpoint_cleaned_to(log.cleaned_to) {
                 if error.is_disk_failure() {
                     return Err(error);
                 }
                 tracing::warn!(partition = %log.name, %error, "cannot write the cleaner's checkpoint: a restart will repeat this compaction");
             }
-            Ok(true)
+            Ok(())
         })
-    }
-
-    fn discard_cleaned(&self, groups: &[Vec<i64>]) -> Result<()> {
-        let disk = self.disk.as_ref();
-        groups.iter().try_for_each(|group| discard(disk, &self.directory, group[0], CLEANED_SUFFIX))
-    }
-
-    fn replace(&mut self, group: &[i64], now_ms: i64) -> Result<()> {
-        let first = group[0];
-        // This commits the swap, so it must not happen before the lease has been checked.
-        let suffixes = [CLEANED_SUFFIX, SWAP_SUFFIX];
-        if let Err(error) = rename_all(self.disk.as_ref(), &self.directory, first, suffixes) {
-            for suffix in [SWAP_SUFFIX, CLEANED_SUFFIX] {
-                discard(self.disk.as_ref(), &self.directory, first, suffix)?;
-            }
-            return Err(error);
-        }
-        for base_offset in group {
-            self.retire_compacted(*base_offset, *base_offset != first, now_ms)?;
-        }
-        rename_all(self.disk.as_ref(), &self.directory, first, [SWAP_SUFFIX, ""])?;
-        let segment = Segment::open(&self.location, first, &self.config, now_ms)?;
-        self.segments.insert(first, Box::new(segment));
-        Ok(())
     }
 }

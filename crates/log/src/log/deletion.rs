@@ -139,7 +139,7 @@ impl Log {
         assert!(self.unsynced_deletion.is_none(), "a crash could leave a gap in {}", self.name);
         assert!(self.second_base().is_some_and(|next_base| next_base <= self.log_start));
         let base_offset = self.floor_base(i64::MIN);
-        self.revoke_compaction();
+        self.revoke_compaction()?;
         // Otherwise, the next startup would restore the segment from the cleaner's swap files.
         discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
         self.retire_files(base_offset, &[FileKind::Records], false, now_ms)?;
@@ -152,21 +152,6 @@ impl Log {
     pub(super) fn finish_deletion(&mut self) -> Result<()> {
         let Some(deletion) = self.unsynced_deletion.take() else { return Ok(()) };
         self.retire_files(deletion.base_offset, &INDEXES, true, deletion.deleted_ms)
-    }
-
-    /// Removes a segment that compaction replaces. If `with_snapshot` is false, its producer
-    /// snapshot is kept for the replacement segment.
-    pub(super) fn retire_compacted(
-        &mut self,
-        base_offset: i64,
-        with_snapshot: bool,
-        now_ms: i64,
-    ) -> Result<()> {
-        if self.segments.remove(&base_offset).is_none() {
-            return Ok(());
-        }
-        self.retire_files(base_offset, &[FileKind::Records], false, now_ms)?;
-        self.retire_files(base_offset, &INDEXES, with_snapshot, now_ms)
     }
 
     /// Renames files of a segment, and schedules their removal.

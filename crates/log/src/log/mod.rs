@@ -25,6 +25,7 @@ mod slice_batches;
 mod state;
 mod status;
 mod steps;
+mod swap;
 mod table_hold;
 #[cfg(test)]
 mod tests;

@@ -12,6 +12,7 @@ use super::durability::{RecoveryMarker, UnsyncedChanges, WalState};
 use super::published::Published;
 use super::recent::RecentBatches;
 use super::status::LogStatus;
+use super::swap::Swap;
 use super::table_hold::TablePosition;
 use super::tiering::RemoteState;
 use crate::append::AppendPolicy;
@@ -61,6 +62,8 @@ pub struct Log {
     pub(super) cleaner_checkpoint: Option<Arc<CleanerCheckpoint>>,
     /// Alive while a compaction that was planned on the current segments is in progress.
     pub(super) compaction_lease: Weak<()>,
+    /// The replacement of segments that this compaction has begun.
+    pub(super) swap: Option<Box<Swap>>,
     /// True if the last retention check left segments to that compaction.
     pub(super) is_retention_deferred: bool,
     pub(super) recent: RecentBatches,

@@ -88,7 +88,7 @@ impl Log {
 
     pub(super) fn fail(&mut self, error: &Error) {
         let is_unsynced = self.status == LogStatus::DiskFullUnsynced;
-        self.status = LogStatus::Offline;
+        self.go_offline();
         tracing::error!(partition = %self.name, error = error as &dyn std::error::Error, "taking the log offline until the next restart");
         self.preserve_acknowledged_records(error, is_unsynced);
     }

@@ -37,8 +37,8 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
     /// Restarts the log at `offset`, below which the partition's records have been deleted. An
     /// interruption can leave the log without its oldest segments.
     pub fn skip_to(&mut self, offset: i64, now_ms: i64) -> Result<()> {
+        self.revoke_compaction()?;
         self.step(Requirement::IntactRecords, |log| {
-            log.revoke_compaction();
             if log.segments.len() > 1 {
                 log.move_log_start(log.floor_base(offset))?;
             }
@@ -63,6 +63,7 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
             Ok(offset < log.log_end)
         })?;
         if has_records {
+            self.revoke_compaction()?;
             self.flush_before_truncation(offset, now_ms)?;
             while self.truncate_toward(offset, removes_gap, now_ms)? > offset {}
         }
@@ -181,7 +182,7 @@ impl Log {
     ) -> Result<()> {
         self.location.truncations.fetch_add(1, Ordering::SeqCst);
         let keeps = self.floor_base(offset);
-        self.revoke_compaction();
+        self.revoke_compaction()?;
         self.lower_cleaned_to(keeps)?;
         let later: Vec<i64> =
             self.segments.range(keeps + 1..).map(|(base_offset, _)| *base_offset).collect();
@@ -256,7 +257,7 @@ impl Log {
         now_ms: i64,
     ) -> Result<()> {
         self.location.truncations.fetch_add(1, Ordering::SeqCst);
-        self.revoke_compaction();
+        self.revoke_compaction()?;
         self.lower_cleaned_to(0)?;
         // This offset may be checkpointed from now on.
         self.recovery_marker.on_checkpointable(offset);

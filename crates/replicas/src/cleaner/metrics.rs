@@ -38,6 +38,8 @@ pub struct CleanerReport {
     pub since_last_run_ms: i64,
     /// Number of threads that exited unexpectedly.
     pub dead_threads: usize,
+    /// Number of logs that keep expired tombstones or markers for another copy of the log.
+    pub holding_deletions: usize,
     /// Logs that can't be cleaned, by directory.
     pub uncleanable: Vec<(String, UncleanableStats)>,
 }
@@ -54,7 +56,8 @@ impl CleanerMetrics {
         let written: u64 = last.iter().map(|run| run.stats.bytes_written).sum();
         let recopied = if read == 0 { 0.0 } else { written as f64 / read as f64 };
         let longest = last.iter().map(|run| run.took).max().unwrap_or_default();
-        let ScanSummary { at_ms, dirty_ratio_max, delay_ms_max } = shared.schedule.scan_summary();
+        let ScanSummary { at_ms, dirty_ratio_max, delay_ms_max, holding_deletions } =
+            shared.schedule.scan_summary();
         let now_ms = shared.clock.now_ms();
         let paths = shared.partitions.directory_paths().map(|path| path.display().to_string());
         CleanerReport {
@@ -65,6 +68,7 @@ impl CleanerMetrics {
             dirty_percent: percent(dirty_ratio_max),
             since_last_run_ms: at_ms.map_or(0, |at_ms| now_ms.saturating_sub(at_ms)),
             dead_threads,
+            holding_deletions,
             uncleanable: paths.zip(shared.schedule.uncleanable(&shared.partitions)).collect(),
         }
     }

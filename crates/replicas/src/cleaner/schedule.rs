@@ -1,4 +1,4 @@
-//! Selects the next log to clean and tracks the logs whose compaction fails.
+//! Queues the logs to clean and tracks the logs whose compaction fails.
 //!
 //! The logs that are due are cleaned in rounds, dirtiest first. No log is cleaned twice in a round,
 //! so a log that stays the dirtiest cannot starve the others.
@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use ottla_log::{Compaction, DirtyStats, Error};
+use ottla_log::{DirtyStats, Error, Log};
 use ottla_supervision::Job;
 use ottla_wire::TopicPartition;
 use parking_lot::Mutex;
 
+use super::round::Candidate;
 use crate::jobs::CLEANER;
-use crate::partition::CleaningGuard;
 use crate::partition::Partition;
 use crate::replica_manager::ReplicaManager;
 
@@ -36,8 +36,8 @@ struct State {
     deferred: BTreeMap<LogId, i64>,
     /// Logs whose last compaction was discarded.
     discarded: BTreeSet<LogId>,
-    /// Logs that have been selected in the current round.
-    selected: BTreeSet<LogId>,
+    /// The remaining logs of the current round, dirtiest last.
+    round: Vec<Candidate>,
     scan_summary: ScanSummary,
 }
 
@@ -50,6 +50,8 @@ pub(super) struct ScanSummary {
     pub dirty_ratio_max: f64,
     /// The longest time by which any log has exceeded `max.compaction.lag.ms`.
     pub delay_ms_max: i64,
+    /// The number of logs that keep expired tombstones or markers.
+    pub holding_deletions: usize,
 }
 
 /// Totals for the uncleanable logs in one directory.
@@ -82,66 +84,43 @@ impl Schedule {
         Self { state: Mutex::default(), job: partitions.jobs().job(&CLEANER) }
     }
 
-    /// Returns the next log that needs cleaning and is not already being cleaned.
-    pub(super) fn next(&self, partitions: &ReplicaManager, now_ms: i64) -> Option<Arc<Partition>> {
-        self.forget_unknown_partitions(partitions);
-        let mut scan_summary = ScanSummary { at_ms: Some(now_ms), ..ScanSummary::default() };
-        let mut waiting: Vec<(f64, Arc<Partition>)> = Vec::new();
-        for partition in partitions.all() {
-            let Some(need) = self.dirty_stats(&partition, now_ms) else { continue };
-            scan_summary.dirty_ratio_max = scan_summary.dirty_ratio_max.max(need.ratio());
-            scan_summary.delay_ms_max = scan_summary.delay_ms_max.max(need.delay_ms);
-            if need.is_eligible() && partition.can_begin_cleaning() {
-                waiting.push((need.ratio(), partition));
-            }
-        }
+    /// Starts a round with `candidates`, of which the last is cleaned first.
+    pub(super) fn set_round(&self, candidates: Vec<Candidate>, scan_summary: ScanSummary) {
         let mut state = self.state.lock();
+        state.round = candidates;
         state.scan_summary = scan_summary;
-        if waiting.iter().all(|(_, partition)| state.selected.contains(&log_id(partition))) {
-            state.selected.clear();
-        }
-        waiting.retain(|(_, partition)| !state.selected.contains(&log_id(partition)));
-        let (_, dirtiest) = waiting.into_iter().max_by(|left, right| left.0.total_cmp(&right.0))?;
-        state.selected.insert(log_id(&dirtiest));
-        Some(dirtiest)
     }
 
-    fn dirty_stats(&self, partition: &Partition, now_ms: i64) -> Option<DirtyStats> {
+    /// Returns the next log of the round that is not already being cleaned or moved.
+    pub(super) fn next(&self) -> Option<Candidate> {
+        let mut state = self.state.lock();
+        std::iter::from_fn(|| state.round.pop()).find(|log| log.partition.can_begin_cleaning())
+    }
+
+    /// Returns true if the log is uncleanable, or waits for its next attempt.
+    pub(super) fn is_suspended(&self, partition: &Partition, now_ms: i64) -> bool {
         let id = log_id(partition);
-        {
-            let state = self.state.lock();
-            // Never wait longer than the backoff, even if the clock was set back.
-            let is_deferred = state.deferred.get(&id).is_some_and(|retry_ms| {
-                (1..=DISK_FULL_BACKOFF_MS).contains(&retry_ms.saturating_sub(now_ms))
-            });
-            if is_deferred || state.uncleanable.contains(&id) {
-                return None;
-            }
-        }
-        match partition.with_recovered_log(|log| log.dirty_stats(now_ms))? {
+        let state = self.state.lock();
+        // Never wait longer than the backoff, even if the clock was set back.
+        let is_deferred = state.deferred.get(&id).is_some_and(|retry_ms| {
+            (1..=DISK_FULL_BACKOFF_MS).contains(&retry_ms.saturating_sub(now_ms))
+        });
+        is_deferred || state.uncleanable.contains(&id)
+    }
+
+    /// Measures a log's dirty section, and records a failure to do so.
+    pub(super) fn dirty_stats(&self, partition: &Partition, now_ms: i64) -> Option<DirtyStats> {
+        let id = log_id(partition);
+        let loaded = Log::load_dirty_timestamps(&mut partition.log_lock());
+        match partition.with_recovered_log(|log| loaded.and_then(|()| log.dirty_stats(now_ms)))? {
             Ok(need) => {
-                let is_due = need.as_ref().is_some_and(DirtyStats::is_eligible);
+                let is_due = need.as_ref().is_some_and(DirtyStats::is_eligible)
+                    || partition.holds_deletions();
                 if !is_due && self.state.lock().forget_attempts(&id) {
                     self.job.succeeded(&id.0);
                 }
                 need
             }
-            Err(error) => {
-                self.on_failure(partition, &error, now_ms);
-                None
-            }
-        }
-    }
-
-    /// Plans the next compaction of a log that the caller has claimed.
-    pub(super) fn plan(
-        &self,
-        partition: &Partition,
-        _cleaning_guard: &CleaningGuard<'_>,
-        now_ms: i64,
-    ) -> Option<Compaction> {
-        match partition.with_recovered_log(|log| log.plan_compaction(now_ms))? {
-            Ok(plan) => plan,
             Err(error) => {
                 self.on_failure(partition, &error, now_ms);
                 None
@@ -210,23 +189,25 @@ impl Schedule {
         self.job.retain(|_| false);
     }
 
-    /// Removes the entries for deleted topics and for earlier topics with the same name.
-    fn forget_unknown_partitions(&self, partitions: &ReplicaManager) {
+    /// Removes the entries for deleted topics and for earlier topics with the same name, and the
+    /// unsuccessful attempts of logs that no longer need a compaction.
+    pub(super) fn forget_obsolete_failures(&self, partitions: &ReplicaManager) {
         if !partitions.is_loaded() {
             return;
         }
         let mut state = self.state.lock();
         let State { uncleanable, deferred, discarded, .. } = &mut *state;
-        let is_kept = |id: &LogId| {
-            let is_hosted = hosted(partitions, id).is_some();
-            if !is_hosted {
+        let keep_if = |id: &LogId, is_kept: bool| {
+            if !is_kept {
                 self.job.succeeded(&id.0);
             }
-            is_hosted
+            is_kept
         };
-        uncleanable.retain(&is_kept);
-        discarded.retain(&is_kept);
-        deferred.retain(|id, _| is_kept(id));
+        let is_pending =
+            |id: &LogId| hosted(partitions, id).is_some_and(|log| log.may_need_cleaning());
+        uncleanable.retain(|id| keep_if(id, hosted(partitions, id).is_some()));
+        discarded.retain(|id| keep_if(id, is_pending(id)));
+        deferred.retain(|id, _| keep_if(id, is_pending(id)));
     }
 
     /// Returns the result of the most recent scan of all logs.

@@ -7,12 +7,12 @@ use bytes::Bytes;
 use ottla_ids::BrokerEpoch;
 use ottla_log::{Isolation, ReadOptions};
 use ottla_metadata::MetadataImage;
-use ottla_wire::messages::{ConfigRecord, MetadataRecord};
+use ottla_wire::messages::{ConfigRecord, MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::{BatchBuilder, BatchOptions, Batches};
 use ottla_world::memory::Faults;
 use ottla_world::{Disk, OpenMode};
 
-use crate::fixture::{Fixture, START_MS, append, config};
+use crate::fixture::{BROKER, Fixture, START_MS, append, config};
 use crate::partition::Partition;
 
 const COMPACT: [(&str, &str); 4] = [
@@ -22,10 +22,10 @@ const COMPACT: [(&str, &str); 4] = [
     ("min.cleanable.dirty.ratio", "0.01"),
 ];
 
-fn keyed(key: &str, value: &str) -> Bytes {
+fn keyed(key: &str, value: Option<&str>) -> Bytes {
     let mut builder = BatchBuilder::new(BatchOptions::default());
     builder
-        .append(START_MS, Some(key.as_bytes()), Some(value.as_bytes()), &[])
+        .append(START_MS, Some(key.as_bytes()), value.map(str::as_bytes), &[])
         .expect("a small record");
     builder.build().expect("a small batch").freeze()
 }
@@ -34,7 +34,7 @@ fn keyed(key: &str, value: &str) -> Bytes {
 fn write(fixture: &Fixture, topic: &str, keys: usize, records: usize) {
     let partition = fixture.partition(topic, 0);
     for number in 0..records {
-        let record = keyed(&format!("k{}", number % keys), &format!("v{number}"));
+        let record = keyed(&format!("k{}", number % keys), Some(&format!("v{number}")));
         partition.append(record, append(1)).expect("appended");
     }
     partition.flush(START_MS);
@@ -314,4 +314,49 @@ async fn compaction_that_is_discarded_repeatedly_is_reported() {
     assert_eq!(failing_after(&|| schedule.on_discarded(&partition)), 0);
     assert_eq!(failing_after(&|| schedule.on_discarded(&partition)), 1);
     assert_eq!(failing_after(&|| schedule.on_cleaned(&partition)), 0);
+}
+
+#[tokio::test]
+async fn tombstone_is_held_and_reported_until_the_offline_replica_is_unassigned() {
+    let mut fixture = Fixture::new();
+    let topic_id = fixture.create_replicated("t", 1, &COMPACT, &[BROKER, 9], &[BROKER]);
+    fixture.apply([config("t", "delete.retention.ms", Some("0"))]);
+    let partition = fixture.partition("t", 0);
+    for value in [Some("old"), None] {
+        partition.append(keyed("gone", value), append(1)).expect("appended");
+    }
+    for _ in 0..3 {
+        write(&fixture, "t", 2, 20);
+        while fixture.broker.cleaner.clean_once() {}
+    }
+    assert_eq!(offsets(&partition)[0], 1);
+    assert_eq!(fixture.broker.cleaner.report().holding_deletions, 1);
+    fixture.clock.advance(crate::jobs::TOMBSTONES.grace);
+    assert_eq!(fixture.partitions().jobs().failing()[0].kind.name, "log-tombstones");
+
+    let replicas = Some(vec![BROKER]);
+    let change = PartitionChangeRecord {
+        topic_id,
+        partition_id: 0,
+        replicas,
+        ..PartitionChangeRecord::default()
+    };
+    fixture.apply([MetadataRecord::PartitionChange(change)]);
+    while fixture.broker.cleaner.clean_once() {}
+    assert!(offsets(&partition)[0] > 1, "the removal should not need another write");
+    assert_eq!(fixture.broker.cleaner.report().holding_deletions, 0);
+    assert_eq!(fixture.partitions().jobs().failing(), []);
+}
+
+#[tokio::test]
+async fn one_scan_serves_all_logs_that_are_due() {
+    let mut fixture = Fixture::new();
+    for topic in ["a", "b"] {
+        fixture.create(topic, 1, &COMPACT);
+        write(&fixture, topic, 2, 40);
+    }
+    assert!(fixture.broker.cleaner.clean_once());
+    fixture.clock.step(5);
+    assert!(fixture.broker.cleaner.clean_once());
+    assert_eq!(fixture.broker.cleaner.report().since_last_run_ms, 5);
 }

@@ -4,8 +4,10 @@ use std::io;
 use std::sync::Arc;
 
 use ottla_metadata::config::BrokerValues;
+use ottla_supervision::Job;
 use ottla_world::{Clock, Worker};
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 use super::metrics::{CleanerMetrics, CleanerReport};
@@ -13,6 +15,7 @@ use super::schedule::Schedule;
 use super::settings::CleanerSettings;
 use super::throttle::Throttle;
 use super::worker;
+use crate::jobs::TOMBSTONES;
 use crate::replica_manager::ReplicaManager;
 
 /// The cleaner's threads.
@@ -27,6 +30,9 @@ pub(crate) struct Shared {
     pub(super) partitions: Arc<ReplicaManager>,
     pub(super) clock: Arc<dyn Clock>,
     pub(super) schedule: Schedule,
+    pub(super) hold_job: Job,
+    /// Runs the requests to other brokers.
+    pub(super) runtime: Option<Handle>,
     pub(super) throttle: Mutex<Throttle>,
     pub(super) metrics: CleanerMetrics,
     pub(super) control: Mutex<Control>,
@@ -49,11 +55,14 @@ impl std::fmt::Debug for Shared {
 }
 
 impl Cleaner {
-    /// Creates a cleaner without starting any threads.
+    /// Creates a cleaner without starting any threads. It reaches other brokers through the current
+    /// runtime.
     #[must_use]
     pub fn new(partitions: Arc<ReplicaManager>, clock: Arc<dyn Clock>) -> Self {
         let shared = Shared {
             schedule: Schedule::new(&partitions),
+            hold_job: partitions.jobs().job(&TOMBSTONES),
+            runtime: Handle::try_current().ok(),
             partitions,
             throttle: Mutex::new(Throttle::new(clock.monotonic_time())),
             clock,

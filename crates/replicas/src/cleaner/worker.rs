@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
-use ottla_log::{Compaction, Error, IoThrottle};
+use ottla_log::{Compaction, Error, IoThrottle, Log};
 use ottla_world::worker::{timeout, yield_point};
 
 use super::metrics::CleanerRun;
+use super::round::{Candidate, begin_round, obtain_clearances};
 use super::threads::Shared;
 use crate::partition::CleaningGuard;
 use crate::partition::Partition;
@@ -38,52 +39,72 @@ pub(super) async fn clean_next(
     is_stopped: &(dyn Fn() -> bool + Sync),
     number: usize,
 ) -> bool {
-    let now_ms = shared.clock.now_ms();
-    let Some(partition) = shared.schedule.next(&shared.partitions, now_ms) else { return false };
-    // Another thread claimed the log first, so select again.
-    let Some(cleaning_guard) = partition.begin_cleaning() else { return true };
-    if let Some(plan) = shared.schedule.plan(&partition, &cleaning_guard, now_ms) {
-        let run_control = RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped };
-        clean(&run_control, &partition, plan, number, now_ms).await;
+    let mut next = shared.schedule.next();
+    if next.is_none() {
+        let changed = shared.changed.notified();
+        tokio::select! {
+            biased;
+            () = begin_round(shared) => next = shared.schedule.next(),
+            // A thread that has to stop must not wait for other brokers.
+            () = changed => return true,
+        }
     }
+    let Some(candidate) = next else { return false };
+    // Another thread claimed the log first, so select again.
+    let Some(cleaning_guard) = candidate.partition.begin_cleaning() else { return true };
+    let plan =
+        if candidate.is_released() { Log::plan_repeated_compaction } else { Log::plan_compaction };
+    let run_control = RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped };
+    clean(&run_control, &candidate, plan, number).await;
     true
 }
 
 /// Cleans every compacted log once, regardless of its dirty ratio.
 pub(super) async fn clean_all(shared: &Shared) {
-    for partition in shared.partitions.all() {
-        let Some(cleaning_guard) = partition.wait_to_begin_cleaning().await else { continue };
-        let now_ms = shared.clock.now_ms();
-        match partition.with_recovered_log(|log| log.plan_full_compaction(now_ms)) {
-            Some(Ok(Some(plan))) => {
-                let run_control =
-                    RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped: &|| false };
-                clean(&run_control, &partition, plan, 0, now_ms).await;
-            }
-            Some(Err(error)) => shared.schedule.on_failure(&partition, &error, now_ms),
-            Some(Ok(None)) | None => {}
-        }
+    let partitions = shared.partitions.all().into_iter();
+    let compacted = partitions.filter(|partition| partition.settings().log.cleanup_policy.compact);
+    let mut candidates: Vec<_> =
+        compacted.map(|partition| Candidate::new(partition, None)).collect();
+    obtain_clearances(shared, &mut candidates).await;
+    for candidate in &candidates {
+        let Some(cleaning_guard) = candidate.partition.wait_to_begin_cleaning().await else {
+            continue;
+        };
+        let run_control =
+            RunControl { shared, cleaning_guard: &cleaning_guard, is_stopped: &|| false };
+        clean(&run_control, candidate, Log::plan_full_compaction, 0).await;
     }
 }
 
-/// Runs a compaction, and then any retention that had to wait for it.
+/// Plans and runs a compaction, and then any retention that had to wait for it.
 async fn clean(
     run_control: &RunControl<'_>,
-    partition: &Partition,
-    plan: Compaction,
+    candidate: &Candidate,
+    plan: fn(&mut Log, i64) -> Result<Option<Compaction>, Error>,
     number: usize,
-    now_ms: i64,
 ) {
-    compact(run_control, partition, &plan, number, now_ms).await;
-    drop(plan);
     let shared = run_control.shared;
-    shared.partitions.run_deferred_retention(partition, shared.clock.now_ms());
+    let partition = &candidate.partition;
+    let now_ms = shared.clock.now_ms();
+    match partition.with_recovered_log(|log| plan(log, now_ms)) {
+        Some(Ok(Some(mut plan))) => {
+            plan.restrict_to(candidate.clearance);
+            compact(run_control, partition, plan, number, now_ms).await;
+            shared.partitions.run_deferred_retention(partition, shared.clock.now_ms());
+        }
+        Some(Err(error)) => shared.schedule.on_failure(partition, &error, now_ms),
+        // The segments with the held tombstones are gone.
+        Some(Ok(None)) | None if candidate.is_released() => {
+            partition.deletion_hold().held_to = None
+        }
+        Some(Ok(None)) | None => {}
+    }
 }
 
 async fn compact(
     run_control: &RunControl<'_>,
     partition: &Partition,
-    plan: &Compaction,
+    plan: Compaction,
     number: usize,
     now_ms: i64,
 ) {
@@ -98,33 +119,26 @@ async fn compact(
         return shared.schedule.defer(partition, &reason, now_ms);
     }
     yield_point().await;
-    let cleaned = match plan.run_throttled(&shared.settings().memory(), now_ms, run_control).await {
-        Ok(cleaned) => cleaned,
-        Err(Error::Stopped { .. }) if plan.is_revoked() => {
-            return shared.schedule.on_discarded(partition);
-        }
-        Err(Error::Stopped { .. }) => return,
-        // The partition was deleted along with its files.
-        Err(_) if cleaning_guard.is_cancelled() => return,
-        Err(error) => return shared.schedule.on_failure(partition, &error, now_ms),
-    };
-    let stats = cleaned.stats();
-    let to = cleaned.cleaned_to();
-    yield_point().await;
-    match partition.with_log(|log| log.install_compaction(cleaned, now_ms)) {
-        Some(Ok(true)) => {}
-        Some(Ok(false)) => return shared.schedule.on_discarded(partition),
-        None => return,
-        Some(Err(error)) => return shared.schedule.on_failure(partition, &error, now_ms),
-    }
+    let dirty = plan.dirty_range();
+    let memory = shared.settings().memory();
+    let stats =
+        match plan.run_throttled(&mut partition.log_lock(), &memory, now_ms, run_control).await {
+            Ok(stats) => stats,
+            // The partition was deleted along with its files.
+            Err(_) if cleaning_guard.is_cancelled() => return,
+            Err(Error::Stopped { .. }) if (run_control.is_stopped)() => return,
+            Err(Error::Stopped { .. }) => return shared.schedule.on_discarded(partition),
+            Err(error) => return shared.schedule.on_failure(partition, &error, now_ms),
+        };
+    partition.deletion_hold().held_to = stats.held_to;
     let took = shared.clock.monotonic_time().duration_since(started_at);
     shared.metrics.record_run(number, CleanerRun { took, stats });
-    if to <= plan.first_dirty() {
+    if !dirty.is_empty() && stats.cleaned_to <= dirty.start {
         return shared.schedule.mark_uncleanable(partition, &MapTooSmall);
     }
     shared.schedule.on_cleaned(partition);
     tracing::info!(
-        %topic, partition = index, cleaned_to = to, ?took,
+        %topic, partition = index, cleaned_to = stats.cleaned_to, deletions_held_to = stats.held_to, ?took,
         bytes_before = stats.bytes_read, bytes_after = stats.bytes_written, "cleaned"
     );
 }
@@ -153,7 +167,7 @@ impl IoThrottle for RunControl<'_> {
             if (self.is_stopped)() || self.cleaning_guard.is_cancelled() {
                 return false;
             }
-            if delay.is_zero() {
+            if delay.is_zero() || self.shared.settings().bytes_per_second_max > limit {
                 return true;
             }
             let step = delay.min(STOP_CHECK_INTERVAL);

@@ -1,14 +1,19 @@
 //! Allows only one compaction of a log at a time, and none once the log is being closed or removed.
+//! Also gives the cleaner its view of the partition.
 
 use ottla_world::worker::WorkerRef;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
+
+use super::Partition;
+use crate::cleaner::{CleaningView, DeletionHold, ReplicaProgress};
 
 /// A log's compaction lock.
 #[derive(Debug, Default)]
 pub(super) struct CleaningLock {
     state: Mutex<State>,
     ended: Notify,
+    hold: Mutex<DeletionHold>,
 }
 
 #[derive(Debug, Default)]
@@ -21,6 +26,44 @@ struct State {
 /// A guard that grants the exclusive right to compact a log.
 #[derive(Debug)]
 pub(crate) struct CleaningGuard<'a>(&'a CleaningLock);
+
+impl Partition {
+    /// Returns false if the cleaner has no work here, or would have to wait for the disk.
+    pub(crate) fn may_need_cleaning(&self) -> bool {
+        let Some(state) = self.state.lock_unless_stuck() else { return false };
+        state.log().is_ok_and(|log| {
+            log.config().cleanup_policy.compact
+                && (log.has_dirty_segments() || self.holds_deletions())
+        })
+    }
+
+    /// Returns `None` if the replica has no assignment yet, is offline or is waiting for its disk.
+    pub(crate) fn cleaning_view(&self) -> Option<CleaningView> {
+        let state = self.state.lock_unless_stuck()?;
+        let own = self.identity.broker_id;
+        let assignment = &state.leadership.assignment;
+        let replicas = || assignment.replicas.iter().copied();
+        let progress = ReplicaProgress {
+            key: self.key(),
+            partition_epoch: assignment.partition_epoch,
+            offset: state.log().ok()?.deletions_applied_to(),
+        };
+        assignment.replicas.contains(&own).then(|| CleaningView {
+            progress,
+            others: replicas().filter(|replica| *replica != own).collect(),
+            out_of_sync: replicas().find(|replica| !assignment.isr.contains(replica)),
+        })
+    }
+
+    /// Returns true if the last compaction had to keep expired tombstones or markers.
+    pub(crate) fn holds_deletions(&self) -> bool {
+        self.deletion_hold().held_to.is_some()
+    }
+
+    pub(crate) fn deletion_hold(&self) -> MutexGuard<'_, DeletionHold> {
+        self.cleaning.hold.lock()
+    }
+}
 
 impl CleaningLock {
     pub(super) fn try_acquire(&self) -> Option<CleaningGuard<'_>> {

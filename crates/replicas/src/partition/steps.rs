@@ -27,6 +27,11 @@ impl LogLock for RecoveredLog<'_> {
 }
 
 impl Partition {
+    /// Returns the lock through which the cleaner takes the log once per step.
+    pub(crate) fn log_lock(&self) -> impl LogLock {
+        OpenLog(self)
+    }
+
     /// Applies retention, blocking on the disk. Returns the number of deleted segments.
     pub(crate) fn delete_old_segments(&self, now_ms: i64) -> ottla_log::Result<usize> {
         unless_stopped(LogSteps::new(&mut RecoveredLog(self)).delete_old_segments(now_ms))

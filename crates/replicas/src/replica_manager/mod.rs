@@ -17,6 +17,7 @@ mod loading;
 mod maintenance;
 mod manager;
 mod moves;
+mod outdated_logs;
 mod reconcile;
 mod shutdown;
 mod storage_sizes;

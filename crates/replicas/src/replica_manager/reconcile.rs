@@ -259,7 +259,9 @@ impl ReplicaManager {
         if self.loading.is_waiting(&name) {
             return ReplicaState::Loading;
         }
-        let claimed = self.claim(&name, topic.id);
+        let claimed = self
+            .claim(&name, topic.id)
+            .and_then(|found| self.keep_unless_outdated(found, image, &settings.log));
         let is_new = claimed.is_none();
         if is_new && target.creation_mode == CreationMode::Background {
             self.creation.plan(topic.id, index);

@@ -12,6 +12,21 @@ use crate::world::{self, TICK};
 use crate::{Violation, coverage, trace};
 
 impl Simulation {
+    /// In half of the seeds, lets tombstones and markers expire during the faults, so that every
+    /// absence of a replica exceeds `delete.retention.ms`.
+    pub(super) fn expire_tombstones_early(&mut self) -> Result<(), Violation> {
+        if self.scenario.seed.is_multiple_of(2) || self.scenario.compacted_topics().is_empty() {
+            return Ok(());
+        }
+        let configs = &[
+            ("delete.retention.ms", "0"),
+            ("min.cleanable.dirty.ratio", "0"),
+            ("segment.ms", "300"),
+        ];
+        self.clients.run(|workloads| async move { workloads.expire_tombstones(configs).await });
+        self.wait_for("operations complete", Self::clients_idle)
+    }
+
     /// Requires that a busy log is compacted although retention keeps deleting its segments.
     pub(super) fn await_compaction_under_load(&mut self) -> Result<(), Violation> {
         let pending = PendingCompactions::find(&self.cluster.running(), BULK_TOPIC);
@@ -22,9 +37,6 @@ impl Simulation {
     }
 
     /// Compacts every log twice, so that the second compaction removes tombstones.
-    ///
-    /// Tombstones expire only now, because a replica or a consumer that lags by more than
-    /// `delete.retention.ms` would miss them, as in Kafka.
     pub(super) fn compact_fully(&mut self) -> Result<(), Violation> {
         self.compare_compacted_replicas()?;
         if self.scenario.compacted_topics().is_empty() {

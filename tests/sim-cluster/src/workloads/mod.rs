@@ -163,17 +163,22 @@ impl Workloads {
 
     /// Makes each write to a compacted topic start a compaction that also removes tombstones.
     pub async fn compact_eagerly(&self) {
-        let actor = Actor::new(&self.context, "compaction");
         let configs = [
             ("delete.retention.ms", "0"),
             ("flush.messages", "1"),
             ("min.cleanable.dirty.ratio", "0"),
             ("segment.ms", "1"),
         ];
+        self.expire_tombstones(&configs).await;
+    }
+
+    /// Applies settings with a short `delete.retention.ms` to the compacted topics.
+    pub async fn expire_tombstones(&self, configs: &[(&'static str, &'static str)]) {
+        let actor = Actor::new(&self.context, "compaction");
         for topic in self.context.scenario.compacted_topics() {
             actor.history().record(Event::TombstonesExpire { topic: topic.clone() });
             let configure =
-                || admin::set_configs(&actor, ConfigResourceKind::Topic, &topic, &configs);
+                || admin::set_configs(&actor, ConfigResourceKind::Topic, &topic, configs);
             retry::until_ok("configure compaction", configure).await;
         }
     }

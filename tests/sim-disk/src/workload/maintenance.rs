@@ -22,6 +22,32 @@ impl LogLock for SharedLog<'_> {
     }
 }
 
+/// Runs another operation on a log between two steps of its compaction.
+struct CompactedLog<'a> {
+    simulation: &'a mut Simulation,
+    index: usize,
+    steps_left: u64,
+    between: Option<Result<(), Interruption>>,
+}
+
+impl LogLock for CompactedLog<'_> {
+    fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        if self.steps_left == 0 && self.between.is_none() {
+            self.between = Some(match self.simulation.rng.below(8) {
+                0 => self.simulation.truncate(self.index),
+                1 => self.simulation.apply_retention(self.index),
+                2 | 3 => self.simulation.produce(self.index),
+                _ => Ok(()),
+            });
+        }
+        self.steps_left = self.steps_left.saturating_sub(1);
+        self.simulation.partitions[self.index]
+            .log
+            .as_mut()
+            .and_then(|log| SharedLog(log).with_log(step))
+    }
+}
+
 impl Simulation {
     /// Flushes a log, sometimes with another operation interleaved.
     pub(super) fn flush(&mut self, index: usize) -> Result<(), Interruption> {
@@ -234,32 +260,23 @@ impl Simulation {
         let (log, history) = self.open(index)?;
         // Any work that the cleaner completes before a crash takes effect.
         let seen_to = log.recovery_point();
+        let run = history.cleaner_runs.len();
         history.cleaner_runs.push(CleanerRun { to: seen_to, seen_to, now_ms });
-        let cleaned = match plan.run(&memory, now_ms) {
-            Ok(cleaned) => cleaned,
-            Err(error) => return Err(self.fault("compacting", &error)),
-        };
-        let to = cleaned.cleaned_to();
-        self.trace(|| format!("  cleaned to {to}"));
-        let (_, history) = self.open(index)?;
-        if let Some(last) = history.cleaner_runs.last_mut() {
-            last.to = to;
-        }
-        let between = match self.rng.below(12) {
-            0 => self.truncate(index),
-            1 => self.apply_retention(index),
-            2 | 3 => self.produce(index),
-            _ => Ok(()),
-        };
+        let steps_left = self.rng.below(24);
+        let mut lock = CompactedLog { simulation: self, index, steps_left, between: None };
+        let outcome = plan.run(&mut lock, &memory, now_ms);
+        let between = lock.between.unwrap_or(Ok(()));
         if matches!(between, Err(Interruption::Violation(_))) {
             return between;
         }
-        let (log, _) = self.open(index)?;
-        match log.install_compaction(cleaned, now_ms) {
-            Ok(true) => self.compacted(index, to).and(between),
-            Ok(false) => between,
-            Err(error) => Err(self.fault("installing a compaction", &error)),
-        }
+        let to = match outcome {
+            Ok(stats) => stats.cleaned_to,
+            Err(ottla_log::Error::Stopped { .. }) => return between,
+            Err(error) => return Err(self.fault("compacting", &error)),
+        };
+        self.trace(|| format!("  cleaned to {to}"));
+        self.open(index)?.1.cleaner_runs[run].to = to;
+        self.compacted(index, to).and(between)
     }
 
     fn compacted(&mut self, index: usize, to: i64) -> Result<(), Interruption> {

@@ -2,6 +2,8 @@
 //!
 //! Returns the end offsets of leader epochs, which followers and consumers use to detect divergence
 //! from the leader's log (KIP-101, KIP-320). Version 3 adds the replica ID.
+//!
+//! Log cleaners use a tagged field of version 4 to ask how far this broker's replicas are compacted.
 
 use ottla_ids::LeaderEpoch;
 use ottla_security::acl::{Operation, ResourceType};
@@ -42,7 +44,13 @@ pub(crate) async fn offset_for_leader_epoch(
         let partitions = partitions.collect();
         OffsetForLeaderTopicResult { topic: topic.topic, partitions, ..Default::default() }
     });
-    OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() }
+    let mut response =
+        OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
+    if is_node {
+        let progress = broker.replicas.cleaner_progress(&request.unknown_tagged_fields);
+        response.unknown_tagged_fields.extend(progress);
+    }
+    response
 }
 
 fn epoch_end(broker: &Broker, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {

@@ -63,24 +63,8 @@ fn retention_waits_for_a_compaction() {
     fill(&mut log, 20);
     let plan = log.plan_compaction(NOW).unwrap().unwrap();
     assert_eq!(log.delete_old_segments(NOW + 2).unwrap(), 0);
-    assert_eq!(install(&mut log, &plan, NOW), Some(20));
+    assert_eq!(run(&mut log, plan, NOW), 20);
     assert!(log.is_retention_deferred());
     assert!(log.delete_old_segments(NOW + 2).unwrap() > 0);
     assert!(!log.is_retention_deferred());
-}
-
-#[test]
-fn crash_does_not_install_a_compaction_over_newer_records() {
-    let disk = disk(1);
-    let mut log = open(&disk, false, 0);
-    fill(&mut log, 20);
-    let plan = log.plan_compaction(NOW).unwrap().unwrap();
-    let _cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
-    log.truncate_to(2, NOW).unwrap();
-    put(&mut log, &[pair("new", Some("1"))]);
-    log.flush(NOW).unwrap();
-    let expected = records(&log);
-    drop(log);
-    disk.kill();
-    assert_eq!(records(&open(&disk, false, 3)), expected);
 }

@@ -1,5 +1,7 @@
 //! Tests compaction against a model, with transactions, and across crashes.
+mod deletions;
 mod interference;
+mod swaps;
 mod unsynced;
 
 use std::collections::BTreeMap;
@@ -98,22 +100,25 @@ fn records(log: &Log) -> Vec<ReadRecord> {
 fn compact_dirty(log: &mut Log, now_ms: i64) -> Option<i64> {
     log.flush(now_ms).unwrap();
     let plan = log.plan_compaction(now_ms).unwrap()?;
-    install(log, &plan, now_ms)
+    Some(run(log, plan, now_ms))
 }
 
 /// Compacts the whole log, and returns the new cleaned offset.
 fn compact(log: &mut Log, now_ms: i64) -> Option<i64> {
     log.flush(now_ms).unwrap();
     let plan = log.plan_full_compaction(now_ms).unwrap()?;
-    install(log, &plan, now_ms)
+    Some(run(log, plan, now_ms))
 }
 
-fn install(log: &mut Log, plan: &Compaction, now_ms: i64) -> Option<i64> {
-    let cleaned = plan.run(&CleanerMemory::default(), now_ms).unwrap();
-    let to = cleaned.cleaned_to();
-    assert!(log.install_compaction(cleaned, now_ms).unwrap());
-    log.remove_deleted_files(now_ms).unwrap();
-    Some(to)
+fn run(log: &mut Log, plan: Compaction, now_ms: i64) -> i64 {
+    plan.run(log, &CleanerMemory::default(), now_ms).unwrap().cleaned_to
+}
+
+fn assert_no_temporary_files(disk: &MemoryDisk) {
+    for entry in disk.read_dir(Path::new(DIRECTORY)).unwrap() {
+        let suffixes = [".cleaned", ".swap", ".deleted"];
+        assert!(!suffixes.iter().any(|suffix| entry.name.ends_with(suffix)), "{}", entry.name);
+    }
 }
 
 fn latest(records: &[ReadRecord]) -> BTreeMap<String, (i64, Option<String>)> {
@@ -344,10 +349,9 @@ fn full_offset_map_leaves_the_rest_for_the_next_run() {
     let memory =
         CleanerMemory { dedupe_bytes: 24 * 7, load_factor: 1.0, ..CleanerMemory::default() };
     while let Some(plan) = log.plan_compaction(NOW).unwrap() {
-        let cleaned = plan.run(&memory, NOW).unwrap();
-        assert!(Some(cleaned.cleaned_to()) > cleaned_to, "every run should make progress");
-        cleaned_to = Some(cleaned.cleaned_to());
-        assert!(log.install_compaction(cleaned, NOW).unwrap());
+        let cleaned = plan.run(&mut log, &memory, NOW).unwrap();
+        assert!(Some(cleaned.cleaned_to) > cleaned_to, "every run should make progress");
+        cleaned_to = Some(cleaned.cleaned_to);
         runs += 1;
     }
     assert!(runs > 3, "{runs}");
@@ -399,10 +403,8 @@ fn compaction_of_truncated_log_is_discarded() {
     let plan = log.plan_compaction(NOW).unwrap().unwrap();
     log.truncate_to(3, NOW).unwrap();
     let before = records(&log);
-    let cleaned = plan.run(&CleanerMemory::default(), NOW);
-    if let Ok(cleaned) = cleaned {
-        assert!(!log.install_compaction(cleaned, NOW).unwrap());
-    }
+    let cleaned = plan.run(&mut log, &CleanerMemory::default(), NOW);
+    assert!(matches!(cleaned, Err(crate::Error::Stopped { .. })));
     assert_eq!(records(&log), before);
 }
 
@@ -420,12 +422,12 @@ fn compaction_obeys_the_limit_of_decompressed_records() {
     let lowered = LogConfig { max_decompressed_message_bytes: 50, ..config() };
     log.update_config(Arc::new(lowered));
     let plan = log.plan_compaction(NOW).unwrap().unwrap();
-    let failed = plan.run(&CleanerMemory::default(), NOW).unwrap_err();
+    let failed = plan.run(&mut log, &CleanerMemory::default(), NOW).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     // The batch is in the clean section, so it is not read until it is rewritten.
     let mut plan = log.plan_compaction(NOW).unwrap().unwrap();
     plan.first_dirty = 1;
-    let failed = plan.run(&CleanerMemory::default(), NOW).unwrap_err();
+    let failed = plan.run(&mut log, &CleanerMemory::default(), NOW).unwrap_err();
     assert!(matches!(failed, crate::Error::RecordTooLarge { maximum: 50, .. }), "{failed}");
     log.update_config(Arc::new(config()));
     assert!(compact(&mut log, NOW).is_some());
@@ -444,24 +446,20 @@ impl IoThrottle for StopAfter {
 
 #[test]
 fn stopped_compaction_leaves_no_files() {
-    let disk = disk(1);
-    let mut log = open(&disk, false, 0);
-    for number in 0..40 {
-        put(&mut log, &[pair(&format!("k{}", number % 4), Some("1"))]);
-    }
-    log.roll(NOW).unwrap();
-    log.flush(NOW).unwrap();
-    let names = || -> Vec<String> {
-        let entries = disk.read_dir(Path::new(DIRECTORY)).unwrap();
-        entries.into_iter().map(|entry| entry.name).collect()
-    };
-    let before = names();
-    let kept = records(&log);
     let mut stopped = 0;
     for bytes in (0..).step_by(97) {
+        let disk = disk(1);
+        let mut log = open(&disk, false, 0);
+        for number in 0..40 {
+            put(&mut log, &[pair(&format!("k{}", number % 4), Some("1"))]);
+        }
+        log.roll(NOW).unwrap();
+        log.flush(NOW).unwrap();
+        let kept = latest(&records(&log));
         let plan = log.plan_compaction(NOW).unwrap().unwrap();
         let throttle = StopAfter(std::cell::Cell::new(bytes));
         match ottla_world::worker::block_on(plan.run_throttled(
+            &mut log,
             &CleanerMemory::default(),
             NOW,
             &throttle,
@@ -470,10 +468,10 @@ fn stopped_compaction_leaves_no_files() {
             Err(error) => panic!("{error}"),
             Ok(_) => break,
         }
-        assert_eq!(names(), before, "after {bytes} bytes");
+        assert_no_temporary_files(&disk);
+        assert_eq!(latest(&records(&log)), kept, "after {bytes} bytes");
     }
     assert!(stopped > 40, "both reads and writes should be throttled: {stopped}");
-    assert_eq!(records(&log), kept);
 }
 
 /// The latest value for each key survives a power failure at any point during compaction.
@@ -492,13 +490,8 @@ fn compaction_survives_crashes() {
         log.flush(NOW).unwrap();
         let recovery_point = log.recovery_point();
         let plan = log.plan_compaction(NOW).unwrap().unwrap();
-        let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
-        if random.below(3) > 0 {
-            log.install_compaction(cleaned, NOW).unwrap();
-            if random.below(2) == 0 {
-                log.remove_deleted_files(NOW).unwrap();
-            }
-        }
+        disk.stop_after(random.below(300));
+        let _ = plan.run(&mut log, &CleanerMemory::default(), NOW);
         disk.crash();
         let mut log = open(&disk, false, recovery_point);
         let kept = records(&log);

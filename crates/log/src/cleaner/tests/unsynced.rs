@@ -22,10 +22,7 @@ fn end(log: &mut Log, epoch: i16, is_commit: bool) {
 /// Compacts the part of the log that is on disk.
 fn compact_flushed(log: &mut Log, now_ms: i64) -> Option<i64> {
     let plan = log.plan_full_compaction(now_ms).unwrap()?;
-    let cleaned = plan.run(&CleanerMemory::default(), now_ms).unwrap();
-    let to = cleaned.cleaned_to();
-    assert!(log.install_compaction(cleaned, now_ms).unwrap());
-    Some(to)
+    Some(run(log, plan, now_ms))
 }
 
 /// Returns the base offset and record count of every batch.
@@ -170,31 +167,4 @@ fn last_committed_batch_stays_while_a_later_one_is_above_the_high_watermark() {
     log.flush(NOW).unwrap();
     assert_eq!(compact_flushed(&mut log, NOW), Some(2));
     assert_eq!(counts(&log), [(0, 0), (1, 1)], "the batch should be emptied, not removed");
-}
-
-#[test]
-fn compacted_files_do_not_outlive_their_segments() {
-    type Change = fn(&mut Log);
-    let deleted: Change = |log| {
-        log.increment_log_start_offset(log.high_watermark()).unwrap();
-        log.delete_old_segments(NOW).unwrap();
-    };
-    let emptied: Change = |log| log.truncate_fully_and_start_at(100, NOW).unwrap();
-    for change in [deleted, emptied] {
-        let disk = disk(1);
-        let mut log = open(&disk, false, 0);
-        put(&mut log, &[pair("a", Some("1")), pair("a", Some("2"))]);
-        log.roll(NOW).unwrap();
-        put(&mut log, &[pair("b", Some("x"))]);
-        log.flush(NOW).unwrap();
-        let plan = log.plan_compaction(NOW).unwrap().expect("something to compact");
-        plan.run(&CleanerMemory::default(), NOW).unwrap();
-        drop(plan);
-        change(&mut log);
-        drop(log);
-        disk.kill();
-        let log = open(&disk, false, 0);
-        assert_eq!(records_of(&log, "a"), []);
-        assert!(log.log_start_offset() >= 2);
-    }
 }

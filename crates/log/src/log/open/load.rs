@@ -106,6 +106,7 @@ impl UnopenedLog {
             cleaned_to: options.cleaned_to.max(0),
             cleaner_checkpoint: None,
             compaction_lease: Weak::new(),
+            swap: None,
             is_retention_deferred: false,
             recent: RecentBatches::default(),
             retired: Vec::new(),

@@ -187,19 +187,24 @@ fn compact(mut log: Log) -> Result<()> {
     let cleanup_policy = CleanupPolicy { delete: false, compact: true };
     log.update_config(Arc::new(LogConfig { cleanup_policy, ..small() }));
     log.update_high_watermark(END).unwrap();
-    log.plan_compaction(NOW)?.unwrap().run(&CleanerMemory::default(), NOW).map(drop)
+    log.plan_compaction(NOW)?.unwrap().run(&mut log, &CleanerMemory::default(), NOW).map(drop)
 }
 
 #[test]
 fn cleaner_does_not_rewrite_damaged_batches() {
     for byte in [BASE_OFFSET.start + 2, LEADER_EPOCH.start, LEADER_EPOCH.end - 1, 70] {
-        let disk = closed();
-        change(&disk, 8, |bytes| bytes[3 * batch_bytes() + byte] ^= 1);
-        assert!(compact(reopen(&disk, true).unwrap()).unwrap_err().is_damaged_segment());
-        compact(salvage(&disk, true)).unwrap();
+        let damaged = || {
+            let disk = closed();
+            change(&disk, 8, |bytes| bytes[3 * batch_bytes() + byte] ^= 1);
+            disk
+        };
+        assert!(compact(reopen(&damaged(), true).unwrap()).unwrap_err().is_damaged_segment());
+        let disk = damaged();
+        let salvaged = salvage(&disk, true);
         if LEADER_EPOCH.contains(&byte) {
             assert!(contents(&disk, ".log") == contents(&closed(), ".log"));
         }
+        compact(salvaged).unwrap();
     }
 }
 

@@ -49,8 +49,7 @@ fn log_works_with_two_open_files() {
     assert!(log.increment_log_start_offset(30).unwrap());
     assert!(log.delete_old_segments(NOW).unwrap() > 2);
     let plan = log.plan_compaction(NOW).unwrap().expect("the whole log is dirty");
-    let cleaned = plan.run(&CleanerMemory::default(), NOW).unwrap();
-    assert!(log.install_compaction(cleaned, NOW).unwrap());
+    plan.run(&mut log, &CleanerMemory::default(), NOW).unwrap();
     assert!(log.segment_count() < segments);
     log.delete_old_segments(NOW + log.config().retention_ms + 1).unwrap();
     log.remove_deleted_files(NOW + 1).unwrap();

@@ -54,8 +54,8 @@ fn old_formats_are_compacted_and_expire() {
     log.roll(NOW).unwrap();
     log.flush(NOW).unwrap();
     log.update_high_watermark(END).unwrap();
-    let cleaned = log.plan_compaction(NOW).unwrap().unwrap().run(&CleanerMemory::default(), NOW);
-    assert!(log.install_compaction(cleaned.unwrap(), NOW).unwrap());
+    let plan = log.plan_compaction(NOW).unwrap().unwrap();
+    plan.run(&mut log, &CleanerMemory::default(), NOW).unwrap();
     let bytes = log.read(everything(0)).unwrap().slice.read().unwrap();
     let records = BatchViews::new(&bytes).flat_map(|batch| batch.unwrap().reader().unwrap());
     let offsets: Vec<i64> = records.map(|record| record.unwrap().offset).collect();

@@ -72,7 +72,7 @@ fn compaction_waits_for_the_table_until_the_limit() {
     });
     let compacted_to = |log: &mut Log| {
         let plan = log.plan_compaction(NOW).unwrap()?;
-        Some(plan.run(&CleanerMemory::default(), NOW).unwrap().cleaned_to())
+        Some(plan.run(log, &CleanerMemory::default(), NOW).unwrap().cleaned_to)
     };
     assert_eq!(compacted_to(&mut log), None);
     log.set_table_position(at(7));
