@@ -66,12 +66,14 @@ impl Controller {
 
 #[cfg(test)]
 mod tests {
+    use ottla_metadata::config::ServerConfig;
     use ottla_wire::messages::create_partitions_request::{
         CreatePartitionsAssignment, CreatePartitionsTopic,
     };
     use ottla_wire::messages::{CreatePartitionsRequest, UnregisterBrokerRequest};
 
     use super::*;
+    use crate::Settings;
     use crate::fixture::TestController;
 
     /// Adds partition 1 to topic `t`.
@@ -85,6 +87,20 @@ mod tests {
             ..Default::default()
         };
         fixture.call(CreatePartitionsRequest { topics: vec![topic], ..Default::default() }, 3);
+    }
+
+    #[test]
+    fn partitions_can_be_written_at_a_metadata_version_without_directories() {
+        let mut settings = Settings::new("cluster", NodeId(1), ServerConfig::default());
+        settings.bootstrap_features = vec![("metadata.version".to_owned(), 14)];
+        let mut fixture = TestController::with_settings(settings);
+        fixture.add_brokers(&[1, 2]);
+        fixture.topic("t", &[&[1, 2]]);
+        let version = fixture.controller.metadata_version();
+        assert!(!version.supports_directories());
+        for record in fixture.controller.image().records() {
+            record.encode(version.record_version(&record)).expect("a snapshot should encode");
+        }
     }
 
     #[test]

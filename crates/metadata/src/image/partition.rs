@@ -142,7 +142,7 @@ impl PartitionImage {
             leader_recovery_state: self.leader_recovery.code(),
             leader_epoch: self.leader_epoch.0,
             partition_epoch: self.partition_epoch.0,
-            directories: self.directories.clone(),
+            directories: unpadded(&self.directories),
             eligible_leader_replicas: list(&self.elr),
             last_known_elr: list(&self.last_known_elr),
             unknown_tagged_fields: self
@@ -241,6 +241,12 @@ fn replace(list: &mut Vec<NodeId>, with: Option<&Vec<i32>>) {
         list.clear();
         list.extend(with.iter().copied().map(NodeId));
     }
+}
+
+/// Omits a list that is only padding, so that a record version without directories can encode it.
+fn unpadded(directories: &[Uuid]) -> Vec<Uuid> {
+    let is_padding = directories.iter().all(|id| *id == directory::MIGRATING);
+    if is_padding { Vec::new() } else { directories.to_vec() }
 }
 
 /// Pads the list to one directory per replica, because older record versions have no directories.
