@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use ottla_ids::LeaderEpoch;
-use ottla_log::{EpochEnd, EpochStart, RemotePart, SegmentIndexes};
+use ottla_log::{EpochEnd, EpochStart, Log, LogSteps, RemotePart, SegmentIndexes};
+use ottla_world::worker::wait_for_disk;
 
 use crate::error::{Error, Result};
 use crate::lineage::Lineage;
@@ -19,6 +20,15 @@ pub struct LeaderStart {
     /// Where the follower wants to start fetching: the earliest local offset (-4) or the earliest
     /// offset pending upload (-6).
     pub fetch_from: i64,
+}
+
+/// Gives access to a log for as long as it is tiered.
+struct TieredLog<'a, Locked>(&'a Locked);
+
+impl<Locked: LockedLog> ottla_log::LogLock for TieredLog<'_, Locked> {
+    fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        with_tiered(self.0, |log| Ok(step(log))).ok()
+    }
 }
 
 impl RemoteStorage {
@@ -57,6 +67,7 @@ impl RemoteStorage {
     {
         let LeaderStart { log_start, fetch_from } = leader;
         if fetch_from <= log_start {
+            self.shorten(log).await?;
             with_tiered(log, |log| Ok(log.truncate_fully_and_start_at(log_start, self.now_ms())?))?;
             return Ok(log_start);
         }
@@ -72,12 +83,22 @@ impl RemoteStorage {
                 end.leader_epoch == segment.last_epoch() && end.end_offset > segment.end_offset
             }) {
                 let part = self.download_remote_part(partition, &segment, log_start).await?;
+                self.shorten(log).await?;
                 with_tiered(log, |log| Ok(log.start_after_remote(&part, self.now_ms())?))?;
                 tracing::info!(%partition, log_start_offset = part.log_start, local_log_start_offset = part.local_start, "the replica begins after a remote segment");
                 return Ok(part.local_start);
             }
         }
         Err(Error::OutOfRange { offset })
+    }
+
+    /// Removes most segments of a log that is about to be emptied, taking its lock once per step.
+    async fn shorten(&self, log: &impl LockedLog) -> Result<()> {
+        let now_ms = self.now_ms();
+        match wait_for_disk(|| LogSteps::new(&mut TieredLog(log)).shorten(now_ms)).await {
+            Err(ottla_log::Error::Stopped { .. }) => Err(Error::Cancelled),
+            shortened => Ok(shortened?),
+        }
     }
 
     /// Sets the highest remote offset. The leader epochs that determine it are read under the same

@@ -92,6 +92,22 @@ impl Log {
         }
     }
 
+    /// Returns true if an append would first have to run [`crate::LogSteps::read_back_producers`].
+    pub fn needs_read_back(
+        &self,
+        batches: &ValidatedBatches,
+        options: LeaderAppendOptions,
+    ) -> bool {
+        batches.origin == AppendOrigin::Client
+            && batches.batches.first().is_some_and(|batch| {
+                self.producers.unread_before(&batch.header).is_some()
+                    && matches!(
+                        self.check_producer_state(batch, batches.origin, options),
+                        ProducerCheck::Rejected(_)
+                    )
+            })
+    }
+
     /// Handles a client's batch that a check outside the log has rejected. Nothing is appended.
     ///
     /// A retry of a batch that is already in the log succeeds anyway, because the producer must not

@@ -151,6 +151,7 @@ impl Log {
     /// Renames the other files of the last deleted segment. The directory must have been synced.
     pub(super) fn finish_deletion(&mut self) -> Result<()> {
         let Some(deletion) = self.unsynced_deletion.take() else { return Ok(()) };
+        self.unmark_segment(deletion.base_offset)?;
         self.retire_files(deletion.base_offset, &INDEXES, true, deletion.deleted_ms)
     }
 

@@ -1,7 +1,7 @@
 //! Rebuilds the producer state that snapshots do not cover by replaying batches.
 use ottla_wire::records::BatchView;
 
-use super::Log;
+use super::{Log, LogLock, LogSteps};
 use crate::append::transaction_marker;
 use crate::error::{Error, Result};
 use crate::producers::Producers;
@@ -35,50 +35,89 @@ impl Log {
         Ok(())
     }
 
-    /// Reads the batches before the snapshot at `end`, for producers with several batches in
-    /// flight. This is rarely needed, so it is done once, on demand.
+    /// See [`LogSteps::read_back_producers`]. `end` is the offset of the loaded snapshot.
     pub(super) fn read_back_producers(&mut self, end: i64) -> Result<()> {
-        let earlier = match self.read_back(end) {
-            Err(error @ Error::Corrupt { .. }) => {
-                tracing::warn!(partition = %self.name, %error, "cannot read the producers' earlier batches: retried batches may be rejected");
-                self.producers.empty_at(end)
+        assert_eq!(self.producers.unread_end(), Some(end));
+        LogSteps::new(self).read_back_producers()
+    }
+
+    /// Returns readers of the segments that hold the last `bytes_max` bytes before `end`.
+    pub(super) fn readers_before(&self, end: i64, bytes_max: u64) -> Vec<Segment> {
+        let mut readers = Vec::new();
+        let mut bytes = 0;
+        for (_, segment) in self.segments.range(..end).rev() {
+            // Any part of the newest segment may be after `end`.
+            if !readers.is_empty() {
+                bytes += segment.bytes();
             }
-            read => read?,
-        };
-        self.producers.remember_earlier(&earlier);
-        Ok(())
-    }
-
-    /// Builds producer state from the records shortly before `end`.
-    fn read_back(&self, end: i64) -> Result<Producers> {
-        let start = self.read_back_from(end, READ_BACK_BYTES)?;
-        let mut earlier = self.producers.empty_at(start);
-        let from = self.floor_base(start);
-        for segment in self.segments.range(from..end.max(from)).map(|(_, segment)| segment) {
-            replay(&mut earlier, segment, end)?;
-        }
-        Ok(earlier)
-    }
-
-    /// Returns the offset that is about `bytes_max` bytes before `end`. It may precede the log
-    /// start offset: if the retry of a deleted batch is rejected, its producer bumps the epoch and
-    /// duplicates the later batches too.
-    pub(super) fn read_back_from(&self, end: i64, bytes_max: u64) -> Result<i64> {
-        let mut start = end;
-        let mut left = bytes_max;
-        for (base_offset, segment) in self.segments.range(..end).rev() {
-            let bytes =
-                segment.find_offset(end)?.map_or(segment.bytes(), |location| location.position);
-            if bytes > left {
-                let bound = segment.bound_at(bytes - left)?;
-                start = bound.map_or(start, |bound| bound.min(start));
+            readers.push(segment.reader());
+            if bytes > bytes_max {
                 break;
             }
-            start = *base_offset;
-            left -= bytes;
         }
-        Ok(start)
+        readers.reverse();
+        readers
     }
+}
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// Reads the batches before the loaded snapshot, for producers with several batches in flight.
+    /// This is rarely needed, so it is done once, on demand.
+    pub fn read_back_producers(&mut self) -> Result<()> {
+        let prepare = |log: &mut Log| {
+            let end = log.producers.unread_end();
+            Ok(end.map(|end| {
+                (end, log.readers_before(end, READ_BACK_BYTES), log.producers.empty_at(end))
+            }))
+        };
+        while let Some((end, readers, mut earlier)) = self.locked(prepare)? {
+            let outcome = read_back(&mut earlier, &readers, end);
+            self.locked(|log| {
+                if log.producers.unread_end() != Some(end) || !readers.iter().all(|reader| log.is_current(reader)) {
+                    return Ok(());
+                }
+                match outcome {
+                    Err(error @ Error::Corrupt { .. }) => {
+                        tracing::warn!(partition = %log.name, %error, "cannot read the producers' earlier batches: retried batches may be rejected");
+                        earlier = log.producers.empty_at(end);
+                    }
+                    read => read?,
+                }
+                log.producers.remember_earlier(&earlier);
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+}
+
+/// Builds producer state from the records shortly before `end`.
+fn read_back(earlier: &mut Producers, readers: &[Segment], end: i64) -> Result<()> {
+    earlier.set_end_offset(read_back_from(readers, end, READ_BACK_BYTES)?);
+    for reader in readers {
+        replay(earlier, reader, end)?;
+        reader.release();
+    }
+    Ok(())
+}
+
+/// Returns the offset that is about `bytes_max` bytes before `end`. It may precede the log start
+/// offset: if the retry of a deleted batch is rejected, its producer bumps the epoch and duplicates
+/// the later batches too.
+pub(super) fn read_back_from(readers: &[Segment], end: i64, bytes_max: u64) -> Result<i64> {
+    let mut start = end;
+    let mut left = bytes_max;
+    for reader in readers.iter().rev() {
+        let bytes = reader.find_offset(end)?.map_or(reader.bytes(), |location| location.position);
+        if bytes > left {
+            let bound = reader.bound_at(bytes - left)?;
+            return Ok(bound.map_or(start, |bound| bound.min(start)));
+        }
+        reader.release();
+        start = reader.base_offset();
+        left -= bytes;
+    }
+    Ok(start)
 }
 
 /// Applies a segment's batches below `end` that the producer state does not include yet.

@@ -50,6 +50,17 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
         self.locked(|log| log.truncate_fully_and_start_at(offset, now_ms))
     }
 
+    /// Removes all but the first few segments, so that a full truncation fits into one step. Unlike
+    /// [`LogSteps::skip_to`], an interruption leaves the log start offset as it is.
+    pub fn shorten(&mut self, now_ms: i64) -> Result<()> {
+        let end = self.locked(|log| {
+            Ok(log.segments.range(log.log_start..).nth(SEGMENTS_PER_STEP).map(|(base, _)| *base))
+        })?;
+        let Some(end) = end else { return Ok(()) };
+        while self.truncate_toward(end, false, now_ms)? > end {}
+        Ok(())
+    }
+
     fn truncate(&mut self, offset: i64, removes_gap: bool, now_ms: i64) -> Result<bool> {
         let offset = offset.max(0);
         let has_records = self.step(Requirement::IntactRecords, |log| {
@@ -76,13 +87,17 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
             if !Lock::IS_SHARED || log.is_disk_full() {
                 return Ok(None);
             }
-            // A higher recovery point would have to be lowered again, which takes more syncs.
-            let kept = log.floor_base(offset);
+            // The first step would have to lower a higher recovery point, which takes more syncs.
+            let last_kept = log.segments.keys().nth_back(SEGMENTS_PER_STEP).copied().unwrap_or(0);
+            let kept = log.floor_base(offset).max(last_kept);
             Ok(log.prepare_flush()?.map(|pending| pending.up_to(kept)))
         });
         let flushed = prepared.and_then(|pending| {
             let Some(pending) = pending else { return Ok(()) };
             let outcome = pending.run();
+            while let Ok(flushed) = outcome
+                && self.locked(|log| log.finish_part_of_flush(flushed))?
+            {}
             self.report(|log| log.finish_flush(outcome, now_ms))
         });
         match flushed {

@@ -152,10 +152,9 @@ impl Producers {
     /// Returns the offset of the loaded snapshot if `header` may duplicate a batch from before it.
     /// A snapshot may hold only each producer's last batch, but five can be in flight.
     pub(crate) fn unread_before(&self, header: &BatchHeader) -> Option<i64> {
+        let offset = self.unread_before?;
         let producer = self.producers.get(&header.producer_id)?;
-        self.unread_before.filter(|offset| {
-            producer.may_have_earlier(ProducerEpoch(header.producer_epoch), *offset)
-        })
+        producer.may_have_earlier(ProducerEpoch(header.producer_epoch), offset).then_some(offset)
     }
 
     /// Returns the offset of the loaded snapshot until the batches before it have been read.

@@ -102,6 +102,11 @@ impl LazyFile {
         self.open_as(OpenMode::Write)
     }
 
+    /// Returns true if [`LazyFile::handle`] needs no disk access.
+    pub(crate) fn is_open(&self) -> bool {
+        self.open.lock().strong_count() > 0
+    }
+
     /// Returns true if the contents or size were changed through this handle. A new, empty file
     /// needs only a directory sync.
     pub(crate) fn is_written(&self) -> bool {

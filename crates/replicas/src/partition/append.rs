@@ -135,6 +135,20 @@ impl Partition {
             return Err(PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower));
         }
         let mut state = self.state.lock_for_write();
+        let options = |leader_epoch| LeaderAppendOptions {
+            leader_epoch,
+            now_ms: append.now_ms,
+            transaction_version: append.transaction_version,
+            verification: append.verification,
+        };
+        if let (Ok(batches), Some(log)) = (&validated, &state.log)
+            && log.needs_read_back(batches, options(state.leadership.leader_epoch()))
+            && state.leadership.is_leader(broker_id)
+        {
+            drop(state);
+            ottla_world::worker::block_in_place(|| self.read_back_producers());
+            state = self.state.lock_for_write();
+        }
         // Leadership and ISR errors take precedence over validation errors.
         state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
         if leader_epoch.is_some_and(|epoch| epoch != state.leadership.leader_epoch()) {
@@ -153,12 +167,7 @@ impl Partition {
         if append.required_acks == -1 && !enough_replicas || is_journal_backlog_full {
             return Err(PartitionAppendError::from_code(ErrorCode::NotEnoughReplicas));
         }
-        let options = LeaderAppendOptions {
-            leader_epoch: state.leadership.leader_epoch(),
-            now_ms: append.now_ms,
-            transaction_version: append.transaction_version,
-            verification: append.verification,
-        };
+        let options = options(state.leadership.leader_epoch());
         let log = state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
         let batches =
             validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;

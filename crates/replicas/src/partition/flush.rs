@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ottla_log::{FlushedTo, PendingFlush};
+use ottla_log::{FlushedTo, Log, PendingFlush};
 use ottla_world::{Clock, Worker, worker};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
@@ -171,6 +171,16 @@ impl Partition {
         slot: &Arc<DirectorySlot>,
         now_ms: i64,
     ) {
+        while let Ok(flushed) = outcome {
+            let finish_part = |log: &mut Log| {
+                Arc::ptr_eq(slot, &self.slot.load()).then(|| log.finish_part_of_flush(flushed))
+            };
+            match self.with_log(finish_part).flatten() {
+                Some(Ok(true)) => {}
+                Some(Ok(false)) | None => break,
+                Some(Err(error)) => return self.on_flush_failure(&error),
+            }
+        }
         let finished = self.with_log(|log| {
             if Arc::ptr_eq(slot, &self.slot.load()) {
                 return log.finish_flush(outcome, now_ms);

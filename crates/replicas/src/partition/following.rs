@@ -306,6 +306,11 @@ impl FollowerLog<'_> {
         work: impl FnOnce(&mut LogSteps<'_, Self>) -> ottla_log::Result<()>,
     ) -> Result<(), FollowerError> {
         let outcome = work(&mut LogSteps::new(self));
+        if matches!(outcome, Err(ottla_log::Error::Stopped { .. })) {
+            let topic = self.partition.topic();
+            let partition = self.partition.index();
+            tracing::info!(%topic, partition, "truncation stopped because the leader or the log has changed");
+        }
         // Produce requests from when this broker was the leader may be waiting for the truncated
         // records.
         self.partition.waiters.changed();

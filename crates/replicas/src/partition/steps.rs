@@ -1,4 +1,4 @@
-//! The locks through which retention takes a partition's log once per step.
+//! The locks through which long work takes a partition's log once per step.
 
 use ottla_log::{Error, Log, LogLock, LogSteps};
 
@@ -35,6 +35,12 @@ impl Partition {
     /// Applies retention, blocking on the disk. Returns the number of deleted segments.
     pub(crate) fn delete_old_segments(&self, now_ms: i64) -> ottla_log::Result<usize> {
         unless_stopped(LogSteps::new(&mut RecoveredLog(self)).delete_old_segments(now_ms))
+    }
+
+    /// Reads the batches that producers may retry unless they are known, blocking on the disk. An
+    /// append or a compaction that needs them reads them again after an error, and reports it.
+    pub(crate) fn read_back_producers(&self) {
+        let _ = LogSteps::new(&mut OpenLog(self)).read_back_producers();
     }
 
     /// Removes the files of deleted segments that are due, blocking on the disk.

@@ -2,6 +2,7 @@
 //! storage.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
@@ -144,11 +145,18 @@ pub(crate) struct ReplicaLog {
     /// If set, the handle is valid only at this log end offset, so that a follower that has made
     /// progress is not truncated.
     pub log_end: Option<i64>,
+    /// The distance by which this handle's own work has moved that offset.
+    pub moved_by: AtomicI64,
 }
 
 impl ReplicaLog {
     pub fn in_epoch(partition: &Arc<Partition>, leader_epoch: LeaderEpoch) -> Self {
-        Self { partition: Arc::clone(partition), leader_epoch, log_end: None }
+        Self {
+            partition: Arc::clone(partition),
+            leader_epoch,
+            log_end: None,
+            moved_by: AtomicI64::new(0),
+        }
     }
 
     /// Reports a failure if it came from the local log.
@@ -167,8 +175,14 @@ impl LockedLog for ReplicaLog {
             leadership.leader_epoch() == self.leader_epoch && !leadership.is_serving_blocked();
         // Allow access on a full disk, because copying segments is what frees space.
         let log = state.log.as_mut().filter(|log| !log.is_offline() || log.is_disk_full())?;
-        (is_current && self.log_end.is_none_or(|end| end == log.log_end_offset()))
-            .then(|| work(log))
+        let before = log.log_end_offset();
+        let moved_by = self.moved_by.load(Ordering::Relaxed);
+        if !is_current || self.log_end.is_some_and(|end| end + moved_by != before) {
+            return None;
+        }
+        let outcome = work(log);
+        self.moved_by.fetch_add(log.log_end_offset() - before, Ordering::Relaxed);
+        Some(outcome)
     }
 
     fn log_start_raised(&self) {

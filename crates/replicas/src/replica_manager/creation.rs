@@ -100,7 +100,7 @@ impl ReplicaManager {
 
     #[cold]
     fn create_planned_at(&self, topic: &TopicReplicas, index: i32) -> ReplicaState {
-        let _state_change_guard = self.state_change_lock.lock();
+        let _state_change_guard = self.lock_state_for_request();
         if !matches!(topic.replica(index), ReplicaState::Planned) || self.creation.is_stopped() {
             return topic.replica(index);
         }

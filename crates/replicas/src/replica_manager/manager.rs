@@ -13,8 +13,8 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::REPLICA_LAG_TIME_MAX_MS;
 use ottla_supervision::JobMonitor;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
-use ottla_world::{Clock, Disk, Random};
-use parking_lot::Mutex;
+use ottla_world::{Clock, Disk, Random, worker};
+use parking_lot::{Mutex, MutexGuard};
 
 use super::creation::CreationQueue;
 use super::deferred::Deferred;
@@ -206,6 +206,13 @@ impl ReplicaManager {
             delete_when_loaded: Mutex::default(),
             environment,
         })
+    }
+
+    /// Waits for the state change lock without occupying a runtime worker, because its holder may
+    /// be waiting for a disk.
+    pub(super) fn lock_state_for_request(&self) -> MutexGuard<'_, ()> {
+        let lock = &self.state_change_lock;
+        lock.try_lock().unwrap_or_else(|| worker::block_in_place(|| lock.lock()))
     }
 
     /// Returns this broker's ID.

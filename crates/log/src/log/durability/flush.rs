@@ -15,6 +15,12 @@ use crate::log::Log;
 use crate::log::status::Requirement;
 use crate::segment::{FileName, LazyFile};
 
+/// Number of segments whose files a flush opens under the lock. It opens older ones when it runs.
+const OPENED_SEGMENTS_MAX: usize = 4;
+
+/// Number of `.log.unsynced` markers that [`Log::finish_part_of_flush`] removes.
+const MARKERS_PER_STEP: usize = 32;
+
 /// Changes that may not be on disk.
 #[derive(Clone, Debug, Default)]
 pub(in crate::log) struct UnsyncedChanges {
@@ -80,6 +86,8 @@ fn min_offset<const N: usize>(offsets: [Option<i64>; N]) -> Option<i64> {
 pub struct PendingFlush {
     disk: Arc<dyn Disk>,
     files: Vec<(Arc<dyn File>, FileName)>,
+    /// Files of older segments that were not open.
+    unopened: Vec<FileName>,
     unsynced: UnsyncedChanges,
     directory: PathBuf,
     flushed: FlushedTo,
@@ -117,6 +125,13 @@ impl PendingFlush {
     fn sync(&self) -> Result<()> {
         for (file, name) in &self.files {
             file.sync_data().map_err(name.io_error("sync"))?;
+        }
+        for name in &self.unopened {
+            match LazyFile::from(name.clone()).handle() {
+                // The segment has been deleted or truncated in the meantime.
+                Err(Error::Io { cause, .. }) if cause.kind() == ErrorKind::NotFound => {}
+                file => file?.sync_data().map_err(name.io_error("sync"))?,
+            }
         }
         for path in &self.unsynced.paths {
             let file = self.disk.open(path, OpenMode::Write);
@@ -213,24 +228,34 @@ impl Log {
         // A fully flushed segment may have been sealed since, leaving its size and indexes
         // unsynced.
         let from = self.floor_base(self.recovery_point().saturating_sub(1));
+        let last_unopened = self.segments.keys().nth_back(OPENED_SEGMENTS_MAX).copied();
         let mut files = Vec::new();
+        let mut unopened = Vec::new();
         for (base_offset, segment) in self.segments.range_mut(from..) {
             let segment_files = segment.files_to_sync(everything || *base_offset != active)?;
             for file in segment_files.into_iter().filter(|file| is_needed(file)) {
-                files.push((file.handle()?, file.name().clone()));
+                if file.is_open() || Some(*base_offset) > last_unopened {
+                    files.push((file.handle()?, file.name().clone()));
+                } else {
+                    unopened.push(file.name().clone());
+                }
             }
         }
         if self.epochs.take_unsynced() {
             self.unsynced.paths.push(self.epochs.path().to_owned());
         }
         self.unsynced.names |= !self.unsynced.paths.is_empty();
+        // A segment that this flush skips must not come back below the recovery point.
+        self.unsynced.names |= self.unsynced_deletion.is_some();
         self.unsynced.ended_from =
             min_offset([self.unsynced.ended_from, self.producers.take_ended()]);
         let unsynced = self.unsynced.begin();
-        let has_work = !files.is_empty() || unsynced.names || unsynced.directory;
+        let has_work =
+            !files.is_empty() || !unopened.is_empty() || unsynced.names || unsynced.directory;
         Ok(PendingFlush {
             disk: Arc::clone(&self.disk),
             files,
+            unopened,
             unsynced,
             directory: self.directory.clone(),
             flushed: FlushedTo {
@@ -240,6 +265,17 @@ impl Log {
             },
             in_progress: has_work.then(|| self.recovery_marker.set_for_sync()),
         })
+    }
+
+    /// Advances the recovery point over the first segments of a flush that has synced many. Returns
+    /// false once [`Log::finish_flush`] has few left. The caller releases the lock between calls.
+    pub fn finish_part_of_flush(&mut self, flushed: FlushedTo) -> Result<bool> {
+        let end = self.unsynced_segments.iter().nth(MARKERS_PER_STEP).copied();
+        let end = end.filter(|end| (self.recovery_point + 1..flushed.offset).contains(end));
+        let Some(end) = end.filter(|_| flushed.truncations == self.truncations) else {
+            return Ok(false);
+        };
+        self.mutate(Requirement::IntactRecords, |log| log.on_flushed(end)).map(|()| true)
     }
 
     /// Applies the result of [`PendingFlush::run`], either advancing the recovery point or taking

@@ -31,6 +31,14 @@ impl Log {
         while let Some(base_offset) =
             self.unsynced_segments.iter().copied().find(|base| !unsynced.contains(base))
         {
+            self.unmark_segment(base_offset)?;
+        }
+        Ok(())
+    }
+
+    /// Removes the marker of a segment that has been synced or durably deleted.
+    pub(in crate::log) fn unmark_segment(&mut self, base_offset: i64) -> Result<()> {
+        if self.unsynced_segments.contains(&base_offset) {
             self.remove_file(&self.unsynced_marker_path(base_offset))?;
             self.unsynced_segments.remove(&base_offset);
         }

@@ -4,6 +4,7 @@ use ottla_world::memory::{Faults, MemoryDisk};
 
 use super::simulated::disk;
 use super::*;
+use crate::log::replay::read_back_from;
 
 const PRODUCER: i64 = 4;
 
@@ -187,7 +188,7 @@ fn producer_read_back_is_bounded() {
         ranges(log, 0).iter().filter(|at| held(at)).count() as u64 * each
     };
     for (end, bytes_max) in (1..=60).flat_map(|end| [(end, 0), (end, 150), (end, 1_500)]) {
-        let start = log.read_back_from(end, bytes_max).unwrap();
+        let start = read_back_from(&log.readers_before(end, bytes_max), end, bytes_max).unwrap();
         let bytes = bytes_from(&log, start, end);
         assert!(bytes <= bytes_max, "{bytes} bytes before offset {end}, limit {bytes_max}");
         // The index has an entry for every few of these batches.
@@ -196,7 +197,7 @@ fn producer_read_back_is_bounded() {
             "{bytes} bytes before offset {end}, limit {bytes_max}"
         );
     }
-    assert_eq!(log.read_back_from(60, 1 << 20).unwrap(), 0);
+    assert_eq!(read_back_from(&log.readers_before(60, 1 << 20), 60, 1 << 20).unwrap(), 0);
 }
 
 #[test]

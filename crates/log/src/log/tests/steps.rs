@@ -1,4 +1,6 @@
 //! Tests of the work that takes a log's lock once per step.
+use std::sync::atomic::{AtomicU64, Ordering};
+
 use super::*;
 use crate::{Error, LogLock, LogSteps, TieringConfig, TimestampTarget};
 
@@ -10,6 +12,7 @@ struct CountingLock<'a, Between> {
     log: &'a mut Log,
     disk: &'a MemoryDisk,
     between: Between,
+    cold_reads: Arc<AtomicU64>,
     calls_max: u64,
 }
 
@@ -18,9 +21,10 @@ impl<Between: FnMut(&mut Log) -> bool> LogLock for CountingLock<'_, Between> {
         if !(self.between)(self.log) {
             return None;
         }
-        let before = self.disk.operations();
+        let calls = || self.disk.operations() + self.cold_reads.load(Ordering::Relaxed);
+        let before = calls();
         let outcome = step(self.log);
-        self.calls_max = self.calls_max.max(self.disk.operations() - before);
+        self.calls_max = self.calls_max.max(calls() - before);
         self.log.check_consistency().unwrap();
         Some(outcome)
     }
@@ -31,7 +35,12 @@ fn lock<'a, Between: FnMut(&mut Log) -> bool>(
     disk: &'a MemoryDisk,
     between: Between,
 ) -> CountingLock<'a, Between> {
-    CountingLock { log, disk, between, calls_max: 0 }
+    let cold_reads = Arc::new(AtomicU64::new(0));
+    let counter = Arc::clone(&cold_reads);
+    disk.evict(move || {
+        counter.fetch_add(1, Ordering::Relaxed);
+    });
+    CountingLock { log, disk, between, cold_reads, calls_max: 0 }
 }
 
 /// Returns a committed log with one record per segment, and no cached timestamps.
@@ -97,6 +106,7 @@ fn truncation_rebuilds_the_producer_state_between_steps() {
     let mut lock = lock(&mut log, &disk, |_| true);
     LogSteps::new(&mut lock).truncate_as_follower(199 * 300, NOW).unwrap();
     assert!(lock.calls_max < 40, "{} calls", lock.calls_max);
+    assert!(lock.cold_reads.load(Ordering::Relaxed) > 100, "every batch was read");
     assert!(append(&mut log, produced(7, 0, 197 * 300, 300)).duplicate);
     assert!(!append(&mut log, produced(7, 0, 199 * 300, 300)).duplicate);
 }
@@ -190,4 +200,46 @@ fn lookup_by_timestamp_needs_no_disk_call_under_the_lock() {
         log.truncate_to(1, NOW).unwrap();
         assert!(!log.finish_search(&search), "the record has been truncated");
     }
+}
+
+#[test]
+fn shortening_keeps_the_log_start_offset() {
+    let disk = MemoryDisk::new(1);
+    let mut log = reopened_log(&disk, SEGMENTS);
+    let mut lock = lock(&mut log, &disk, |_| true);
+    LogSteps::new(&mut lock).shorten(NOW).unwrap();
+    assert!(lock.calls_max < 80, "{} calls", lock.calls_max);
+    assert_eq!((log.log_start_offset(), log.segment_count()), (0, 5));
+}
+
+#[test]
+fn flush_of_many_segments_makes_few_disk_calls_per_step() {
+    let disk = MemoryDisk::new(1);
+    let mut log = reopened_log(&disk, 1);
+    for _ in 0..SEGMENTS {
+        log.roll(NOW).unwrap();
+        append(&mut log, batch(&[NOW]));
+    }
+    log.segments.values().for_each(|segment| segment.release());
+    let mut lock = lock(&mut log, &disk, |_| true);
+    let flushed = lock.with_log(Log::prepare_flush).unwrap().unwrap().unwrap().run().unwrap();
+    while lock.with_log(|log| log.finish_part_of_flush(flushed)).unwrap().unwrap() {}
+    lock.with_log(|log| log.finish_flush(Ok(flushed), NOW)).unwrap().unwrap();
+    assert!(lock.calls_max < 40, "{} calls", lock.calls_max);
+    disk.crash();
+    assert_eq!(ranges(&open(&disk), 0).len() as i64, SEGMENTS + 1);
+}
+
+#[test]
+fn earlier_batches_of_producers_are_read_between_steps() {
+    let disk = MemoryDisk::new(1);
+    let mut log = reopened_log(&disk, SEGMENTS);
+    let retry = produced(7, 0, 97, 1);
+    let batches = log.append_policy().validate(retry.clone(), AppendOrigin::Client, NOW).unwrap();
+    assert!(log.needs_read_back(&batches, leader(0)));
+    let mut lock = lock(&mut log, &disk, |_| true);
+    LogSteps::new(&mut lock).read_back_producers().unwrap();
+    assert_eq!(lock.calls_max, 0);
+    assert!(!log.needs_read_back(&batches, leader(0)));
+    assert!(append(&mut log, retry).duplicate);
 }

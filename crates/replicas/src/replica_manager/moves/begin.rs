@@ -149,7 +149,7 @@ impl ReplicaManager {
             ReplicaState::Online(partition) => partition,
         };
         // Serialize requests so that they cannot create two future logs.
-        let _state_change_guard = self.state_change_lock.lock();
+        let _state_change_guard = self.lock_state_for_request();
         if let Some((copy, directory)) = partition.take_future(|known| known != destination) {
             self.delete_future_log(copy, directory, now_ms);
         }
