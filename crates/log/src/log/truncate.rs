@@ -57,6 +57,7 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
             Ok(log.segments.range(log.log_start..).nth(SEGMENTS_PER_STEP).map(|(base, _)| *base))
         })?;
         let Some(end) = end else { return Ok(()) };
+        self.revoke_compaction()?;
         while self.truncate_toward(end, false, now_ms)? > end {}
         Ok(())
     }

@@ -86,6 +86,7 @@ async fn clean(
     let shared = run_control.shared;
     let partition = &candidate.partition;
     let now_ms = shared.clock.now_ms();
+    partition.read_back_producers();
     match partition.with_recovered_log(|log| plan(log, now_ms)) {
         Some(Ok(Some(mut plan))) => {
             plan.restrict_to(candidate.clearance);
