@@ -10,6 +10,7 @@ use ottla_world::OpenMode;
 use ottla_world::disk::read_exact_at;
 
 use super::Log;
+use crate::names::{DELETED_SUFFIX, with_suffix};
 
 impl Log {
     /// Returns the number of truncations and compactions since the log was opened.
@@ -28,7 +29,13 @@ impl Log {
             if start >= segment.bytes() {
                 continue;
             }
-            let file = self.disk.open(&segment.records().path(), OpenMode::Read)?;
+            let path = segment.records().path();
+            let file = match self.disk.open(&path, OpenMode::Read) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound && self.swap.is_some() => {
+                    self.disk.open(&with_suffix(&path, DELETED_SUFFIX), OpenMode::Read)?
+                }
+                opened => opened?,
+            };
             let mut bytes = vec![0; (segment.bytes() - start) as usize];
             read_exact_at(file.as_ref(), &mut bytes, start)?;
             let mut bytes = Bytes::from(bytes);
