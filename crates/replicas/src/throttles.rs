@@ -3,6 +3,7 @@
 //!
 //! In-sync replicas are never throttled, because they would drop out of the ISR. Neither are
 //! replicas that have caught up and are about to join, because producers already wait for them.
+//! Their traffic still counts toward the rate, but only recent traffic delays a copy.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
@@ -23,6 +24,10 @@ use parking_lot::{Mutex, RwLock};
 /// How far traffic may run ahead of the rate. Without a burst allowance, every response would be
 /// followed by a delay.
 const BURST: Duration = Duration::from_secs(1);
+
+/// The debt beyond which transfers no longer add up, because in-sync replicas can exceed the rate
+/// indefinitely. Kafka also forgets traffic after 11 seconds by default.
+const DEBT_MAX: Duration = Duration::from_secs(11);
 
 /// Delay before checking again while the rate is 0.
 const STOPPED: Duration = Duration::from_secs(1);
@@ -105,7 +110,8 @@ impl Throttle {
         }
     }
 
-    /// Charges bytes transferred for a partition.
+    /// Charges bytes transferred for a partition. A single transfer is always charged in full, so
+    /// that a rate below one fetch per [`DEBT_MAX`] still holds.
     pub fn record_bytes(&self, topic: &str, partition: i32, bytes: usize, now: MonotonicTime) {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
         if matches!(rate, 0 | NO_LIMIT) || !self.applies_to(topic, partition) {
@@ -113,7 +119,8 @@ impl Throttle {
         }
         let time = Duration::try_from_secs_f64(bytes as f64 / rate as f64);
         let mut paid_until = self.paid_until.lock();
-        *paid_until = (*paid_until).max(now).saturating_add(time.unwrap_or(Duration::MAX));
+        let start = (*paid_until).clamp(now, now + DEBT_MAX);
+        *paid_until = (*paid_until).max(start.saturating_add(time.unwrap_or(Duration::MAX)));
     }
 
     /// Returns true if a rate is set and applies to the partition.
@@ -223,5 +230,22 @@ mod tests {
         assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), None);
         throttle.set_replicas("t", Some(""), NodeId(1));
         assert!(!throttle.is_used.load(Ordering::Relaxed));
+    }
+
+    #[test]
+    fn burst_of_in_sync_traffic_is_forgotten() {
+        let throttle = throttle("*", 1_000);
+        for _ in 0..1_000 {
+            throttle.record_bytes("t", 0, 1_000, MonotonicTime::ZERO);
+        }
+        assert_eq!(throttle.wait("t", 0, MonotonicTime::ZERO), Some(11 * SECOND));
+    }
+
+    #[test]
+    fn small_transfer_does_not_cancel_the_debt_of_a_large_one() {
+        let throttle = throttle("*", 10);
+        throttle.record_bytes("t", 0, 1_000, MonotonicTime::ZERO);
+        throttle.record_bytes("t", 1, 10, MonotonicTime::ZERO);
+        assert_eq!(throttle.wait("t", 0, MonotonicTime::ZERO), Some(99 * SECOND));
     }
 }

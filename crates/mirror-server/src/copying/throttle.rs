@@ -22,6 +22,8 @@ pub(crate) struct Throttle {
 #[derive(Default)]
 struct Debt {
     bytes: f64,
+    /// The rate that allowed the latest fetch.
+    rate: f64,
     updated_at: Option<Instant>,
 }
 
@@ -47,8 +49,28 @@ impl Throttle {
 impl Debt {
     /// Reduces the debt for the time that has passed, and returns how long to wait.
     fn pay(&mut self, rate: f64, now: Instant) -> Duration {
+        if rate < self.rate {
+            // A response that the old rate allowed could take hours to pay for at the new rate.
+            self.bytes *= rate / self.rate;
+        }
+        self.rate = rate;
         let passed = self.updated_at.replace(now).map_or(0.0, |at| (now - at).as_secs_f64());
         self.bytes = (self.bytes - passed * rate).max(0.0);
         Duration::from_secs_f64((self.bytes / rate).min(WAIT_MAX_SECONDS))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn lowering_the_rate_does_not_prolong_the_wait() {
+        let start = Instant::now();
+        let mut debt = Debt::default();
+        debt.pay(1e7, start);
+        debt.bytes += 1e7;
+        assert!(!debt.pay(1e3, start).is_zero());
+        assert!(debt.pay(1e3, start + Duration::from_secs(2)).is_zero());
     }
 }
