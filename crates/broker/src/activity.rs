@@ -10,14 +10,15 @@ use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 
 pub(crate) use changes::{Change, Changes, required_controller_operation};
-use events::{Events, truncate};
+use events::Events;
+pub(crate) use events::truncate;
 use ottla_security::acl::{CLUSTER_NAME, ResourceType};
 use ottla_security::sasl::Claim;
 use ottla_wire::ErrorCode;
 use ottla_wire::additions::{Event, EventKind, NodeActivity};
 use ottla_world::Clock;
 use parking_lot::Mutex;
-pub(crate) use requested::RequestedChanges;
+pub(crate) use requested::{RequestedChanges, join_truncated};
 
 use crate::audit::Audit;
 use crate::authorization::{Action, Client};

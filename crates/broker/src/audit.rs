@@ -8,6 +8,7 @@ mod changes;
 mod commits;
 mod delivery;
 mod description;
+mod partition_values;
 mod protection;
 mod rejection;
 mod reports;

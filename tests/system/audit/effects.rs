@@ -1,4 +1,4 @@
-//! The events of the registry, SQL and Connect name what a request has changed.
+//! The events of brokers, the registry, SQL and Connect name what a request has changed.
 
 use std::net::SocketAddr;
 
@@ -8,6 +8,7 @@ use super::services::{SCHEMA, at_port};
 use super::{ENABLE, FAILURE, SUCCESS, assert_absent, await_event, is_request, read};
 use crate::harness::node::Setup;
 use crate::harness::service::{Service, request};
+use crate::harness::tools::Tools;
 use crate::workers::worker;
 
 fn audited() -> (Setup, [SocketAddr; 1]) {
@@ -117,4 +118,30 @@ fn connect_names_the_settings_that_changed() {
     await_change(&brokers, "patch_connector_config", SUCCESS, "views", "set password, remove note");
     await_change(&brokers, "stop_connector", SUCCESS, "views", "no change");
     assert_absent(&brokers, "opensesame");
+}
+
+#[test]
+fn kafka_events_have_the_arguments_that_decide_what_is_lost() {
+    let (setup, brokers) = audited();
+    let _node = setup.start();
+    let file = setup.directory().join("offsets.json");
+    let offsets =
+        json!({"version": 1, "partitions": [{"topic": "t", "partition": 0, "offset": 0}]});
+    std::fs::write(&file, offsets.to_string()).expect("the directory is writable");
+    let tools = Tools::at(&setup, 9092, "");
+    let run = |line: &str| {
+        let words: Vec<&str> = line.split(' ').collect();
+        tools.run(words[0], &words[1..]).expect(line)
+    };
+    run("topics --create --topic t");
+    run("consumer-groups --group g --topic t --reset-offsets --to-offset 0 --execute");
+    run(&format!("delete-records --offset-json-file {}", file.display()));
+    run("leader-election --election-type unclean --topic t --partition 0");
+    for change in [
+        "set offsets in t, partitions: 0, to: 0=0",
+        "delete records, partitions: 0, to: 0=0",
+        "elect leaders (unclean), partitions: 0",
+    ] {
+        await_event(&brokers, change, |event| event["resources"][0]["data"]["change"] == change);
+    }
 }

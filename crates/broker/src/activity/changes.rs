@@ -31,6 +31,8 @@ pub(crate) struct Change {
     pub name: String,
     /// The type and name of what is changed, if that is not the ACL resource.
     pub subject: Option<(&'static str, String)>,
+    /// The topic and the partitions that the change applies to, if it lists partitions.
+    pub partitions: Option<(String, Vec<i32>)>,
     pub description: String,
     pub error_code: i16,
 }
@@ -57,12 +59,7 @@ impl Changes {
         for topic in &response.topics {
             let codes =
                 topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
-            changes.add_partitions(
-                ResourceType::Topic,
-                &topic.name,
-                "delete records",
-                codes.collect(),
-            );
+            changes.add_partitions(None, &topic.name, "delete records", codes.collect());
         }
         changes
     }
@@ -83,7 +80,7 @@ impl Changes {
             let codes =
                 topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
             let action = format!("delete offsets in {}", topic.name);
-            changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
+            changes.add_partitions(Some(group), &topic.name, &action, codes.collect());
         }
         changes
     }
@@ -97,7 +94,7 @@ impl Changes {
             let codes =
                 topic.partitions.iter().map(|entry| (entry.partition_index, entry.error_code));
             let action = format!("reset offsets in {}", topic.topic_name);
-            changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
+            changes.add_partitions(Some(group), &topic.topic_name, &action, codes.collect());
         }
         changes
     }
@@ -278,7 +275,9 @@ impl Changes {
             ResponseBody::AlterPartitionReassignments(moves) => {
                 return self.add_reassignments(requested, moves);
             }
-            ResponseBody::ElectLeaders(elections) => return self.add_elections(elections),
+            ResponseBody::ElectLeaders(elections) => {
+                return self.add_elections(requested.description(""), elections);
+            }
             ResponseBody::UpdateFeatures(response) => {
                 let mut codes = response.results.iter().map(|result| result.error_code);
                 codes.find(|code| *code != 0).unwrap_or(response.error_code)
@@ -309,33 +308,36 @@ impl Changes {
         }
     }
 
-    fn add_elections(&mut self, response: &ElectLeadersResponse) {
-        self.add_failure("elect leaders", response.error_code);
+    fn add_elections(&mut self, action: &str, response: &ElectLeadersResponse) {
+        self.add_failure(action, response.error_code);
         for topic in response.replica_election_results.iter().filter(|_| response.error_code == 0) {
             let codes =
                 topic.partition_result.iter().map(|entry| (entry.partition_id, entry.error_code));
-            self.add_partitions(
-                ResourceType::Topic,
-                &topic.topic,
-                "elect leaders",
-                codes.collect(),
-            );
+            self.add_partitions(None, &topic.topic, action, codes.collect());
         }
     }
 
-    /// Adds one change for each set of a topic's partitions that share an error code.
+    /// Adds one change for each set of a topic's partitions that share an error code. The change
+    /// belongs to `group` if there is one, and otherwise to the topic.
     pub(crate) fn add_partitions(
         &mut self,
-        resource: ResourceType,
-        name: &str,
+        group: Option<&str>,
+        topic: &str,
         action: &str,
         mut codes: Vec<(i32, i16)>,
     ) {
+        let (resource, name) = match group {
+            Some(group) => (ResourceType::Group, group),
+            None => (ResourceType::Topic, topic),
+        };
         codes.sort_unstable_by_key(|(index, code)| (*code, *index));
         for same_code in codes.chunk_by(|entry, other| entry.1 == other.1) {
             let partitions: Vec<i32> = same_code.iter().map(|(index, _)| *index).collect();
             let description = format!("{action}, partitions: {}", join_partitions(&partitions));
             self.add(resource, name, &description, same_code[0].1);
+            if let Some(change) = self.items.last_mut() {
+                change.partitions = Some((topic.to_owned(), partitions));
+            }
         }
     }
 
@@ -355,6 +357,7 @@ impl Changes {
             resource,
             name: name.to_owned(),
             subject: None,
+            partitions: None,
             description: description.to_owned(),
             error_code,
         });

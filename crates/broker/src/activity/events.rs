@@ -52,7 +52,7 @@ impl Events {
 }
 
 /// Truncates a string to `TEXT_BYTES_MAX`.
-pub(super) fn truncate(text: &str) -> String {
+pub(crate) fn truncate(text: &str) -> String {
     if text.len() <= TEXT_BYTES_MAX {
         text.to_owned()
     } else {

@@ -8,7 +8,9 @@ use std::collections::HashMap;
 use std::fmt::Display;
 
 use ottla_security::acl::{Operation, PatternType, Permission, ResourceType};
+use ottla_security::scram::ScramMechanism;
 use ottla_wire::messages::RequestBody;
+use ottla_wire::messages::update_features_request::FeatureUpdateKey;
 
 use super::events::truncate;
 
@@ -52,7 +54,7 @@ impl RequestedChanges {
 
     /// Returns the description for a subject, or an empty string if the request had too many
     /// changes.
-    pub(super) fn description(&self, subject: &str) -> &str {
+    pub(crate) fn description(&self, subject: &str) -> &str {
         self.descriptions.get(&self.shorten(subject)).map_or("", String::as_str)
     }
 
@@ -83,12 +85,17 @@ impl RequestedChanges {
     }
 
     fn add_topics_and_configurations(&mut self, request: &RequestBody) {
-        const DELETE: i8 = 1;
         match request {
             RequestBody::CreateTopics(request) if self.is_complete => {
                 for topic in request.topics.iter().filter(|topic| !topic.configs.is_empty()) {
                     let keys = self.join_settings(topic.configs.iter().map(|config| &config.name));
                     self.add(&topic.name, &format!(", settings: {keys}"));
+                }
+            }
+            RequestBody::WriteTxnMarkers(request) if self.is_complete => {
+                for marker in &request.markers {
+                    let result = if marker.transaction_result { "commit" } else { "abort" };
+                    self.add(&marker.producer_id.to_string(), result);
                 }
             }
             RequestBody::CreatePartitions(request) => {
@@ -108,7 +115,7 @@ impl RequestedChanges {
                     let keys = entry
                         .configs
                         .iter()
-                        .map(|config| format_edit(&config.name, config.config_operation == DELETE));
+                        .map(|config| format_config_edit(&config.name, config.config_operation));
                     self.add(
                         &config_subject(entry.resource_type, &entry.resource_name),
                         &self.join_settings(keys),
@@ -155,11 +162,17 @@ impl RequestedChanges {
             }
             RequestBody::AlterUserScramCredentials(request) => {
                 for deletion in request.deletions.iter().take(self.changes_max()) {
-                    self.add(&deletion.name, "remove a password");
+                    self.add(&deletion.name, &format_password("remove", deletion.mechanism));
                 }
                 for upsertion in request.upsertions.iter().take(self.changes_max()) {
-                    self.add(&upsertion.name, "set a password");
+                    self.add(&upsertion.name, &format_password("set", upsertion.mechanism));
                 }
+            }
+            RequestBody::CreateDelegationToken(request) if !request.renewers.is_empty() => {
+                let renewers = request.renewers.iter().map(|renewer| {
+                    format!("{}:{}", renewer.principal_type, renewer.principal_name)
+                });
+                self.add("", &format!(", renewers: {}", join_truncated(renewers)));
             }
             RequestBody::AlterClientQuotas(request) => {
                 for entry in request.entries.iter().take(self.changes_max()) {
@@ -192,11 +205,13 @@ impl RequestedChanges {
                     self.add(&format!("{}:{topic}", partition.partition_index), &description);
                 }
             }
+            RequestBody::ElectLeaders(request) => {
+                const UNCLEAN: i8 = 1;
+                let is_unclean = request.election_type == UNCLEAN;
+                self.add("", if is_unclean { "elect leaders (unclean)" } else { "elect leaders" });
+            }
             RequestBody::UpdateFeatures(request) => {
-                let levels = request
-                    .feature_updates
-                    .iter()
-                    .map(|entry| format!("{}={}", entry.feature, entry.max_version_level));
+                let levels = request.feature_updates.iter().map(format_feature_update);
                 self.add("", &format!("set the features {}", join_truncated(levels)));
             }
             RequestBody::UnregisterBroker(request) => {
@@ -244,7 +259,7 @@ pub(super) fn format_acl(codes: [i8; 4], principal: &str, name: &str, host: &str
 }
 
 /// Joins the first `ITEMS_MAX` items with commas.
-pub(super) fn join_truncated(mut items: impl Iterator<Item = impl Display>) -> String {
+pub(crate) fn join_truncated(mut items: impl Iterator<Item = impl Display>) -> String {
     let mut texts: Vec<_> = items.by_ref().take(ITEMS_MAX).map(|item| item.to_string()).collect();
     texts.extend(items.next().map(|_| "and more".to_owned()));
     texts.join(", ")
@@ -260,6 +275,37 @@ pub(super) fn join_partitions(partitions: &[i32]) -> String {
         [first, .., last] => format!("{first} to {last}"),
         _ => run[0].to_string(),
     }))
+}
+
+fn format_password(action: &str, mechanism: i8) -> String {
+    format!(
+        "{action} a password ({})",
+        ScramMechanism::from_code(mechanism).map_or("?", ScramMechanism::name)
+    )
+}
+
+fn format_feature_update(update: &FeatureUpdateKey) -> String {
+    const SAFE_DOWNGRADE: i8 = 2;
+    const UNSAFE_DOWNGRADE: i8 = 3;
+    let kind = if update.upgrade_type == UNSAFE_DOWNGRADE {
+        " (unsafe downgrade)"
+    } else if update.upgrade_type == SAFE_DOWNGRADE || update.allow_downgrade {
+        " (downgrade)"
+    } else {
+        ""
+    };
+    format!("{}={}{kind}", update.feature, update.max_version_level)
+}
+
+fn format_config_edit(key: &str, operation: i8) -> String {
+    const DELETE: i8 = 1;
+    const APPEND: i8 = 2;
+    const SUBTRACT: i8 = 3;
+    match operation {
+        APPEND => format!("append to {key}"),
+        SUBTRACT => format!("subtract from {key}"),
+        _ => format_edit(key, operation == DELETE),
+    }
 }
 
 fn format_edit(key: &str, is_removed: bool) -> String {

@@ -10,6 +10,7 @@ use ottla_security::acl::{CLUSTER_NAME, ResourceType};
 use ottla_wire::messages::{RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode, Uuid};
 
+use super::partition_values::PartitionValues;
 use super::rejection::error_response;
 use crate::accounts::TokenFinder;
 use crate::activity::{Change, Changes, RequestedChanges};
@@ -19,6 +20,7 @@ use crate::authorization::configured_resource;
 pub(super) struct Description {
     api: ApiKey,
     details: RequestedChanges,
+    values: PartitionValues,
     is_validation: bool,
     /// Stands for the request if the response does not list its items.
     subject: Resource,
@@ -34,14 +36,20 @@ impl Description {
         image: &MetadataImage,
         tokens: &TokenFinder,
     ) -> Self {
+        let details = RequestedChanges::in_full(request);
+        let subject =
+            changed_token(request, image, tokens).unwrap_or_else(|| subject(request, &details));
         let mut description = Self {
             api: request.api_key(),
-            details: RequestedChanges::in_full(request),
+            details,
+            values: PartitionValues::default(),
             is_validation: RequestedChanges::is_validate_only(request),
-            subject: changed_token(request, image, tokens).unwrap_or_else(|| subject(request)),
+            subject,
             topic_names: topic_names(request, image),
             requested: Vec::new(),
         };
+        description.values =
+            PartitionValues::new(request, |name, id| description.topic_name(Some(name), id));
         // A response that reports success for every item lists what was requested.
         let assumed = error_response(request, version, ErrorCode::None);
         let items = assumed.map(|response| description.items(&response)).unwrap_or_default();
@@ -84,7 +92,11 @@ impl Description {
             }
             ResponseBody::CreateDelegationToken(response) if !response.token_id.is_empty() => {
                 let owner = format!("{}:{}", response.principal_type, response.principal_name);
-                return vec![(token(&response.token_id, "create", &owner), response.error_code)];
+                let principals = owner + self.details.description("");
+                return vec![(
+                    token(&response.token_id, "create", &principals),
+                    response.error_code,
+                )];
             }
             ResponseBody::DescribeConfigs(response) => {
                 let described = response.results.iter().filter_map(|result| {
@@ -104,7 +116,7 @@ impl Description {
                     let codes = topic.partitions.iter();
                     let codes = codes.map(|entry| (entry.partition_index, entry.error_code));
                     let action = format!("set offsets in {name}");
-                    changes.add_partitions(ResourceType::Group, group, &action, codes.collect());
+                    changes.add_partitions(Some(group), &name, &action, codes.collect());
                 }
                 changes
             }
@@ -115,19 +127,20 @@ impl Description {
                     let codes = codes.map(|entry| (entry.partition_index, entry.error_code));
                     let action = "move to another log directory";
                     let name = &topic.topic_name;
-                    changes.add_partitions(ResourceType::Topic, name, action, codes.collect());
+                    changes.add_partitions(None, name, action, codes.collect());
                 }
                 changes
             }
             ResponseBody::WriteTxnMarkers(response) => {
                 let mut changes = Changes::new(self.api);
                 for marker in &response.markers {
-                    let action = format!("end the transaction of producer {}", marker.producer_id);
+                    let producer = marker.producer_id.to_string();
+                    let result = self.details.description(&producer);
+                    let action = format!("end the transaction of producer {producer} ({result})");
                     for topic in &marker.topics {
                         let codes = topic.partitions.iter();
                         let codes = codes.map(|entry| (entry.partition_index, entry.error_code));
-                        let kind = ResourceType::Topic;
-                        changes.add_partitions(kind, &topic.name, &action, codes.collect());
+                        changes.add_partitions(None, &topic.name, &action, codes.collect());
                     }
                 }
                 changes
@@ -143,7 +156,23 @@ impl Description {
             }
             _ => Changes::from_response(self.api, &self.details, response),
         };
-        changes.into_items().into_iter().map(item).collect()
+        changes.into_items().into_iter().map(|change| self.item(change)).collect()
+    }
+
+    fn item(&self, change: Change) -> (Resource, i16) {
+        let resource = match &change.subject {
+            Some((kind, name)) => Resource::new(kind, name),
+            None => acl_resource(change.resource, &change.name),
+        };
+        let mut description = change.description;
+        // Repeated denials are folded only if they are equal.
+        if change.error_code == 0
+            && let Some((topic, partitions)) = &change.partitions
+            && let Some(values) = self.values.describe(topic, partitions)
+        {
+            description = format!("{description}, to: {values}");
+        }
+        (resource.with_change(description), change.error_code)
     }
 
     /// Returns a topic's name, or its ID if the name is unknown.
@@ -151,14 +180,6 @@ impl Description {
         let name = name.filter(|name| !name.is_empty()).map(str::to_owned);
         name.or_else(|| self.topic_names.get(&id).cloned()).unwrap_or_else(|| id.to_string())
     }
-}
-
-fn item(change: Change) -> (Resource, i16) {
-    let resource = match &change.subject {
-        Some((kind, name)) => Resource::new(kind, name),
-        None => acl_resource(change.resource, &change.name),
-    };
-    (resource.with_change(change.description), change.error_code)
 }
 
 /// Converts a resource that ACLs refer to.
@@ -185,7 +206,7 @@ fn token(id: &str, action: &str, owner: &str) -> Resource {
         .with_change(format!("{action} a delegation token for {owner}"))
 }
 
-fn subject(request: &RequestBody) -> Resource {
+fn subject(request: &RequestBody, details: &RequestedChanges) -> Resource {
     let group = |id: &str| acl_resource(ResourceType::Group, id);
     let cluster = acl_resource(ResourceType::Cluster, CLUSTER_NAME);
     match request {
@@ -193,6 +214,7 @@ fn subject(request: &RequestBody) -> Resource {
         RequestBody::OffsetDelete(request) => group(&request.group_id),
         RequestBody::AlterShareGroupOffsets(request) => group(&request.group_id),
         RequestBody::DeleteShareGroupOffsets(request) => group(&request.group_id),
+        RequestBody::ElectLeaders(_) => cluster.with_change(details.description("")),
         RequestBody::UnregisterController(request) => {
             cluster.with_change(format!("unregister controller {}", request.controller_id))
         }
