@@ -1,12 +1,14 @@
 //! The settings in `krb5.conf` that Kafka's clients and servers use.
 
 mod profile;
+mod trust_paths;
 mod values;
 
 use core::net::Ipv6Addr;
 use std::collections::BTreeMap;
 
 pub use profile::{Include, ReadInclude};
+pub(crate) use trust_paths::TrustPaths;
 
 use crate::crypto::EncryptionType;
 use profile::Profile;
@@ -22,6 +24,7 @@ pub struct Config {
     kdcs: BTreeMap<String, Vec<String>>,
     /// The realms of host names, and of domain names with a leading period.
     domain_realms: BTreeMap<String, String>,
+    pub(crate) trust_paths: TrustPaths,
     /// `clockskew`
     pub clock_skew_ms: i64,
     /// `ticket_lifetime`
@@ -65,6 +68,7 @@ impl Default for Config {
             default_realm: None,
             kdcs: BTreeMap::new(),
             domain_realms: BTreeMap::new(),
+            trust_paths: TrustPaths::default(),
             clock_skew_ms: 300_000,
             ticket_lifetime_ms: 86_400_000,
             kdc_timeout_ms: 3000,
@@ -129,6 +133,7 @@ impl Config {
                     let entry = config.domain_realms.entry(domain.to_lowercase());
                     entry.or_insert_with(|| value.to_owned());
                 }
+                ["capaths", client, service] => config.trust_paths.add(client, service, value),
                 _ => {}
             }
         }

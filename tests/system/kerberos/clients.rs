@@ -143,6 +143,30 @@ fn users_of_other_realms_need_a_path_and_a_rule() {
 }
 
 #[test]
+fn client_follows_a_path_that_the_kdc_does_not_know() {
+    let unchecked = format!("[realms]\n{REALM} = {{\nreject_bad_transit = false\n}}\n");
+    let realms = [REALM, "NEAR.TEST", "FAR.TEST"];
+    let Some(kdc) = Kdc::start_with(&realms, "", &unchecked) else { return };
+    let setup =
+        kerberized(&kdc).set("sasl.kerberos.principal.to.local.rules", "RULE:[1:$1],DEFAULT");
+    let _node = setup.start();
+    for (from, to) in [("FAR.TEST", "NEAR.TEST"), ("NEAR.TEST", REALM)] {
+        for realm in [from, to] {
+            kdc.admin(realm, &format!("addprinc -pw trust krbtgt/{to}@{from}"));
+        }
+    }
+    kdc.add("carol@FAR.TEST", "users.keytab");
+    let carol = keytab_module(&kdc, "carol@FAR.TEST", "users.keytab");
+    assert_fails(list_topics(&kdc, &setup, &carol), "Server not found in Kerberos database");
+
+    let common = kdc.path("krb5.conf");
+    let config = format!("include {common}\n[capaths]\nFAR.TEST = {{\n{REALM} = NEAR.TEST\n}}\n");
+    let mut command = tool(&kdc, &setup, &properties(&carol), &["topics", "--list"]);
+    command.env("KRB5_CONFIG", kdc.write("client.conf", &config));
+    outcome(command, "").expect("the path leads through NEAR.TEST");
+}
+
+#[test]
 fn running_client_renews_the_ticket_from_its_cache_and_survives_a_key_replacement() {
     let Some(kdc) = Kdc::start() else { return };
     let setup = kerberized(&kdc);

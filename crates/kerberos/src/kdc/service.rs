@@ -4,11 +4,14 @@
 //! For a service in another realm, the client asks each KDC for a ticket-granting ticket for that
 //! realm, and receives one for the next realm on the path. A KDC can also respond to the request for
 //! the service itself with a referral to another realm (RFC 6806, section 8).
+//!
+//! If a KDC knows no path, the client asks it for the realms on the client's own path, starting with
+//! the realm nearest to the service.
 
 use super::error::{ErrorCode, KdcError};
 use super::exchange::{Exchange, credential};
 use crate::asn1::{self, Application, Flags, KerberosString};
-use crate::config::Config;
+use crate::config::{Config, TrustPaths};
 use crate::credential::Credential;
 use crate::crypto::{EncryptionType, Random, Usage, random_number};
 use crate::messages::{
@@ -36,6 +39,9 @@ pub struct ServiceExchange {
     is_renewal: bool,
     requested_types: Vec<EncryptionType>,
     visited_realms: Vec<String>,
+    trust_paths: TrustPaths,
+    /// The realms that remain to be requested from a KDC that knows no path. The last is next.
+    intermediate_realms: Vec<String>,
     nonce: u32,
 }
 
@@ -49,6 +55,8 @@ impl ServiceExchange {
             is_renewal: false,
             requested_types: config.service_types.clone(),
             visited_realms: Vec::new(),
+            trust_paths: config.trust_paths.clone(),
+            intermediate_realms: Vec::new(),
             nonce: 0,
         }
     }
@@ -69,7 +77,9 @@ impl ServiceExchange {
         } else if self.is_in_service_realm() {
             (CANONICALIZE, Name { kind: Name::HOST_SERVICE, ..Name::from(&self.service) })
         } else {
-            let next = PrincipalName::ticket_granting(self.service.realm(), self.realm());
+            let realm =
+                self.intermediate_realms.last().map_or(self.service.realm(), String::as_str);
+            let next = PrincipalName::ticket_granting(realm, self.realm());
             (Flags::NONE, Name::from(&next))
         };
         let renewable_until_ms = self.granting.renewable_until_ms.filter(|_| self.is_renewal);
@@ -84,6 +94,18 @@ impl ServiceExchange {
         }
     }
 
+    /// Selects a realm nearer to the client for the next request. Returns false if none is left.
+    fn select_nearer_realm(&mut self) -> bool {
+        if self.intermediate_realms.pop().is_none() {
+            let path = self.trust_paths.between(self.granting.client.realm(), self.service.realm());
+            let current = path.iter().rposition(|realm| realm == self.realm());
+            let ahead = path.into_iter().skip(current.map_or(0, |index| index + 1));
+            self.intermediate_realms =
+                ahead.filter(|realm| !self.visited_realms.contains(realm)).collect();
+        }
+        !self.intermediate_realms.is_empty()
+    }
+
     /// Continues with a ticket-granting ticket for the realm `next`.
     fn follow(&mut self, granting: Credential, next: String) -> Result<(), KdcError> {
         self.visited_realms.push(self.realm().to_owned());
@@ -94,6 +116,7 @@ impl ServiceExchange {
             self.service = PrincipalName::new(self.service.components().to_vec(), next);
         }
         self.granting = granting;
+        self.intermediate_realms.clear();
         Ok(())
     }
 }
@@ -130,6 +153,10 @@ impl Exchange for ServiceExchange {
 
     fn reply(&mut self, bytes: &[u8]) -> Result<Option<Credential>, KdcError> {
         if let Some(code) = ErrorCode::of_reply(bytes) {
+            let lacks_path = code == ErrorCode::UNKNOWN_SERVICE && !self.is_in_service_realm();
+            if lacks_path && self.select_nearer_realm() {
+                return Ok(None);
+            }
             return Err(KdcError::Rejected(code));
         }
         let invalid = |reason: &str| KdcError::InvalidReply(reason.to_owned());
