@@ -19,8 +19,11 @@ use crate::config::ClientConfig;
 use crate::connection::{Connection, Network, options};
 use crate::error::{Error, ErrorKind};
 
-/// How long a connection to any broker may take before another broker is tried as well.
-const NEXT_ATTEMPT_DELAY: Duration = Duration::from_secs(2);
+/// How long a connection to any broker may take before another broker is tried as well. The delay
+/// halves with each slow broker, so that several of them fit within a tool's timeout of a few seconds.
+const NEXT_ATTEMPT_DELAY_MAX: Duration = Duration::from_secs(1);
+/// Keeps a client with a slow login from connecting to a whole cluster at once.
+const NEXT_ATTEMPT_DELAY_MIN: Duration = Duration::from_millis(200);
 
 /// The purpose of a connection. Brokers respond in order, so on a shared connection a long poll
 /// would delay heartbeats.
@@ -210,13 +213,15 @@ impl Pool {
     ) -> Option<Result<Connection, Error>> {
         let mut attempts = FuturesUnordered::new();
         let mut last = None;
+        let mut delay = NEXT_ATTEMPT_DELAY_MAX;
         while !peers.is_empty() || !attempts.is_empty() {
             if !peers.is_empty() {
                 let chosen = self.random.below(peers.len() as u64) as usize;
                 let peer = peers.swap_remove(chosen);
                 attempts.push(async move { self.get(&peer, purpose).await });
             }
-            let Ok(Some(result)) = timeout(NEXT_ATTEMPT_DELAY, attempts.next()).await else {
+            let Ok(Some(result)) = timeout(delay, attempts.next()).await else {
+                delay = (delay / 2).max(NEXT_ATTEMPT_DELAY_MIN);
                 continue;
             };
             match result {
@@ -262,5 +267,34 @@ impl Pool {
         let mut slots = self.slots.lock();
         let slot = slots.entry((address.to_owned(), purpose));
         Arc::clone(slot.or_insert_with(|| Arc::new(Slot::new(address))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use ottla_clock::SeededRandom;
+
+    use super::*;
+    use crate::connection::Connecting;
+
+    /// Records the addresses of connection attempts, which never complete.
+    #[derive(Default)]
+    struct HungNetwork(Mutex<Vec<String>>);
+
+    impl Network for HungNetwork {
+        fn connect<'a>(&'a self, address: &'a str, _: &'a ClientConfig) -> Connecting<'a> {
+            self.0.lock().push(address.to_owned());
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hung_brokers_leave_time_for_the_others() {
+        let network = Arc::new(HungNetwork::default());
+        let config = Arc::new(ClientConfig::new("broker-0:9092"));
+        let pool = Pool::new(config, Arc::new(SeededRandom::new(1)), network.clone());
+        let peers = (0..100).map(|id| Peer::bootstrap(format!("broker-{id}:9092"))).collect();
+        let _ = timeout(Duration::from_secs(2), pool.first_reachable(peers, Purpose::Data)).await;
+        assert_eq!(network.0.lock().len(), 5);
     }
 }
