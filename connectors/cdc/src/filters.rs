@@ -3,6 +3,7 @@
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Settings, invalid};
+use ottla_connectors_common::regex::anchored_pattern;
 
 use crate::keys::KEY_COLUMNS;
 
@@ -23,7 +24,7 @@ impl NamePatterns {
 
     fn from_items(key: &str, items: Vec<String>) -> Result<NamePatterns, ConnectError> {
         let regex = |item: &str| {
-            Regex::new(&format!("(?i)\\A(?:{item})\\z"))
+            Regex::new(&format!("(?i){}", anchored_pattern(item)))
                 .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
         };
         let regexes = items.iter().map(|item| regex(item)).collect::<Result<_, _>>()?;

@@ -5,6 +5,7 @@ use fancy_regex::Regex;
 use ottla_connect_api::config::{
     ConfigKey, ConfigType, ConfigValue, Importance, Settings, checks, invalid,
 };
+use ottla_connectors_common::regex::lenient_pattern;
 
 use crate::filters::split_patterns;
 use crate::{masks, metadata, signals};
@@ -71,9 +72,11 @@ fn adjustments(name: &str, value: &ConfigValue) -> Result<(), String> {
 
 fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
-    split_patterns(&items.join(",")).iter().try_for_each(|item| match Regex::new(item) {
-        Ok(_) => Ok(()),
-        Err(error) => Err(invalid(name, item, &format!("Invalid regex: {error}"))),
+    split_patterns(&items.join(",")).iter().try_for_each(|item| {
+        match Regex::new(&lenient_pattern(item)) {
+            Ok(_) => Ok(()),
+            Err(error) => Err(invalid(name, item, &format!("Invalid regex: {error}"))),
+        }
     })
 }
 

@@ -24,7 +24,7 @@ pub mod topics;
 pub mod transforms;
 pub mod zone;
 
-pub use ottla_java::hex;
+pub use ottla_java::{hex, regex};
 
 /// The version that all built-in connectors report: the Kafka release that they are compatible with.
 pub const VERSION: &str = "4.4.0";

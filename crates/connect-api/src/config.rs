@@ -524,10 +524,12 @@ pub mod checks {
     /// Accepts a valid regular expression.
     pub fn regex(name: &str, value: &ConfigValue) -> CheckResult {
         match value {
-            ConfigValue::Text(text) => match Regex::new(text) {
-                Ok(_) => Ok(()),
-                Err(error) => reject(name, value, &format!("Invalid regex: {error}")),
-            },
+            ConfigValue::Text(text) => {
+                match Regex::new(&ottla_java::regex::lenient_pattern(text)) {
+                    Ok(_) => Ok(()),
+                    Err(error) => reject(name, value, &format!("Invalid regex: {error}")),
+                }
+            }
             _ => reject(name, value, "Invalid regex: null"),
         }
     }

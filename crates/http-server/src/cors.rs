@@ -2,6 +2,7 @@
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Method, header};
 use fancy_regex::Regex;
+use ottla_java::regex::anchored_pattern;
 
 use crate::ConfigError;
 
@@ -39,7 +40,7 @@ impl CorsPolicy {
         }
         let regex = |origin: &str| {
             let origin = if origin == "*" { ".*" } else { origin };
-            Regex::new(&format!("\\A(?:{origin})\\z")).map_err(|error| {
+            Regex::new(&anchored_pattern(origin)).map_err(|error| {
                 ConfigError::invalid(ORIGINS, &origins, format!("Invalid regex: {error}"))
             })
         };

@@ -1,53 +1,72 @@
 //! Translates the syntax of `java.util.regex` for the `fancy_regex` crate.
 
+mod escapes;
+
 use std::fmt::Write as _;
 use std::iter::Peekable;
 use std::str::Chars;
 
+use escapes::Classes;
+
 /// Java's `UNICODE_CHARACTER_CLASS` flag. In Rust's syntax, it would make quantifiers reluctant.
 const UNICODE_CLASSES: &str = "(?U)";
 
-/// Translates a pattern. In Java, `\d`, `\s` and `\w` match only ASCII characters by default, and
-/// the text between `\Q` and `\E` is literal.
+/// Translates a pattern. In Java, `\d`, `\s`, `\w` and POSIX classes such as `\p{Alpha}` match only
+/// ASCII characters by default, and the text between `\Q` and `\E` is literal.
 #[must_use]
 pub fn pattern(java: &str) -> String {
-    let (mut rest, has_unicode_classes) = match java.strip_prefix(UNICODE_CLASSES) {
-        Some(rest) => (rest, true),
-        None => (java, false),
-    };
-    let mut translated = String::new();
-    while let Some((plain, after_backslash)) = rest.split_once('\\') {
-        translated.push_str(plain);
-        let mut characters = after_backslash.chars();
-        let escaped = characters.next();
-        rest = characters.as_str();
-        if escaped == Some('Q') {
-            let (quoted, after_quote) = rest.split_once(r"\E").unwrap_or((rest, ""));
-            for character in quoted.chars() {
-                let _ = write!(translated, r"\x{{{:x}}}", u32::from(character));
-            }
-            rest = after_quote;
-        } else if let Some(class) = escaped.and_then(ascii_class).filter(|_| !has_unicode_classes) {
-            translated.push_str(class);
-        } else {
-            translated.push('\\');
-            translated.extend(escaped);
-        }
+    match java.strip_prefix(UNICODE_CLASSES) {
+        Some(rest) => translate(rest, Classes::Unicode),
+        None => translate(java, Classes::Ascii),
     }
-    translated + rest
 }
 
-/// Returns the class that an escape stands for. Classes nest, so it is also valid within brackets.
-fn ascii_class(escaped: char) -> Option<&'static str> {
-    match escaped {
-        'd' => Some("[0-9]"),
-        'D' => Some("[^0-9]"),
-        's' => Some(r"[\x09-\x0d\x20]"),
-        'S' => Some(r"[^\x09-\x0d\x20]"),
-        'w' => Some("[0-9A-Z_a-z]"),
-        'W' => Some("[^0-9A-Z_a-z]"),
-        _ => None,
+/// Like [`pattern`], but classes also match Unicode characters, as in Rust's syntax. This is for
+/// settings whose stored values may rely on that.
+#[must_use]
+pub fn lenient_pattern(java: &str) -> String {
+    translate(java, Classes::Lenient)
+}
+
+/// Like [`lenient_pattern`], but the result must match the whole input.
+#[must_use]
+pub fn anchored_pattern(java: &str) -> String {
+    format!(r"\A(?:{})\z", lenient_pattern(java))
+}
+
+/// Translates one escape as [`lenient_pattern`] does, and returns it with the remaining text. `text`
+/// starts after the backslash, and `is_negated` is true within `[^…]`. Returns `None` if the escape
+/// needs no translation.
+#[must_use]
+pub fn lenient_escape(text: &str, is_negated: bool) -> Option<(String, &str)> {
+    escapes::translate(text, Classes::Lenient, is_negated)
+}
+
+fn translate(java: &str, classes: Classes) -> String {
+    let mut translated = String::new();
+    // Whether the members of each open bracket are negated.
+    let mut brackets = Vec::new();
+    let mut rest = java.chars();
+    while let Some(character) = rest.next() {
+        let is_negated = brackets.last() == Some(&true);
+        if character == '\\'
+            && let Some((escape, after)) = escapes::translate(rest.as_str(), classes, is_negated)
+        {
+            translated.push_str(&escape);
+            rest = after.chars();
+            continue;
+        }
+        translated.push(character);
+        match character {
+            '\\' => translated.extend(rest.next()),
+            '[' => brackets.push(is_negated != rest.as_str().starts_with('^')),
+            ']' => {
+                brackets.pop();
+            }
+            _ => {}
+        }
     }
+    translated
 }
 
 /// Translates a replacement string. `groups` has the name of each of the pattern's groups, starting
@@ -96,4 +115,48 @@ fn group_reference(
         rest.next();
     }
     Ok(group)
+}
+
+#[cfg(test)]
+mod tests {
+    use fancy_regex::Regex;
+
+    use super::*;
+
+    fn is_match(pattern: &str, text: &str) -> bool {
+        Regex::new(pattern).unwrap().is_match(text).unwrap()
+    }
+
+    #[test]
+    fn escapes_match_as_in_java() {
+        for (java, matching, other) in [
+            (r"\p{Punct}", "+", "¿"),
+            (r"\P{Alpha}", "é", "a"),
+            (r"(?U)\p{Alnum}", "é", "+"),
+            (r"\p{IsAlnum}", "é", "+"),
+            (r"[^\p{XDigit}\s]", "g", "F"),
+            (r"\p{javaWhitespace}", "\u{2003}", "\u{a0}"),
+            (r"\p{javaMirrored}\p{javaDefined}", "(a", "aa"),
+            (r"\h\v", " \n", "a\u{b}"),
+            (r"\<b\>", "<b>", "b"),
+            (r"\cI\0101\0400", "\tA 0", "\tAĀ"),
+            (r"\\Q\Q.", r"\Q.", r"\Qa"),
+        ] {
+            assert!(is_match(&pattern(java), matching), "{java}");
+            assert!(!is_match(&pattern(java), other), "{java}");
+        }
+    }
+
+    #[test]
+    fn lenient_classes_match_in_either_meaning() {
+        for (java, matching, other) in [
+            (r"\w\p{Punct}+", "é+¿", "éa"),
+            (r"[^\p{Punct}]+", "a+¿", "!"),
+            (r"\P{Alpha}", "é", "a"),
+            (r"a|\Qb.", "b.", "ab."),
+        ] {
+            assert!(is_match(&anchored_pattern(java), matching), "{java}");
+            assert!(!is_match(&anchored_pattern(java), other), "{java}");
+        }
+    }
 }

@@ -16,6 +16,7 @@ use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use ottla_java::regex::lenient_pattern;
 use regex::Regex;
 
 use crate::dsl::{AutoOffsetReset, Consumed, Produced, TopicChoice, TopicSelection};
@@ -355,6 +356,6 @@ pub(crate) fn operator_supplier(supplier: ProcessorSupplier) -> OperatorSupplier
 
 /// Compiles a pattern so that it must match the whole topic name.
 fn compile_pattern(pattern: &str) -> Result<Regex> {
-    Regex::new(&format!("^(?:{pattern})$"))
+    Regex::new(&format!("^(?:{})$", lenient_pattern(pattern)))
         .map_err(|error| Error::topology(format!("Pattern {pattern}: {error}")))
 }

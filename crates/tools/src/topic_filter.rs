@@ -1,8 +1,9 @@
 //! Selects topics by regular expression, for the `--topic` and `--include` options of several
 //! tools. A comma means "or"; spaces and surrounding quotes are ignored.
 
+use fancy_regex::Regex;
+use ottla_java::regex::anchored_pattern;
 use ottla_tool_options::failure::ToolError;
-use regex::Regex;
 
 const INTERNAL: [&str; 3] = ["__consumer_offsets", "__transaction_state", "__share_group_state"];
 
@@ -17,7 +18,7 @@ impl TopicFilter {
     pub(crate) fn new(expression: &str) -> Result<Self, ToolError> {
         let joined = expression.trim().replace(',', "|").replace(' ', "");
         let bare = joined.trim_matches(['"', '\'']);
-        let regex = Regex::new(&format!("^(?:{bare})$")).map_err(|_| {
+        let regex = Regex::new(&anchored_pattern(bare)).map_err(|_| {
             ToolError::new("java.lang.RuntimeException", format!("{bare} is an invalid regex."))
         })?;
         Ok(Self { regex })
@@ -25,7 +26,8 @@ impl TopicFilter {
 
     /// Returns true if the filter selects `topic`.
     pub(crate) fn allows(&self, topic: &str, exclude_internal: bool) -> bool {
-        self.regex.is_match(topic) && !(exclude_internal && INTERNAL.contains(&topic))
+        self.regex.is_match(topic).unwrap_or(false)
+            && !(exclude_internal && INTERNAL.contains(&topic))
     }
 }
 
@@ -48,5 +50,12 @@ mod tests {
         }
         let error = TopicFilter::new("a(").expect_err("an invalid regex should be rejected");
         assert_eq!(error.message, "a( is an invalid regex.");
+    }
+
+    #[test]
+    fn java_syntax_is_accepted() {
+        let filter = TopicFilter::new(r"(?!test)\p{Alnum}+\Q.v1\E").expect("a valid pattern");
+        assert!(filter.regex.is_match("orders.v1").unwrap());
+        assert!(!filter.regex.is_match("test.v1").unwrap());
     }
 }

@@ -14,6 +14,7 @@ use ottla_connect_api::config::{
     invalid,
 };
 use ottla_connect_api::{ConnectError, names};
+use ottla_java::regex::{anchored_pattern, lenient_pattern};
 
 use super::policy::ReplicationPolicy;
 
@@ -156,7 +157,7 @@ pub fn blacklist_key(name: &'static str) -> ConfigKey {
 /// Validates a list of regular expressions.
 pub fn patterns(name: &str, value: &ConfigValue) -> Result<(), String> {
     let ConfigValue::List(items) = value else { return Ok(()) };
-    match Regex::new(&items.join("|")) {
+    match Regex::new(&lenient_pattern(&items.join("|"))) {
         Ok(_) => Ok(()),
         Err(error) => Err(invalid(name, &items.join(","), &format!("Invalid regex: {error}"))),
     }
@@ -183,7 +184,7 @@ impl NameFilter {
             if items.is_empty() {
                 return Ok(None);
             }
-            let regex = Regex::new(&format!("\\A(?:{})\\z", items.join("|")));
+            let regex = Regex::new(&anchored_pattern(&items.join("|")));
             regex.map(Some).map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))
         };
         Ok(NameFilter { include: regex(include)?, exclude: regex(exclude)? })

@@ -4,6 +4,7 @@ use std::fmt;
 
 use fancy_regex::Regex;
 use ottla_connect_api::json::Json;
+use ottla_connectors_common::regex::anchored_pattern;
 
 use crate::incremental::Request;
 
@@ -152,7 +153,7 @@ impl Execute {
 
 impl Pattern {
     fn new(text: &str) -> Result<Pattern, String> {
-        let regex = Regex::new(&format!("(?i)\\A(?:{text})\\z"))
+        let regex = Regex::new(&format!("(?i){}", anchored_pattern(text)))
             .map_err(|error| format!("{text} is not a valid regular expression: {error}"))?;
         Ok(Pattern { text: text.to_owned(), regex })
     }

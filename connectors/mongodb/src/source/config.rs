@@ -8,6 +8,7 @@ use ottla_connect_api::config::Settings;
 use ottla_connect_api::json::Json;
 use ottla_connectors_common::instants::parse_instant;
 use ottla_connectors_common::keys::{duration, is_set_to, non_empty_text};
+use ottla_connectors_common::regex::lenient_pattern;
 
 use super::fragments::SPLIT_STAGE;
 use super::stream::REDUCING_STAGES;
@@ -175,7 +176,7 @@ impl SnapshotConfig {
         };
         let expression = key("copy.existing.namespace.regex");
         Ok(SnapshotConfig {
-            namespaces: Regex::new(&settings.string(&expression))
+            namespaces: Regex::new(&lenient_pattern(&settings.string(&expression)))
                 .map_err(|error| invalid_value(settings, &expression, &error.to_string()))?,
             pipeline: objects(settings, &key("copy.existing.pipeline"))?,
             allows_disk_use: settings.flag("startup.mode.copy.existing.allow.disk.use")

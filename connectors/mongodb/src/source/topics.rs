@@ -4,6 +4,7 @@ use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Settings;
 use ottla_connectors_common::keys::non_empty_text;
+use ottla_connectors_common::regex::anchored_pattern;
 
 use crate::bson::Document;
 use crate::keys::{invalid_value, object};
@@ -39,7 +40,7 @@ impl TopicMapper {
                     "Variables are {db}, {sep}, {coll}, {sep_coll}, {coll_sep} and {sep_coll_sep}";
                 return Err(invalid_value(settings, MAP, reason));
             }
-            let regex = Regex::new(&format!("\\A(?:{expression})\\z"))
+            let regex = Regex::new(&anchored_pattern(expression))
                 .map_err(|error| invalid_value(settings, MAP, &error.to_string()))?;
             templates.extend((!topic.is_empty()).then(|| (regex, topic.to_owned())));
         }

@@ -1,6 +1,7 @@
 //! RegexRouter and TimestampRouter, which change a record's topic, and Filter, which drops records.
 
 use fancy_regex::{Captures, Regex};
+use ottla_java::regex::anchored_pattern;
 
 use super::Transform;
 use super::side::Side;
@@ -54,7 +55,7 @@ pub fn create_regex(_side: Side, properties: &Properties) -> CreateResult {
 
 /// Compiles a regular expression that must match the entire input.
 pub fn whole_match(expression: &str) -> Result<Regex, ConnectError> {
-    let whole = Regex::new(&format!("\\A(?:{expression})\\z"));
+    let whole = Regex::new(&anchored_pattern(expression));
     whole.map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))
 }
 

@@ -15,6 +15,7 @@ use ottla_connect_api::{
     ConnectError, RecordPosition, SinkConnector, SinkOffsets, SinkPartition, SinkTask,
 };
 use ottla_connect_warnings::{resolve, retrying, skipped, warn};
+use ottla_java::regex::anchored_pattern;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -175,7 +176,7 @@ impl SinkRunner {
         let text =
             |key: &str| config.get(key).map(|value| value.trim()).filter(|value| !value.is_empty());
         if let Some(expression) = text("topics.regex") {
-            let regex = fancy_regex::Regex::new(&format!("\\A(?:{expression})\\z"))
+            let regex = fancy_regex::Regex::new(&anchored_pattern(expression))
                 .map_err(|error| ConnectError::config(format!("Invalid regex: {error}")))?;
             let matched = Arc::clone(&self.matched);
             let matching = move |topic: &str| {

@@ -7,6 +7,7 @@ use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Admin, Cluster, ErrorCode};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, invalid};
+use ottla_java::regex::anchored_pattern;
 
 use crate::client_settings;
 use crate::settings::{WorkerConfig, with_prefix};
@@ -115,7 +116,7 @@ impl Group {
             let list = own.get(key).map(String::as_str).unwrap_or_default();
             let list = list.split(',').map(str::trim).filter(|one| !one.is_empty());
             let regex = |one: &str| {
-                Regex::new(&format!("\\A(?:{one})\\z")).map_err(|error| {
+                Regex::new(&anchored_pattern(one)).map_err(|error| {
                     ConnectError::config(format!(
                         "Invalid regex in topic.creation.{name}.{key}: {error}"
                     ))

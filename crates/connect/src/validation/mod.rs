@@ -14,6 +14,7 @@ use ottla_connect_api::data::java_text::sort_as_hash_map;
 use ottla_connect_api::json::Json;
 use ottla_connect_api::transform::{self, Found, PREDICATES, PredicatePlugin};
 use ottla_connect_api::{SourceConnector, convert, unread};
+use ottla_java::regex::anchored_pattern;
 
 use crate::connector_clients;
 use crate::plugins::{ConnectorPlugin, Plugins};
@@ -574,7 +575,7 @@ fn check_topics(keys: &mut [Validated]) {
             ),
         );
     }
-    let matches = fancy_regex::Regex::new(&format!("\\A(?:{regex})\\z"));
+    let matches = fancy_regex::Regex::new(&anchored_pattern(&regex));
     if !regex.is_empty()
         && matches.is_ok_and(|regex| regex.is_match(&dead_letters).unwrap_or(false))
     {

@@ -5,11 +5,12 @@
 
 use std::time::{Duration, Instant};
 
+use fancy_regex::Regex;
 use ottla_client::consumer::{Consumer, ConsumerConfig, ConsumerRecord};
 use ottla_client::{Error, TopicPartition};
+use ottla_java::regex::anchored_pattern;
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::EarlyExit;
-use regex::Regex;
 
 use super::LOGGER;
 use super::cli::{Args, StartOffset, Subscription};
@@ -42,10 +43,10 @@ async fn subscribe(consumer: &mut Consumer, source: &Subscription) -> Result<(),
             })
         }
         Subscription::Matching(expression) => {
-            let regex = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
+            let regex = Regex::new(&anchored_pattern(expression)).map_err(|error| {
                 unknown_error(&format!("java.util.regex.PatternSyntaxException: {error}"), LOGGER)
             })?;
-            consumer.subscribe_matching(move |topic| regex.is_match(topic))
+            consumer.subscribe_matching(move |topic| regex.is_match(topic).unwrap_or(false))
         }
     };
     result.map_err(|error| unknown_error(&ToolError::from(error).exception, LOGGER))

@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use ottla_client::producer::ProducerRecord;
+use ottla_java::regex::lenient_pattern;
 use ottla_tool_options::connect::Properties;
 use ottla_tool_options::options::EarlyExit;
 use ottla_wire::records::RecordHeader;
@@ -42,7 +43,7 @@ impl LineReader {
         ];
         let null_marker = properties.get("null.marker").cloned();
         check(&separators, null_marker.as_deref())?;
-        let headers_separator = Regex::new(&separator).map_err(|error| {
+        let headers_separator = Regex::new(&lenient_pattern(&separator)).map_err(|error| {
             EarlyExit::error(format!("java.util.regex.PatternSyntaxException: {error}"))
         })?;
         let [key, delimiter, _, header_key] = separators.map(|(_, value)| value);

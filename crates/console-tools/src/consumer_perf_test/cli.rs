@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
+use fancy_regex::Regex;
 use ottla_clock::{OsRandom, Random as _};
 use ottla_java::date_pattern::Pattern;
+use ottla_java::regex::anchored_pattern;
 use ottla_tool_options::connect::Properties;
 use ottla_tool_options::options::{EarlyExit, Options, Parser};
 use ottla_tool_options::output;
-use regex::Regex;
 
 use crate::key_values;
 
@@ -161,7 +162,7 @@ impl Args {
             Some(topic) => Topics::Named(topic.to_owned()),
             None => {
                 let expression = options.value("include")?.unwrap_or_default();
-                let regex = Regex::new(&format!("^(?:{expression})$")).map_err(|error| {
+                let regex = Regex::new(&anchored_pattern(expression)).map_err(|error| {
                     EarlyExit::error(format!("java.util.regex.PatternSyntaxException: {error}"))
                 })?;
                 Topics::Matching(regex)

@@ -53,7 +53,7 @@ pub(super) async fn measure(consumer: &mut Consumer, args: &Args) -> Result<(), 
         Topics::Matching(regex) => {
             let regex = regex.clone();
             consumer
-                .subscribe_matching(move |topic| regex.is_match(topic))
+                .subscribe_matching(move |topic| regex.is_match(topic).unwrap_or(false))
                 .map_err(convert_error)?;
         }
     }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::response::Response;
 use ottla_audit::Caller;
+use ottla_java::regex::anchored_pattern;
 use ottla_sql::engine::TopicFilter;
 use ottla_sql::json::Json;
 use regex::Regex;
@@ -107,7 +108,7 @@ pub(super) async fn terminate(
         .iter()
         .filter_map(Json::as_str)
         .map(|pattern| {
-            Regex::new(&format!("^(?:{pattern})$")).map_err(|error| {
+            Regex::new(&anchored_pattern(pattern)).map_err(|error| {
                 ApiError::new(BAD_REQUEST, format!("Invalid pattern: {pattern}: {error}"))
             })
         })

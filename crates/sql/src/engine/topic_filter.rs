@@ -2,6 +2,7 @@
 //! components of the cluster store their state there. `SHOW TOPICS` omits hidden topics.
 
 use fancy_regex::Regex;
+use ottla_java::regex::anchored_pattern;
 
 use crate::error::{Error, Result};
 use crate::expression::Settings;
@@ -81,7 +82,7 @@ fn parse_matcher(key: &str, text: &str) -> Result<TopicMatcher> {
     if let Some(start) = text.strip_suffix(".*").filter(|start| is_literal(start)) {
         return Ok(TopicMatcher::Prefix(start.to_owned()));
     }
-    let pattern = Regex::new(&format!("\\A(?:{text})\\z")).map_err(|error| {
+    let pattern = Regex::new(&anchored_pattern(text)).map_err(|error| {
         Error::new(format!(
             "Invalid value {text} for configuration {key}: not a valid regular expression: {error}"
         ))

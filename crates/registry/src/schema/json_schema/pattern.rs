@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_match_as_in_ecma_262() {
+    fn patterns_match_as_in_ecma_262_or_java() {
         for (pattern, matching, other) in [
             (r"^\d+$", "123", "١٢٣"),
             (r"^\W+$", "é", "a"),
@@ -189,6 +189,12 @@ mod tests {
             (r"^[a-z&&[^b]]$", "a", "b"),
             (r"^[\u0041-\u005A]\p{L}\S$", "Béx", "aéx"),
             (r"^[^]\0$", "\n\0", "a0"),
+            (r"^\p{XDigit}{4}$", "00fF", "00fg"),
+            (r"^\Qv1.[\E[0-9]+$", "v1.[7", "v1x[7"),
+            (r"^[\p{Alnum}\p{Punct}]{1,255}$", "a+b=$5é¿", "a b"),
+            (r"^[^\p{Punct}]+$", "a+¿", "a!"),
+            (r"^[_-\p{Lower}-.]+$", "a-_.", "A"),
+            (r"^\p{javaUpperCase}\h[\cA-\cZ]$", "É \t", "Éa\t"),
         ] {
             assert_eq!(find_defect(pattern), None, "{pattern}");
             let patterns = Patterns::new([pattern]);

@@ -107,10 +107,10 @@ fn hundreds_of_constant_branches_cost_as_little_as_an_enum() {
 
 #[test]
 fn unsupported_pattern_rejects_only_the_values_that_it_applies_to() {
-    let schema = r#"{"properties":{"a":{"not":{"pattern":"\\p{javaMirrored}"}}}}"#;
+    let schema = r#"{"properties":{"a":{"not":{"pattern":"\\p{InGreek}"}}}}"#;
     assert_eq!(validate(schema, r#"{"b":"x"}"#), Ok(()));
     let error = validate(schema, r#"{"a":"x"}"#).unwrap_err();
-    assert!(error.starts_with(r"the pattern \p{javaMirrored} is not supported"), "{error}");
+    assert!(error.starts_with(r"the pattern \p{InGreek} is not supported"), "{error}");
 }
 
 #[test]

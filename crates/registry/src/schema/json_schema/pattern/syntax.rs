@@ -1,5 +1,7 @@
 //! The syntax of patterns, which is that of ECMA-262 with some of Java's extensions.
 
+use ottla_java::regex::lenient_escape;
+
 /// Returns a defect that makes a pattern invalid in both ECMA-262 and Java. Anything else is
 /// accepted, even if the engine does not support it.
 pub(in crate::schema::json_schema) fn find_defect(pattern: &str) -> Option<&'static str> {
@@ -38,12 +40,24 @@ pub(in crate::schema::json_schema) fn find_defect(pattern: &str) -> Option<&'sta
 /// reads `[` in a class literally.
 pub(super) fn translate(pattern: &str, nests_classes: bool) -> String {
     let mut translated = String::new();
-    let mut depth = 0_usize;
+    // Whether the members of each open class are negated.
+    let mut open_classes = Vec::new();
     // Whether the previous item is a character that a range can start with.
     let mut can_start_range = false;
     let mut is_in_range = false;
     let mut rest = pattern.chars();
     while let Some(character) = rest.next() {
+        let depth = open_classes.len();
+        let is_negated = open_classes.last() == Some(&true);
+        if character == '\\'
+            && let Some((escape, after)) = lenient_escape(rest.as_str(), is_negated)
+        {
+            translated.push_str(&escape);
+            rest = after.chars();
+            can_start_range = !escape.starts_with('[') && !is_in_range;
+            is_in_range = false;
+            continue;
+        }
         let mut is_character = true;
         match character {
             '\\' => match rest.next() {
@@ -74,16 +88,16 @@ pub(super) fn translate(pattern: &str, nests_classes: bool) -> String {
             }
             '[' if depth == 0 || nests_classes => {
                 translated.push('[');
+                open_classes.push(is_negated != rest.as_str().starts_with('^'));
                 if let Some(after) = rest.as_str().strip_prefix('^') {
                     translated.push('^');
                     rest = after.chars();
                 }
-                depth += 1;
                 is_character = false;
             }
             ']' if depth > 0 => {
                 translated.push(']');
-                depth -= 1;
+                open_classes.pop();
                 is_character = false;
             }
             '-' if depth > 0 && can_start_range && can_end_range(rest.as_str()) => {
@@ -102,7 +116,9 @@ pub(super) fn translate(pattern: &str, nests_classes: bool) -> String {
 
 fn can_end_range(rest: &str) -> bool {
     match rest.strip_prefix('\\') {
-        Some(escaped) => !escaped.starts_with(is_class) && !escaped.starts_with(['p', 'P']),
+        Some(escaped) => {
+            !escaped.starts_with(is_class) && !escaped.starts_with(['p', 'P', 'h', 'H', 'V'])
+        }
         None => !rest.starts_with(']'),
     }
 }
