@@ -19,9 +19,10 @@ use serde_json::{Value, json};
 use std::io::Write;
 use std::time::{Duration, Instant};
 
-const FETCH_VERSION: i16 = 12;
+pub const FETCH_VERSION: i16 = 12;
 const LIST_OFFSETS_VERSION: i16 = 7;
 const LATEST: i64 = -1;
+const FINAL_EPOCH: i32 = -1;
 const WAIT_MS: i32 = 500;
 const FETCH_BYTES_MAX: i32 = 50 << 20;
 const PARTITION_BYTES_MAX: i32 = 1 << 20;
@@ -47,7 +48,7 @@ pub struct Options {
 }
 
 /// A consumer's fetch session and its position in each partition.
-struct Consumer {
+pub struct Consumer {
     session_id: i32,
     epoch: i32,
     positions: Vec<i64>,
@@ -55,12 +56,12 @@ struct Consumer {
 
 /// Consumes records and returns the measurements.
 pub fn run(options: &Options) -> Result<Value> {
-    let positions = ends(options)?;
+    let positions = end_offsets(&options.bootstrap, &options.topic, options.partitions)?;
     let mut connections = open(&options.bootstrap, options.consumers)?;
     let mut poller = Poller::new(&connections)?;
     let mut consumers: Vec<Consumer> = Vec::new();
     for connection in &mut connections {
-        let consumer = Consumer { session_id: 0, epoch: 0, positions: positions.clone() };
+        let consumer = Consumer::new(positions.clone());
         consumer.send_fetch(options, connection, 0..options.partitions)?;
         consumers.push(consumer);
     }
@@ -88,7 +89,10 @@ pub fn run(options: &Options) -> Result<Value> {
                         ages.saturating_record(now_ns().saturating_sub(sent_ns));
                     }
                 };
-                let moved = consumer.handle_response(options, &frame, &mut count)?;
+                let mut reader = Reader::new(&frame);
+                decode_response_header(&mut reader, ApiKey::Fetch, FETCH_VERSION)?;
+                let response = FetchResponse::decode(&mut reader, FETCH_VERSION)?;
+                let moved = consumer.handle_response(&response, &mut count)?;
                 consumer.send_fetch(options, connection, moved)?;
             }
         }
@@ -104,8 +108,9 @@ pub fn run(options: &Options) -> Result<Value> {
     }))
 }
 
-fn ends(options: &Options) -> Result<Vec<i64>> {
-    let partitions = (0..options.partitions).map(|partition_index| ListOffsetsPartition {
+/// Returns each partition's end offset, or -1 if the node at `address` does not lead it.
+pub fn end_offsets(address: &str, topic: &str, partitions: i32) -> Result<Vec<i64>> {
+    let partitions = (0..partitions).map(|partition_index| ListOffsetsPartition {
         partition_index,
         current_leader_epoch: -1,
         timestamp: LATEST,
@@ -114,13 +119,13 @@ fn ends(options: &Options) -> Result<Vec<i64>> {
     let request = ListOffsetsRequest {
         replica_id: -1,
         topics: vec![ListOffsetsTopic {
-            name: options.topic.clone(),
+            name: topic.to_owned(),
             partitions: partitions.collect(),
             ..ListOffsetsTopic::default()
         }],
         ..ListOffsetsRequest::default()
     };
-    let response = Peer::connect(&options.bootstrap)?.call(&request, LIST_OFFSETS_VERSION)?;
+    let response = Peer::connect(address)?.call(&request, LIST_OFFSETS_VERSION)?;
     let topic = response.topics.first().context("the response does not list the topic")?;
     let mut ends: Vec<(i32, i64)> =
         topic.partitions.iter().map(|each| (each.partition_index, each.offset)).collect();
@@ -129,12 +134,27 @@ fn ends(options: &Options) -> Result<Vec<i64>> {
 }
 
 impl Consumer {
+    pub fn new(positions: Vec<i64>) -> Consumer {
+        Consumer { session_id: 0, epoch: 0, positions }
+    }
+
     fn send_fetch(
         &self,
         options: &Options,
         connection: &mut LoadConnection,
         moved: impl IntoIterator<Item = i32>,
     ) -> Result<()> {
+        let request = self.request(&options.topic, moved)?;
+        connection.stream.write_all(&encoded(&request, FETCH_VERSION, 0)?)?;
+        Ok(())
+    }
+
+    /// Builds the session's next request, which adds or updates the partitions in `moved`.
+    pub fn request(
+        &self,
+        topic: &str,
+        moved: impl IntoIterator<Item = i32>,
+    ) -> Result<FetchRequest> {
         let mut partitions = Vec::new();
         for partition in moved {
             partitions.push(FetchPartition {
@@ -147,8 +167,8 @@ impl Consumer {
                 ..FetchPartition::default()
             });
         }
-        let topic = FetchTopic { topic: options.topic.clone(), partitions, ..Default::default() };
-        let request = FetchRequest {
+        let topic = FetchTopic { topic: topic.to_owned(), partitions, ..Default::default() };
+        Ok(FetchRequest {
             replica_id: -1,
             max_wait_ms: WAIT_MS,
             min_bytes: 1,
@@ -157,27 +177,27 @@ impl Consumer {
             session_epoch: self.epoch,
             topics: if topic.partitions.is_empty() { Vec::new() } else { vec![topic] },
             ..FetchRequest::default()
-        };
-        connection.stream.write_all(&encoded(&request, FETCH_VERSION, 0)?)?;
-        Ok(())
+        })
+    }
+
+    /// Builds the request that ends the session.
+    pub fn closing_request(&self) -> FetchRequest {
+        FetchRequest {
+            replica_id: -1,
+            session_id: self.session_id,
+            session_epoch: FINAL_EPOCH,
+            ..FetchRequest::default()
+        }
     }
 
     /// Processes a fetch response and returns the partitions whose position advanced.
-    fn handle_response(
+    /// `count` receives each record's size and scheduled send time.
+    pub fn handle_response(
         &mut self,
-        options: &Options,
-        frame: &Bytes,
+        response: &FetchResponse,
         count: &mut impl FnMut(usize, u64),
     ) -> Result<Vec<i32>> {
-        let mut reader = Reader::new(frame);
-        decode_response_header(&mut reader, ApiKey::Fetch, FETCH_VERSION)?;
-        let response = FetchResponse::decode(&mut reader, FETCH_VERSION)?;
-        ensure!(
-            response.error_code == 0,
-            "cannot fetch from {}: {}",
-            options.topic,
-            response.error_code
-        );
+        ensure!(response.error_code == 0, "a fetch failed: {}", response.error_code);
         self.session_id = response.session_id;
         self.epoch += 1;
         let mut moved = Vec::new();

@@ -17,6 +17,8 @@
 //! - `topics`: creating topics, and waiting until every partition accepts writes
 //! - `leaders`, `silence`: leadership and unavailability during node failures
 //! - `steady`: producing at a fixed rate to a cluster whose leaders change
+//! - `serial`: producing to one partition of a cluster, one request at a time
+//! - `skewed`: producing unevenly to many partitions of a cluster, with tailing consumers
 //! - `diskless`: simulated brokers whose partitions exist only in the metadata
 //! - `put`: direct writes to object storage
 //! - `membership`: finding coordinators and joining groups
@@ -34,9 +36,11 @@ mod pace;
 mod peer;
 mod produce;
 mod put;
+mod serial;
 mod share_consume;
 mod share_join;
 mod silence;
+mod skewed;
 mod steady;
 mod template;
 mod topics;
@@ -74,6 +78,10 @@ enum Operation {
     Silence(silence::Options),
     /// Produce to a cluster at a fixed rate, following the leaders
     Steady(steady::Options),
+    /// Produce to one partition of a cluster, one request at a time
+    Serial(serial::Options),
+    /// Produce to a cluster's partitions with a Zipf distribution, and consume the records
+    Skewed(skewed::Options),
     /// Produce records
     Produce(produce::Options),
     /// Produce records at a fixed rate, batching those that are due
@@ -122,6 +130,8 @@ fn run(operation: Operation) -> Result<serde_json::Value> {
         Operation::Diskless(options) => diskless::run(&options),
         Operation::Silence(options) => silence::run(&options),
         Operation::Steady(options) => steady::run(&options),
+        Operation::Serial(options) => serial::run(&options),
+        Operation::Skewed(options) => skewed::run(&options),
         Operation::Produce(options) => produce::run(&options),
         Operation::Trickle(options) => trickle::run(&options),
         Operation::Put(options) => put::run(&options),

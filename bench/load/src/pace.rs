@@ -33,6 +33,13 @@ pub struct Pace {
     pub warm_up: f64,
 }
 
+impl Pace {
+    /// Returns the number of items in the whole run.
+    pub fn count(&self) -> u64 {
+        (self.seconds * self.rate as f64) as u64
+    }
+}
+
 /// A sequence of encoded requests.
 pub trait Frames: Send {
     /// Returns the frame with correlation ID `number`, scheduled for `due_ns`.
@@ -91,7 +98,7 @@ pub fn open_loop(
     for connection in &connections {
         streams.push(connection.stream.try_clone()?);
     }
-    let planned = (pace.seconds * pace.rate as f64) as u64;
+    let planned = pace.count();
     let request_count = AtomicU64::new(planned);
     let interval_ns = 1e9 / pace.rate as f64;
     let start_ns = now_ns() + 5_000_000;
@@ -159,7 +166,7 @@ pub fn batching_loop(
     ensure!(pace.rate > 0, "the rate must be positive");
     let start_ns = now_ns();
     let warm_ns = start_ns + Duration::from_secs_f64(pace.warm_up).as_nanos() as u64;
-    let count = (pace.seconds * pace.rate as f64) as u64;
+    let count = pace.count();
     let mut schedule =
         (0..count).map(|number| start_ns + number * 1_000_000_000 / pace.rate).peekable();
     let mut stats = RunStats { requests: 0, latencies: histogram()?, seconds: 0.0 };

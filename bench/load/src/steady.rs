@@ -89,14 +89,16 @@ fn produce(
     Ok(latencies)
 }
 
-fn connect_to_leader(bootstrap: &mut Peer, topic: &str, index: i32) -> Result<Peer> {
+/// Connects to a partition's current leader.
+pub fn connect_to_leader(bootstrap: &mut Peer, topic: &str, index: i32) -> Result<Peer> {
     let (partitions, nodes) = fetch_metadata(bootstrap, topic)?;
     let partition = partitions.iter().find(|partition| partition.partition_index == index);
     let address = partition.and_then(|partition| nodes.get(&partition.leader_id));
     Peer::connect(address.context("the partition has no leader")?)
 }
 
-fn send(leader: &mut Peer, request: &ProduceRequest) -> Result<()> {
+/// Sends a request for one partition, and fails if it is rejected.
+pub fn send(leader: &mut Peer, request: &ProduceRequest) -> Result<()> {
     let response = leader.call(request, PRODUCE_VERSION)?;
     let mut partitions = response.responses.iter().flat_map(|topic| &topic.partition_responses);
     let code = partitions.next().context("the response has no partition")?.error_code;

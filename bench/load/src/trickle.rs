@@ -57,7 +57,7 @@ pub fn run(options: &Options) -> Result<Value> {
 }
 
 /// Builds a batch in which each value starts with the record's scheduled send time.
-fn stamped_batch(due_times_ns: &[u64], record_bytes: usize) -> Result<Bytes> {
+pub fn stamped_batch(due_times_ns: &[u64], record_bytes: usize) -> Result<Bytes> {
     let capacity = due_times_ns.len() * record_bytes;
     let mut builder = BatchBuilder::with_capacity(BatchOptions::default(), capacity);
     let mut value = vec![b'x'; record_bytes];

@@ -3,6 +3,7 @@
 
 pub mod metadata;
 pub mod moves;
+pub mod quiet;
 
 use super::produce::{GIGABYTE, PRODUCERS, records_per_second};
 use super::server::{Ports, Process, ServerDirectory, Side};
@@ -84,6 +85,20 @@ impl ThreeNodeCluster {
             }
             thread::sleep(Duration::from_millis(100));
         }
+        self.await_replicas(tools, topic, partitions)
+    }
+
+    /// Like `create`, but also waits until every partition has replicated a record. The metadata
+    /// lists all replicas as in sync before any of their logs exist.
+    fn create_and_write(&self, tools: &Tools, topic: &str, partitions: u64) -> Result<Value> {
+        self.create(tools, topic, partitions)?;
+        tools.load(&[
+            "ack-all",
+            &format!("--bootstrap={}", self.bootstrap(None)),
+            &format!("--topic={topic}"),
+            &format!("--partitions={partitions}"),
+            "--acks=-1",
+        ])?;
         self.await_replicas(tools, topic, partitions)
     }
 
@@ -272,16 +287,7 @@ pub fn partitions(suite: &mut Suite) -> Result<()> {
         let mut cluster = ThreeNodeCluster::start(tools, side)?;
         cluster.create(tools, "first", 1)?;
         let started_at = Instant::now();
-        cluster.create(tools, "many", partitions)?;
-        // The metadata lists all replicas as in sync before any of their logs exist.
-        tools.load(&[
-            "ack-all",
-            &format!("--bootstrap={}", cluster.bootstrap(None)),
-            "--topic=many",
-            &format!("--partitions={partitions}"),
-            "--acks=-1",
-        ])?;
-        cluster.await_replicas(tools, "many", partitions)?;
+        cluster.create_and_write(tools, "many", partitions)?;
         let created = started_at.elapsed().as_secs_f64();
         let started_at = Instant::now();
         cluster.process(0)?.stop()?;

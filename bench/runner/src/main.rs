@@ -77,6 +77,9 @@ struct Options {
     /// Measure this binary instead of building one; nothing is recorded
     #[arg(long, value_name = "PATH")]
     binary: Option<PathBuf>,
+    /// Take the programs of bench/load from this directory instead of building them
+    #[arg(long, value_name = "DIRECTORY", requires = "binary")]
+    load_programs: Option<PathBuf>,
     /// Compare with this Ottla binary instead of Kafka, to find regressions; nothing is recorded
     #[arg(long, value_name = "PATH")]
     against: Option<PathBuf>,
@@ -129,6 +132,8 @@ enum Workload {
     M3,
     /// 45,000 partitions on three nodes, and up to a million in the metadata only
     M4,
+    /// Three nodes: writes beside up to 10,000 quiet partitions, and a skewed load with consumers
+    M5,
     /// 20 members on 200 partitions: join, leave, kill
     H2,
     /// 100 ms transactions, compared with no transactions
@@ -182,8 +187,8 @@ impl Workload {
     /// Returns whether both servers get the same settings and load, so that another Ottla binary can
     /// take Kafka's place.
     fn is_symmetric(self) -> bool {
-        use Workload::{F1, F2, P1, P2, P3, P4, P6, P7, S1, S2, T1};
-        matches!(self, S1 | S2 | P1 | P2 | P3 | P4 | P6 | P7 | F1 | F2 | T1)
+        use Workload::{F1, F2, M5, P1, P2, P3, P4, P6, P7, S1, S2, T1};
+        matches!(self, S1 | S2 | P1 | P2 | P3 | P4 | P6 | P7 | F1 | F2 | M5 | T1)
     }
 
     /// Returns whether the workload needs the programs in `bench/load`.
@@ -266,6 +271,7 @@ fn measure(suite: &mut Suite, workload: Workload) -> Result<()> {
         Workload::B1 => cluster::moves::latency(suite),
         Workload::M3 => cluster::partitions(suite),
         Workload::M4 => cluster::metadata::partitions(suite),
+        Workload::M5 => cluster::quiet::writes(suite),
         Workload::T1 => transactions::commits(suite),
         Workload::H2 => groups::rebalances(suite),
         Workload::H1 => coordinators::heartbeats(suite),

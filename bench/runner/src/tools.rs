@@ -60,7 +60,10 @@ impl Tools {
         if binary.is_none() {
             targets.push(("--bin", "ottla"));
         }
-        let built = build(root, is_smoke, &targets)?;
+        let built = match &options.load_programs {
+            Some(directory) => directory.clone(),
+            None => build(root, is_smoke, &targets)?,
+        };
         let directory = std::env::temp_dir().join(format!("ottla-bench-{}", std::process::id()));
         fs::create_dir_all(&directory)?;
         let copied = |from: &Path, name: &str| -> Result<PathBuf> {
