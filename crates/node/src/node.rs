@@ -493,7 +493,8 @@ fn bind(
             BoundListener::bind(endpoint.clone(), is_controller, options, network)?,
         );
     }
-    Ok(bound.into_values().collect())
+    let extra = BoundListener::bind_extra_port(config, &endpoints.broker, options, network);
+    Ok(bound.into_values().chain(extra).collect())
 }
 
 /// Returns a socket buffer size if it is set explicitly. Kafka's default is not applied: the

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use ottla_connection::security::kerberos::environment::SYSTEM_PROPERTIES;
-use ottla_metadata::config::broker::OTTLA_CONSOLE_LISTENER;
+use ottla_metadata::config::broker::{OTTLA_CONSOLE_LISTENER, OTTLA_PLAINTEXT_EXTRA_PORT};
 use ottla_metadata::config::{Values, list_items};
 use ottla_tool_options::files;
 use ottla_tool_options::java_options::JAAS_FILE_PROPERTY;
@@ -224,9 +224,18 @@ impl Settings {
                 self.set_default("advertised.listeners", "PLAINTEXT://localhost:9092");
             }
         }
-        if let Some(advertised) = self.values.get("advertised.listeners") {
+        if let Some(advertised) = self.values.get("advertised.listeners")
+            && !self.values.contains_key("listeners")
+        {
             let listeners: Vec<String> = list_items(advertised).map(on_all_interfaces).collect();
             self.set_default("listeners", &listeners.join(","));
+            // Bitnami's image keeps Kafka's default listener, whichever port is advertised.
+            if origin == Origin::Bitnami
+                && listeners.iter().any(|listener| listener.starts_with("PLAINTEXT://"))
+                && !listeners.iter().any(|listener| listener.ends_with(":9092"))
+            {
+                self.set_default(OTTLA_PLAINTEXT_EXTRA_PORT.name(), "9092");
+            }
         }
     }
 
@@ -355,6 +364,26 @@ mod tests {
     fn listeners_default_to_the_advertised_ports() {
         let values = settings(&[("KAFKA_ADVERTISED_LISTENERS", "A://a:1, B://[::1]:2")]).values;
         assert_eq!(values["listeners"], "A://0.0.0.0:1,B://0.0.0.0:2");
+    }
+
+    #[test]
+    fn bitnami_also_listens_on_the_default_port() {
+        for (prefix, listeners, advertised, expected) in [
+            ("KAFKA_CFG", "", "PLAINTEXT://a:29092", true),
+            ("KAFKA_CFG", "", "PLAINTEXT://a:29092,HOST://b:9092", false),
+            ("KAFKA_CFG", "", "SSL://a:29092", false),
+            ("KAFKA_CFG", "PLAINTEXT://:29092", "PLAINTEXT://a:29092", false),
+            ("KAFKA", "", "PLAINTEXT://a:29092", false),
+        ] {
+            let settings = settings(&[
+                (&format!("{prefix}_ZOOKEEPER_CONNECT"), "zookeeper:2181"),
+                (&format!("{prefix}_LISTENERS"), listeners),
+                (&format!("{prefix}_ADVERTISED_LISTENERS"), advertised),
+            ]);
+            let has_extra_port = settings.values.contains_key(OTTLA_PLAINTEXT_EXTRA_PORT.name());
+            assert_eq!(has_extra_port, expected, "{prefix} {listeners} {advertised}");
+            assert!(settings.values["listeners"].contains(":29092"));
+        }
     }
 
     #[test]

@@ -19,6 +19,8 @@ use ottla_broker::audit::Audit;
 use ottla_broker::{Broker, Connection, Mute};
 use ottla_http_server::StartError;
 use ottla_ids::NodeId;
+use ottla_metadata::config::ServerConfig;
+use ottla_metadata::config::broker::OTTLA_PLAINTEXT_EXTRA_PORT;
 use ottla_security::Principal;
 use ottla_security::quota::Decision;
 use ottla_security::sasl::Claim;
@@ -84,6 +86,28 @@ impl BoundListener {
             .listen(address, options)
             .map_err(|error| failed(&error).hint(bind_hint(&endpoint, &error)))?;
         Ok(Self { endpoint, is_controller, port: listener.port, listener })
+    }
+
+    /// Binds `ottla.plaintext.extra.port`, if it is set. The node also works without that port, so
+    /// a failure is only logged.
+    pub fn bind_extra_port(
+        config: &ServerConfig,
+        broker_endpoints: &[Endpoint],
+        options: SocketOptions,
+        network: &dyn HostNetwork,
+    ) -> Option<Self> {
+        let setting = OTTLA_PLAINTEXT_EXTRA_PORT;
+        let port = u16::try_from(config.long(setting)).ok().filter(|port| *port != 0)?;
+        let Some(main) = broker_endpoints.iter().find(|endpoint| endpoint.name == "PLAINTEXT")
+        else {
+            tracing::warn!(
+                "{setting} has no effect, because no broker listener is named PLAINTEXT"
+            );
+            return None;
+        };
+        Self::bind(Endpoint { port, ..main.clone() }, false, options, network)
+            .inspect_err(|error| tracing::warn!("{setting} has no effect: {error}"))
+            .ok()
     }
 }
 

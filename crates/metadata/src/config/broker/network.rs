@@ -14,6 +14,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
     *INTER_BROKER_LISTENER_NAME.entry(),
     *LISTENER_SECURITY_PROTOCOL_MAP.entry(),
     *LISTENERS.entry(),
+    *OTTLA_PLAINTEXT_EXTRA_PORT.entry(),
     *MAX_CONNECTIONS.entry(),
     *MAX_CONNECTIONS_PER_IP.entry(),
     *MAX_CONNECTIONS_PER_IP_OVERRIDES.entry(),
@@ -126,6 +127,18 @@ pub const LISTENERS: BrokerSetting<List> = key(
     UpdateMode::ReadOnly,
     Effect::Full,
     "The endpoints that the server binds, as NAME://host:port; an empty host binds every address.",
+)
+.typed();
+
+pub const OTTLA_PLAINTEXT_EXTRA_PORT: BrokerSetting<i64> = key(
+    "ottla.plaintext.extra.port",
+    Kind::Int,
+    Some("0"),
+    Rule::Between(0, 65535),
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "A second port for the listener named PLAINTEXT, or 0 for none. It is not advertised, and is \
+     skipped with a warning if it is in use.",
 )
 .typed();
 
