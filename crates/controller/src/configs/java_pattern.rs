@@ -1,6 +1,6 @@
 //! Validates regular expressions in `java.util.regex` syntax. Performs no I/O.
 //!
-//! Java constructs that the `regex` crate lacks (lookaround, backreferences, quoting and possessive
+//! Java constructs that the `regex` crate lacks (lookaround, backreferences and possessive
 //! quantifiers) are replaced with placeholders of the same syntactic shape. The crate then
 //! validates the result.
 
@@ -11,10 +11,11 @@ use std::str::Chars;
 const ELEMENT: char = 'x';
 
 /// Java escapes that the `regex` crate does not support.
-const FOREIGN_ESCAPES: &str = "hHvVRXGZzeE";
+const FOREIGN_ESCAPES: &str = "RXGZzeE";
 
 /// Returns true if Java would compile the pattern.
 pub(super) fn is_valid(pattern: &str) -> bool {
+    let pattern = ottla_java::regex::pattern(pattern);
     let mut rewriter = Rewriter { rest: pattern.chars().peekable(), plain: String::new() };
     rewriter.run().is_some()
         && match regex::Regex::new(&rewriter.plain) {
@@ -100,22 +101,9 @@ impl Rewriter<'_> {
 
     fn escape(&mut self) -> Option<()> {
         match self.rest.next()? {
-            'Q' => {
-                let rest: String = self.rest.clone().collect();
-                let quoted = rest.find("\\E").map_or(rest.len(), |end| end + 2);
-                let characters = rest[..quoted].chars().count();
-                self.rest.by_ref().take(characters).for_each(drop);
-                if quoted > 2 {
-                    self.plain.push(ELEMENT);
-                }
-            }
             'k' => {
                 self.rest.next_if_eq(&'<')?;
                 self.rest.by_ref().find(|character| *character == '>')?;
-                self.plain.push(ELEMENT);
-            }
-            'c' => {
-                self.rest.next()?;
                 self.plain.push(ELEMENT);
             }
             digit if digit.is_ascii_digit() => self.plain.push(ELEMENT),
@@ -149,6 +137,7 @@ mod tests {
             "a{2,3}?",
             r"\d+\.\d",
             r"\p{Alpha}",
+            r"\p{XDigit}\p{Alnum}\p{javaLowerCase}",
             "(?!a)b",
             "(?<=a)b",
             "(?>a|b)",

@@ -1,6 +1,7 @@
 //! The cluster's client metrics subscriptions, with their patterns compiled. Performs no I/O.
 
-use fancy_regex::{Captures, Regex};
+use fancy_regex::Regex;
+use ottla_java::regex::anchored_pattern;
 use ottla_metadata::config::client_metrics::{RequestedMetrics, Subscription};
 
 use super::client::Client;
@@ -15,7 +16,7 @@ impl Subscriptions {
     pub(super) fn new(subscriptions: Vec<Subscription>) -> Self {
         let compiled = subscriptions.into_iter().filter_map(|subscription| {
             let patterns = subscription.patterns.iter().map(|(selector, pattern)| {
-                let regex = compile_anchored(pattern).inspect_err(|error| {
+                let regex = Regex::new(&anchored_pattern(pattern)).inspect_err(|error| {
                     tracing::warn!(
                         subscription = subscription.name, pattern, %error,
                         "ignoring a client metrics subscription: its pattern is not supported"
@@ -42,15 +43,4 @@ impl Subscriptions {
             &matching.map(|(subscription, _)| subscription).collect::<Vec<_>>(),
         )
     }
-}
-
-/// Compiles a Java pattern, in which text between `\Q` and `\E` is literal, to match the whole
-/// input.
-fn compile_anchored(pattern: &str) -> Result<Regex, Box<dyn std::error::Error>> {
-    let escapes = Regex::new(r"\\Q(.*?)(?:\\E|$)|\\.")?;
-    let plain = escapes.replace_all(pattern, |found: &Captures<'_, str>| match found.get(1) {
-        Some(quoted) => fancy_regex::escape(quoted.as_str()).into_owned(),
-        None => found[0].to_owned(),
-    });
-    Ok(Regex::new(&format!(r"\A(?:{plain})\z"))?)
 }
