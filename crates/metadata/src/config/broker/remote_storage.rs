@@ -127,7 +127,8 @@ pub const OTTLA_DISKLESS_UPLOAD_INTERVAL_MS: BrokerSetting<i64> = key(
     UpdateMode::ClusterWide,
     Effect::Full,
     "The minimum interval between a broker's diskless uploads, measured start to start. A \
-     longer interval means fewer requests but higher produce latency.",
+     longer interval means fewer requests but higher produce latency. It does not apply while \
+     8 MiB or more are waiting.",
 )
 .typed();
 
