@@ -25,7 +25,7 @@ use parking_lot::{Mutex, RwLock};
 /// followed by a delay.
 const BURST: Duration = Duration::from_secs(1);
 
-/// The debt beyond which transfers no longer add up, because in-sync replicas can exceed the rate
+/// The debt beyond which the traffic of in-sync replicas is not charged, because it can exceed the rate
 /// indefinitely. Kafka also forgets traffic after 11 seconds by default.
 const DEBT_MAX: Duration = Duration::from_secs(11);
 
@@ -110,17 +110,26 @@ impl Throttle {
         }
     }
 
-    /// Charges bytes transferred for a partition. A single transfer is always charged in full, so
-    /// that a rate below one fetch per [`DEBT_MAX`] still holds.
-    pub fn record_bytes(&self, topic: &str, partition: i32, bytes: usize, now: MonotonicTime) {
+    /// Charges bytes transferred for a replica. `is_in_sync` is called only if the throttle applies.
+    pub fn record_bytes(
+        &self,
+        topic: &str,
+        partition: i32,
+        bytes: usize,
+        now: MonotonicTime,
+        is_in_sync: impl FnOnce() -> bool,
+    ) {
         let rate = self.bytes_per_second_max.load(Ordering::Relaxed);
         if matches!(rate, 0 | NO_LIMIT) || !self.applies_to(topic, partition) {
             return;
         }
         let time = Duration::try_from_secs_f64(bytes as f64 / rate as f64);
         let mut paid_until = self.paid_until.lock();
-        let start = (*paid_until).clamp(now, now + DEBT_MAX);
-        *paid_until = (*paid_until).max(start.saturating_add(time.unwrap_or(Duration::MAX)));
+        let mut charged = (*paid_until).max(now).saturating_add(time.unwrap_or(Duration::MAX));
+        if is_in_sync() {
+            charged = charged.min(now + DEBT_MAX);
+        }
+        *paid_until = charged.max(*paid_until);
     }
 
     /// Returns true if a rate is set and applies to the partition.
@@ -201,7 +210,7 @@ mod tests {
             match throttle.wait("t", 0, now) {
                 Some(wait) => now += wait,
                 None => {
-                    throttle.record_bytes("t", 0, 300_000, now);
+                    throttle.record_bytes("t", 0, 300_000, now, || false);
                     sent += 300_000;
                     now += Duration::from_millis(1);
                 }
@@ -217,7 +226,7 @@ mod tests {
         let throttle = throttle("*", 0);
         assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), Some(STOPPED));
         throttle.set_rate(10);
-        throttle.record_bytes("t", 7, 1_000, MonotonicTime(SECOND));
+        throttle.record_bytes("t", 7, 1_000, MonotonicTime(SECOND), || false);
         assert_eq!(throttle.wait("t", 7, MonotonicTime(SECOND)), Some(99 * SECOND));
         throttle.set_rate(1_000_000);
         assert_eq!(
@@ -236,16 +245,18 @@ mod tests {
     fn burst_of_in_sync_traffic_is_forgotten() {
         let throttle = throttle("*", 1_000);
         for _ in 0..1_000 {
-            throttle.record_bytes("t", 0, 1_000, MonotonicTime::ZERO);
+            throttle.record_bytes("t", 0, 1_000, MonotonicTime::ZERO, || true);
         }
-        assert_eq!(throttle.wait("t", 0, MonotonicTime::ZERO), Some(11 * SECOND));
+        assert_eq!(throttle.wait("t", 0, MonotonicTime::ZERO), Some(DEBT_MAX - BURST));
     }
 
     #[test]
-    fn small_transfer_does_not_cancel_the_debt_of_a_large_one() {
+    fn copy_of_many_partitions_is_charged_in_full() {
         let throttle = throttle("*", 10);
-        throttle.record_bytes("t", 0, 1_000, MonotonicTime::ZERO);
-        throttle.record_bytes("t", 1, 10, MonotonicTime::ZERO);
+        for partition in 0..10 {
+            throttle.record_bytes("t", partition, 100, MonotonicTime::ZERO, || false);
+        }
+        throttle.record_bytes("t", 1, 10, MonotonicTime::ZERO, || true);
         assert_eq!(throttle.wait("t", 0, MonotonicTime::ZERO), Some(99 * SECOND));
     }
 }

@@ -180,7 +180,8 @@ impl Partition {
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();
-        self.cluster.throttles.follower.record_bytes(topic, index, bytes, now);
+        let is_in_sync = || self.summary().is_in_sync;
+        self.cluster.throttles.follower.record_bytes(topic, index, bytes, now, is_in_sync);
         if is_flush_due {
             self.request_flush();
         }

@@ -163,12 +163,18 @@ impl Partition {
     }
 
     /// Counts bytes sent to a follower.
-    pub fn record_bytes_replicated(&self, bytes: usize) {
+    pub fn record_bytes_replicated(&self, replica: NodeId, bytes: usize) {
         Counters::add(&self.counters.replication_bytes_out, bytes as u64);
         let topic = self.topic();
         let index = self.index();
         let now = self.cluster.now();
-        self.cluster.throttles.leader.record_bytes(topic, index, bytes, now);
+        let is_in_sync = || {
+            let image = self.cluster.image();
+            image
+                .partition(self.topic_id(), index)
+                .is_some_and(|known| known.isr.contains(&replica))
+        };
+        self.cluster.throttles.leader.record_bytes(topic, index, bytes, now, is_in_sync);
     }
 
     fn is_leader_throttled(&self) -> bool {

@@ -223,7 +223,7 @@ fn needs_leader_hint(error_code: i16) -> bool {
 fn record_bytes_out(partition: Option<&Partition>, params: &FetchParams, bytes: usize) {
     let Some(partition) = partition else { return };
     match params.replica {
-        Some(_) => partition.record_bytes_replicated(bytes),
+        Some(replica) => partition.record_bytes_replicated(replica, bytes),
         None => Counters::add(&partition.counters().bytes_out, bytes as u64),
     }
 }
