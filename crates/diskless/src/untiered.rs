@@ -49,6 +49,10 @@ impl LogStore {
         if part.local_start == manifest.start {
             return Ok(None);
         }
+        tracing::info!(
+            %partition, start = part.local_start, end = manifest.start,
+            "downloading remote segments of a topic that is no longer tiered"
+        );
         let mut local = manifest.clone();
         local.log_start = part.log_start;
         local.start = part.local_start;

@@ -39,6 +39,7 @@ const LOGGED: &[(&str, &str)] = &[
     ("follower starts from the bucket", "the replica begins after a remote segment"),
     ("failover from the bucket", "diskless partition without a leader is taken over"),
     ("remote segments rediscovered", "__remote_log_metadata lacks segments"),
+    ("failover as tiering ends", "downloading remote segments of a topic"),
     ("journal fenced", "a newer leader has fenced a diskless partition"),
 ];
 

@@ -2,6 +2,7 @@
 
 use ottla_metadata::{MetadataImage, PartitionImage};
 
+use crate::scenario::QUIET_TOPIC;
 use crate::{coverage, trace};
 
 /// Reports the differences between two consecutive samples of the committed metadata.
@@ -19,8 +20,8 @@ pub(super) fn report(before: &MetadataImage, after: &MetadataImage) {
                 continue;
             };
             count_branches(old, new);
-            // Internal topics would crowd the other events out of the failure report.
-            if !topic.name.starts_with("__") {
+            // These topics would crowd the other events out of the failure report.
+            if !topic.name.starts_with("__") && *topic.name != *QUIET_TOPIC {
                 trace::event(format_args!(
                     "{}-{index} has leader {} in epoch {}, ISR {:?}, ELR {:?}",
                     topic.name, new.leader, new.leader_epoch, new.isr, new.elr

@@ -11,6 +11,7 @@ mod scale;
 mod schedule;
 mod self_managed;
 mod topics;
+mod untiering;
 
 use std::time::Duration;
 
@@ -24,6 +25,9 @@ type Choices = &'static [(&'static str, &'static [&'static str])];
 
 /// The last digit of the seeds that have a [`ScalePlan`](super::ScalePlan).
 const SCALE_DIGIT: u64 = 8;
+
+/// The last digit of the seeds that end with a failover just after tiering is disabled.
+const UNTIERING_DIGIT: u64 = 9;
 
 impl Scenario {
     pub fn generate(seed: u64) -> Self {
@@ -66,6 +70,10 @@ impl Scenario {
         }
         if seed % 10 == SCALE_DIGIT {
             scale::add(&rng, &mut scenario);
+        }
+        let can_fail_over = scenario.cluster.has_bucket && scenario.cluster.brokers().count() > 1;
+        if seed % 10 == UNTIERING_DIGIT && can_fail_over {
+            untiering::add(&rng, &mut scenario);
         }
         scenario
     }

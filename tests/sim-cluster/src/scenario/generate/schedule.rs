@@ -342,7 +342,10 @@ impl<'a> Generator<'a> {
                 let (key, rates) = rng.pick(QUOTAS);
                 self.admin(AdminOperation::SetQuota { workload, key, rate: rng.pick(rates) });
             }
-            Kind::Tiering => self.toggle_tiering(),
+            Kind::Tiering => {
+                self.tiered[topic] = !self.tiered[topic];
+                self.admin(AdminOperation::SetTiering { topic, is_enabled: self.tiered[topic] });
+            }
             Kind::Diskless => {
                 self.diskless[topic] = !self.diskless[topic];
                 self.admin(AdminOperation::SetDiskless { topic, is_enabled: self.diskless[topic] });
@@ -389,19 +392,6 @@ impl<'a> Generator<'a> {
                 self.add(rng.pick(&self.operations));
             }
             self.now += period / 4;
-        }
-    }
-
-    /// A diskless leader often fails before a snapshot has replaced its remote segments.
-    fn toggle_tiering(&mut self) {
-        let topic = self.topic;
-        self.tiered[topic] = !self.tiered[topic];
-        self.admin(AdminOperation::SetTiering { topic, is_enabled: self.tiered[topic] });
-        if !self.tiered[topic] && self.diskless[topic] && self.rng.one_in(2) {
-            let fault = BucketFault::Outage;
-            self.push(Action::Bucket { fault, duration: Duration::from_secs(1) });
-            self.now += self.duration_up_to(&[1000]);
-            self.inject(self.leader(), NodeFault::Kill(CrashPoint::Now), FENCING_DELAY * 2);
         }
     }
 
