@@ -336,9 +336,17 @@ fn truncate_divergent(
     local: RepairContext,
     now_ms: i64,
 ) -> Result<bool> {
-    match plan_repair(log, manifest, local) {
+    let repair = plan_repair(log, manifest, local);
+    let log_end = log.log_end_offset();
+    if log.size() > 0 && repair != Repair::KeepAll && repair != Repair::KeepUpTo(log_end) {
+        tracing::info!(
+            directory = %log.directory().display(), log_end, ?repair,
+            "discarding local records that are outdated or diverge from object storage"
+        );
+    }
+    match repair {
         Repair::KeepAll => return Ok(false),
-        Repair::KeepUpTo(offset) if offset == log.log_end_offset() => {}
+        Repair::KeepUpTo(offset) if offset == log_end => {}
         Repair::KeepUpTo(offset) => {
             log.truncate_to(offset, now_ms)?;
         }

@@ -76,6 +76,14 @@ static COUNTS: [AtomicU64; Scope::ALL.len()] = [const { AtomicU64::new(0) }; Sco
 thread_local! {
     static SCOPE: Cell<Option<Scope>> = const { Cell::new(None) };
     static CRITICAL_LOCKS: Cell<u32> = const { Cell::new(0) };
+    static CRITICAL_SECTIONS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// Returns a number that identifies this thread's current hold of a [`CriticalMutex`], or `None` if
+/// it holds none. A nested hold is part of the outer hold.
+#[must_use]
+pub fn critical_section() -> Option<u64> {
+    (CRITICAL_LOCKS.get() > 0).then(|| CRITICAL_SECTIONS.get())
 }
 
 /// A mutex for state that must never be used once a panic has interrupted an update.
@@ -116,6 +124,9 @@ pub struct CriticalGuard<'a, T>(MutexGuard<'a, T>);
 
 impl<'a, T> CriticalGuard<'a, T> {
     fn new(guard: MutexGuard<'a, T>) -> Self {
+        if CRITICAL_LOCKS.get() == 0 {
+            CRITICAL_SECTIONS.set(CRITICAL_SECTIONS.get() + 1);
+        }
         CRITICAL_LOCKS.set(CRITICAL_LOCKS.get() + 1);
         Self(guard)
     }

@@ -26,12 +26,11 @@ pub struct MemoryDisk(Arc<Mutex<State>>);
 /// The kind of a call that could wait for a real disk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskCall {
-    Read,
-    Write,
+    /// Creates a file.
+    Create,
     /// Syncs a file or a directory.
     Sync,
-    /// Opens, lists, renames or removes by path.
-    Path,
+    Other,
 }
 
 #[derive(Debug)]
@@ -52,7 +51,7 @@ struct State {
     page_cache: PageCache,
     countdown: Countdown,
     random: SeededRandom,
-    observer: fn(DiskCall),
+    observer: fn(DiskCall, &Path),
 }
 
 impl MemoryDisk {
@@ -71,7 +70,7 @@ impl MemoryDisk {
             page_cache: PageCache::default(),
             countdown: Countdown::default(),
             random: SeededRandom::new(seed),
-            observer: |_| {},
+            observer: |_, _| {},
         })))
     }
 
@@ -106,7 +105,7 @@ impl MemoryDisk {
     }
 
     /// Calls `observer` before each call that could wait for a real disk.
-    pub fn set_observer(&self, observer: fn(DiskCall)) {
+    pub fn set_observer(&self, observer: fn(DiskCall, &Path)) {
         self.state().observer = observer;
     }
 
@@ -187,9 +186,9 @@ impl MemoryDisk {
         self.0.lock()
     }
 
-    fn observe(&self, call: DiskCall) {
+    fn observe(&self, call: DiskCall, path: &Path) {
         let observer = self.state().observer;
-        observer(call);
+        observer(call, path);
     }
 
     /// Runs a mutating operation, which fails if the machine has halted or halts during it.
@@ -322,8 +321,9 @@ impl State {
 
 impl Disk for MemoryDisk {
     fn open(&self, path: &Path, mode: OpenMode) -> io::Result<Arc<dyn File>> {
-        self.observe(DiskCall::Path);
         let exists = self.state().names.find(path).is_some();
+        let creates = !exists && !matches!(mode, OpenMode::Read | OpenMode::Write);
+        self.observe(if creates { DiskCall::Create } else { DiskCall::Other }, path);
         let id = if exists && mode != OpenMode::Truncate {
             let state = &mut *self.state();
             state.countdown.require_running()?;
@@ -343,7 +343,7 @@ impl Disk for MemoryDisk {
     }
 
     fn metadata(&self, path: &Path) -> io::Result<Metadata> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, path);
         let state = self.state();
         state.countdown.require_running()?;
         Ok(match state.names.node(path)? {
@@ -357,7 +357,7 @@ impl Disk for MemoryDisk {
     }
 
     fn set_modified(&self, path: &Path, modified_ms: i64) -> io::Result<()> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, path);
         self.change(|state, _| {
             if let Node::File(id) = state.names.node(path)? {
                 state.contents(id).modified_ms = modified_ms;
@@ -367,7 +367,7 @@ impl Disk for MemoryDisk {
     }
 
     fn create_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, path);
         let mut ancestors: Vec<&Path> = path.ancestors().collect();
         ancestors.reverse();
         for ancestor in ancestors {
@@ -387,7 +387,7 @@ impl Disk for MemoryDisk {
     }
 
     fn read_dir(&self, path: &Path) -> io::Result<Vec<DirEntry>> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, path);
         let state = self.state();
         state.countdown.require_running()?;
         fail(&state.random, state.faults.at(path).read_error_one_in)?;
@@ -405,12 +405,12 @@ impl Disk for MemoryDisk {
     }
 
     fn rename(&self, from: &Path, to: &Path) -> io::Result<()> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, from);
         self.change_namespace(from, |state| state.rename(from, to))
     }
 
     fn remove_file(&self, path: &Path) -> io::Result<()> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, path);
         self.change_namespace(path, |state| match state.names.node(path)? {
             Node::Directory(_) => Err(ErrorKind::IsADirectory.into()),
             Node::File(_) => {
@@ -421,7 +421,7 @@ impl Disk for MemoryDisk {
     }
 
     fn remove_dir_all(&self, path: &Path) -> io::Result<()> {
-        self.observe(DiskCall::Path);
+        self.observe(DiskCall::Other, path);
         self.change_namespace(path, |state| {
             state.names.node(path)?;
             state.names.change(NamespaceChange::Remove(path.to_owned()));
@@ -430,7 +430,7 @@ impl Disk for MemoryDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        self.observe(DiskCall::Sync);
+        self.observe(DiskCall::Sync, path);
         self.change(|state, _| {
             state.names.node(path)?;
             fail_sync(&state.random, &state.faults.at(path))?;
@@ -529,7 +529,7 @@ impl MemoryFile {
 
 impl File for MemoryFile {
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-        self.disk.observe(DiskCall::Read);
+        self.disk.observe(DiskCall::Other, &self.path);
         let wait = self.state()?.page_cache.load(self.id, offset, buffer.len());
         if let Some(wait) = wait {
             wait();
@@ -554,7 +554,7 @@ impl File for MemoryFile {
     }
 
     fn write_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
-        self.disk.observe(DiskCall::Write);
+        self.disk.observe(DiskCall::Other, &self.path);
         let mut bytes = Vec::new();
         slices.iter().for_each(|slice| bytes.extend_from_slice(slice));
         let offset = usize::try_from(offset).map_err(|_| ErrorKind::FileTooLarge)?;
@@ -579,7 +579,7 @@ impl File for MemoryFile {
     }
 
     fn set_len(&self, len: u64) -> io::Result<()> {
-        self.disk.observe(DiskCall::Write);
+        self.disk.observe(DiskCall::Other, &self.path);
         let len = usize::try_from(len).map_err(|_| ErrorKind::FileTooLarge)?;
         self.change(|state, _, _| {
             state.contents(self.id).apply(ContentChange::Resize(len));
@@ -588,7 +588,7 @@ impl File for MemoryFile {
     }
 
     fn allocate(&self, len: u64) -> io::Result<()> {
-        self.disk.observe(DiskCall::Write);
+        self.disk.observe(DiskCall::Other, &self.path);
         let len = usize::try_from(len).map_err(|_| ErrorKind::FileTooLarge)?;
         self.change(|state, _, _| {
             if state.allowed_size(self, len) < len {
@@ -602,7 +602,7 @@ impl File for MemoryFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        self.disk.observe(DiskCall::Sync);
+        self.disk.observe(DiskCall::Sync, &self.path);
         let state = &mut *self.state()?;
         state.run(|state, _| {
             let faults = state.faults.at(&self.path);

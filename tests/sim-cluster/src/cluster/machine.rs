@@ -23,7 +23,7 @@ use super::process::{Process, Program, Started};
 use super::storage;
 use crate::coverage::{self, NO_SPACE_FOR_REPLAY, OFFLINE_AT_STARTUP};
 use crate::exemptions::Exemption;
-use crate::invariants::RunningNode;
+use crate::invariants::{RunningNode, lock_holds};
 use crate::scenario::{CrashPoint, NodeSpec, Scenario};
 use crate::world::{Bucket, Host, HostClock, HostId, Interface, Network, START_MS, charge_sync};
 use crate::{Violation, trace};
@@ -118,7 +118,8 @@ impl Machine {
         let disk = MemoryDisk::new(random.next_u64()).with_file_time(START_MS);
         // Each miss is a point where faults and other tasks can overtake a reader.
         disk.set_cache_misses([0, 100, 10][(seed % 3) as usize]);
-        disk.set_observer(|call| {
+        disk.set_observer(|call, path| {
+            lock_holds::observe_call(call, path);
             if call == DiskCall::Sync {
                 charge_sync();
             }

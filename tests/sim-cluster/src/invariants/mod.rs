@@ -9,6 +9,7 @@ mod checker;
 mod compaction;
 mod expiry;
 mod ledger;
+pub(crate) mod lock_holds;
 mod partition;
 mod placement;
 mod quorum;

@@ -53,7 +53,7 @@ pub(super) fn add(rng: &SimRng, scenario: &mut Scenario) {
     let absent = LongOutage::AbsentBroker(rng.pick(&brokers));
     scenario.scale = Some(ScalePlan {
         sync_latency: Duration::from_millis(rng.pick(&[0, 2, 8])),
-        segments: rng.pick(&[20, 150]),
+        segments: rng.pick(&[20, 300]),
         removal: rng.pick(&[LowerRetention, LowerRetention, DeleteRecords, RecreateTopic]),
         outage: rng.pick(&[LongOutage::Stop, LongOutage::Kill, absent, absent]),
     });
