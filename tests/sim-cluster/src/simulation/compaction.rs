@@ -7,9 +7,12 @@ use crate::exemptions::Exemption;
 use crate::invariants::{
     PendingCompactions, check_compacted_replicas, check_fully_compacted, has_expired_tombstones,
 };
-use crate::scenario::{Action, BULK_TOPIC, NodeFault};
+use crate::scenario::{Action, BULK_TOPIC, NodeFault, Step, Target};
 use crate::world::{self, TICK};
 use crate::{Violation, coverage, trace};
+
+/// Long enough for several compactions, whereas most faults end after about one.
+const ABSENCE: Duration = Duration::from_secs(5);
 
 impl Simulation {
     /// In half of the seeds, lets tombstones and markers expire during the faults, so that every
@@ -24,7 +27,23 @@ impl Simulation {
             ("segment.ms", "300"),
         ];
         self.clients.run(|workloads| async move { workloads.expire_tombstones(configs).await });
-        self.wait_for("operations complete", Self::clients_idle)
+        self.wait_for("operations complete", Self::clients_idle)?;
+        self.stop_compacted_replica()
+    }
+
+    /// Stops a broker while the other replicas of a compacted topic accept writes and compact them.
+    fn stop_compacted_replica(&mut self) -> Result<(), Violation> {
+        let topic = self.scenario.topics.iter().position(|topic| {
+            topic.is_compacted && topic.replication_factor > topic.min_insync_replicas
+        });
+        let Some(topic) = topic.filter(|_| self.scenario.self_management.is_none()) else {
+            return Ok(());
+        };
+        let target = Target::Leader { topic, partition: 0 };
+        let action = Action::Node { target, fault: NodeFault::Stop, duration: ABSENCE };
+        let at = Duration::from_secs(1);
+        self.apply_steps(&[Step { at, action }], at + ABSENCE)?;
+        self.wait_for("nodes restart", Self::nodes_healthy)
     }
 
     /// Requires that a busy log is compacted although retention keeps deleting its segments.
