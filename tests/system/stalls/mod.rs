@@ -190,3 +190,19 @@ fn background_syncs_of_15_seconds_on_all_brokers_change_no_isr() {
         (1..=3).all(|id| cluster.setup(id).directory().join("long").exists())
     });
 }
+
+#[test]
+fn write_does_not_wait_for_the_background_sync_of_another_log() {
+    let cluster = start(2);
+    create(&cluster, "background", 1, "flush.ms=100");
+    create(&cluster, "awaited", 1, "flush.messages=1");
+    let directory = cluster.setup(1).directory();
+    let rule = format!("syncs {} nothing", cluster.data(1).join("background-0").display());
+    fs::write(directory.join("rule"), rule).expect("writable");
+    until_true("the sync has lasted 15 seconds", || {
+        for topic in ["background", "awaited"] {
+            produce(&cluster, 1, topic).expect("the leader stays in service");
+        }
+        directory.join("long").exists()
+    });
+}

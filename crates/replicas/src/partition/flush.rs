@@ -1,9 +1,10 @@
-//! The threads that flush logs, one per log directory.
+//! The threads that flush logs. Each log directory has one for the flushes that writes wait for, and
+//! one for all others, because syncing a whole segment can take seconds.
 //!
 //! A partition that needs a flush, for example after reaching `flush.messages`, queues itself at
 //! most once. The flush covers everything appended until it runs and wakes the requests waiting for
 //! it. A partition with zero padding also queues itself at most once, to be trimmed when it is
-//! idle. The queue is therefore bounded by twice the number of partitions.
+//! idle. Each queue is therefore bounded by twice the number of partitions.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +21,14 @@ use crate::replica_manager::DirectorySlot;
 /// How often padded logs are checked for trimming.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
 
-/// A task for the flush thread.
+/// One of a directory's two flush threads.
+#[derive(Clone, Copy, Debug)]
+enum Queue {
+    Awaited,
+    Background,
+}
+
+/// A task for a flush thread.
 #[derive(Debug)]
 enum Task {
     Flush(Weak<Partition>),
@@ -30,13 +38,16 @@ enum Task {
 /// The tasks that a partition has queued.
 #[derive(Debug, Default)]
 pub(super) struct QueuedTasks {
-    flush: AtomicBool,
+    /// Indexed by [`Queue`].
+    flush: [AtomicBool; 2],
     trim: AtomicBool,
+    /// Held during a queued flush. Of two concurrent syncs, only one might see a write error.
+    running: tokio::sync::Mutex<()>,
 }
 
 /// A handle to the flush threads, which exit when the last handle is dropped.
 #[derive(Clone, Debug)]
-pub(crate) struct Flusher(Arc<[UnboundedSender<Task>]>);
+pub(crate) struct Flusher(Arc<[[UnboundedSender<Task>; 2]]>);
 
 impl Flusher {
     /// Starts the threads.
@@ -44,19 +55,26 @@ impl Flusher {
     /// # Errors
     /// Fails if a thread cannot be spawned.
     pub(crate) fn start(clock: &Arc<dyn Clock>, directories: usize) -> io::Result<Self> {
-        let start = |directory| {
-            let (queue, receiver) = unbounded_channel();
-            let thread = FlushThread { clock: Arc::clone(clock), receiver, untrimmed: Vec::new() };
-            Worker::spawn(format!("ottla-flush-{directory}"), thread.run())?;
-            Ok(queue)
+        let start = |name: String, queue| {
+            let (sender, receiver) = unbounded_channel();
+            let thread =
+                FlushThread { clock: Arc::clone(clock), queue, receiver, untrimmed: Vec::new() };
+            Worker::spawn(name, thread.run()).map(|_| sender)
         };
-        (0..directories).map(start).collect::<io::Result<_>>().map(Self)
+        let start_both = |directory| {
+            Ok([
+                start(format!("ottla-sync-{directory}"), Queue::Awaited)?,
+                start(format!("ottla-flush-{directory}"), Queue::Background)?,
+            ])
+        };
+        (0..directories).map(start_both).collect::<io::Result<_>>().map(Self)
     }
 }
 
 /// The thread's queued work.
 struct FlushThread {
     clock: Arc<dyn Clock>,
+    queue: Queue,
     receiver: UnboundedReceiver<Task>,
     untrimmed: Vec<Weak<Partition>>,
 }
@@ -90,6 +108,8 @@ impl FlushThread {
 
     async fn flush(&self, partition: &Weak<Partition>) {
         let Some(partition) = partition.upgrade() else { return };
+        let _running = partition.queued_tasks.running.lock().await;
+        partition.queued_tasks.flush[self.queue as usize].store(false, Ordering::Release);
         let now_ms = self.clock.now_ms();
         let Some((pending, slot)) = partition.prepare_flush() else { return };
         worker::yield_point().await;
@@ -102,20 +122,22 @@ impl FlushThread {
 impl Partition {
     /// Queues a sync of the log.
     pub(crate) fn request_flush(self: &Arc<Self>) {
-        if !self.queued_tasks.flush.swap(true, Ordering::AcqRel) {
-            self.enqueue(Task::Flush(Arc::downgrade(self)));
+        let queue =
+            if self.summary().writes_wait_for_flush { Queue::Awaited } else { Queue::Background };
+        if !self.queued_tasks.flush[queue as usize].swap(true, Ordering::AcqRel) {
+            self.enqueue(queue, Task::Flush(Arc::downgrade(self)));
         }
     }
 
     /// Queues the log to have its zero padding trimmed once it is idle.
     pub(super) fn request_trim(self: &Arc<Self>) {
         if !self.queued_tasks.trim.swap(true, Ordering::AcqRel) {
-            self.enqueue(Task::Trim(Arc::downgrade(self)));
+            self.enqueue(Queue::Background, Task::Trim(Arc::downgrade(self)));
         }
     }
 
-    fn enqueue(&self, task: Task) {
-        if self.flusher.0[self.directory()].send(task).is_err() {
+    fn enqueue(&self, queue: Queue, task: Task) {
+        if self.flusher.0[self.directory()][queue as usize].send(task).is_err() {
             // The thread can only have exited by panicking. Requests that wait for a flush will
             // never be acknowledged.
             tracing::error!(
@@ -154,7 +176,6 @@ impl Partition {
 
     /// Returns the flush to run, if any, and the slot of the log that it belongs to.
     fn prepare_flush(&self) -> Option<(PendingFlush, Arc<DirectorySlot>)> {
-        self.queued_tasks.flush.store(false, Ordering::Release);
         let (prepared, slot) = self.with_log(|log| (log.prepare_flush(), self.slot.load_full()))?;
         match prepared {
             Ok(pending) => Some((pending?, slot)),

@@ -47,6 +47,8 @@ pub(crate) struct Summary {
     pub checkpointed_start: i64,
     pub log_start_needs_checkpoint: bool,
     pub is_disk_full: bool,
+    /// True if `ottla.durability` or `flush.messages` makes acknowledgments depend on a flush.
+    pub writes_wait_for_flush: bool,
 }
 
 impl Summary {
@@ -68,6 +70,8 @@ impl Summary {
             checkpointed_start: state.checkpointed_start,
             log_start_needs_checkpoint: log.is_some_and(Log::log_start_needs_checkpoint),
             is_disk_full: log.is_some_and(Log::is_disk_full),
+            writes_wait_for_flush: log
+                .is_some_and(|log| log.waits_for_flush() || log.config().flush_messages < i64::MAX),
         }
     }
 }
