@@ -190,7 +190,7 @@ impl CheckpointTable {
 }
 
 /// A log's access to its row.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(crate) struct CheckpointRow {
     table: Arc<CheckpointTable>,
     partition: TopicPartition,
@@ -226,6 +226,11 @@ impl CheckpointRow {
         for kind in Checkpoint::ALL {
             self.set(kind, None);
         }
+    }
+
+    /// Makes the current offset durable.
+    pub(crate) fn sync(&self, kind: Checkpoint) -> Result<()> {
+        self.table.write(kind)
     }
 
     /// Ensures that no restart reads an offset above `limit`, which the row must already respect.

@@ -310,3 +310,28 @@ fn high_watermark_of_an_earlier_topic_stays_ignored_once_there_is_an_inventory()
     directory.inventory.begin();
     assert_eq!(recovered_high_watermark(&disk, directory, log), 0);
 }
+
+#[test]
+fn interrupted_retention_does_not_bring_back_expired_records() {
+    struct UntilFirstDeletion(Log);
+
+    impl crate::LogLock for UntilFirstDeletion {
+        fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+            self.0.has_segment_before(1).then(|| step(&mut self.0))
+        }
+    }
+
+    let disk = MemoryDisk::new(1);
+    let directory = open(&disk);
+    let mut log = directory.create_log(&partition(0), None, config(), NOW).unwrap();
+    for _ in 0..20 {
+        append(&mut log);
+        log.roll(NOW).unwrap();
+    }
+    log.update_high_watermark(20).unwrap();
+    let mut lock = UntilFirstDeletion(log);
+    let outcome = crate::LogSteps::new(&mut lock).delete_old_segments(2 * NOW);
+    assert!(matches!(outcome, Err(Error::Stopped { .. })), "{outcome:?}");
+    drop((lock, directory));
+    assert_eq!(load(&open(&disk)).logs[0].log_start_offset(), 20);
+}

@@ -2,11 +2,16 @@
 //! removes the segments below that offset.
 use super::status::Requirement;
 use super::{Log, LogLock, LogSteps};
+use crate::directory::Checkpoint;
 use crate::error::Result;
 use crate::segment::Segment;
 
 /// Maximum number of segments whose timestamps are read between two steps.
 const READERS_MAX: usize = 64;
+
+/// Maximum number of segments that are deleted without a checkpoint, which lists every log of the
+/// directory and would take longer than the deletion.
+const QUICK_DELETION_SEGMENTS_MAX: usize = 4;
 
 /// A limit that retention enforces.
 #[derive(Clone, Copy, Debug)]
@@ -63,7 +68,10 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
         loop {
             match self.step(Requirement::DirectoryEntries, |log| log.select(limit, now_ms))? {
                 Selection::Nothing => return Ok(0),
-                Selection::Expired => return self.delete_before_start(usize::MAX, now_ms),
+                Selection::Expired => {
+                    self.checkpoint_before_long_deletion()?;
+                    return self.delete_before_start(usize::MAX, now_ms);
+                }
                 Selection::Copied(end) => return self.delete_copied(end, now_ms),
                 Selection::Unread(unread) => {
                     let outcome = unread.read();
@@ -72,6 +80,22 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
                     })?;
                 }
             }
+        }
+    }
+
+    /// Keeps a crash during the deletion from bringing back records that clients have seen expire.
+    fn checkpoint_before_long_deletion(&mut self) -> Result<()> {
+        let row = self.locked(|log| {
+            let is_long =
+                log.segments.range(..log.log_start).nth(QUICK_DELETION_SEGMENTS_MAX).is_some();
+            Ok(log.published.as_ref().filter(|_| is_long).map(|published| published.row.clone()))
+        })?;
+        match row.map(|row| row.sync(Checkpoint::LogStarts)) {
+            Some(Err(error)) if error.is_disk_failure() => {
+                self.step(Requirement::DirectoryEntries, |_| Err(error))
+            }
+            // A full disk needs the deletion. The periodic checkpoint reports other errors.
+            _ => Ok(()),
         }
     }
 }
