@@ -5,8 +5,9 @@ use std::process::Command;
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::MetadataRequest;
+use ottla_wire::records::{BatchBuilder, BatchOptions};
 
-use crate::harness::client::{Client, batch, produce_request};
+use crate::harness::client::{Client, batch, now_ms, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::{Setup, program};
 use crate::harness::wait::until_true;
@@ -24,6 +25,7 @@ fn start(threads: usize) -> Cluster {
         fs::write(setup.directory().join("hang.c"), include_str!("hang.c")).expect("writable");
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-o", "hang.so", "hang.c"]).current_dir(&directory);
+        compiler.args(["-Wall", "-Werror"]);
         assert!(compiler.status().expect("a C compiler").success());
         setup
             .env("LD_PRELOAD", &format!("{directory}/hang.so"))
@@ -31,7 +33,8 @@ fn start(threads: usize) -> Cluster {
             .env("TOKIO_WORKER_THREADS", &threads.to_string())
     });
     let settings = "auto.leader.rebalance.enable=false\nlog.initial.task.delay.ms=0\n\
-                    log.flush.scheduler.interval.ms=100\nreplica.lag.time.max.ms=600000\n";
+                    log.flush.scheduler.interval.ms=100\nreplica.lag.time.max.ms=600000\n\
+                    log.cleaner.backoff.ms=100\n";
     Cluster::start_on(setups.collect(), Voters::Configured, settings)
 }
 
@@ -205,4 +208,30 @@ fn write_does_not_wait_for_the_background_sync_of_another_log() {
         }
         directory.join("long").exists()
     });
+}
+
+#[test]
+fn slow_cleaner_delays_neither_writes_nor_metadata() {
+    let cluster = start(2);
+    let configs = ["--config", "cleanup.policy=compact", "--config", "segment.ms=1000"];
+    let creation = ["--create", "--topic", "t", "--replica-assignment", "1:2:3"];
+    let directory = cluster.setup(1).directory();
+    fs::write(directory.join("rule"), "syncs cleaner-offset-checkpoint nothing").expect("writable");
+    cluster.retry_tool(1, "topics", &[&creation[..], &configs].concat());
+    let write = || {
+        let mut builder = BatchBuilder::new(BatchOptions::default());
+        builder.append(now_ms(), Some(b"key"), Some(b"value"), &[]).expect("a small record");
+        let request = produce_request("t", builder.build().expect("a small batch").freeze());
+        let response = cluster.client(1).call(&request, 9).expect("a response");
+        response.responses[0].partition_responses[0].error_code
+    };
+    until_true("the leader accepts a record", || write() == 0);
+    until_true("the cleaner's sync has lasted 15 seconds", || {
+        assert_eq!(write(), 0, "the leader stays in service");
+        directory.join("long").exists()
+    });
+    cluster.retry_tool(2, "topics", &["--delete", "--topic", "t"]);
+    create(&cluster, "later", 1, ROLLING);
+    resume(&cluster, 1);
+    until_true("the log is deleted", || !cluster.data(1).join("t-0").exists());
 }

@@ -41,6 +41,15 @@ impl Compaction {
         Ok(())
     }
 
+    /// Records and checkpoints the cleaned offset, after the last group.
+    pub(super) fn finish(&self, log: &mut impl LogLock, cleaned_to: i64) -> Result<()> {
+        let checkpoint = self.step(log, |log| log.finish_compaction(cleaned_to))?;
+        match checkpoint.map(|checkpoint| checkpoint.write()) {
+            Some(Err(error)) => self.locked(log, |log| log.on_cleaner_checkpoint_failed(error)),
+            Some(Ok(())) | None => Ok(()),
+        }
+    }
+
     async fn sync_swap(&self, log: &mut impl LogLock) -> Result<()> {
         yield_point().await;
         match sync_directory(self.disk.as_ref(), &self.directory) {

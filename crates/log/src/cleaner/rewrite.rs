@@ -181,7 +181,7 @@ impl Compaction {
             self.install(log, group, now_ms).await?;
         }
         stats.held_to = filter.held_to;
-        self.step(log, |log| log.finish_compaction(cleaned_to))?;
+        self.finish(log, cleaned_to)?;
         Ok(stats)
     }
 

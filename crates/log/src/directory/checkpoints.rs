@@ -76,7 +76,7 @@ impl LogDirectory {
     /// Durably removes a partition from every checkpoint. All other partitions without a log leave
     /// in the same write, so that recreating a large topic rewrites each file once.
     pub(super) fn remove_from_checkpoints(&self, partition: &TopicPartition) -> Result<()> {
-        self.cleaner_checkpoint.set(partition, 0)?;
+        self.cleaner_checkpoint.lower(partition, 0)?;
         let row = self.checkpoints.row(partition);
         row.clear();
         Checkpoint::ALL.into_iter().try_for_each(|kind| row.sync_limit(kind, 0))

@@ -112,7 +112,7 @@ impl LogDirectory {
         let opened = found.open(progress).and_then(|mut log| {
             // Recovery may have truncated the log.
             if log.cleaned_to() < self.cleaner_checkpoint.get(log.partition()) {
-                self.cleaner_checkpoint.set(log.partition(), log.cleaned_to())?;
+                self.cleaner_checkpoint.lower(log.partition(), log.cleaned_to())?;
             }
             log.attach_cleaner_checkpoint(Arc::clone(&self.cleaner_checkpoint));
             Ok(log)

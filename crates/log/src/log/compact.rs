@@ -54,7 +54,7 @@ impl Log {
 
     fn checkpoint_cleaned_to(&self, offset: i64) -> Result<()> {
         let checkpoint = self.cleaner_checkpoint.as_ref();
-        checkpoint.map_or(Ok(()), |checkpoint| checkpoint.set(&self.partition, offset))
+        checkpoint.map_or(Ok(()), |checkpoint| checkpoint.lower(&self.partition, offset))
     }
 
     /// Returns true if the log is compacted and has a closed segment that the cleaner has not seen.
@@ -297,17 +297,26 @@ impl Log {
         self.is_retention_deferred
     }
 
-    /// Records that a compaction has swapped in all of its segments.
-    pub(crate) fn finish_compaction(&mut self, cleaned_to: i64) -> Result<()> {
-        self.mutate(Requirement::IntactRecords, |log| {
-            log.cleaned_to = log.cleaned_to.max(cleaned_to);
-            if let Err(error) = log.checkpoint_cleaned_to(log.cleaned_to) {
-                if error.is_disk_failure() {
-                    return Err(error);
-                }
-                tracing::warn!(partition = %log.name, %error, "cannot write the cleaner's checkpoint: a restart will repeat this compaction");
-            }
-            Ok(())
-        })
+    /// Records that a compaction has swapped in all of its segments. Returns the checkpoint, which
+    /// the caller writes without the lock.
+    pub(crate) fn finish_compaction(
+        &mut self,
+        cleaned_to: i64,
+    ) -> Result<Option<Arc<CleanerCheckpoint>>> {
+        self.require(Requirement::IntactRecords)?;
+        self.cleaned_to = self.cleaned_to.max(cleaned_to);
+        if let Some(checkpoint) = &self.cleaner_checkpoint {
+            checkpoint.raise(&self.partition, self.cleaned_to);
+        }
+        Ok(self.cleaner_checkpoint.clone())
+    }
+
+    /// Takes the log offline if its disk has failed. Other errors only cause repeated work.
+    pub(crate) fn on_cleaner_checkpoint_failed(&mut self, error: Error) -> Result<()> {
+        if error.is_disk_failure() {
+            return self.mutate(Requirement::IntactRecords, |_| Err(error));
+        }
+        tracing::warn!(partition = %self.name, %error, "cannot write the cleaner's checkpoint: a restart will repeat this compaction");
+        Ok(())
     }
 }

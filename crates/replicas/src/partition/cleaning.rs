@@ -60,6 +60,18 @@ impl Partition {
         self.deletion_hold().held_to.is_some()
     }
 
+    /// Asks the current compaction to stop, and prevents further ones. Returns true if none is running.
+    pub(crate) fn cancel_cleaning(&self) -> bool {
+        let mut state = self.cleaning.state.lock();
+        state.is_cancelled = true;
+        state.holder.is_none()
+    }
+
+    /// Returns true once the log is being closed or removed.
+    pub(super) fn is_closing(&self) -> bool {
+        self.cleaning.state.lock().is_cancelled
+    }
+
     pub(crate) fn deletion_hold(&self) -> MutexGuard<'_, DeletionHold> {
         self.cleaning.hold.lock()
     }

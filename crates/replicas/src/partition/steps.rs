@@ -13,11 +13,14 @@ impl LogLock for OpenLog<'_> {
     }
 }
 
-/// Gives access unless the log is being recovered from object storage.
+/// Gives access unless the log is being closed, or recovered from object storage.
 struct RecoveredLog<'a>(&'a Partition);
 
 impl LogLock for RecoveredLog<'_> {
     fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        if self.0.is_closing() {
+            return None;
+        }
         self.0.with_recovered_log(step)
     }
 

@@ -130,9 +130,13 @@ impl ReplicaManager {
         self.deferred.added.notify_one();
     }
 
+    /// Stops the partition's compaction, and returns true if deleting the log would have to wait.
     fn delays_deletion(&self, partition: &Partition) -> bool {
+        let is_cleaning = !partition.cancel_cleaning();
         self.cluster.defers_updates.load(Ordering::Acquire)
-            && (self.states.is_stalled(partition.directory()) || partition.is_lock_stuck())
+            && (is_cleaning
+                || self.states.is_stalled(partition.directory())
+                || partition.is_lock_stuck())
     }
 
     /// Leaves a new log to [`ReplicaManager::create_missing`] if its directory is stalled, or if a
