@@ -170,6 +170,7 @@ fn follower_with_a_hung_directory_keeps_replicating_in_its_other_directory() {
     });
     produce(&cluster, 1, "healthy").expect("all replicas have the record");
     assert_eq!(isr_size("healthy"), Some(3));
+    cluster.client(1).delete_records("t", 1);
     resume(&cluster, 2);
     until_true("the follower returns", || isr_size("t") == Some(3));
 }

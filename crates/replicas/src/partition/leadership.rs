@@ -71,7 +71,7 @@ pub(super) struct Leadership {
     led_since: LeaderEpoch,
     /// The number of replicas that a reassignment is still adding.
     adding_count: usize,
-    /// The replicas that have no space to grow. They fetch, but must not join the ISR.
+    /// The replicas whose volumes are full or stalled. They may fetch, but must not join the ISR.
     full_replicas: Vec<NodeId>,
 }
 
@@ -518,7 +518,9 @@ impl Partition {
             let is_alive = || image.broker(**replica).is_some_and(|broker| !broker.fenced);
             let may_lead = known
                 .is_some_and(|known| known.isr.contains(*replica) || known.elr.contains(*replica));
-            **replica != *leader && (may_lead || is_alive())
+            // A stalled replica does not fetch. It applies the deletion before it rejoins the ISR.
+            let is_in_service = !state.leadership.full_replicas.contains(*replica);
+            **replica != *leader && (may_lead || (is_in_service && is_alive()))
         };
         let log_start = |replica: &NodeId| match leader_state.follower(*replica) {
             Some(known) if !self.cluster.is_stale_epoch(*replica, known.broker_epoch) => {
