@@ -24,7 +24,7 @@ pub use disk_wait::wait_for_disk;
 pub use group::WorkerGroup;
 pub use handle::{Worker, WorkerRef};
 pub(crate) use runtime::call_disk;
-pub use runtime::{ServerRuntime, block_in_place};
+pub use runtime::{ServerRuntime, block_in_place, share_woken_task};
 pub use thread::block_on;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;

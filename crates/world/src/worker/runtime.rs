@@ -150,6 +150,14 @@ pub fn block_in_place<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
+/// Lets other workers run the task that this worker woke last, in case its next disk call hangs.
+/// Tokio keeps that task in a slot that no other worker can take it from, until a newer one arrives.
+pub fn share_woken_task() {
+    if WORKERS.with(|workers| workers.get().is_some()) {
+        tokio::spawn(async {});
+    }
+}
+
 /// Runs `work` on a thread that is not a worker, so that its disk calls are not counted.
 pub(super) fn allow_blocking<T>(work: impl FnOnce() -> T) -> T {
     struct Restore(bool);
@@ -167,6 +175,18 @@ pub(super) fn allow_blocking<T>(work: impl FnOnce() -> T) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn shared_task_runs_while_the_worker_that_woke_it_hangs() {
+        let runtime = ServerRuntime::new(NonZeroUsize::new(2).unwrap()).unwrap();
+        let hanging = runtime.runtime.spawn(async {
+            let (run, has_run) = mpsc::channel();
+            tokio::spawn(async move { run.send(()) });
+            share_woken_task();
+            call_disk(|| has_run.recv_timeout(Duration::from_secs(60)))
+        });
+        assert_eq!(runtime.block_on(hanging).unwrap(), Ok(()));
+    }
 
     #[test]
     fn timers_and_tasks_run_while_more_calls_hang_than_there_are_threads() {
