@@ -38,6 +38,21 @@ impl ReplicaManager {
     /// Deletes a hosted partition. Its directory is renamed with a `-delete` suffix and removed
     /// later.
     pub(super) fn delete(&self, partition: &Partition, now_ms: i64) {
+        let Some(mut log) = self.detach(partition, now_ms) else { return };
+        if !self.awaits_recovery(log.partition(), log.topic_id()) {
+            return self.delete_future_log(log, partition.directory(), now_ms);
+        }
+        // The WAL cannot request a flush of an unclaimed log, so its entries would never be freed.
+        if log.uses_wal()
+            && let Err(error) = log.flush(now_ms)
+        {
+            partition.report(&error);
+        }
+        self.keep_until_recovered(partition.directory(), log);
+    }
+
+    /// Stops a partition that requests can no longer find, and returns its log.
+    pub(super) fn detach(&self, partition: &Partition, now_ms: i64) -> Option<Log> {
         *self.retired.lock() += partition.counters().counts();
         self.wals.unregister(partition);
         if let Some(fetchers) = self.fetchers.get() {
@@ -50,17 +65,7 @@ impl ReplicaManager {
         if let Some((copy, directory)) = copy {
             self.delete_future_log(copy, directory, now_ms);
         }
-        let Some(mut log) = log else { return };
-        if !self.awaits_recovery(log.partition(), log.topic_id()) {
-            return self.delete_future_log(log, partition.directory(), now_ms);
-        }
-        // The WAL cannot request a flush of an unclaimed log, so its entries would never be freed.
-        if log.uses_wal()
-            && let Err(error) = log.flush(now_ms)
-        {
-            partition.report(&error);
-        }
-        self.keep_until_recovered(partition.directory(), log);
+        log
     }
 
     /// Returns true if a diskless partition has no leader that has recovered it.

@@ -44,7 +44,7 @@ impl ReplicaManager {
         if self.creation.is_stopped() {
             return;
         }
-        *self.image.lock() = Some(Arc::clone(image));
+        let previous = self.image.lock().replace(Arc::clone(image));
         self.cluster.publish(image);
         // A topic may be deleted and recreated with the same name within a single delta.
         let is_gone = |kind| matches!(kind, TopicChangeKind::Deleted);
@@ -60,6 +60,9 @@ impl ReplicaManager {
         };
         for (id, change) in changed() {
             if let Some(topic) = image.topics.by_id(*id) {
+                if let Some(previous) = &previous {
+                    self.detach_readded(previous, topic, &change.partitions, now_ms);
+                }
                 self.reconcile_partitions(
                     topic,
                     &change.partitions,
