@@ -62,7 +62,8 @@ impl ReplicaManager {
             && !partition.elr.contains(&own)
             && partition.has_leader()
             && !self.awaits_recovery(&name, found.log.topic_id());
-        if !config.cleanup_policy.compact || !is_replaceable || found.log.size() == 0 {
+        let is_compacted = config.cleanup_policy.compact || found.log.cleaned_to() > 0;
+        if !is_compacted || !is_replaceable || found.log.size() == 0 {
             return Some(found);
         }
         let retained_since_ms = self.cluster.now_ms().saturating_sub(config.delete_retention_ms);
