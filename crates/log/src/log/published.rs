@@ -1,5 +1,5 @@
-//! What a log tells its directory after every change: its checkpointed offsets, and the background
-//! work that it waits for.
+//! Updates a log's directory after every change: the checkpointed offsets, and the background
+//! work that the log waits for.
 use super::Log;
 use crate::directory::{Checkpoint, CheckpointRow, PendingWork, WorkRequests};
 use crate::error::Result;

@@ -14,7 +14,7 @@
 
 use ottla_log::Clearance;
 
-/// What one replica remembers between compactions.
+/// The state that one replica remembers between compactions.
 #[derive(Debug)]
 pub(crate) struct DeletionHold {
     /// The offset after the last expired tombstone or marker that the last compaction had to keep.

@@ -45,7 +45,7 @@ enum Response {
     Failed(String),
 }
 
-/// What the other brokers have reported for one round.
+/// The progress that the other brokers have reported for one round.
 #[derive(Debug, Default)]
 pub(super) struct PeerProgress {
     responses: BTreeMap<NodeId, Response>,

@@ -55,7 +55,7 @@ pub struct IdleRead<'a> {
     pub replica: Option<NodeId>,
 }
 
-/// What a session needs to know about a partition's part of a response.
+/// A session's view of a partition's part of a response.
 pub trait SessionResponse {
     /// Returns the state that the response reports, or `None` if the partition could not be read
     /// yet. An incremental response omits such a partition.

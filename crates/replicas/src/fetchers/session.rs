@@ -36,7 +36,7 @@ pub(super) struct FetchSession {
     epoch: i32,
     /// The partitions to fetch.
     wanted: BTreeMap<TopicIdPartition, RequestedPartition>,
-    /// What the leader has cached for the partitions that were set since the last request.
+    /// The parameters that the leader has cached for the partitions that were set since the last request.
     cached: BTreeMap<TopicIdPartition, Option<RequestedPartition>>,
 }
 

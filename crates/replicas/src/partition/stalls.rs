@@ -1,4 +1,4 @@
-//! What a partition contributes to detecting a stalled directory, and how requests avoid waiting for
+//! A partition's part in detecting a stalled directory, and how requests avoid waiting for
 //! one. `replica_manager/directories/stalls` defines a stall.
 
 use std::sync::atomic::Ordering;

@@ -38,7 +38,7 @@ pub(super) struct PartitionResponse {
     pub progress: ReadProgress,
 }
 
-/// What a read means for the partition's place in a fetch session.
+/// The effect of a read on the partition's place in a fetch session.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum ReadProgress {
     /// The next request must read the partition again.

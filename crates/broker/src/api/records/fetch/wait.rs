@@ -28,7 +28,7 @@ pub(super) struct LongPoll<'a> {
     pub session: &'a FetchContext,
 }
 
-/// What a request does after a wait.
+/// The next step of a request after a wait.
 #[derive(PartialEq, Eq)]
 enum AfterWait {
     /// Reads its partitions, and decides again.
