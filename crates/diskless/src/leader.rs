@@ -249,21 +249,24 @@ impl<L: LeaderLog> Leader<L> {
         if matches!(latest, LatestManifest::None) {
             self.store.check_never_written(self.key).await?;
         }
+        let flush = || {
+            let log = Arc::clone(&self.log);
+            let now_ms = self.store.now_ms();
+            self.store.blocking(move || log.flush(now_ms))
+        };
         if let Some(manifest) = latest.snapshot() {
             let tail =
                 self.store.fence_and_read_tail(self.key, self.leadership_id, manifest).await?;
             let log = self.log.as_ref();
             let building_from = &mut self.building_from;
             self.store
-                .build(&self.leadership.partition, manifest, tail, log, building_from)
+                .build(&self.leadership.partition, manifest, tail, log, building_from, flush())
                 .await?;
         }
         // Without a claim, the local disk is the source of truth again, so the records must be
         // durable there.
         if !self.is_claiming {
-            let log = Arc::clone(&self.log);
-            let now_ms = self.store.now_ms();
-            self.store.blocking(move || log.flush(now_ms)).await?;
+            flush().await?;
         }
         with_locked_log(self.log.as_ref(), |log| {
             Ok(log.assign_epoch_start(self.fencing_token.leader_epoch)?)

@@ -120,7 +120,7 @@ impl LogStore {
             let built = async {
                 let tail = self.read_unfenced_tail(key, &manifest).await?;
                 let stored = tail.describe_log(&manifest);
-                self.build(partition, &manifest, tail, &log, &mut None).await?;
+                self.build(partition, &manifest, tail, &log, &mut None, async { Ok(()) }).await?;
                 with_locked_log(&log, |log| Ok(log.update_high_watermark(stored.log_end)?))?;
                 Ok(stored)
             };
@@ -154,7 +154,7 @@ impl LogStore {
     }
 
     /// Downloads the records that a log is missing. `building_from` remembers the manifest number
-    /// for the next attempt.
+    /// for the next attempt. `flush` syncs a shared log without its lock, and runs only if needed.
     pub(crate) async fn build(
         &self,
         partition: &PartitionId,
@@ -162,6 +162,7 @@ impl LogStore {
         tail: JournalTail,
         log: &impl LockedLog,
         building_from: &mut Option<u64>,
+        flush: impl Future<Output = Result<()>>,
     ) -> Result<()> {
         let key = partition.key();
         let stored = tail.describe_log(manifest);
@@ -201,6 +202,12 @@ impl LogStore {
             true,
         )
         .await?;
+        let needs_sync = with_locked_log(log, |log| {
+            Ok(log.history_needs_sync(manifest.end, &manifest.producers, now_ms)?)
+        })?;
+        if needs_sync {
+            flush.await?;
+        }
         let epochs = Lineage::with_journal(manifest).epochs;
         with_locked_log(log, |log| {
             Ok(log.adopt_history(manifest.end, &epochs, &manifest.producers, now_ms)?)

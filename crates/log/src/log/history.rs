@@ -42,6 +42,19 @@ impl Log {
         Ok(ProducersAt(ProducerSource::Earlier(Box::new(earlier), slices)))
     }
 
+    /// Returns true if [`Log::adopt_history`] would sync the log, which a flush can do beforehand
+    /// without the lock.
+    pub fn history_needs_sync(
+        &self,
+        end: i64,
+        producer_snapshot: &Bytes,
+        now_ms: i64,
+    ) -> Result<bool> {
+        let mut producers = self.producers.decode_snapshot(end, producer_snapshot)?;
+        producers.expire(now_ms);
+        Ok(self.log_end <= end && !self.producers.agrees_with(&producers))
+    }
+
     /// Imports the history of another log after its batches up to `end` have been copied. Batches
     /// alone do not reveal the epochs and producers whose records were removed by retention or
     /// compaction. If this log extends past `end`, only unknown producers are added, and `epochs`
