@@ -206,7 +206,9 @@ impl Log {
             return Ok(0);
         }
         let ended = self.first_unsynced_end().unwrap_or(i64::MAX);
-        let stable = self.last_stable_offset().min(self.recovery_point).min(ended);
+        // The last stable offset is never below the log start offset, which a crash can lower again.
+        let unstable = self.producers.first_unstable_offset().unwrap_or(i64::MAX);
+        let stable = self.high_watermark.min(unstable).min(self.recovery_point).min(ended);
         let mut bound = self.active().base_offset().min(stable);
         let lag_ms = self.config.min_compaction_lag_ms;
         if lag_ms > 0 {
