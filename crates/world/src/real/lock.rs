@@ -74,12 +74,16 @@ fn id_of(metadata: &fs::Metadata) -> FileId {
 #[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
+    use std::os::fd::AsRawFd as _;
+
     use super::*;
 
-    fn has_record_lock(path: &Path) -> bool {
-        let inode = format!(":{} ", fs::metadata(path).unwrap().ino());
-        let locks = fs::read_to_string("/proc/locks").unwrap();
-        locks.lines().any(|line| line.contains("POSIX") && line.contains(&inode))
+    /// Reads the locks of one descriptor. `/proc/locks` would not do, because it skips entries when
+    /// other processes release their locks while it is read.
+    fn has_record_lock(lock: &RealLock) -> bool {
+        let descriptor = lock.file.as_ref().unwrap().as_raw_fd();
+        let info = fs::read_to_string(format!("/proc/self/fdinfo/{descriptor}")).unwrap();
+        info.lines().any(|line| line.starts_with("lock:") && line.contains("POSIX"))
     }
 
     /// On NFS and SMB, `flock` fails because it conflicts with the process's own record lock. The
@@ -95,7 +99,7 @@ mod tests {
         assert_eq!(rejected, Err(Errno::WOULDBLOCK));
 
         let lock = RealLock::acquire(&path).unwrap();
-        assert!(has_record_lock(&path));
+        assert!(has_record_lock(&lock));
         drop(lock);
     }
 
@@ -105,9 +109,12 @@ mod tests {
         let path = directory.path().join(".lock");
         let lock = RealLock::acquire(&path).unwrap();
         assert_eq!(RealLock::acquire(&path).unwrap_err().kind(), ErrorKind::WouldBlock);
-        assert!(has_record_lock(&path));
+        assert!(has_record_lock(&lock));
         drop(lock);
-        assert!(!has_record_lock(&path));
+        // A record lock ends when its descriptor is closed.
+        let file = fs::canonicalize(&path).unwrap();
+        let is_open = |entry: fs::DirEntry| fs::read_link(entry.path()).is_ok_and(|to| to == file);
+        assert!(!fs::read_dir("/proc/self/fd").unwrap().flatten().any(is_open));
         RealLock::acquire(&path).unwrap();
     }
 }
