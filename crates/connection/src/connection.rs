@@ -111,8 +111,16 @@ impl Connection {
     }
 
     /// Sets up a connection on an open stream: performs TLS and SASL as configured, and negotiates
-    /// versions.
-    pub(crate) async fn from_stream(
+    /// versions. The future is boxed here, so that only this crate compiles TLS and the login.
+    pub(crate) fn from_stream<'a>(
+        stream: Stream,
+        address: &'a str,
+        options: &'a ConnectionOptions,
+    ) -> BoxedFuture<'a, Connection> {
+        Box::pin(Connection::set_up(stream, address, options))
+    }
+
+    async fn set_up(
         stream: Stream,
         address: &str,
         options: &ConnectionOptions,

@@ -145,10 +145,7 @@ impl Dialer {
                 break;
             }
         }
-        // Boxed because callers nest this future deeply.
-        let opening: Pin<Box<dyn Future<Output = Result<Connection, Error>> + Send + '_>> =
-            Box::pin(Connection::from_stream(result?, &self.address, options));
-        let connection = opening.await?;
+        let connection = Connection::from_stream(result?, &self.address, options).await?;
         self.untried.clear();
         Ok(connection)
     }

@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::{Bytes, BytesMut};
 use ottla_broker::request::REQUEST_ELEMENT_BYTES_MAX;
 use ottla_broker::{Broker, Completion, Connection, Mute, RequestOutcome, ResponseChunk};
+use ottla_node_network::connections::dispatch;
 use ottla_security::Principal;
 use ottla_wire::ApiKey;
 use ottla_wire::api::{RequestBody, ResponseBody};
@@ -104,7 +105,7 @@ pub(crate) async fn complete(
     connection: &Arc<Connection>,
     frame: Bytes,
 ) -> RequestOutcome {
-    outcome(broker, broker.dispatch(connection, frame).await).await
+    outcome(broker, dispatch(broker, connection, frame).await).await
 }
 
 /// Waits for the outcome of a request that the broker has handled.

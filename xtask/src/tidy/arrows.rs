@@ -208,6 +208,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "group-coordinator",
             "broker",
             "node",
+            "node-network",
             "http-server",
             "supervision",
         ],

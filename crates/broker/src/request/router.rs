@@ -1,4 +1,4 @@
-//! Routes a request frame to its handler with a single `match` on the API key.
+//! Routes a request frame to its handler by its API key.
 //!
 //! As in Kafka, an unknown API, an unsupported version or a malformed body closes the connection.
 //! Only ApiVersions responds to unsupported versions.
@@ -125,6 +125,23 @@ impl Call<'_> {
                     records::fetch(broker, context, self.read(reader)?).await;
                 self.reply_to.encode(&slices, |writer| response.encode(writer, context.version))
             }
+            _ => self.route_boxed(reader).await?,
+        }))
+    }
+
+    /// Dispatches any request other than Produce and Fetch. The crate that awaits a future compiles
+    /// it, so this function keeps these handlers out of the crates that call the router.
+    fn route_boxed<'a>(
+        &'a self,
+        reader: &'a mut Reader<'_>,
+    ) -> Pin<Box<dyn Future<Output = Result<RequestOutcome, String>> + Send + 'a>> {
+        Box::pin(self.route_other(reader))
+    }
+
+    async fn route_other(&self, reader: &mut Reader<'_>) -> Result<RequestOutcome, String> {
+        let broker = self.broker;
+        let context = self.context;
+        Ok(match self.api {
             ApiKey::ShareFetch => {
                 let request = self.read(reader)?;
                 let ShareFetchOutput { response, slices } =
@@ -366,7 +383,7 @@ impl Call<'_> {
 
             // Every other supported API is forwarded to the controller.
             _ => Box::pin(self.forward(reader)).await?,
-        }))
+        })
     }
 
     async fn forward(&self, reader: &mut Reader<'_>) -> Result<RequestOutcome, String> {
@@ -468,8 +485,8 @@ impl Call<'_> {
         self.throttled(response.clone().into())
     }
 
-    /// Boxes the future for a less frequently used API. Every connection holds the router's future,
-    /// which would otherwise be as large as the largest handler.
+    /// Boxes a handler's future. Each request would otherwise allocate as much memory as the largest
+    /// handler needs.
     fn boxed<'a>(
         &'a self,
         response: impl Future<Output = impl Message + Into<ResponseBody>> + Send + 'a,

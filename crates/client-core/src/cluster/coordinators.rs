@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use ottla_wire::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use parking_lot::Mutex;
 
-use super::{Cluster, Node, Target, Topics};
+use super::{BoxedFuture, Cluster, Node, Target, Topics};
 use crate::error::{ApiError, Error};
 
 /// Maximum number of cached coordinators. The cache is cleared when it is full.
@@ -50,6 +50,14 @@ impl Cluster {
     /// Returns the coordinator for a group or transactional ID. If it is not cached, looks it up
     /// without retrying.
     pub async fn coordinator(&self, target: &Target) -> Result<Node, Error> {
+        self.coordinator_boxed(target).await
+    }
+
+    fn coordinator_boxed<'a>(&'a self, target: &'a Target) -> BoxedFuture<'a, Node> {
+        Box::pin(self.look_up_coordinator(target))
+    }
+
+    async fn look_up_coordinator(&self, target: &Target) -> Result<Node, Error> {
         let (key_type, key) = match target {
             Target::Group(group) => (GROUP, group.as_str()),
             Target::Transaction(id) => (TRANSACTION, id.as_str()),

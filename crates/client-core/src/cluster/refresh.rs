@@ -146,7 +146,16 @@ impl Cluster {
         }
     }
 
-    async fn refresh_from(
+    /// Fetches metadata once. The future is boxed here, so that only this crate compiles it.
+    fn refresh_from<'a>(
+        &'a self,
+        topics: Topics<'a>,
+        queries_several: bool,
+    ) -> BoxedFuture<'a, Arc<MetadataImage>> {
+        Box::pin(self.fetch_and_apply(topics, queries_several))
+    }
+
+    async fn fetch_and_apply(
         &self,
         topics: Topics<'_>,
         queries_several: bool,

@@ -4,10 +4,9 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use ottla_broker::audit::Audit;
-use ottla_broker::{Broker, Completion, Connection, RequestOutcome, ResponseChunk};
-use ottla_wire::ApiKey;
+use ottla_broker::{Broker, Connection};
 
 use super::connection::{CloseReason, ConnectionLimits, Disconnect, close_reason};
 use super::halves::{Incoming, Outgoing, write_all};
@@ -134,36 +133,5 @@ impl ControllerConnection<'_> {
             .map_err(|reason| Disconnect::Close(CloseReason::InvalidRequest(reason.to_string())))?
             .ok_or(Disconnect::Close(CloseReason::Closed))?;
         Ok(write_all(writer, &response, idle).await?)
-    }
-}
-
-/// Passes a request to the broker in this process.
-pub async fn call_broker(
-    broker: &Broker,
-    connection: &Arc<Connection>,
-    frame: Bytes,
-    api: ApiKey,
-) -> Result<Bytes, RequestError> {
-    let Completion::Ready(outcome) = broker.handle(connection, frame).await else {
-        return Err(RequestError::WrongListener { api, listener: connection.listener.clone() });
-    };
-    match outcome {
-        RequestOutcome::Reply { size, chunks } => {
-            let mut framed = BytesMut::with_capacity(4 + size as usize);
-            framed.extend_from_slice(&size.to_be_bytes());
-            for chunk in chunks {
-                match chunk {
-                    ResponseChunk::Bytes(bytes) => framed.extend_from_slice(&bytes),
-                    ResponseChunk::File(_) => {
-                        return Err(RequestError::ReturnsRecords { api });
-                    }
-                }
-            }
-            Ok(framed.freeze())
-        }
-        RequestOutcome::NoResponse | RequestOutcome::Disconnect => {
-            Err(RequestError::NoResponse { api })
-        }
-        RequestOutcome::Close(reason) => Err(RequestError::ClosedByBroker { reason }),
     }
 }

@@ -31,11 +31,12 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::connection::{self, CloseReason, ConnectionLimits};
-use super::controller_connection::{ControllerHandler, call_broker};
+use super::controller_connection::ControllerHandler;
 use super::endpoint::Endpoint;
 use super::handshake_slots::HandshakeSlots;
 use super::host::{HostNetwork, SocketOptions};
 use super::limits::Limits;
+use super::local::call_broker;
 use super::request_error::RequestError;
 use super::secured::{self, AuthenticatedConnection};
 use super::socket::{Listener, Socket};

@@ -14,6 +14,7 @@ mod host;
 mod host_name;
 pub mod limits;
 mod listener;
+mod local;
 mod login_audit;
 pub mod loopback;
 mod node_limits;
@@ -30,7 +31,7 @@ mod tls_stream;
 mod transfer;
 mod write_buffer;
 
-pub use controller_connection::{ControllerHandler, call_broker};
+pub use controller_connection::ControllerHandler;
 pub use descriptors::for_logs as descriptors_for_logs;
 pub use endpoint::{Endpoint, Endpoints};
 pub use host::{HostNetwork, SocketOptions};
@@ -38,6 +39,7 @@ pub use limits::Limits;
 pub use listener::{
     BoundListener, LIST_SOCKETS, Network, NetworkOptions, SecuredListeners, serve_while_forming,
 };
+pub use local::{call_broker, dispatch};
 pub use node_limits::NodeLimits;
 pub use request_error::RequestError;
 pub use simulated::SimulatedConnection;

@@ -7,6 +7,7 @@ use ottla_broker::request::{InterceptedRequest, Interceptor};
 use ottla_broker::{Broker, Completion, Connection, ControllerChannel, RequestOutcome};
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
+use ottla_node_network::connections::dispatch;
 use ottla_wire::api::{RequestBody, ResponseBody};
 use ottla_wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_wire::messages::{FetchResponse, MetadataRequest};
@@ -40,7 +41,7 @@ impl Interceptor for FaultInterceptor {
         Box::pin(async move {
             let header = frames::decode_header(&frame);
             let Some(header) = header.filter(|_| connection.listener == CLIENT_LISTENER) else {
-                return broker.dispatch(connection, frame).await;
+                return dispatch(broker, connection, frame).await;
             };
             let request = Intercepted { hook: self, broker, connection, header, frame };
             request.handle().await.unwrap_or_else(|error| {
@@ -139,7 +140,7 @@ impl Intercepted<'_> {
         frame: Bytes,
         registration: Option<Registration>,
     ) -> Result<Completion, BoxedError> {
-        let handling = self.broker.dispatch(self.connection, frame.clone());
+        let handling = dispatch(self.broker, self.connection, frame.clone());
         let Some(mut registration) = registration else { return Ok(handling.await) };
         let interrupted = async {
             loop {
@@ -162,7 +163,7 @@ impl Intercepted<'_> {
         // If the first attempt has advanced a fetch session, the client is told to start a new one.
         let request = frames::decode_body(&frame).ok_or("the fetch request is malformed")?;
         let frame = self.header.encode_request(&without_waiting(request))?;
-        Ok(self.broker.dispatch(self.connection, frame).await)
+        Ok(dispatch(self.broker, self.connection, frame).await)
     }
 
     /// Handles the rest of a request, and merges the errors into its response.
