@@ -157,6 +157,7 @@ fn bodies(definitions: &[&Definition]) -> Result<String> {
                 }}
 
                 /// The fields that `version` carries, by Kafka's names.
+                #[inline]
                 pub fn tree(&self, version: i16) -> Tree {{
                     match self {{ {tree} }}
                 }}
@@ -274,6 +275,7 @@ fn coordinator_keys(
             }}
 
             /// The fields, by Kafka's names.
+            #[inline]
             pub fn tree(&self) -> Tree {{
                 let version = 0;
                 match self {{ {} }}
@@ -337,6 +339,7 @@ fn coordinator_values(
             }}
 
             /// The fields that `version` carries, by Kafka's names.
+            #[inline]
             pub fn tree(&self, version: i16) -> Tree {{
                 match self {{ {} }}
             }}
@@ -447,6 +450,7 @@ fn metadata_enum_methods(text: &mut String, arms: &Arms) -> Result<()> {
             }}
 
             /// The fields that `version` carries, by Kafka's names.
+            #[inline]
             pub fn tree(&self, version: i16) -> Tree {{
                 match self {{ {} }}
             }}

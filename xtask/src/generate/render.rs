@@ -238,6 +238,7 @@ fn message(code: &mut String, schema: &Schema<'_>, bodies: [&str; 3]) -> Result<
                 {encode}
             }}
 
+            #[inline]
             fn tree(&self, {version}: i16) -> Tree {{ {tree} }}
         }}\n",
         name = definition.name,
@@ -274,6 +275,7 @@ fn part(code: &mut String, structure: &Structure, bodies: [&str; 3]) -> Result<(
 
             fn encode(&self, {writer}: &mut Writer, {encode_version}: i16) -> Result<(), EncodeError> {{ {encode} }}
 
+            #[inline]
             fn tree(&self, {version}: i16) -> Tree {{ {tree} }}
         }}\n",
         name = structure.name,

@@ -25,6 +25,7 @@ pub trait Message: Clone + Debug + Default + PartialEq + Send + Sync + 'static {
     fn encode(&self, writer: &mut Writer, version: i16) -> Result<(), EncodeError>;
 
     /// Returns the fields present in `version`, with Kafka's field names.
+    // The generated implementations are `#[inline]`, so only those that a program calls are compiled.
     fn tree(&self, version: i16) -> Tree;
 
     /// Returns the exact number of bytes that [`Message::encode`] writes.

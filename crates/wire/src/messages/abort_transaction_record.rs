@@ -51,6 +51,7 @@ impl Message for AbortTransactionRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         let mut fields = Vec::new();
         if self.reason.is_some() {

@@ -43,6 +43,7 @@ impl Message for AbortedTxn {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("producerId", Tree::from(self.producer_id)),

@@ -65,6 +65,7 @@ impl Message for AccessControlEntryRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("id", Tree::from(self.id)),

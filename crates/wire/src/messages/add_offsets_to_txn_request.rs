@@ -59,6 +59,7 @@ impl Message for AddOffsetsToTxnRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("transactionalId", Tree::from(&self.transactional_id)),

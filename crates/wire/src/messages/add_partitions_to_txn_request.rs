@@ -108,6 +108,7 @@ impl Message for AddPartitionsToTxnRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 4 {
@@ -178,6 +179,7 @@ impl AddPartitionsToTxnTransaction {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("transactionalId", Tree::from(&self.transactional_id)),
@@ -229,6 +231,7 @@ impl AddPartitionsToTxnTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

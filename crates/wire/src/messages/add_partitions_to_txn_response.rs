@@ -87,6 +87,7 @@ impl Message for AddPartitionsToTxnResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("throttleTimeMs", Tree::from(self.throttle_time_ms))];
         if version >= 4 {
@@ -137,6 +138,7 @@ impl AddPartitionsToTxnResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("transactionalId", Tree::from(&self.transactional_id)),
@@ -186,6 +188,7 @@ impl AddPartitionsToTxnTopicResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -232,6 +235,7 @@ impl AddPartitionsToTxnPartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

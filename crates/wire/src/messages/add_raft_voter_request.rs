@@ -76,6 +76,7 @@ impl Message for AddRaftVoterRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("clusterId", Tree::nullable(self.cluster_id.as_ref(), |value| Tree::from(value))),
@@ -122,6 +123,7 @@ impl Listener {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

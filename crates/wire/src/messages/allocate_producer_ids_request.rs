@@ -47,6 +47,7 @@ impl Message for AllocateProducerIdsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("brokerId", Tree::from(self.broker_id)),

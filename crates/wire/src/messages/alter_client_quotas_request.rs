@@ -51,6 +51,7 @@ impl Message for AlterClientQuotasRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("entries", Tree::list(&self.entries, |element| element.tree(version))),
@@ -96,6 +97,7 @@ impl EntryData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("entity", Tree::list(&self.entity, |element| element.tree(version))),
@@ -151,6 +153,7 @@ impl EntityData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("entityType", Tree::from(&self.entity_type)),
@@ -200,6 +203,7 @@ impl OpData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("key", Tree::from(&self.key)),

@@ -53,6 +53,7 @@ impl Message for AlterConfigsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("resources", Tree::list(&self.resources, |element| element.tree(version))),
@@ -103,6 +104,7 @@ impl AlterConfigsResource {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceType", Tree::from(self.resource_type)),
@@ -155,6 +157,7 @@ impl AlterableConfig {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

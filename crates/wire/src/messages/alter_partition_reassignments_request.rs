@@ -63,6 +63,7 @@ impl Message for AlterPartitionReassignmentsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("timeoutMs", Tree::from(self.timeout_ms))];
         if version == 1 {
@@ -104,6 +105,7 @@ impl ReassignableTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -142,6 +144,7 @@ impl ReassignablePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

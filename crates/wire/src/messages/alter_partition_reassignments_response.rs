@@ -68,6 +68,7 @@ impl Message for AlterPartitionReassignmentsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("throttleTimeMs", Tree::from(self.throttle_time_ms))];
         if version == 1 {
@@ -114,6 +115,7 @@ impl ReassignableTopicResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -164,6 +166,7 @@ impl ReassignablePartitionResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -57,6 +57,7 @@ impl Message for AlterPartitionRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("brokerId", Tree::from(self.broker_id)),
@@ -93,6 +94,7 @@ impl TopicData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -161,6 +163,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -214,6 +217,7 @@ impl BrokerState {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("brokerId", Tree::from(self.broker_id)),

@@ -48,6 +48,7 @@ impl Message for AlterReplicaLogDirsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("dirs", Tree::list(&self.dirs, |element| element.tree(version)))])
     }
@@ -91,6 +92,7 @@ impl AlterReplicaLogDir {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("path", Tree::from(&self.path)),
@@ -139,6 +141,7 @@ impl AlterReplicaLogDirTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

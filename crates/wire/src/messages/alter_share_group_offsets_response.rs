@@ -51,6 +51,7 @@ impl Message for AlterShareGroupOffsetsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -97,6 +98,7 @@ impl AlterShareGroupOffsetsResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),
@@ -137,6 +139,7 @@ impl AlterShareGroupOffsetsResponsePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -44,6 +44,7 @@ impl Message for AlterUserScramCredentialsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("deletions", Tree::list(&self.deletions, |element| element.tree(version))),
@@ -79,6 +80,7 @@ impl ScramCredentialDeletion {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -126,6 +128,7 @@ impl ScramCredentialUpsertion {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -42,6 +42,7 @@ impl Message for AlterUserScramCredentialsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -92,6 +93,7 @@ impl AlterUserScramCredentialsResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("user", Tree::from(&self.user)),

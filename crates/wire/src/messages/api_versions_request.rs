@@ -87,6 +87,7 @@ impl Message for ApiVersionsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 3 {

@@ -140,6 +140,7 @@ impl Message for ApiVersionsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -209,6 +210,7 @@ impl ApiVersion {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("apiKey", Tree::from(self.api_key)),
@@ -249,6 +251,7 @@ impl SupportedFeatureKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -289,6 +292,7 @@ impl FinalizedFeatureKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -57,6 +57,7 @@ impl Message for AssignReplicasToDirsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("brokerId", Tree::from(self.broker_id)),
@@ -93,6 +94,7 @@ impl DirectoryData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("id", Tree::from(self.id)),
@@ -128,6 +130,7 @@ impl TopicData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -159,6 +162,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("partitionIndex", Tree::from(self.partition_index))])
     }

@@ -45,6 +45,7 @@ impl Message for AssignReplicasToDirsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -81,6 +82,7 @@ impl DirectoryData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("id", Tree::from(self.id)),
@@ -116,6 +118,7 @@ impl TopicData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -151,6 +154,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -51,6 +51,7 @@ impl Message for BeginTransactionRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         let mut fields = Vec::new();
         if self.name.is_some() {

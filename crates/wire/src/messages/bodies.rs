@@ -566,6 +566,7 @@ impl RequestBody {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::Produce(message) => message.tree(version),
@@ -1873,6 +1874,7 @@ impl ResponseBody {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::Produce(message) => message.tree(version),

@@ -126,6 +126,7 @@ impl Message for BrokerHeartbeatRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("brokerId", Tree::from(self.broker_id)),

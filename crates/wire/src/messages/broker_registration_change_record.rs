@@ -125,6 +125,7 @@ impl Message for BrokerRegistrationChangeRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("brokerId", Tree::from(self.broker_id)),

@@ -36,6 +36,7 @@ impl Message for ClearElrRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("topicName", Tree::from(&self.topic_name))])
     }

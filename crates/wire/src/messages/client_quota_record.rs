@@ -48,6 +48,7 @@ impl Message for ClientQuotaRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("entity", Tree::list(&self.entity, |element| element.tree(version))),
@@ -95,6 +96,7 @@ impl EntityData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("entityType", Tree::from(&self.entity_type)),

@@ -60,6 +60,7 @@ impl Message for ConfigRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceType", Tree::from(self.resource_type)),

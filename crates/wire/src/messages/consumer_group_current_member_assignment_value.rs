@@ -59,6 +59,7 @@ impl Message for ConsumerGroupCurrentMemberAssignmentValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("memberEpoch", Tree::from(self.member_epoch)),
@@ -146,6 +147,7 @@ impl TopicPartitions {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         let mut fields = vec![
             ("topicId", Tree::from(self.topic_id)),

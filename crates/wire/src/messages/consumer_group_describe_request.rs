@@ -41,6 +41,7 @@ impl Message for ConsumerGroupDescribeRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupIds", Tree::list(&self.group_ids, |element| Tree::from(element))),

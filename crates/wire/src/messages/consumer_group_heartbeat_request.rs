@@ -103,6 +103,7 @@ impl Message for ConsumerGroupHeartbeatRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -168,6 +169,7 @@ impl TopicPartitions {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),

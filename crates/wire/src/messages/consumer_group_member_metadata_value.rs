@@ -113,6 +113,7 @@ impl Message for ConsumerGroupMemberMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("instanceId", Tree::nullable(self.instance_id.as_ref(), |value| Tree::from(value))),
@@ -173,6 +174,7 @@ impl ClassicMemberMetadata {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("sessionTimeoutMs", Tree::from(self.session_timeout_ms)),
@@ -211,6 +213,7 @@ impl ClassicProtocol {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -55,6 +55,7 @@ impl Message for ConsumerGroupMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         let mut fields = vec![("epoch", Tree::from(self.epoch))];
         if self.metadata_hash != 0 {

@@ -37,6 +37,7 @@ impl Message for ConsumerGroupPartitionMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("topics", Tree::list(&self.topics, |element| element.tree(version)))])
     }
@@ -80,6 +81,7 @@ impl TopicMetadata {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -120,6 +122,7 @@ impl PartitionMetadata {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partition", Tree::from(self.partition)),

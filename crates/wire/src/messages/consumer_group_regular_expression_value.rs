@@ -44,6 +44,7 @@ impl Message for ConsumerGroupRegularExpressionValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topics", Tree::list(&self.topics, |element| Tree::from(element))),

@@ -39,6 +39,7 @@ impl Message for ConsumerProtocolAssignment {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             (
@@ -73,6 +74,7 @@ impl TopicPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),

@@ -72,6 +72,7 @@ impl Message for ConsumerProtocolSubscription {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("topics", Tree::list(&self.topics, |element| Tree::from(element))),
@@ -117,6 +118,7 @@ impl TopicPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),

@@ -29,6 +29,7 @@ impl Message for ControlRecordTypeSchema {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("type", Tree::from(self.r#type))])
     }

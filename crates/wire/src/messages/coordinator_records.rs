@@ -278,6 +278,7 @@ impl GroupRecordKey {
     }
 
     /// The fields, by Kafka's names.
+    #[inline]
     pub fn tree(&self) -> Tree {
         let version = 0;
         match self {
@@ -769,6 +770,7 @@ impl GroupRecordValue {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::LegacyOffsetCommit(message) => message.tree(version),
@@ -979,6 +981,7 @@ impl TransactionRecordKey {
     }
 
     /// The fields, by Kafka's names.
+    #[inline]
     pub fn tree(&self) -> Tree {
         let version = 0;
         match self {
@@ -1051,6 +1054,7 @@ impl TransactionRecordValue {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::TransactionLog(message) => message.tree(version),
@@ -1120,6 +1124,7 @@ impl ShareRecordKey {
     }
 
     /// The fields, by Kafka's names.
+    #[inline]
     pub fn tree(&self) -> Tree {
         let version = 0;
         match self {
@@ -1206,6 +1211,7 @@ impl ShareRecordValue {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::ShareSnapshot(message) => message.tree(version),

@@ -48,6 +48,7 @@ impl Message for CreateAclsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![(
             "creations",
@@ -128,6 +129,7 @@ impl AclCreation {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceType", Tree::from(self.resource_type)),

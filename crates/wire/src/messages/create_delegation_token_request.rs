@@ -89,6 +89,7 @@ impl Message for CreateDelegationTokenRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version == 3 {
@@ -146,6 +147,7 @@ impl CreatableRenewers {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("principalType", Tree::from(&self.principal_type)),

@@ -56,6 +56,7 @@ impl Message for CreatePartitionsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topics", Tree::list(&self.topics, |element| element.tree(version))),
@@ -121,6 +122,7 @@ impl CreatePartitionsTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -171,6 +173,7 @@ impl CreatePartitionsAssignment {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![(
             "brokerIds",

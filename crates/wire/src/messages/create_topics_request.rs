@@ -66,6 +66,7 @@ impl Message for CreateTopicsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topics", Tree::list(&self.topics, |element| element.tree(version))),
@@ -128,6 +129,7 @@ impl CreatableTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -179,6 +181,7 @@ impl CreatableReplicaAssignment {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -230,6 +233,7 @@ impl CreatableTopicConfig {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

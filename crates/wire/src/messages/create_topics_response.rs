@@ -52,6 +52,7 @@ impl Message for CreateTopicsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -169,6 +170,7 @@ impl CreatableTopicResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("name", Tree::from(&self.name))];
         if version == 7 {
@@ -252,6 +254,7 @@ impl CreatableTopicConfigs {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

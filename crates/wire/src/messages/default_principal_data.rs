@@ -44,6 +44,7 @@ impl Message for DefaultPrincipalData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("type", Tree::from(&self.r#type)),

@@ -60,6 +60,7 @@ impl Message for DelegationTokenRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("owner", Tree::from(&self.owner)),

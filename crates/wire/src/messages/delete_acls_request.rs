@@ -48,6 +48,7 @@ impl Message for DeleteAclsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("filters", Tree::list(&self.filters, |element| element.tree(version)))])
     }
@@ -125,6 +126,7 @@ impl DeleteAclsFilter {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceTypeFilter", Tree::from(self.resource_type_filter)),

@@ -53,6 +53,7 @@ impl Message for DeleteAclsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -116,6 +117,7 @@ impl DeleteAclsFilterResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -210,6 +212,7 @@ impl DeleteAclsMatchingAcl {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),

@@ -49,6 +49,7 @@ impl Message for DeleteGroupsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![(
             "groupsNames",

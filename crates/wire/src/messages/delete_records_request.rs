@@ -52,6 +52,7 @@ impl Message for DeleteRecordsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topics", Tree::list(&self.topics, |element| element.tree(version))),
@@ -99,6 +100,7 @@ impl DeleteRecordsTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -142,6 +144,7 @@ impl DeleteRecordsPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

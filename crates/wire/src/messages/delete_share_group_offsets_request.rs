@@ -43,6 +43,7 @@ impl Message for DeleteShareGroupOffsetsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -74,6 +75,7 @@ impl DeleteShareGroupOffsetsRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("topicName", Tree::from(&self.topic_name))])
     }

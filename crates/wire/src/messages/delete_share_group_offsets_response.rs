@@ -51,6 +51,7 @@ impl Message for DeleteShareGroupOffsetsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -99,6 +100,7 @@ impl DeleteShareGroupOffsetsResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),

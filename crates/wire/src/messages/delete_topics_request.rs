@@ -73,6 +73,7 @@ impl Message for DeleteTopicsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version == 6 {
@@ -114,6 +115,7 @@ impl DeleteTopicState {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::nullable(self.name.as_ref(), |value| Tree::from(value))),

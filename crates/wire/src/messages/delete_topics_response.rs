@@ -53,6 +53,7 @@ impl Message for DeleteTopicsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -130,6 +131,7 @@ impl DeletableTopicResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields =
             vec![("name", Tree::nullable(self.name.as_ref(), |value| Tree::from(value)))];

@@ -86,6 +86,7 @@ impl Message for DescribeAclsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceTypeFilter", Tree::from(self.resource_type_filter)),

@@ -72,6 +72,7 @@ impl Message for DescribeAclsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -142,6 +143,7 @@ impl DescribeAclsResource {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceType", Tree::from(self.resource_type)),
@@ -197,6 +199,7 @@ impl AclDescription {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("principal", Tree::from(&self.principal)),

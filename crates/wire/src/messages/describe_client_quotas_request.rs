@@ -53,6 +53,7 @@ impl Message for DescribeClientQuotasRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("components", Tree::list(&self.components, |element| element.tree(version))),
@@ -113,6 +114,7 @@ impl ComponentData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("entityType", Tree::from(&self.entity_type)),

@@ -73,6 +73,7 @@ impl Message for DescribeClientQuotasResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -128,6 +129,7 @@ impl EntryData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("entity", Tree::list(&self.entity, |element| element.tree(version))),
@@ -183,6 +185,7 @@ impl EntityData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("entityType", Tree::from(&self.entity_type)),
@@ -228,6 +231,7 @@ impl ValueData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("key", Tree::from(&self.key)), ("value", Tree::from(self.value))])
     }

@@ -64,6 +64,7 @@ impl Message for DescribeClusterRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![(
             "includeClusterAuthorizedOperations",

@@ -85,6 +85,7 @@ impl Message for DescribeClusterResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -149,6 +150,7 @@ impl DescribeClusterBroker {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("brokerId", Tree::from(self.broker_id)),

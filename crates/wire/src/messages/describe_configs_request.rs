@@ -61,6 +61,7 @@ impl Message for DescribeConfigsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("resources", Tree::list(&self.resources, |element| element.tree(version))),
@@ -130,6 +131,7 @@ impl DescribeConfigsResource {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("resourceType", Tree::from(self.resource_type)),

@@ -51,6 +51,7 @@ impl Message for DescribeConfigsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -123,6 +124,7 @@ impl DescribeConfigsResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -224,6 +226,7 @@ impl DescribeConfigsResourceResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("name", Tree::from(&self.name)),
@@ -298,6 +301,7 @@ impl DescribeConfigsSynonym {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

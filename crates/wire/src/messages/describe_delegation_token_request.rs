@@ -57,6 +57,7 @@ impl Message for DescribeDelegationTokenRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![(
             "owners",
@@ -104,6 +105,7 @@ impl DescribeDelegationTokenOwner {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("principalType", Tree::from(&self.principal_type)),

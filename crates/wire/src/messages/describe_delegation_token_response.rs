@@ -56,6 +56,7 @@ impl Message for DescribeDelegationTokenResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -159,6 +160,7 @@ impl DescribedDelegationToken {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("principalType", Tree::from(&self.principal_type)),
@@ -223,6 +225,7 @@ impl DescribedDelegationTokenRenewer {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("principalType", Tree::from(&self.principal_type)),

@@ -58,6 +58,7 @@ impl Message for DescribeGroupsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("groups", Tree::list(&self.groups, |element| Tree::from(element)))];
         if version >= 3 {

@@ -53,6 +53,7 @@ impl Message for DescribeGroupsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 1 {
@@ -149,6 +150,7 @@ impl DescribedGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("errorCode", Tree::from(self.error_code))];
         if version == 6 {
@@ -224,6 +226,7 @@ impl DescribedGroupMember {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("memberId", Tree::from(&self.member_id))];
         if version >= 4 {

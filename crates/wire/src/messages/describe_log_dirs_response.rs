@@ -57,6 +57,7 @@ impl Message for DescribeLogDirsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("throttleTimeMs", Tree::from(self.throttle_time_ms))];
         if version >= 3 {
@@ -141,6 +142,7 @@ impl DescribeLogDirsResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -199,6 +201,7 @@ impl DescribeLogDirsTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -250,6 +253,7 @@ impl DescribeLogDirsPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

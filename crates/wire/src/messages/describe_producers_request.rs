@@ -37,6 +37,7 @@ impl Message for DescribeProducersRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("topics", Tree::list(&self.topics, |element| element.tree(version)))])
     }
@@ -72,6 +73,7 @@ impl TopicRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -37,6 +37,7 @@ impl Message for DescribeQuorumRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("topics", Tree::list(&self.topics, |element| element.tree(version)))])
     }
@@ -69,6 +70,7 @@ impl TopicData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),
@@ -100,6 +102,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("partitionIndex", Tree::from(self.partition_index))])
     }

@@ -39,6 +39,7 @@ impl Message for DescribeShareGroupOffsetsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("groups", Tree::list(&self.groups, |element| element.tree(version)))])
     }
@@ -85,6 +86,7 @@ impl DescribeShareGroupOffsetsRequestGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -128,6 +130,7 @@ impl DescribeShareGroupOffsetsRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),

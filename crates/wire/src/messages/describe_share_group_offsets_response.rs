@@ -43,6 +43,7 @@ impl Message for DescribeShareGroupOffsetsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -88,6 +89,7 @@ impl DescribeShareGroupOffsetsResponseGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -134,6 +136,7 @@ impl DescribeShareGroupOffsetsResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),
@@ -202,6 +205,7 @@ impl DescribeShareGroupOffsetsResponsePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -57,6 +57,7 @@ impl Message for DescribeTopicPartitionsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topics", Tree::list(&self.topics, |element| element.tree(version))),
@@ -89,6 +90,7 @@ impl TopicRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("name", Tree::from(&self.name))])
     }
@@ -121,6 +123,7 @@ impl Cursor {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),

@@ -49,6 +49,7 @@ impl Message for DescribeTopicPartitionsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -117,6 +118,7 @@ impl DescribeTopicPartitionsResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -220,6 +222,7 @@ impl DescribeTopicPartitionsResponsePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -272,6 +275,7 @@ impl Cursor {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),

@@ -38,6 +38,7 @@ impl Message for DescribeTransactionsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![(
             "transactionalIds",

@@ -45,6 +45,7 @@ impl Message for DescribeUserScramCredentialsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![(
             "users",
@@ -78,6 +79,7 @@ impl UserName {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("name", Tree::from(&self.name))])
     }

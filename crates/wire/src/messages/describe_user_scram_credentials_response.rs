@@ -62,6 +62,7 @@ impl Message for DescribeUserScramCredentialsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -125,6 +126,7 @@ impl DescribeUserScramCredentialsResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("user", Tree::from(&self.user)),
@@ -168,6 +170,7 @@ impl CredentialInfo {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("mechanism", Tree::from(self.mechanism)),

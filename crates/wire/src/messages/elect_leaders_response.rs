@@ -61,6 +61,7 @@ impl Message for ElectLeadersResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("throttleTimeMs", Tree::from(self.throttle_time_ms))];
         if version >= 1 {
@@ -114,6 +115,7 @@ impl ReplicaElectionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),
@@ -177,6 +179,7 @@ impl PartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionId", Tree::from(self.partition_id)),

@@ -64,6 +64,7 @@ impl Message for EndQuorumEpochRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("clusterId", Tree::nullable(self.cluster_id.as_ref(), |value| Tree::from(value))),
@@ -118,6 +119,7 @@ impl TopicData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),
@@ -192,6 +194,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -241,6 +244,7 @@ impl ReplicaInfo {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("candidateId", Tree::from(self.candidate_id)),
@@ -280,6 +284,7 @@ impl LeaderEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

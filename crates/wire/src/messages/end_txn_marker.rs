@@ -29,6 +29,7 @@ impl Message for EndTxnMarker {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("coordinatorEpoch", Tree::from(self.coordinator_epoch))])
     }

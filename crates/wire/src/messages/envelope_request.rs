@@ -57,6 +57,7 @@ impl Message for EnvelopeRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("requestData", Tree::from(&self.request_data)),

@@ -41,6 +41,7 @@ impl Message for EnvelopeResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             (

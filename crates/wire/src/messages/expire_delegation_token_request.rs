@@ -52,6 +52,7 @@ impl Message for ExpireDelegationTokenRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("hmac", Tree::from(&self.hmac)),

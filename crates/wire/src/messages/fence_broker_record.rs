@@ -40,6 +40,7 @@ impl Message for FenceBrokerRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("id", Tree::from(self.id)), ("epoch", Tree::from(self.epoch))])
     }

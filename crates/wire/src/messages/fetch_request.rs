@@ -164,6 +164,7 @@ impl Message for FetchRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 12 && self.cluster_id.is_some() {
@@ -235,6 +236,7 @@ impl ReplicaState {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("replicaId", Tree::from(self.replica_id)),
@@ -290,6 +292,7 @@ impl FetchTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 12 {
@@ -414,6 +417,7 @@ impl FetchPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("partition", Tree::from(self.partition))];
         if version >= 9 {
@@ -485,6 +489,7 @@ impl ForgottenTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 12 {

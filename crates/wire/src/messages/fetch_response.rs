@@ -95,6 +95,7 @@ impl Message for FetchResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("throttleTimeMs", Tree::from(self.throttle_time_ms))];
         if version >= 7 {
@@ -161,6 +162,7 @@ impl FetchableTopicResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 12 {
@@ -320,6 +322,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -386,6 +389,7 @@ impl EpochEndOffset {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("epoch", Tree::from(self.epoch)),
@@ -427,6 +431,7 @@ impl LeaderIdAndEpoch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderId", Tree::from(self.leader_id)),
@@ -468,6 +473,7 @@ impl SnapshotId {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("endOffset", Tree::from(self.end_offset)),
@@ -511,6 +517,7 @@ impl AbortedTransaction {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("producerId", Tree::from(self.producer_id)),
@@ -554,6 +561,7 @@ impl NodeEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("nodeId", Tree::from(self.node_id)),

@@ -80,6 +80,7 @@ impl Message for FetchSnapshotRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if self.cluster_id.is_some() {
@@ -123,6 +124,7 @@ impl TopicSnapshot {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -189,6 +191,7 @@ impl PartitionSnapshot {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partition", Tree::from(self.partition)),
@@ -230,6 +233,7 @@ impl SnapshotId {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("endOffset", Tree::from(self.end_offset)),

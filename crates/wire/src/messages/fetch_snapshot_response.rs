@@ -74,6 +74,7 @@ impl Message for FetchSnapshotResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -118,6 +119,7 @@ impl TopicSnapshot {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -194,6 +196,7 @@ impl PartitionSnapshot {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("index", Tree::from(self.index)),
@@ -240,6 +243,7 @@ impl SnapshotId {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("endOffset", Tree::from(self.end_offset)),
@@ -275,6 +279,7 @@ impl LeaderIdAndEpoch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderId", Tree::from(self.leader_id)),
@@ -314,6 +319,7 @@ impl NodeEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("nodeId", Tree::from(self.node_id)),

@@ -73,6 +73,7 @@ impl Message for FindCoordinatorRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 3 {

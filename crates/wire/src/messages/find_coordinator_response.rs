@@ -119,6 +119,7 @@ impl Message for FindCoordinatorResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 1 {
@@ -209,6 +210,7 @@ impl Coordinator {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("key", Tree::from(&self.key)),

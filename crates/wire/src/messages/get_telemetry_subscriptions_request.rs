@@ -38,6 +38,7 @@ impl Message for GetTelemetrySubscriptionsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("clientInstanceId", Tree::from(self.client_instance_id))])
     }

@@ -73,6 +73,7 @@ impl Message for GetTelemetrySubscriptionsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),

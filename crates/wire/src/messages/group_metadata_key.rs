@@ -29,6 +29,7 @@ impl Message for GroupMetadataKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("group", Tree::from(&self.group))])
     }

@@ -84,6 +84,7 @@ impl Message for GroupMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("protocolType", Tree::from(&self.protocol_type)),
@@ -180,6 +181,7 @@ impl MemberMetadata {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("memberId", Tree::from(&self.member_id))];
         if version >= 3 {

@@ -63,6 +63,7 @@ impl Message for HeartbeatRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::from(&self.group_id)),

@@ -50,6 +50,7 @@ impl Message for HeartbeatResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 1 {

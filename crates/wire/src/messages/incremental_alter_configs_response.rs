@@ -53,6 +53,7 @@ impl Message for IncrementalAlterConfigsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -118,6 +119,7 @@ impl AlterConfigsResourceResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),

@@ -97,6 +97,7 @@ impl Message for InitProducerIdRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             (

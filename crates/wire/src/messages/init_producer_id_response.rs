@@ -89,6 +89,7 @@ impl Message for InitProducerIdResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),

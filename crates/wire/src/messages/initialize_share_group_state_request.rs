@@ -43,6 +43,7 @@ impl Message for InitializeShareGroupStateRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -78,6 +79,7 @@ impl InitializeStateData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -117,6 +119,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partition", Tree::from(self.partition)),

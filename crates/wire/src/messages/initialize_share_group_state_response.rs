@@ -38,6 +38,7 @@ impl Message for InitializeShareGroupStateResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("results", Tree::list(&self.results, |element| element.tree(version)))])
     }
@@ -70,6 +71,7 @@ impl InitializeStateResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -109,6 +111,7 @@ impl PartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partition", Tree::from(self.partition)),

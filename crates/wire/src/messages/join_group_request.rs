@@ -102,6 +102,7 @@ impl Message for JoinGroupRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -164,6 +165,7 @@ impl JoinGroupRequestProtocol {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -116,6 +116,7 @@ impl Message for JoinGroupResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 2 {
@@ -186,6 +187,7 @@ impl JoinGroupResponseMember {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("memberId", Tree::from(&self.member_id))];
         if version >= 5 {

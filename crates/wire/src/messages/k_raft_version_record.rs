@@ -40,6 +40,7 @@ impl Message for KRaftVersionRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("version", Tree::from(self.version)),

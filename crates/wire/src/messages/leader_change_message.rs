@@ -51,6 +51,7 @@ impl Message for LeaderChangeMessage {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("version", Tree::from(self.version)),
@@ -92,6 +93,7 @@ impl Voter {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("voterId", Tree::from(self.voter_id))];
         if version == 1 {

@@ -69,6 +69,7 @@ impl Message for LeaveGroupRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("groupId", Tree::from(&self.group_id))];
         if version <= 2 {
@@ -124,6 +125,7 @@ impl MemberIdentity {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("memberId", Tree::from(&self.member_id)),

@@ -66,6 +66,7 @@ impl Message for LeaveGroupResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 1 {
@@ -131,6 +132,7 @@ impl MemberResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("memberId", Tree::from(&self.member_id)),

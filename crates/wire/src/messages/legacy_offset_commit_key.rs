@@ -39,6 +39,7 @@ impl Message for LegacyOffsetCommitKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("group", Tree::from(&self.group)),

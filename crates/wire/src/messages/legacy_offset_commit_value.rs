@@ -39,6 +39,7 @@ impl Message for LegacyOffsetCommitValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("offset", Tree::from(self.offset)),

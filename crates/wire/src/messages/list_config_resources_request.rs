@@ -48,6 +48,7 @@ impl Message for ListConfigResourcesRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version == 1 {

@@ -47,6 +47,7 @@ impl Message for ListConfigResourcesResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -94,6 +95,7 @@ impl ConfigResource {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("resourceName", Tree::from(&self.resource_name))];
         if version == 1 {

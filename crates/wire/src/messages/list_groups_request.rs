@@ -71,6 +71,7 @@ impl Message for ListGroupsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 4 {

@@ -66,6 +66,7 @@ impl Message for ListOffsetsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("replicaId", Tree::from(self.replica_id))];
         if version >= 2 {
@@ -118,6 +119,7 @@ impl ListOffsetsTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -178,6 +180,7 @@ impl ListOffsetsPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("partitionIndex", Tree::from(self.partition_index))];
         if version >= 4 {

@@ -53,6 +53,7 @@ impl Message for ListOffsetsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 2 {
@@ -103,6 +104,7 @@ impl ListOffsetsTopicResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -175,6 +177,7 @@ impl ListOffsetsPartitionResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -51,6 +51,7 @@ impl Message for ListPartitionReassignmentsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("timeoutMs", Tree::from(self.timeout_ms)),
@@ -94,6 +95,7 @@ impl ListPartitionReassignmentsTopics {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -76,6 +76,7 @@ impl Message for ListTransactionsRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("stateFilters", Tree::list(&self.state_filters, |element| Tree::from(element))),

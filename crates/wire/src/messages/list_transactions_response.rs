@@ -53,6 +53,7 @@ impl Message for ListTransactionsResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -100,6 +101,7 @@ impl TransactionState {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("transactionalId", Tree::from(&self.transactional_id)),

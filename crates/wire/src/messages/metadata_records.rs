@@ -304,6 +304,7 @@ impl MetadataRecord {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::RegisterBroker(message) => message.tree(version),
@@ -623,6 +624,7 @@ impl RemoteLogMetadataRecord {
     }
 
     /// The fields that `version` carries, by Kafka's names.
+    #[inline]
     pub fn tree(&self, version: i16) -> Tree {
         match self {
             Self::RemoteLogSegmentMetadataRecord(message) => message.tree(version),

@@ -114,6 +114,7 @@ impl Message for MetadataRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![(
             "topics",
@@ -193,6 +194,7 @@ impl MetadataRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 10 {

@@ -107,6 +107,7 @@ impl Message for MetadataResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 3 {
@@ -183,6 +184,7 @@ impl MetadataResponseBroker {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("nodeId", Tree::from(self.node_id)),
@@ -284,6 +286,7 @@ impl MetadataResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -393,6 +396,7 @@ impl MetadataResponsePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),

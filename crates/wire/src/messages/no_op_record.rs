@@ -30,6 +30,7 @@ impl Message for NoOpRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![])
     }

@@ -89,6 +89,7 @@ impl Message for OffsetCommitRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -157,6 +158,7 @@ impl OffsetCommitRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 9 {
@@ -229,6 +231,7 @@ impl OffsetCommitRequestPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -101,6 +101,7 @@ impl Message for OffsetCommitValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("offset", Tree::from(self.offset))];
         if version >= 3 {

@@ -37,6 +37,7 @@ impl Message for OffsetDeleteRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -69,6 +70,7 @@ impl OffsetDeleteRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -94,6 +96,7 @@ impl OffsetDeleteRequestPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("partitionIndex", Tree::from(self.partition_index))])
     }

@@ -116,6 +116,7 @@ impl Message for OffsetFetchRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 7 {
@@ -179,6 +180,7 @@ impl OffsetFetchRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -245,6 +247,7 @@ impl OffsetFetchRequestGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("groupId", Tree::from(&self.group_id))];
         if version >= 9 {
@@ -304,6 +307,7 @@ impl OffsetFetchRequestTopics {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 9 {

@@ -85,6 +85,7 @@ impl Message for OffsetFetchResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 3 {
@@ -143,6 +144,7 @@ impl OffsetFetchResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -215,6 +217,7 @@ impl OffsetFetchResponsePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -262,6 +265,7 @@ impl OffsetFetchResponseGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -307,6 +311,7 @@ impl OffsetFetchResponseTopics {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 9 {
@@ -372,6 +377,7 @@ impl OffsetFetchResponsePartitions {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

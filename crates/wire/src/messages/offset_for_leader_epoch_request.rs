@@ -60,6 +60,7 @@ impl Message for OffsetForLeaderEpochRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 3 {
@@ -109,6 +110,7 @@ impl OffsetForLeaderTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),
@@ -167,6 +169,7 @@ impl OffsetForLeaderPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partition", Tree::from(self.partition)),

@@ -51,6 +51,7 @@ impl Message for OffsetForLeaderEpochResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -98,6 +99,7 @@ impl OffsetForLeaderTopicResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),
@@ -161,6 +163,7 @@ impl EpochEndOffset {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("errorCode", Tree::from(self.error_code)),

@@ -244,6 +244,7 @@ impl Message for PartitionChangeRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionId", Tree::from(self.partition_id)),

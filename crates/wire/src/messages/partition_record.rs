@@ -192,6 +192,7 @@ impl Message for PartitionRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionId", Tree::from(self.partition_id)),

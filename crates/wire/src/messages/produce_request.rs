@@ -62,6 +62,7 @@ impl Message for ProduceRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             (
@@ -123,6 +124,7 @@ impl TopicProduceData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 12 {
@@ -176,6 +178,7 @@ impl PartitionProduceData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("index", Tree::from(self.index)),

@@ -81,6 +81,7 @@ impl Message for ProduceResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("responses", Tree::list(&self.responses, |element| element.tree(version))),
@@ -144,6 +145,7 @@ impl TopicProduceResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 12 {
@@ -272,6 +274,7 @@ impl PartitionProduceResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("index", Tree::from(self.index)),
@@ -338,6 +341,7 @@ impl BatchIndexAndErrorMessage {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("batchIndex", Tree::from(self.batch_index)),
@@ -382,6 +386,7 @@ impl LeaderIdAndEpoch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderId", Tree::from(self.leader_id)),
@@ -425,6 +430,7 @@ impl NodeEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("nodeId", Tree::from(self.node_id)),

@@ -55,6 +55,7 @@ impl Message for ProducerIdsRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("brokerId", Tree::from(self.broker_id)),

@@ -38,6 +38,7 @@ impl Message for ProducerSnapshot {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("crc", Tree::from(self.crc)),
@@ -96,6 +97,7 @@ impl ProducerEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("producerId", Tree::from(self.producer_id)),

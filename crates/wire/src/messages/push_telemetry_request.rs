@@ -55,6 +55,7 @@ impl Message for PushTelemetryRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("clientInstanceId", Tree::from(self.client_instance_id)),

@@ -98,6 +98,7 @@ impl Message for QuorumStateData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version == 0 {
@@ -144,6 +145,7 @@ impl Voter {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("voterId", Tree::from(self.voter_id))])
     }

@@ -37,6 +37,7 @@ impl Message for ReadShareGroupStateResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("results", Tree::list(&self.results, |element| element.tree(version)))])
     }
@@ -70,6 +71,7 @@ impl ReadStateResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -122,6 +124,7 @@ impl PartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("partition", Tree::from(self.partition)),
@@ -172,6 +175,7 @@ impl StateBatch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("firstOffset", Tree::from(self.first_offset)),

@@ -38,6 +38,7 @@ impl Message for ReadShareGroupStateSummaryResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("results", Tree::list(&self.results, |element| element.tree(version)))])
     }
@@ -71,6 +72,7 @@ impl ReadStateSummaryResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -143,6 +145,7 @@ impl PartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partition", Tree::from(self.partition)),

@@ -151,6 +151,7 @@ impl Message for RegisterBrokerRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("brokerId", Tree::from(self.broker_id))];
         if version >= 2 {
@@ -215,6 +216,7 @@ impl BrokerEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -256,6 +258,7 @@ impl BrokerFeature {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -54,6 +54,7 @@ impl Message for RegisterControllerRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("controllerId", Tree::from(self.controller_id)),
@@ -100,6 +101,7 @@ impl ControllerEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -141,6 +143,7 @@ impl ControllerFeature {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -99,6 +99,7 @@ impl Message for RemoteLogSegmentMetadataRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("remoteLogSegmentId", self.remote_log_segment_id.tree(version)),
@@ -152,6 +153,7 @@ impl RemoteLogSegmentIdEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicIdPartition", self.topic_id_partition.tree(version)),
@@ -191,6 +193,7 @@ impl TopicIdPartitionEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -227,6 +230,7 @@ impl SegmentLeaderEpochEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderEpoch", Tree::from(self.leader_epoch)),

@@ -99,6 +99,7 @@ impl Message for RemoteLogSegmentMetadataSnapshotRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("segmentId", Tree::from(self.segment_id)),
@@ -152,6 +153,7 @@ impl SegmentLeaderEpochEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderEpoch", Tree::from(self.leader_epoch)),

@@ -54,6 +54,7 @@ impl Message for RemoteLogSegmentMetadataUpdateRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("remoteLogSegmentId", self.remote_log_segment_id.tree(version)),
@@ -95,6 +96,7 @@ impl RemoteLogSegmentIdEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicIdPartition", self.topic_id_partition.tree(version)),
@@ -134,6 +136,7 @@ impl TopicIdPartitionEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

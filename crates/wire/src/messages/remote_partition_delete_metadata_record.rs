@@ -49,6 +49,7 @@ impl Message for RemotePartitionDeleteMetadataRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicIdPartition", self.topic_id_partition.tree(version)),
@@ -90,6 +91,7 @@ impl TopicIdPartitionEntry {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -34,6 +34,7 @@ impl Message for RemoveAccessControlEntryRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("id", Tree::from(self.id))])
     }

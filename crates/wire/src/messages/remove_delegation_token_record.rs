@@ -36,6 +36,7 @@ impl Message for RemoveDelegationTokenRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("tokenId", Tree::from(&self.token_id))])
     }

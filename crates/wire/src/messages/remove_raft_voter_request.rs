@@ -57,6 +57,7 @@ impl Message for RemoveRaftVoterRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("clusterId", Tree::nullable(self.cluster_id.as_ref(), |value| Tree::from(value))),

@@ -37,6 +37,7 @@ impl Message for RemoveTopicRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("topicId", Tree::from(self.topic_id))])
     }

@@ -40,6 +40,7 @@ impl Message for RemoveUserScramCredentialRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -68,6 +68,7 @@ impl Message for RequestHeader {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("requestApiKey", Tree::from(self.request_api_key)),

@@ -44,6 +44,7 @@ impl Message for ResponseHeader {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("correlationId", Tree::from(self.correlation_id))])
     }

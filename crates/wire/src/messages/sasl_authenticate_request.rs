@@ -48,6 +48,7 @@ impl Message for SaslAuthenticateRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("authBytes", Tree::from(&self.auth_bytes))])
     }

@@ -73,6 +73,7 @@ impl Message for SaslAuthenticateResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),

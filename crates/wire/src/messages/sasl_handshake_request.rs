@@ -30,6 +30,7 @@ impl Message for SaslHandshakeRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("mechanism", Tree::from(&self.mechanism))])
     }

@@ -71,6 +71,7 @@ impl Message for ShareAcknowledgeRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::nullable(self.group_id.as_ref(), |value| Tree::from(value))),
@@ -113,6 +114,7 @@ impl AcknowledgeTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -151,6 +153,7 @@ impl AcknowledgePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -196,6 +199,7 @@ impl AcknowledgementBatch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("firstOffset", Tree::from(self.first_offset)),

@@ -62,6 +62,7 @@ impl Message for ShareAcknowledgeResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -110,6 +111,7 @@ impl ShareAcknowledgeTopicResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -153,6 +155,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -193,6 +196,7 @@ impl LeaderIdAndEpoch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderId", Tree::from(self.leader_id)),
@@ -236,6 +240,7 @@ impl NodeEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("nodeId", Tree::from(self.node_id)),

@@ -111,6 +111,7 @@ impl Message for ShareFetchRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::nullable(self.group_id.as_ref(), |value| Tree::from(value))),
@@ -164,6 +165,7 @@ impl FetchTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -208,6 +210,7 @@ impl FetchPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("partitionIndex", Tree::from(self.partition_index))];
         fields.push((
@@ -252,6 +255,7 @@ impl AcknowledgementBatch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("firstOffset", Tree::from(self.first_offset)),
@@ -294,6 +298,7 @@ impl ForgottenTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),

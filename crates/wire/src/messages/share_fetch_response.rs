@@ -60,6 +60,7 @@ impl Message for ShareFetchResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -102,6 +103,7 @@ impl ShareFetchableTopicResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -164,6 +166,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -214,6 +217,7 @@ impl LeaderIdAndEpoch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderId", Tree::from(self.leader_id)),
@@ -253,6 +257,7 @@ impl AcquiredRecords {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("firstOffset", Tree::from(self.first_offset)),
@@ -297,6 +302,7 @@ impl NodeEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("nodeId", Tree::from(self.node_id)),

@@ -52,6 +52,7 @@ impl Message for ShareGroupCurrentMemberAssignmentValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("memberEpoch", Tree::from(self.member_epoch)),
@@ -95,6 +96,7 @@ impl TopicPartitions {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),

@@ -62,6 +62,7 @@ impl Message for ShareGroupMemberMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("rackId", Tree::nullable(self.rack_id.as_ref(), |value| Tree::from(value))),

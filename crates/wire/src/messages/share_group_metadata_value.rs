@@ -40,6 +40,7 @@ impl Message for ShareGroupMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("epoch", Tree::from(self.epoch)),

@@ -29,6 +29,7 @@ impl Message for ShareGroupStatePartitionMetadataKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("groupId", Tree::from(&self.group_id))])
     }

@@ -40,6 +40,7 @@ impl Message for ShareGroupTargetAssignmentMemberValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![(
             "topicPartitions",
@@ -78,6 +79,7 @@ impl TopicPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),

@@ -99,6 +99,7 @@ impl Message for ShareSnapshotValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("snapshotEpoch", Tree::from(self.snapshot_epoch)),
@@ -154,6 +155,7 @@ impl StateBatch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("firstOffset", Tree::from(self.first_offset)),

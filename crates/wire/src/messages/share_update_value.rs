@@ -84,6 +84,7 @@ impl Message for ShareUpdateValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("snapshotEpoch", Tree::from(self.snapshot_epoch)),
@@ -136,6 +137,7 @@ impl StateBatch {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("firstOffset", Tree::from(self.first_offset)),

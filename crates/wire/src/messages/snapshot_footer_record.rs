@@ -33,6 +33,7 @@ impl Message for SnapshotFooterRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("version", Tree::from(self.version))])
     }

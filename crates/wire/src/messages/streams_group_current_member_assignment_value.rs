@@ -80,6 +80,7 @@ impl Message for StreamsGroupCurrentMemberAssignmentValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("memberEpoch", Tree::from(self.member_epoch)),
@@ -174,6 +175,7 @@ impl TaskIds {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         let mut fields = vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),

@@ -52,6 +52,7 @@ impl Message for StreamsGroupDescribeRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupIds", Tree::list(&self.group_ids, |element| Tree::from(element))),

@@ -40,6 +40,7 @@ impl Message for StreamsGroupDescribeResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -156,6 +157,7 @@ impl DescribedGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -221,6 +223,7 @@ impl Topology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("epoch", Tree::from(self.epoch)),
@@ -281,6 +284,7 @@ impl Subtopology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -386,6 +390,7 @@ impl Member {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("memberId", Tree::from(&self.member_id)),
@@ -437,6 +442,7 @@ impl Endpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("host", Tree::from(&self.host)), ("port", Tree::from(self.port))])
     }
@@ -473,6 +479,7 @@ impl TaskOffset {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -516,6 +523,7 @@ impl Assignment {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("activeTasks", Tree::list(&self.active_tasks, |element| element.tree(version))),
@@ -555,6 +563,7 @@ impl TaskIds {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -590,6 +599,7 @@ impl KeyValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("key", Tree::from(&self.key)), ("value", Tree::from(&self.value))])
     }
@@ -631,6 +641,7 @@ impl TopicInfo {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -673,6 +684,7 @@ impl TopologyDescription {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologies", Tree::list(&self.subtopologies, |element| element.tree(version))),
@@ -709,6 +721,7 @@ impl TopologyDescriptionSubtopology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -760,6 +773,7 @@ impl TopologyDescriptionNode {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -799,6 +813,7 @@ impl TopologyDescriptionGlobalStore {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("source", self.source.tree(version)),

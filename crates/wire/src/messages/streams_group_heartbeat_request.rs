@@ -148,6 +148,7 @@ impl Message for StreamsGroupHeartbeatRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -232,6 +233,7 @@ impl Topology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("epoch", Tree::from(self.epoch)),
@@ -300,6 +302,7 @@ impl Subtopology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -368,6 +371,7 @@ impl CopartitionGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("sourceTopics", Tree::list(&self.source_topics, |element| Tree::from(*element))),
@@ -410,6 +414,7 @@ impl KeyValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("key", Tree::from(&self.key)), ("value", Tree::from(&self.value))])
     }
@@ -451,6 +456,7 @@ impl TopicInfo {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -488,6 +494,7 @@ impl Endpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("host", Tree::from(&self.host)), ("port", Tree::from(self.port))])
     }
@@ -524,6 +531,7 @@ impl TaskOffset {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -563,6 +571,7 @@ impl TaskIds {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),

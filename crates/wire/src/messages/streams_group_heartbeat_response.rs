@@ -152,6 +152,7 @@ impl Message for StreamsGroupHeartbeatResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -252,6 +253,7 @@ impl EndpointToPartitions {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("userEndpoint", self.user_endpoint.tree(version)),
@@ -294,6 +296,7 @@ impl Status {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("statusCode", Tree::from(self.status_code)),
@@ -332,6 +335,7 @@ impl TopicPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),
@@ -370,6 +374,7 @@ impl TaskIds {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -405,6 +410,7 @@ impl Endpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("host", Tree::from(&self.host)), ("port", Tree::from(self.port))])
     }

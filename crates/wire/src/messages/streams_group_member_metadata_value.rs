@@ -87,6 +87,7 @@ impl Message for StreamsGroupMemberMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("instanceId", Tree::nullable(self.instance_id.as_ref(), |value| Tree::from(value))),
@@ -132,6 +133,7 @@ impl Endpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("host", Tree::from(&self.host)), ("port", Tree::from(self.port))])
     }
@@ -164,6 +166,7 @@ impl KeyValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("key", Tree::from(&self.key)), ("value", Tree::from(&self.value))])
     }

@@ -125,6 +125,7 @@ impl Message for StreamsGroupMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("epoch", Tree::from(self.epoch)),
@@ -184,6 +185,7 @@ impl LastAssignmentConfig {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("key", Tree::from(&self.key)), ("value", Tree::from(&self.value))])
     }

@@ -32,6 +32,7 @@ impl Message for StreamsGroupTargetAssignmentMemberKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),

@@ -47,6 +47,7 @@ impl Message for StreamsGroupTargetAssignmentMemberValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("activeTasks", Tree::list(&self.active_tasks, |element| element.tree(version))),
@@ -86,6 +87,7 @@ impl TaskIds {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),

@@ -58,6 +58,7 @@ impl Message for StreamsGroupTargetAssignmentMetadataValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         let mut fields = vec![("assignmentEpoch", Tree::from(self.assignment_epoch))];
         if self.assignment_timestamp != 0 {

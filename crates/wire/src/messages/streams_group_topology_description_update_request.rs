@@ -49,6 +49,7 @@ impl Message for StreamsGroupTopologyDescriptionUpdateRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -91,6 +92,7 @@ impl TopologyDescription {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologies", Tree::list(&self.subtopologies, |element| element.tree(version))),
@@ -127,6 +129,7 @@ impl TopologyDescriptionSubtopology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -178,6 +181,7 @@ impl TopologyDescriptionNode {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -217,6 +221,7 @@ impl TopologyDescriptionGlobalStore {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("source", self.source.tree(version)),

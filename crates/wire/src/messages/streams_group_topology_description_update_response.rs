@@ -44,6 +44,7 @@ impl Message for StreamsGroupTopologyDescriptionUpdateResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),

@@ -41,6 +41,7 @@ impl Message for StreamsGroupTopologyValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("epoch", Tree::from(self.epoch)),
@@ -109,6 +110,7 @@ impl Subtopology {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("subtopologyId", Tree::from(&self.subtopology_id)),
@@ -177,6 +179,7 @@ impl CopartitionGroup {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("sourceTopics", Tree::list(&self.source_topics, |element| Tree::from(*element))),
@@ -219,6 +222,7 @@ impl TopicConfig {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("key", Tree::from(&self.key)), ("value", Tree::from(&self.value))])
     }
@@ -260,6 +264,7 @@ impl TopicInfo {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

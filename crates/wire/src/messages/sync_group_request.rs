@@ -83,6 +83,7 @@ impl Message for SyncGroupRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("groupId", Tree::from(&self.group_id)),
@@ -150,6 +151,7 @@ impl SyncGroupRequestAssignment {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("memberId", Tree::from(&self.member_id)),

@@ -69,6 +69,7 @@ impl Message for SyncGroupResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version >= 1 {

@@ -41,6 +41,7 @@ impl Message for TopicRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("name", Tree::from(&self.name)), ("topicId", Tree::from(self.topic_id))])
     }

@@ -29,6 +29,7 @@ impl Message for TransactionLogKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("transactionalId", Tree::from(&self.transactional_id))])
     }

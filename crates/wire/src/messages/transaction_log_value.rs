@@ -166,6 +166,7 @@ impl Message for TransactionLogValue {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![("producerId", Tree::from(self.producer_id))];
         if version == 1 && self.previous_producer_id != -1 {
@@ -239,6 +240,7 @@ impl PartitionsSchema {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("topic", Tree::from(&self.topic)),

@@ -109,6 +109,7 @@ impl Message for TxnOffsetCommitRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("transactionalId", Tree::from(&self.transactional_id)),
@@ -184,6 +185,7 @@ impl TxnOffsetCommitRequestTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 5 {
@@ -256,6 +258,7 @@ impl TxnOffsetCommitRequestPartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("partitionIndex", Tree::from(self.partition_index)),

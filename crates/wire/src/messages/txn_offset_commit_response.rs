@@ -53,6 +53,7 @@ impl Message for TxnOffsetCommitResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -109,6 +110,7 @@ impl TxnOffsetCommitResponseTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = Vec::new();
         if version <= 5 {
@@ -157,6 +159,7 @@ impl TxnOffsetCommitResponsePartition {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

@@ -40,6 +40,7 @@ impl Message for UnregisterBrokerRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("brokerId", Tree::from(self.broker_id)),

@@ -37,6 +37,7 @@ impl Message for UnregisterBrokerRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("brokerId", Tree::from(self.broker_id))])
     }

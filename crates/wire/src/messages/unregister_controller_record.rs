@@ -36,6 +36,7 @@ impl Message for UnregisterControllerRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("controllerId", Tree::from(self.controller_id))])
     }

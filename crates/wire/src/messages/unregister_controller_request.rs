@@ -37,6 +37,7 @@ impl Message for UnregisterControllerRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("controllerId", Tree::from(self.controller_id))])
     }

@@ -63,6 +63,7 @@ impl Message for UpdateFeaturesRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("timeoutMs", Tree::from(self.timeout_ms)),
@@ -130,6 +131,7 @@ impl FeatureUpdateKey {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("feature", Tree::from(&self.feature)),

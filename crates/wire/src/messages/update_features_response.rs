@@ -66,6 +66,7 @@ impl Message for UpdateFeaturesResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -124,6 +125,7 @@ impl UpdatableFeatureResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("feature", Tree::from(&self.feature)),

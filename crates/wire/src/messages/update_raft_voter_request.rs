@@ -72,6 +72,7 @@ impl Message for UpdateRaftVoterRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("clusterId", Tree::nullable(self.cluster_id.as_ref(), |value| Tree::from(value))),
@@ -115,6 +116,7 @@ impl Listener {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -151,6 +153,7 @@ impl KRaftVersionFeature {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("minSupportedVersion", Tree::from(self.min_supported_version)),

@@ -62,6 +62,7 @@ impl Message for UpdateRaftVoterResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("throttleTimeMs", Tree::from(self.throttle_time_ms)),
@@ -121,6 +122,7 @@ impl CurrentLeader {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("leaderId", Tree::from(self.leader_id)),

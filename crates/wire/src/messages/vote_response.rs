@@ -70,6 +70,7 @@ impl Message for VoteResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("errorCode", Tree::from(self.error_code)),
@@ -112,6 +113,7 @@ impl TopicData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicName", Tree::from(&self.topic_name)),
@@ -159,6 +161,7 @@ impl PartitionData {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),
@@ -201,6 +204,7 @@ impl NodeEndpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("nodeId", Tree::from(self.node_id)),

@@ -41,6 +41,7 @@ impl Message for VotersRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("version", Tree::from(self.version)),
@@ -84,6 +85,7 @@ impl Voter {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("voterId", Tree::from(self.voter_id)),
@@ -125,6 +127,7 @@ impl Endpoint {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -161,6 +164,7 @@ impl KRaftVersionFeature {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("minSupportedVersion", Tree::from(self.min_supported_version)),

@@ -37,6 +37,7 @@ impl Message for WriteShareGroupStateResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("results", Tree::list(&self.results, |element| element.tree(version)))])
     }
@@ -69,6 +70,7 @@ impl WriteStateResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("topicId", Tree::from(self.topic_id)),
@@ -108,6 +110,7 @@ impl PartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partition", Tree::from(self.partition)),

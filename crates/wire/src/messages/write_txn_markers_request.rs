@@ -37,6 +37,7 @@ impl Message for WriteTxnMarkersRequest {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("markers", Tree::list(&self.markers, |element| element.tree(version)))])
     }
@@ -88,6 +89,7 @@ impl WritableTxnMarker {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         let mut fields = vec![
             ("producerId", Tree::from(self.producer_id)),
@@ -133,6 +135,7 @@ impl WritableTxnMarkerTopic {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),

@@ -37,6 +37,7 @@ impl Message for WriteTxnMarkersResponse {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![("markers", Tree::list(&self.markers, |element| element.tree(version)))])
     }
@@ -70,6 +71,7 @@ impl WritableTxnMarkerResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("producerId", Tree::from(self.producer_id)),
@@ -107,6 +109,7 @@ impl WritableTxnMarkerTopicResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, version: i16) -> Tree {
         Tree::Struct(vec![
             ("name", Tree::from(&self.name)),
@@ -142,6 +145,7 @@ impl WritableTxnMarkerPartitionResult {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![
             ("partitionIndex", Tree::from(self.partition_index)),

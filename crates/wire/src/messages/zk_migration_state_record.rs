@@ -36,6 +36,7 @@ impl Message for ZkMigrationStateRecord {
         Ok(())
     }
 
+    #[inline]
     fn tree(&self, _version: i16) -> Tree {
         Tree::Struct(vec![("zkMigrationState", Tree::from(self.zk_migration_state))])
     }
