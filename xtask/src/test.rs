@@ -1,4 +1,5 @@
-//! `cargo xtask test`: runs every Rust test in the workspace, and the recorded cases.
+//! `cargo xtask test`: runs every Rust test in the workspace and the recorded cases, with overflow
+//! checks and debug assertions.
 //!
 //! It needs cargo and a C compiler, and installs nothing. Tests with real clients run in
 //! `cargo xtask clients`. With `--changed`, only the targets that the changed files can affect are
@@ -6,22 +7,38 @@
 
 mod binaries;
 mod changed;
+mod process;
+mod runner;
 mod skips;
 
+use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result};
-use harness::{Report, ReportEntry, cargo};
+use anyhow::{Context as _, Result, ensure};
+use harness::{Report, ReportEntry, cargo, parse_summary_line};
 
-use self::binaries::{Binary, Results};
+use self::binaries::{Binary, Test};
+use self::runner::{Limits, Results};
 use self::skips::AllowedSkips;
 pub use self::skips::MARKER as SKIP_MARKER;
+
+/// The targets with the slowest tests. They start first, so that none ends up running alone.
+const SLOW_TARGETS: [&str; 3] = ["seeds", "scenarios", "system"];
 
 /// Options for `cargo xtask test`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
+    /// Run only the tests whose name, such as cli/system::crash::NAME, contains one of these strings
+    #[arg(value_name = "FILTER")]
+    filters: Vec<String>,
+    /// Number of tests to run at once [default: two per core, and one more]
+    #[arg(long, value_name = "N")]
+    jobs: Option<NonZeroUsize>,
+    /// Kill and fail a test that runs longer than this
+    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    timeout: u64,
     /// Run only the tests that changed and untracked files can affect
     #[arg(long)]
     changed: bool,
@@ -31,6 +48,20 @@ pub struct Options {
     /// Print the selected tests and why they were selected, without running them
     #[arg(long, requires = "changed")]
     list: bool,
+}
+
+impl Options {
+    fn limits(&self) -> Limits {
+        // Most of the slow tests spend half of their time waiting for other processes.
+        let default_jobs = 2 * std::thread::available_parallelism().map_or(1, usize::from) + 1;
+        let jobs = self.jobs.map_or(default_jobs, usize::from);
+        Limits { jobs, timeout: Duration::from_secs(self.timeout) }
+    }
+
+    fn selects(&self, test: &Test<'_>) -> bool {
+        let name = test.to_string();
+        self.filters.is_empty() || self.filters.iter().any(|filter| name.contains(filter))
+    }
 }
 
 /// The part of the workspace that a run builds and tests.
@@ -57,28 +88,38 @@ impl Scope {
 /// Runs every stage, even after a failure, and returns an error if any stage failed.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     if !options.changed {
-        return run_stages(root, &Scope::workspace());
+        return run_stages(root, &Scope::workspace(), options);
     }
     match changed::scope(root, options.since.as_deref())? {
-        Some(scope) if !options.list => run_stages(root, &scope),
+        Some(scope) if !options.list => run_stages(root, &scope, options),
         _ => Ok(()),
     }
 }
 
-fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
+fn run_stages(root: &Path, scope: &Scope, options: &Options) -> Result<()> {
     let started_at = Instant::now();
     let allowed = AllowedSkips::read(root)?;
     let mut report = Report::default();
     // When no targets are selected, cargo builds each example once, as the program that the test
     // suites run.
     let mut build = cargo(root, &["test", "--no-run", "--message-format=json-render-diagnostics"]);
-    build.arg("--quiet").args(&scope.targets);
+    build.args(&scope.targets);
     println!("== building the tests");
     let mut binaries = binaries::compiled(build)?;
     println!("== {:5.1} min  build", started_at.elapsed().as_secs_f64() / 60.0);
     binaries.retain(|binary| scope.includes(binary));
-    tests(binaries, &allowed, &mut report)?;
-    if let Some(packages) = &scope.doc_packages {
+    binaries.sort_by_key(|binary| !SLOW_TARGETS.contains(&binary.name.as_str()));
+    let mut tests = Vec::new();
+    for binary in &binaries {
+        tests.extend(binary.tests()?.into_iter().filter(|test| options.selects(test)));
+    }
+    let is_filtered = !options.filters.is_empty();
+    ensure!(!is_filtered || !tests.is_empty(), "no test matches {}", options.filters.join(" or "));
+    run_tests(&tests, options.limits(), &allowed, &mut report)?;
+    if !cfg!(target_os = "linux") {
+        report.add_skipped_test("cli/system and cli/scenarios: they need Linux".to_owned());
+    }
+    if let Some(packages) = scope.doc_packages.as_ref().filter(|_| !is_filtered) {
         let mut command = cargo(root, &["test", "--quiet", "--no-fail-fast", "--doc"]);
         command.args(packages);
         report.add(documentation(command)?);
@@ -86,11 +127,16 @@ fn run_stages(root: &Path, scope: &Scope) -> Result<()> {
     report.finish(false, started_at.elapsed())
 }
 
-/// Runs the test binaries. In CI, a skipped test fails unless it is `allowed`.
-fn tests(binaries: Vec<Binary>, allowed: &AllowedSkips, report: &mut Report) -> Result<()> {
-    println!("== tests: {} binaries", binaries.len());
+/// Runs the tests. In CI, a skipped test fails unless it is `allowed`.
+fn run_tests(
+    tests: &[Test<'_>],
+    limits: Limits,
+    allowed: &AllowedSkips,
+    report: &mut Report,
+) -> Result<()> {
+    println!("== running {} tests, {} at once", tests.len(), limits.jobs);
     let started_at = Instant::now();
-    let Results { passed, mut failed, skipped, cases } = binaries::run(binaries)?;
+    let Results { passed, mut failed, skipped, cases, .. } = runner::run(tests, limits)?;
     report.set_cases(cases);
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     for skip in skipped {
@@ -117,7 +163,9 @@ fn documentation(mut command: Command) -> Result<ReportEntry> {
     let result = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
     let output = String::from_utf8_lossy(&result.stdout);
     println!("{output}");
-    let (passed, mut failed) = binaries::counts(&output);
+    let summaries = output.lines().filter_map(parse_summary_line);
+    let (passed, mut failed) =
+        summaries.fold((0, 0), |sum, (passed, failed)| (sum.0 + passed, sum.1 + failed));
     // An example that does not compile may not produce a summary line.
     if !result.status.success() && failed == 0 {
         failed = 1;

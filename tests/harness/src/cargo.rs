@@ -1,7 +1,4 @@
 //! Paths in the work tree, and cargo commands that build it.
-//!
-//! Clippy's driver is the compiler plus lints. The test build uses it throughout, so everything is
-//! compiled only once.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -10,6 +7,12 @@ use anyhow::{Context as _, Result, ensure};
 
 /// Arguments for clippy's driver, each followed by the separator that `cargo clippy` uses.
 const LINT_LEVEL: &str = "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__";
+
+/// `.ci/run` sets the same variables, so that `cargo test` shares its build with the later steps.
+const TEST_CHECKS: [(&str, &str); 2] = [
+    ("CARGO_PROFILE_TEST_DEBUG_ASSERTIONS", "true"),
+    ("CARGO_PROFILE_TEST_OVERFLOW_CHECKS", "true"),
+];
 
 /// Returns the root of the work tree in which this crate was compiled.
 pub fn root() -> &'static Path {
@@ -44,10 +47,11 @@ pub fn log_directory(root: &Path) -> PathBuf {
     root.join("target/conformance")
 }
 
-/// Returns a cargo command that runs in the project root.
+/// Returns a cargo command that runs in the project root. Unlike plain `cargo test`, it builds tests
+/// with overflow checks and debug assertions.
 pub fn cargo(root: &Path, arguments: &[&str]) -> Command {
     let mut command = Command::new("cargo");
-    command.args(arguments).current_dir(root);
+    command.args(arguments).current_dir(root).envs(TEST_CHECKS);
     // `cargo xtask` inherits these variables from cargo, and ring's build script watches them. If
     // they were passed on, ring and everything that depends on it would be recompiled after each
     // cargo command run from a shell.

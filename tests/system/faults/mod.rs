@@ -16,7 +16,6 @@ mod shapes;
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use rustix::process::Signal;
@@ -31,9 +30,6 @@ use crate::harness::probe::Probe;
 use crate::harness::random::Random;
 use crate::harness::timing::repeat_if_slow;
 use crate::harness::wait::until;
-
-/// Keeps the clusters of [`shapes`] from competing with the test that measures failovers.
-static EXCLUSIVE: Mutex<()> = Mutex::new(());
 
 const PROBED: &str = "probed";
 
@@ -126,7 +122,7 @@ impl<'a> FaultInjectors<'a> {
 
 #[test]
 fn faults_of_one_node_cost_no_record_and_little_time() {
-    let _exclusive = EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = run_exclusively();
     let name = "faults::faults_of_one_node_cost_no_record_and_little_time";
     let network = match PrivateNetwork::enter(name) {
         NetworkMode::Own(network) => Some(network),
@@ -262,4 +258,13 @@ fn inject(
         cluster.wait_for_isr_size(topic, 0, 3);
     }
     downtime
+}
+
+/// Keeps the clusters of [`shapes`] from competing with the test that measures failovers, until the
+/// file is dropped. The tests may run in different processes.
+fn run_exclusively() -> std::fs::File {
+    let path = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).join("faults.lock");
+    let file = std::fs::File::create(path).expect("cargo creates the directory");
+    file.lock().expect("the file system supports locks");
+    file
 }

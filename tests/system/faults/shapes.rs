@@ -30,8 +30,8 @@ mod run;
 mod shape;
 
 use std::net::Ipv4Addr;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, PoisonError};
 use std::thread;
 use std::time::Instant;
 
@@ -48,7 +48,7 @@ const DEFAULT_JOBS: u64 = 3;
 
 #[test]
 fn clusters_of_any_shape_keep_what_they_acknowledged() {
-    let _exclusive = super::EXCLUSIVE.lock().unwrap_or_else(PoisonError::into_inner);
+    let _exclusive = super::run_exclusively();
     let first_seed = variable("OTTLA_TEST_SEED").unwrap_or(1);
     let seeds = variable("OTTLA_TEST_ROUNDS").unwrap_or(DEFAULT_SEEDS);
     let jobs = variable("OTTLA_TEST_JOBS").unwrap_or(DEFAULT_JOBS);

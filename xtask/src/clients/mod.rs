@@ -83,7 +83,7 @@ pub fn build_programs(root: &Path, binary: Option<&Path>) -> Result<Programs> {
     Ok(Programs { ottla, judges: programs::build(root, programs::JUDGES)? })
 }
 
-/// Builds the node as `cargo test` does, with debug assertions, and returns its path. Nothing is
+/// Builds the node as `cargo xtask test` does, with debug assertions, and returns its path. Nothing is
 /// compiled if the tests have already run.
 ///
 /// This also builds the other programs that the suites need. Building only the binary would omit

@@ -1,8 +1,7 @@
 //! Tests that return without running, because a server or a system facility is missing.
 //!
 //! Rust's test harness cannot skip a test at run time. Instead, the test, or the function that
-//! looks for its server, prints a `skipped: REASON` line and returns. With `--show-output`, the
-//! harness lists each passing test's output, which ties the line to its test.
+//! looks for its server, prints a `skipped: REASON` line and returns.
 
 use std::fmt;
 use std::path::Path;
@@ -15,9 +14,6 @@ pub const LIST: &str = "tests/skipped-in-ci.txt";
 /// The start of the line that a skipped test prints.
 pub const MARKER: &str = "skipped: ";
 
-/// The line printed before the passing tests' output, and again before their names.
-const SUCCESSES: &str = "\nsuccesses:\n";
-
 /// A skipped test.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Skip {
@@ -26,36 +22,18 @@ pub struct Skip {
     reason: String,
 }
 
+impl Skip {
+    /// Returns the skip that the output of a passing test reports, if any.
+    pub fn find(test: String, output: &str) -> Option<Skip> {
+        let reason = output.lines().find_map(|line| line.strip_prefix(MARKER))?;
+        Some(Skip { test, reason: reason.to_owned() })
+    }
+}
+
 impl fmt::Display for Skip {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "{}: {}", self.test, self.reason)
     }
-}
-
-/// Finds the skipped tests in a binary's standard output. Also returns that output without the part
-/// that `--show-output` adds.
-pub fn extract(binary: &str, stdout: &str) -> (String, Vec<Skip>) {
-    let Some((before, rest)) = stdout.split_once(SUCCESSES) else {
-        let reason = stdout.lines().find_map(|line| line.strip_prefix(MARKER));
-        let skip = reason.map(|reason| Skip { test: binary.to_owned(), reason: reason.to_owned() });
-        return (stdout.to_owned(), skip.into_iter().collect());
-    };
-    let (outputs, names) = rest.rsplit_once(SUCCESSES).unwrap_or(("", rest));
-    let mut skips = Vec::new();
-    let mut current = None;
-    for line in outputs.lines() {
-        let header = line.strip_prefix("---- ").and_then(|rest| rest.strip_suffix(" stdout ----"));
-        if header.is_some() {
-            current = header;
-        } else if let Some(reason) = line.strip_prefix(MARKER)
-            && let Some(test) = current.take()
-        {
-            skips.push(Skip { test: format!("{binary}::{test}"), reason: reason.to_owned() });
-        }
-    }
-    let after: String =
-        names.split_inclusive('\n').skip_while(|line| line.starts_with("    ")).collect();
-    (format!("{before}{after}"), skips)
 }
 
 /// The tests that CI may skip.
@@ -96,22 +74,11 @@ mod tests {
     }
 
     #[test]
-    fn only_passed_tests_with_the_marker_are_skipped() {
-        let stdout = "...F\nsuccesses:\n\n---- a stdout ----\n3 rows skipped: bad\n\n\
-                      ---- b::c stdout ----\nseed 1\nskipped: no minio\nskipped: no redis\n\n\
-                      \nsuccesses:\n    a\n    b::c\n    d\n\
-                      \nfailures:\n\n---- e stdout ----\nskipped: no mysqld\n\ntest result: FAILED.\n";
-        let (rest, skips) = extract("cli/clients", stdout);
-        assert_eq!(skips, [skip("cli/clients::b::c", "no minio")]);
-        assert_eq!(
-            rest,
-            "...F\nfailures:\n\n---- e stdout ----\nskipped: no mysqld\n\ntest result: FAILED.\n"
-        );
-    }
-
-    #[test]
-    fn a_binary_without_the_harness_is_skipped_as_a_whole() {
-        assert_eq!(extract("sql/cases", "skipped: no cases\n").1, [skip("sql/cases", "no cases")]);
+    fn first_line_that_starts_with_the_marker_is_the_reason() {
+        let find = |output| Skip::find("p/t::a".to_owned(), output);
+        assert_eq!(find("3 rows skipped: bad\n"), None);
+        let output = "seed 1\nskipped: no minio\nskipped: no redis\n";
+        assert_eq!(find(output), Some(skip("p/t::a", "no minio")));
     }
 
     #[test]

@@ -33,6 +33,10 @@ const NOT_REFUSED: &str = "not refused";
 const QUERY_THREADS: usize = 2;
 
 fn main() -> ExitCode {
+    // An empty list makes `cargo xtask test` run all cases in one process.
+    if std::env::args().any(|argument| argument == "--list") {
+        return ExitCode::SUCCESS;
+    }
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));
     let read = |directory: &Path| {
         let mut cases = case::read_all(directory);

@@ -21,6 +21,10 @@ use std::process::ExitCode;
 const DEFAULT_DIRECTORY: &str = "tests/golden/streams";
 
 fn main() -> ExitCode {
+    // An empty list makes `cargo xtask test` run all cases in one process.
+    if std::env::args().any(|argument| argument == "--list") {
+        return ExitCode::SUCCESS;
+    }
     let directory = std::env::var("STREAMS_CASES").unwrap_or_else(|_| DEFAULT_DIRECTORY.to_owned());
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..").join(directory);
     let filter = std::env::args().skip(1).find(|argument| !argument.starts_with('-'));

@@ -20,6 +20,9 @@ use super::Scope;
 /// dependencies the same features as in a full workspace build, so they are not recompiled.
 const FEATURE_ANCHOR: &str = "ottla-cli";
 
+/// Enables the feature that the system tests require, as `--workspace` does.
+const SYSTEM_TESTS: &str = "--features=harness/system-tests";
+
 /// Prints which targets the changes select and why, and returns the selection. Returns `None` if no
 /// file has changed.
 pub(super) fn scope(root: &Path, since: Option<&str>) -> Result<Option<Scope>> {
@@ -73,5 +76,6 @@ fn scope_of(root: &Path, workspace: &Workspace, reasons: &Reasons) -> Scope {
 
 fn package_arguments(mut packages: BTreeSet<&str>) -> Vec<String> {
     packages.insert(FEATURE_ANCHOR);
-    packages.iter().map(|package| format!("--package={package}")).collect()
+    let packages = packages.iter().map(|package| format!("--package={package}"));
+    packages.chain([SYSTEM_TESTS.to_owned()]).collect()
 }

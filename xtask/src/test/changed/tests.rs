@@ -120,8 +120,9 @@ fn examples_are_built_but_do_not_run() {
     let workspace = workspace();
     let reasons = Reasons::from([(0, String::new()), (1, String::new())]);
     let scope = scope_of(Path::new("/p"), &workspace, &reasons);
-    assert_eq!(scope.targets, ["--package=ottla-cli", "--package=wire", "--example=dump", "--lib"]);
-    assert_eq!(scope.doc_packages.unwrap(), ["--package=ottla-cli", "--package=wire"]);
+    let packages = "--package=ottla-cli --package=wire --features=harness/system-tests";
+    assert_eq!(scope.targets.join(" "), format!("{packages} --example=dump --lib"));
+    assert_eq!(scope.doc_packages.unwrap().join(" "), packages);
     assert_eq!(scope.binaries.unwrap(), [Path::new("/p/crates/wire/src/lib.rs")]);
 }
 
