@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use crate::commands::{OTTLA, text};
 use crate::harness::client::Client;
 use crate::harness::node::Setup;
+use crate::harness::server;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until;
 
@@ -26,6 +27,9 @@ fn completed(line: &str) -> Vec<String> {
 
 #[test]
 fn bash_completes_subcommands_and_options() {
+    if server::program("bash", "bash").is_none() {
+        return;
+    }
     assert_eq!(completed("console-p"), ["console-producer"]);
     assert_eq!(completed("topics --bootstrap-server localhost:9092 --li"), ["--list"]);
     assert_eq!(completed("storage ver"), ["version-mapping"]);
@@ -34,6 +38,9 @@ fn bash_completes_subcommands_and_options() {
 
 #[test]
 fn bash_completes_topics_and_quotes_groups() {
+    if server::program("bash", "bash").is_none() {
+        return;
+    }
     let setup = Setup::new();
     let node = setup.start();
     for topic in ["orders", "order-lines", "other"] {
@@ -70,6 +77,9 @@ fn bash_completes_topics_and_quotes_groups() {
 
 #[test]
 fn brokers_that_do_not_respond_leave_completion_silent_and_quick() {
+    if server::program("bash", "bash").is_none() {
+        return;
+    }
     let silent = TcpListener::bind("127.0.0.1:0").expect("a free port");
     for address in
         [silent.local_addr().expect("the socket is bound"), Setup::new().address().into()]

@@ -6,6 +6,7 @@ use std::net::{SocketAddrV4, TcpStream};
 use std::process::Output;
 
 use crate::harness::node::{Node, Setup};
+use crate::harness::server;
 use crate::harness::tools::Tools;
 use crate::harness::wait::until_true;
 use crate::security_page::run_in_namespaces;
@@ -96,6 +97,9 @@ fn servers_beside_a_secured_node_stay_off_without_logins() {
 
 #[test]
 fn certificates_of_callers_are_a_login_at_every_address() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let mut setup = secured().set("allow.everyone.if.no.acl.found", true);
     for (key, value) in [
         ("ssl.keystore.type", "PEM".to_owned()),
@@ -149,6 +153,9 @@ fn unauthenticated_use_of_server_credentials_is_logged() {
 
 #[test]
 fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let mut setup = secured();
     let users = setup.directory().join("users");
     let logins = setup.directory().join("logins");
@@ -202,6 +209,9 @@ fn sql_beside_a_secured_node_may_do_what_its_own_login_may() {
 
 #[test]
 fn certificates_are_logins_of_the_servers_and_of_their_callers() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let store = |kind: &str, name: &str| {
         format!("ssl.{kind}store.type=PEM\nssl.{kind}store.location={CERTIFICATES}/{name}.pem\n")
     };
@@ -319,6 +329,9 @@ fn settings_of_earlier_statements_that_belong_to_the_server_are_skipped() {
 
 #[test]
 fn cluster_to_try_things_out_has_sql_and_schemas() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let directory = tempfile::tempdir().expect("temp dir is created");
     if !run_in_namespaces("ip link set lo up", directory.path()).status.success() {
         println!("skipped: this system allows no namespaces");

@@ -39,6 +39,9 @@ fn commands(title: &str) -> String {
 
 #[test]
 fn commands_of_the_security_page_make_a_cluster_that_users_can_use() {
+    if server::program("openssl", "openssl").is_none() {
+        return;
+    }
     let directory = tempfile::tempdir().expect("temp dir is created");
     if !allows_namespaces(directory.path()) {
         return;

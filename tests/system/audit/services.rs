@@ -14,6 +14,7 @@ use crate::harness::client::now_ms;
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::Setup;
 use crate::harness::process::Process;
+use crate::harness::server;
 use crate::harness::service::{Service, request};
 use crate::harness::wait::until_true;
 use crate::workers::worker;
@@ -149,6 +150,9 @@ fn standalone_server_reports_to_another_broker_while_its_broker_hangs() {
 
 #[test]
 fn standalone_server_keeps_a_failed_login_until_a_broker_returns() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let setup = Setup::new().set(ENABLE, true);
     let node = setup.start();
     let users = setup.directory().join("users");

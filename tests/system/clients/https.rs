@@ -10,6 +10,7 @@ use crate::clients::connect::{Worker, wait};
 use crate::clients::node::{Node, ottla};
 use crate::harness::address::free_address;
 use crate::harness::child::ChildProcess;
+use crate::harness::server;
 
 const FIXTURES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../security/fixtures");
 const ALICE: [&str; 2] = ["-u", "alice:secret"];
@@ -77,6 +78,9 @@ fn start_server(subcommand: &str, directory: &Path, lines: &[String]) -> ChildPr
 
 #[test]
 fn metrics_are_served_over_https() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let address = free_address().to_string();
     let mut settings = stores("");
     settings.push(format!("ottla.http.listener=https://{address}"));
@@ -94,6 +98,9 @@ fn metrics_are_served_over_https() {
 /// extension.
 #[test]
 fn workers_of_connect_know_users_and_certificates() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
     let public = free_address().to_string();
@@ -148,6 +155,9 @@ fn workers_of_connect_know_users_and_certificates() {
 
 #[test]
 fn workers_of_a_group_hand_requests_on_over_https() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
     let join = |name: &str| {
@@ -180,6 +190,9 @@ fn workers_of_a_group_hand_requests_on_over_https() {
 
 #[test]
 fn registries_know_users_and_hand_changes_on_over_https() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
     let users = "alice: secret,admin\nbob: MD5:5ebe2294ecd0e0f08eab7690d2a6ee69,guest\n";
@@ -247,6 +260,9 @@ fn registries_know_users_and_hand_changes_on_over_https() {
 
 #[test]
 fn sql_is_served_over_https_to_users() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let node = Node::start();
     let directory = TempDir::new().expect("temp dir is created");
     let class = "org.eclipse.jetty.jaas.spi.PropertyFileLoginModule";

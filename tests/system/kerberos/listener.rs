@@ -109,6 +109,9 @@ fn schema_tools_read_the_jaas_file_in_schema_registry_opts() {
 
 #[test]
 fn embedded_registry_logs_in_with_kerberos() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let Some(kdc) = Kdc::start() else { return };
     let setup = kerberized(&kdc);
     let alice = keytab_module(&kdc, "alice", "alice.keytab");

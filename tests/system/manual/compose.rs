@@ -8,6 +8,7 @@ use super::pages::read;
 use super::shell;
 use crate::harness::node::unique_host;
 use crate::harness::process::Process;
+use crate::harness::server;
 use crate::harness::wait::{until, until_true};
 
 const NAMES: [&str; 3] = ["node-1", "node-2", "node-3"];
@@ -106,6 +107,9 @@ fn check_ports(file: &str, hosts: [Ipv4Addr; 3]) {
 
 #[test]
 fn the_nodes_of_the_compose_file_form_a_cluster_that_survives_a_restart_and_one_of_them() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let file = read("packaging/docker-compose.yml");
     let directory = tempfile::tempdir().expect("temp dir is created");
     let hosts = NAMES.map(|_| unique_host());

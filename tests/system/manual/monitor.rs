@@ -10,6 +10,7 @@ use super::pages::read;
 use super::shell;
 use crate::background_jobs::listener_without_keys;
 use crate::harness::node::Setup;
+use crate::harness::server;
 use crate::harness::wait::until;
 
 /// Labels that Prometheus adds to every scraped metric.
@@ -130,6 +131,9 @@ fn scrape() -> Scraped {
 
 #[test]
 fn each_metric_and_label_of_the_page_the_dashboard_and_the_alerts_is_on_a_node() {
+    if server::program("curl", "curl").is_none() {
+        return;
+    }
     let scraped = scrape();
     let wrong = r#"sum by (topics) (kafka_log_log_size{topic="none", job="a"}) / kafka_log_log_sizes {{group}}"#;
     assert_eq!(scraped.lacks(wrong), ["kafka_log_log_sizes", r#"topic="none""#, "group", "topics"]);
