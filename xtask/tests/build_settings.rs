@@ -2,17 +2,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Returns the third-party crates that the selected packages compile, each with its feature sets.
+/// Returns the crates that the selected packages compile, each with its feature sets.
 fn dependencies(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
     let mut tree = harness::cargo(harness::root(), &["tree", "--locked", "--prefix", "none"]);
     let output = tree.args(["--format", "{p}|{f}"]).args(selection).output().expect("cargo runs");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let root = harness::root().to_string_lossy();
     let mut crates: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for line in String::from_utf8_lossy(&output.stdout).lines() {
-        if let Some((name, features)) = line.trim_end_matches(" (*)").split_once('|')
-            && !name.contains(root.as_ref())
-        {
+        if let Some((name, features)) = line.trim_end_matches(" (*)").split_once('|') {
             crates.entry(name.to_owned()).or_default().insert(features.to_owned());
         }
     }
@@ -20,7 +17,7 @@ fn dependencies(selection: &[&str]) -> BTreeMap<String, BTreeSet<String>> {
 }
 
 #[test]
-fn tests_reuse_the_dependencies_of_cargo_run() {
+fn tests_reuse_the_crates_of_cargo_run() {
     let run_dependencies = dependencies(&["--edges", "normal,build"]);
     let test_dependencies = dependencies(&["--edges", "normal,build,dev", "--workspace"]);
     assert!(run_dependencies.len() > 100, "{run_dependencies:?}");

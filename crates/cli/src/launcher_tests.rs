@@ -6,6 +6,14 @@ use std::process::{Command, Output};
 
 use tempfile::TempDir;
 
+/// Returns a shell that finds the system's utilities, even if `PATH` has only the toolchain.
+fn shell() -> Command {
+    let path = std::env::var("PATH").unwrap_or_default();
+    let mut command = Command::new("/bin/sh");
+    command.env("PATH", format!("{path}:/usr/bin:/bin"));
+    command
+}
+
 /// Creates a directory with the launcher but no binary.
 fn checkout() -> TempDir {
     let root = tempfile::tempdir().unwrap();
@@ -20,13 +28,13 @@ fn checkout() -> TempDir {
 fn build(root: &Path, directory: &str) {
     let script = r#"mkdir -p "$1" && cd "$1" && printf '#!/bin/sh\nprintf %s\n' "$1" > ottla &&
         chmod +x ottla"#;
-    let mut command = Command::new("sh");
+    let mut command = shell();
     command.current_dir(root).args(["-c", script, "sh", directory]);
     assert!(command.status().unwrap().success());
 }
 
 fn launch(root: &Path, variables: &[(&str, &str)]) -> Output {
-    Command::new("sh")
+    shell()
         .arg("bin/ottla-run")
         .current_dir(root)
         .env_remove("OTTLA_BINARY")

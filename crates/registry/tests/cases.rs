@@ -2,6 +2,7 @@
 //! case is a pair of schemas with the differences and verdict that Confluent Schema Registry
 //! reports. The directory is not part of the repository, and no cases run without it.
 
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 
 use ottla_registry::compatibility::change::{Differences, Policy};
@@ -20,7 +21,13 @@ fn cases_directory() -> PathBuf {
 fn differences_and_verdicts_are_those_of_confluent() {
     let directory = cases_directory();
     let Ok(files) = std::fs::read_dir(&directory) else {
-        println!("skipped: there are no cases in {}", directory.display());
+        // Unlike `eprintln!`, this is not captured, so `cargo test` shows it too.
+        writeln!(
+            std::io::stderr(),
+            "skipped: Confluent's cases are not in {}",
+            directory.display()
+        )
+        .unwrap();
         return;
     };
     let mut files: Vec<PathBuf> = files.map(|file| file.unwrap().path()).collect();

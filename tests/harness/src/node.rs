@@ -166,7 +166,7 @@ impl Setup {
 
     /// Returns a command that runs the program in the node's shell environment.
     pub fn command(&self) -> Command {
-        let mut command = Command::new("sh");
+        let mut command = Command::new("/bin/sh");
         let script = format!("{}\nexec \"$@\"", self.shell.as_deref().unwrap_or_default());
         command.args(["-c", &script, "sh"]).arg(&self.program);
         command.envs(self.environment.iter().cloned());

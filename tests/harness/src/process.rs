@@ -51,7 +51,7 @@ impl Process {
     #[track_caller]
     fn spawn(&mut self) {
         assert!(self.child.is_none(), "{} is already running", self.name);
-        let mut command = Command::new("sh");
+        let mut command = Command::new("/bin/sh");
         command.args(["-c", &format!("exec {} \"$@\"", self.prefix), "sh"]).arg(&self.program);
         command.args(&self.arguments).envs(self.environment.iter().cloned());
         let log = self.log();
