@@ -11,6 +11,9 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+/// The list of files that predate a check, relative to the root. Each entry is `CHECK PATH`.
+const LINT_EXCLUSIONS: &str = ".ci/linters/excluded.txt";
+
 /// The clients' source and cache locations.
 pub struct Clients {
     pub root: PathBuf,
@@ -242,15 +245,17 @@ impl Clients {
         self.jars_for("mirrors", "kafka-zookeeper")
     }
 
-    /// Like `compile`, with the Java harness and without warnings.
+    /// Like `compile`, with the Java harness and all of javac's lints.
     fn compiled_with(&self, jars: &str, directories: &[PathBuf]) -> Result<String> {
         let mut directories = directories.to_vec();
         directories.push(self.sources("harness"));
-        self.compile(jars, &directories, &["-nowarn"])
+        // By default javac prints 100 warnings, so those of excluded files could hide the others.
+        self.compile(jars, &directories, &["-Xlint:all", "-Xmaxwarns", "10000"])
     }
 
     /// Compiles the sources into a separate build directory for each set of sources. The classes
-    /// come first on the returned class path.
+    /// come first on the returned class path. A warning in a source file is an error, unless
+    /// [`LINT_EXCLUSIONS`] lists the file.
     fn compile(&self, jars: &str, directories: &[PathBuf], lints: &[&str]) -> Result<String> {
         let mut files: Vec<PathBuf> = Vec::new();
         for sources in directories {
@@ -261,7 +266,8 @@ impl Clients {
         files.retain(|path| path.extension().is_some_and(|extension| extension == "java"));
         files.sort();
         let mut hasher = DefaultHasher::new();
-        jars.hash(&mut hasher);
+        let checked = self.without_javac_exclusions(&files)?;
+        (jars, lints, &checked).hash(&mut hasher);
         for file in &files {
             fs::read(file)?.hash(&mut hasher);
         }
@@ -271,14 +277,27 @@ impl Clients {
         let _lock = lock_file(&directory.with_extension("lock"))?;
         if !directory.exists() {
             let unfinished = directory.with_extension("new");
-            run(Command::new("javac")
-                .args(lints)
-                .args(["-cp", jars, "-d"])
-                .arg(&unfinished)
-                .args(files))?;
+            let diagnostics = run_for_stderr(
+                Command::new("javac")
+                    .arg("-J-Duser.language=en")
+                    .args(lints)
+                    .args(["-cp", jars, "-d"])
+                    .arg(&unfinished)
+                    .args(&files),
+            )?;
+            reject_warnings(&diagnostics, &checked)?;
             fs::rename(unfinished, &directory)?;
         }
         Ok(format!("{}:{jars}", directory.display()))
+    }
+
+    /// Returns the files whose warnings are errors.
+    fn without_javac_exclusions(&self, files: &[PathBuf]) -> Result<Vec<PathBuf>> {
+        let list = fs::read_to_string(self.root.join(LINT_EXCLUSIONS)).context(LINT_EXCLUSIONS)?;
+        let excluded: Vec<&str> =
+            list.lines().filter_map(|line| line.strip_prefix("javac ")).collect();
+        let is_checked = |file: &&PathBuf| !excluded.iter().any(|path| file.ends_with(path));
+        Ok(files.iter().filter(is_checked).cloned().collect())
     }
 
     /// Installs kcat from Debian if it is missing.
@@ -318,11 +337,32 @@ fn lock_file(path: &Path) -> Result<File> {
     Ok(file)
 }
 
-fn run(command: &mut Command) -> Result<()> {
-    let program = command.get_program().to_string_lossy().into_owned();
-    let output = command.output().with_context(|| format!("cannot start {program}"))?;
-    if !output.status.success() {
-        bail!("{program} failed: {}", String::from_utf8_lossy(&output.stderr).trim());
+/// Fails if javac's diagnostics have a warning in one of `files`. `-Werror` cannot do this, because
+/// it applies to all files of a compilation.
+fn reject_warnings(diagnostics: &str, files: &[PathBuf]) -> Result<()> {
+    let prefixes: Vec<String> = files.iter().map(|file| format!("{}:", file.display())).collect();
+    let warnings: Vec<&str> = diagnostics
+        .lines()
+        .filter(|line| line.contains(": warning: "))
+        .filter(|line| prefixes.iter().any(|prefix| line.starts_with(prefix)))
+        .collect();
+    if !warnings.is_empty() {
+        bail!("javac reported warnings:\n{}", warnings.join("\n"));
     }
     Ok(())
+}
+
+fn run(command: &mut Command) -> Result<()> {
+    run_for_stderr(command).map(drop)
+}
+
+/// Runs a command that must succeed, and returns its standard error.
+fn run_for_stderr(command: &mut Command) -> Result<String> {
+    let program = command.get_program().to_string_lossy().into_owned();
+    let output = command.output().with_context(|| format!("cannot start {program}"))?;
+    let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
+    if !output.status.success() {
+        bail!("{program} failed: {}", stderr.trim());
+    }
+    Ok(stderr)
 }

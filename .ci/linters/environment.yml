@@ -1,0 +1,3 @@
+dependencies:
+  - go-nocgo=1.26.3
+  - shellcheck=0.11.0
