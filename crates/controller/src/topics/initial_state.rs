@@ -25,6 +25,7 @@ impl Controller {
             last_known_elr: Vec::new(),
             leader_recovery: LeaderRecovery::Recovered,
             diskless_since: None,
+            new_replicas: Vec::new(),
             leader_epoch: LeaderEpoch(0),
             partition_epoch: PartitionEpoch(0),
         })

@@ -15,6 +15,10 @@ const NO_LEADER_CHANGE: i32 = -2;
 /// 32-bit integer. Apache Kafka and earlier releases skip it (KIP-482).
 const DISKLESS_SINCE_TAG: u32 = 0x4f74;
 
+/// The tag of the [`PartitionRecord`] field that stores [`PartitionImage::new_replicas`] as pairs of
+/// 32-bit integers.
+const NEW_REPLICAS_TAG: u32 = 0x4f93;
+
 /// Reserved directory IDs (KIP-858).
 pub mod directory {
     use ottla_wire::Uuid;
@@ -104,6 +108,10 @@ pub struct PartitionImage {
     /// recovering, if known. It is derived from the log and preserved in snapshots. A partition
     /// that is created as diskless starts with -1.
     pub diskless_since: Option<LeaderEpoch>,
+    /// The replicas that were added to the partition and have not been in sync since, each with the
+    /// partition epoch that added it. Unlike `adding`, it is unaffected by later reassignments. It is
+    /// derived from the log and preserved in snapshots.
+    pub new_replicas: Vec<(NodeId, PartitionEpoch)>,
 }
 
 impl PartitionImage {
@@ -124,6 +132,7 @@ impl PartitionImage {
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: PartitionEpoch(record.partition_epoch),
             diskless_since: read_diskless_since(&record.unknown_tagged_fields),
+            new_replicas: read_new_replicas(record),
         }
     }
 
@@ -131,7 +140,7 @@ impl PartitionImage {
     #[must_use]
     pub fn to_record(&self, topic_id: Uuid, partition_id: i32) -> PartitionRecord {
         let list = |ids: &[NodeId]| (!ids.is_empty()).then(|| NodeId::to_wire(ids));
-        PartitionRecord {
+        let mut record = PartitionRecord {
             partition_id,
             topic_id,
             replicas: NodeId::to_wire(&self.replicas),
@@ -150,14 +159,21 @@ impl PartitionImage {
                 .map(diskless_since_field)
                 .into_iter()
                 .collect(),
+        };
+        if read_new_replicas(&record) != self.new_replicas {
+            record.unknown_tagged_fields.push(new_replicas_field(&self.new_replicas));
         }
+        record
     }
 
     /// Applies a change. Every change bumps the partition epoch, and a change that sets the leader
     /// also bumps the leader epoch.
     pub fn merge(&mut self, change: &PartitionChangeRecord) {
+        self.partition_epoch = PartitionEpoch(self.partition_epoch.0.wrapping_add(1));
         if let Some(replicas) = &change.replicas {
-            self.replicas = NodeId::from_wire(replicas);
+            let previous = std::mem::replace(&mut self.replicas, NodeId::from_wire(replicas));
+            let added = self.replicas.iter().filter(|id| !previous.contains(id));
+            self.new_replicas.extend(added.map(|id| (*id, self.partition_epoch)));
             self.directories = padded(&self.directories, self.replicas.len());
         }
         if let Some(directories) = change.directories.as_ref().filter(|all| !all.is_empty()) {
@@ -175,7 +191,7 @@ impl PartitionImage {
         if let Some(recovery) = LeaderRecovery::from_code(change.leader_recovery_state) {
             self.leader_recovery = recovery;
         }
-        self.partition_epoch = PartitionEpoch(self.partition_epoch.0.wrapping_add(1));
+        self.new_replicas.retain(|(id, _)| self.replicas.contains(id) && !self.isr.contains(id));
     }
 
     /// Like [`PartitionImage::merge`], but also maintains `diskless_since`. Disabling diskless mode
@@ -199,6 +215,12 @@ impl PartitionImage {
     #[must_use]
     pub fn awaits_first_claim(&self) -> bool {
         self.diskless_since == Some(LeaderEpoch::NONE)
+    }
+
+    /// Returns the partition epoch that added a broker's replica, unless it has been in sync since.
+    #[must_use]
+    pub fn added_in(&self, broker: NodeId) -> Option<PartitionEpoch> {
+        self.new_replicas.iter().find(|(id, _)| *id == broker).map(|(_, epoch)| *epoch)
     }
 
     /// Returns the directory that holds a broker's replica.
@@ -234,6 +256,25 @@ fn diskless_since_field(epoch: LeaderEpoch) -> RawTaggedField {
 fn read_diskless_since(fields: &[RawTaggedField]) -> Option<LeaderEpoch> {
     let field = fields.iter().find(|field| field.tag == DISKLESS_SINCE_TAG)?;
     Some(LeaderEpoch(i32::from_be_bytes(*field.data.first_chunk()?)))
+}
+
+fn new_replicas_field(replicas: &[(NodeId, PartitionEpoch)]) -> RawTaggedField {
+    let numbers = replicas.iter().flat_map(|(id, epoch)| [id.0, epoch.0]);
+    let data: Vec<u8> = numbers.flat_map(i32::to_be_bytes).collect();
+    RawTaggedField { tag: NEW_REPLICAS_TAG, data: data.into() }
+}
+
+/// Without the field, as in Apache Kafka's snapshots, only the current reassignment is known.
+fn read_new_replicas(record: &PartitionRecord) -> Vec<(NodeId, PartitionEpoch)> {
+    let mut fields = record.unknown_tagged_fields.iter();
+    let Some(field) = fields.find(|field| field.tag == NEW_REPLICAS_TAG) else {
+        let adding = record.adding_replicas.iter().filter(|id| !record.isr.contains(id));
+        return adding.map(|id| (NodeId(*id), PartitionEpoch(record.partition_epoch))).collect();
+    };
+    let (numbers, _) = field.data.as_chunks();
+    let (pairs, _) = numbers.as_chunks();
+    let read = i32::from_be_bytes;
+    pairs.iter().map(|[id, epoch]| (NodeId(read(*id)), PartitionEpoch(read(*epoch)))).collect()
 }
 
 fn replace(list: &mut Vec<NodeId>, with: Option<&Vec<i32>>) {

@@ -1,6 +1,7 @@
 //! Allows only one compaction of a log at a time, and none once the log is being closed or removed.
 //! Also gives the cleaner its view of the partition.
 
+use ottla_ids::PartitionEpoch;
 use ottla_world::worker::WorkerRef;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
@@ -14,6 +15,7 @@ pub(super) struct CleaningLock {
     state: Mutex<State>,
     ended: Notify,
     hold: Mutex<DeletionHold>,
+    checked_in: Mutex<Option<PartitionEpoch>>,
 }
 
 #[derive(Debug, Default)]
@@ -70,6 +72,16 @@ impl Partition {
     /// Returns true once the log is being closed or removed.
     pub(super) fn is_closing(&self) -> bool {
         self.cleaning.state.lock().is_cancelled
+    }
+
+    /// Records that the log had missed no deletion as of a partition epoch.
+    pub(crate) fn mark_checked(&self, epoch: PartitionEpoch) {
+        *self.cleaning.checked_in.lock() = Some(epoch);
+    }
+
+    /// Returns true if [`Partition::mark_checked`] was called with this or a later epoch.
+    pub(crate) fn is_checked_since(&self, epoch: PartitionEpoch) -> bool {
+        *self.cleaning.checked_in.lock() >= Some(epoch)
     }
 
     pub(crate) fn deletion_hold(&self) -> MutexGuard<'_, DeletionHold> {

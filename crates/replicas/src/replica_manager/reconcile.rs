@@ -44,7 +44,7 @@ impl ReplicaManager {
         if self.creation.is_stopped() {
             return;
         }
-        let previous = self.image.lock().replace(Arc::clone(image));
+        *self.image.lock() = Some(Arc::clone(image));
         self.cluster.publish(image);
         // A topic may be deleted and recreated with the same name within a single delta.
         let is_gone = |kind| matches!(kind, TopicChangeKind::Deleted);
@@ -60,9 +60,6 @@ impl ReplicaManager {
         };
         for (id, change) in changed() {
             if let Some(topic) = image.topics.by_id(*id) {
-                if let Some(previous) = &previous {
-                    self.detach_readded(previous, topic, &change.partitions, now_ms);
-                }
                 self.reconcile_partitions(
                     topic,
                     &change.partitions,
@@ -156,6 +153,7 @@ impl ReplicaManager {
                 hosted
             });
             hosted.grow(last.unwrap_or_default());
+            self.detach_if_unchecked(hosted, *index, partition, target);
             if let ReplicaState::Absent | ReplicaState::Planned | ReplicaState::Loading =
                 hosted.replica(*index)
             {
@@ -264,7 +262,7 @@ impl ReplicaManager {
         }
         let claimed = self
             .claim(&name, topic.id)
-            .and_then(|found| self.keep_unless_outdated(found, image, &settings.log));
+            .and_then(|found| self.keep_unless_outdated(found, topic.id, image, &settings.log));
         let is_new = claimed.is_none();
         if is_new && target.creation_mode == CreationMode::Background {
             self.creation.plan(topic.id, index);
@@ -296,6 +294,9 @@ impl ReplicaManager {
         let partition = Partition::new(identity, log, Arc::clone(settings), services);
         if is_new {
             partition.mark_log_new();
+        }
+        if is_new || self.can_rebuild(&name, topic.id, image) {
+            partition.mark_checked(image.partition_epoch);
         }
         let partition = Arc::new(partition);
         self.wals.register(&partition);
