@@ -10,6 +10,7 @@ use ottla_metadata::version::{DISKLESS_FEATURE, ELR_VERSION, SUPPORTED_FEATURES}
 use ottla_state_machine::{Decision, Machine, Offset, Token};
 use ottla_time::MonotonicMillis;
 use ottla_wire::Uuid;
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::broker_registration_request::Feature;
 use ottla_wire::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic};
 use ottla_wire::messages::incremental_alter_configs_request::{
@@ -189,6 +190,21 @@ impl TestController {
             want_shut_down: leave,
             ..Default::default()
         };
+        self.send_heartbeat(request)
+    }
+
+    /// Sends a heartbeat that reports a stall, but does not ask for fencing.
+    pub fn report_stall(&mut self, broker: i32) -> BrokerHeartbeatResponse {
+        let stall = RawTaggedField { tag: crate::STALL_TAG, data: Default::default() };
+        self.send_heartbeat(BrokerHeartbeatRequest {
+            broker_id: broker,
+            broker_epoch: self.epoch(broker),
+            unknown_tagged_fields: vec![stall],
+            ..Default::default()
+        })
+    }
+
+    fn send_heartbeat(&mut self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
         match self.call(request, 1).1 {
             ResponseBody::BrokerHeartbeat(response) => *response,
             other => panic!("expected a heartbeat response, got {other:?}"),

@@ -84,6 +84,20 @@ impl Controller {
         self.partition_changes_iter(BrokerChange::leaving(broker), partitions)
     }
 
+    /// Returns true if a broker has reported a stall, and must not lead new partitions.
+    pub(crate) fn is_stalled(&self, broker: NodeId) -> bool {
+        self.sessions.get(broker).is_some_and(|session| session.is_stalled)
+    }
+
+    /// Returns the changes that remove a stalled broker from every ISR that can do without it.
+    pub(super) fn changes_on_stall(&self, broker: NodeId) -> impl Iterator<Item = MetadataRecord> {
+        let replaceable = self.index.served_in_sync(broker).filter(move |key| {
+            let partition = self.image.partition(key.topic_id, key.partition);
+            partition.is_some_and(|partition| self.image.can_lead_without(partition, broker))
+        });
+        self.partition_changes_iter(BrokerChange::leaving(broker), replaceable)
+    }
+
     /// Returns the changes required before a broker re-registers, so that it starts without leading
     /// any partition. After an unclean shutdown it may have lost records, so it is removed from
     /// every ISR and ELR (KIP-966).

@@ -6,6 +6,11 @@
 //! and expires its session. Changes to many partitions are made in steps, and the heartbeat
 //! performs the first step.
 //!
+//! A broker whose disk hangs is not fenced while it is a partition's last in-sync replica. It is
+//! *stalled* instead: it keeps those partitions, leaves the others, and leads no new ones. The response
+//! tells it that it is fenced, so that it stops serving the partitions that it has lost, even if its
+//! metadata has stopped.
+//!
 //! Version 1 adds failed directories. Version 2 adds cordoned directories, which accept no new
 //! replicas.
 
@@ -24,6 +29,9 @@ use crate::controller::{Controller, ControllerResult, SoftStateUpdate};
 /// An empty field with this tag in a heartbeat reports that the volume of the broker's copy of the
 /// metadata log is full.
 pub const VOLUME_FULL_TAG: u32 = 0x4f84;
+
+/// A field with this tag in a heartbeat describes a stall that affects the whole broker.
+pub const STALL_TAG: u32 = 0x4f8d;
 
 /// The state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -64,11 +72,18 @@ impl Controller {
         let next = self.next_state(broker, current, &request);
         let (mut records, entered) =
             if current == next { (Vec::new(), None) } else { self.enter(broker, next, now) };
+        let has_tag = |tag| request.unknown_tagged_fields.iter().any(|field| field.tag == tag);
+        let is_stalled = has_tag(STALL_TAG);
         records.extend(self.directory_changes(broker, &request));
+        // The changes are computed from the image, so they cannot follow other changes in one batch.
+        if is_stalled && next == BrokerControlState::Unfenced && records.is_empty() {
+            records.extend(self.changes_on_stall(id).take(PARTITIONS_PER_STEP_MAX));
+        }
         let offset = request.current_metadata_offset;
         let mut updates = vec![
             SessionUpdate::Heartbeat { broker: id, epoch, at: now },
             SessionUpdate::MetadataOffset { broker: id, offset },
+            SessionUpdate::Stall { broker: id, is_stalled },
         ];
         if next == BrokerControlState::ShutdownNow {
             // The next incarnation need not wait for the session to expire.
@@ -76,13 +91,14 @@ impl Controller {
         }
         let response = BrokerHeartbeatResponse {
             is_caught_up: offset >= self.registration_offset(id),
-            is_fenced: matches!(next, BrokerControlState::Fenced | BrokerControlState::ShutdownNow),
+            is_fenced: is_stalled
+                || matches!(next, BrokerControlState::Fenced | BrokerControlState::ShutdownNow),
             should_shut_down: next == BrokerControlState::ShutdownNow,
             ..Default::default()
         };
         let mut outcome = ControllerResult::new(records, response).with_session_updates(updates);
         outcome.updates.extend(entered);
-        if request.unknown_tagged_fields.iter().any(|field| field.tag == VOLUME_FULL_TAG) {
+        if has_tag(VOLUME_FULL_TAG) {
             outcome.updates.extend(self.postpone_no_op(now));
         }
         outcome

@@ -21,6 +21,8 @@ pub enum SessionUpdate {
     Heartbeat { broker: NodeId, epoch: BrokerEpoch, at: MonotonicMillis },
     /// The metadata offset reported in the broker's last heartbeat.
     MetadataOffset { broker: NodeId, offset: Offset },
+    /// Whether the broker's last heartbeat reported a stall.
+    Stall { broker: NodeId, is_stalled: bool },
     /// The controlled shutdown ends at `offset` in the log.
     ControlledShutdown { broker: NodeId, offset: Offset },
     /// The broker is dead, so its session expires early.
@@ -39,6 +41,8 @@ pub(crate) struct Session {
     pub assumed: bool,
     /// The metadata offset that the broker last reported, or -1 if unknown.
     pub metadata_offset: Offset,
+    /// True if the last heartbeat reported a stall.
+    pub is_stalled: bool,
     /// The offset of the broker's last controlled shutdown record. Set once other brokers lead its
     /// partitions.
     pub shutdown_offset: Option<Offset>,
@@ -52,6 +56,7 @@ impl Session {
         last_heartbeat: None,
         assumed: false,
         metadata_offset: -1,
+        is_stalled: false,
         shutdown_offset: None,
         reregistering: None,
     };
@@ -84,6 +89,7 @@ impl Sessions {
         | SessionUpdate::Assumed { broker, .. }
         | SessionUpdate::Heartbeat { broker, .. }
         | SessionUpdate::MetadataOffset { broker, .. }
+        | SessionUpdate::Stall { broker, .. }
         | SessionUpdate::ControlledShutdown { broker, .. }
         | SessionUpdate::Dead { broker }
         | SessionUpdate::Reregistering { broker, .. }
@@ -103,6 +109,7 @@ impl Sessions {
                 session.reregistering = None;
             }
             SessionUpdate::MetadataOffset { offset, .. } => session.metadata_offset = offset,
+            SessionUpdate::Stall { is_stalled, .. } => session.is_stalled = is_stalled,
             SessionUpdate::ControlledShutdown { offset, .. } => {
                 session.shutdown_offset.get_or_insert(offset);
             }

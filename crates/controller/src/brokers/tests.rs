@@ -137,6 +137,43 @@ fn last_in_sync_replica_is_not_fenced_on_request() {
     assert_eq!(fixture.partition("t", 0).leader, NodeId(3));
 }
 
+/// Returns a cluster in which broker 1 has reported a stall, and has the only replica of `last`.
+fn with_stalled_broker() -> (TestController, BrokerHeartbeatResponse) {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("last", &[&[1]]);
+    fixture.topic("shared", &[&[1, 2], &[2, 1]]);
+    let response = fixture.report_stall(1);
+    (fixture, response)
+}
+
+#[test]
+fn stalled_broker_keeps_only_the_partitions_that_need_it() {
+    let (fixture, response) = with_stalled_broker();
+    for (topic, index, leader) in [("last", 0, 1), ("shared", 0, 2), ("shared", 1, 2)] {
+        let partition = fixture.partition(topic, index);
+        assert_eq!((partition.leader, partition.isr), (NodeId(leader), vec![NodeId(leader)]));
+    }
+    assert!(response.is_fenced, "the broker must stop serving what it has lost");
+}
+
+#[test]
+fn stalled_broker_leads_no_new_partition_until_it_recovers() {
+    let (mut fixture, _) = with_stalled_broker();
+    for (name, replication_factor) in [("single", 1), ("triple", 3)] {
+        let topic = create_topics_request::CreatableTopic {
+            name: name.to_owned(),
+            num_partitions: 6,
+            replication_factor,
+            ..Default::default()
+        };
+        fixture.call(CreateTopicsRequest { topics: vec![topic], ..Default::default() }, 7);
+        assert!((0..6).all(|index| !fixture.partition(name, index).isr.contains(&NodeId(1))));
+    }
+    assert!(!fixture.heartbeat(1, false).is_fenced);
+    fixture.topic("later", &[&[1, 2]]);
+    assert_eq!(fixture.partition("later", 0).leader, NodeId(1));
+}
+
 #[test]
 fn brokers_with_many_partitions_are_fenced_in_steps() {
     let mut fixture = TestController::with_brokers(&[1, 2]);

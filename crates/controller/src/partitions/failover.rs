@@ -145,7 +145,7 @@ impl Controller {
     /// Picks the most suitable broker, breaking ties by lowest load.
     fn failover_target(&self, partition: &PartitionImage, load: &Load) -> Option<&BrokerImage> {
         let brokers = self.image.brokers.values().filter(|broker| broker.is_failover_target());
-        let ranked = brokers.filter_map(|broker| {
+        let ranked = brokers.filter(|broker| !self.is_stalled(broker.id)).filter_map(|broker| {
             let led = load.get(&broker.id).copied().unwrap_or(0);
             Some(((suitability(broker, partition)?, led), broker.as_ref()))
         });

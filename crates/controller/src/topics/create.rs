@@ -249,7 +249,7 @@ impl Controller {
             let message = format!("Unable to replicate the partition {factor} time(s): {reason}");
             ApiError::new(ErrorCode::InvalidReplicationFactor, message)
         };
-        let mut placement = Placement::new(&self.image, rng);
+        let mut placement = Placement::new(&self.image, |id| self.is_stalled(id), rng);
         let requested = placement
             .check(factor)
             .map_err(|error| reject(error.message.as_deref().unwrap_or_default()))?;

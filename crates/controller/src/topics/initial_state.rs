@@ -10,10 +10,11 @@ use ottla_wire::messages::MetadataRecord;
 use crate::controller::Controller;
 
 impl Controller {
-    /// Builds a partition whose ISR consists of the active replicas. Returns `None` if no replica
-    /// is active.
+    /// Builds a partition whose ISR consists of the active replicas that are not stalled. Returns
+    /// `None` if there are none.
     pub(super) fn new_partition(&self, replicas: &[NodeId]) -> Option<PartitionImage> {
-        let isr: Vec<NodeId> = replicas.iter().copied().filter(|id| self.is_active(*id)).collect();
+        let is_usable = |id: &NodeId| self.is_active(*id) && !self.is_stalled(*id);
+        let isr: Vec<NodeId> = replicas.iter().copied().filter(is_usable).collect();
         Some(PartitionImage {
             replicas: replicas.to_vec(),
             directories: replicas.iter().map(|id| self.default_directory(*id)).collect(),

@@ -113,7 +113,7 @@ impl Controller {
         factor: usize,
         rng: &mut SeededRng,
     ) -> Result<Vec<PartitionImage>, ApiError> {
-        let mut placement = Placement::new(&self.image, rng);
+        let mut placement = Placement::new(&self.image, |id| self.is_stalled(id), rng);
         let requested = placement.check(i16::try_from(factor).unwrap_or(i16::MAX))?;
         (0..count)
             .map(|_| {

@@ -74,15 +74,20 @@ pub(crate) struct Placement {
 }
 
 impl Placement {
-    /// Creates a placement over the brokers that accept new replicas.
-    pub fn new(image: &MetadataImage, rng: &mut SeededRng) -> Self {
+    /// Creates a placement over the brokers that accept new replicas. A stalled broker counts as
+    /// fenced.
+    pub fn new(
+        image: &MetadataImage,
+        is_stalled: impl Fn(NodeId) -> bool,
+        rng: &mut SeededRng,
+    ) -> Self {
         let mut racks: BTreeMap<Option<&str>, Rack> = BTreeMap::new();
         let mut brokers = 0;
         let mut unfenced = 0;
         for broker in image.brokers.values().filter(|broker| accepts_replicas(image, broker)) {
             let rack = racks.entry(broker.rack.as_deref()).or_default();
             brokers += 1;
-            if broker.fenced {
+            if broker.fenced || is_stalled(broker.id) {
                 rack.fenced.brokers.push(broker.id);
             } else {
                 unfenced += 1;
@@ -250,7 +255,7 @@ mod tests {
 
     fn place(image: &MetadataImage, partitions: usize, factor: i16, seed: u64) -> Vec<Vec<i32>> {
         let mut rng = SeededRng::new([seed, seed]);
-        let mut placement = Placement::new(image, &mut rng);
+        let mut placement = Placement::new(image, |_| false, &mut rng);
         let replica_count = placement.check(factor).expect("enough brokers");
         (0..partitions).map(|_| NodeId::to_wire(&placement.next(replica_count, &mut rng))).collect()
     }
@@ -317,7 +322,9 @@ mod tests {
             ),
         ];
         for (brokers, factor, message) in cases {
-            let error = Placement::new(&image(brokers), &mut rng).check(factor).expect_err(message);
+            let error = Placement::new(&image(brokers), |_| false, &mut rng)
+                .check(factor)
+                .expect_err(message);
             assert_eq!(error, ApiError::new(ErrorCode::InvalidReplicationFactor, message));
         }
     }

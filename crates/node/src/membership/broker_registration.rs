@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use ottla_broker::{ControllerChannel, Requester};
-use ottla_controller::VOLUME_FULL_TAG;
+use ottla_controller::{STALL_TAG, VOLUME_FULL_TAG};
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_replicas::{ReplicaManager, assignment_request};
@@ -24,7 +24,6 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::stalls::STALL_TAG;
 use crate::error::{NODE_WITHOUT_PERMISSION, StartError};
 use crate::reserve::Reserve;
 
@@ -85,7 +84,7 @@ pub struct BrokerRegistration {
     /// True once the broker may be elected: its logs are open, and lost replicas are reported.
     is_ready: AtomicBool,
     is_fenced: AtomicBool,
-    /// Describes the stall for which this broker asks to be fenced.
+    /// Describes the stall for which this broker gives up its partitions.
     stall: Mutex<Option<String>>,
     /// The failing background jobs in the controller's last heartbeat response.
     controller_jobs: Mutex<Vec<JobFailure>>,
@@ -188,8 +187,8 @@ impl BrokerRegistration {
         *known = offset.max(*known);
     }
 
-    /// Makes heartbeats ask the controller to fence this broker because of `stall`, or ends that.
-    pub(super) fn request_fencing(&self, stall: Option<String>) {
+    /// Makes heartbeats report `stall` and ask for fencing if that is safe, or ends that.
+    pub(super) fn report_stall(&self, stall: Option<String>) {
         *self.stall.lock() = stall;
     }
 
@@ -338,7 +337,7 @@ impl BrokerRegistration {
             current_metadata_offset,
             want_shut_down,
             // Both flags together would report this broker as dead.
-            want_fence: !want_shut_down && stall.is_some(),
+            want_fence: !want_shut_down && stall.is_some() && self.partitions.is_replaceable(),
             offline_log_dirs: self.partitions.offline_directory_ids(),
             cordoned_log_dirs: Some(self.partitions.cordoned_directory_ids()),
             unknown_tagged_fields: vec![JobFailures::question()],

@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_connection::Network;
+use ottla_controller::STALL_TAG;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, NodeId};
 use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
 use ottla_supervision::Job;
@@ -33,7 +34,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 pub(super) use self::listeners::may_be_running;
 use self::listeners::{Probe, connection_to, passes_probe, wait_for_close};
-use super::stalls::{STALL_JOB, STALL_TAG};
+use super::stalls::STALL_JOB;
 use crate::node::NodeContext;
 use crate::quorum::QuorumHandle;
 
@@ -76,7 +77,7 @@ pub(crate) struct Liveness {
     probes_enabled: bool,
     /// Keyed by broker ID.
     contacts: Mutex<BTreeMap<NodeId, Contact>>,
-    /// Lists the brokers that ask to be fenced because of a stall.
+    /// Lists the brokers that give up their partitions because of a stall.
     stalls: Job,
 }
 

@@ -2,8 +2,9 @@
 //!
 //! A stalled directory normally gives up only its own replicas. The whole broker asks to be fenced if
 //! the metadata version has no directories, or if its metadata has stopped too, as when the metadata
-//! log is on the same disk. It does not ask while it leads a partition that no other broker can take
-//! over, and the controller checks that again.
+//! log is on the same disk. While it leads a partition that no other broker can take over, it only
+//! reports the stall, because Apache Kafka's controller would fence it regardless. Ottla's controller
+//! then takes its other partitions away.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -29,10 +30,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The pause between attempts to apply deferred updates.
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-
-/// A heartbeat's field with this tag describes the stall for which the broker asks to be fenced. The
-/// controller reports it, because clients do not reach a fenced broker.
-pub(super) const STALL_TAG: u32 = 0x4f8d;
 
 pub(super) const STALL_JOB: JobKind = JobKind {
     name: "log-stall",
@@ -139,10 +136,10 @@ impl StallMonitor {
         if stall.is_none() {
             self.wants_fencing = false;
         } else if !self.wants_fencing && self.needs_fencing(calls, publication_delay) {
-            tracing::error!("this broker asks to be fenced until its log directory responds");
+            tracing::error!("this broker gives up its partitions until its log directory responds");
             self.wants_fencing = true;
         }
-        self.registration.request_fencing(stall.filter(|_| self.wants_fencing));
+        self.registration.report_stall(stall.filter(|_| self.wants_fencing));
         self.detector.update_replicas(self.wants_fencing && self.registration.is_fenced());
         self.job.finish_round(self.detector.stalls().map(|(directory, call)| {
             (self.broker.replicas.path(directory).display(), self.describe(call))
@@ -175,7 +172,6 @@ impl StallMonitor {
         let version = self.broker.image().metadata_version().unwrap_or_default();
         self.may_have_peers
             && (!version.supports_directories() || metadata_delay >= self.timeout / 2)
-            && self.broker.replicas.is_replaceable()
     }
 
     fn describe(&self, call: &SlowCall) -> String {

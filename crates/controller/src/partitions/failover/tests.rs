@@ -84,6 +84,14 @@ fn crash(fixture: &mut TestController, broker: i32, incarnation: u64) {
 }
 
 #[test]
+fn stalled_broker_takes_over_no_partition() {
+    let mut fixture = fixture_with(&[1, 2, 3], &[&[1]], true);
+    expire_session(&mut fixture, 1, &[2, 3]);
+    fixture.report_stall(2);
+    assert_eq!(fail_over(&mut fixture).leader, NodeId(3));
+}
+
+#[test]
 fn every_loss_of_a_leader_leaves_its_claim_valid() {
     let losses: [fn(&mut TestController); 7] = [
         |fixture| assign(fixture, 1, directory::full(directory_of(1))),

@@ -116,10 +116,14 @@ impl StallDetector {
             let Some(known) = image.partition(partition.topic_id(), partition.index()) else {
                 continue;
             };
-            let is_dispensable =
-                || known.leader != replicas.broker_id() || replicas.can_fail_over(partition.key());
-            let is_in_stall = replicas.states.is_stalled(partition.directory());
-            if (has_stalls && is_fenced) || (is_in_stall && is_dispensable()) {
+            let own = replicas.broker_id();
+            let is_given_up = if has_stalls && is_fenced {
+                known.leader != own || image.can_replace(partition.key(), own)
+            } else {
+                replicas.states.is_stalled(partition.directory())
+                    && (known.leader != own || replicas.can_fail_over(partition.key()))
+            };
+            if is_given_up {
                 has_stopped_replicas |= partition.set_stalled(true);
                 replicas.compare_assignment(&partition, known);
             } else if partition.is_stalled() {

@@ -125,6 +125,19 @@ async fn without_directories_in_the_metadata_leaders_serve_until_the_broker_is_f
 }
 
 #[tokio::test]
+async fn broker_that_is_told_it_is_fenced_keeps_serving_as_the_last_in_sync_replica() {
+    let (mut fixture, partition, mut detector) = leader(&["/a", "/b"]);
+    fixture.create_replicated("healthy", 1, &[], BOTH, BOTH);
+    fixture.create("last", 1, &[]);
+    with_blocked_write(&partition, || {
+        assert!(is_stall(&mut detector, &[call("/a/t-0", TIMEOUT)]));
+        detector.update_replicas(true);
+        assert!(fixture.partition("healthy", 0).is_stalled());
+        assert!(!fixture.partition("last", 0).is_stalled());
+    });
+}
+
+#[tokio::test]
 async fn metadata_updates_and_metrics_skip_a_locked_partition() {
     let (mut fixture, partition, _) = leader(&["/a"]);
     partition.with_log(|_| {
