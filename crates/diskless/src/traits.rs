@@ -1,5 +1,8 @@
 //! Traits that the node implements.
+use std::sync::Arc;
+
 use ottla_ids::{BrokerEpoch, NodeId};
+use ottla_log::Log;
 use ottla_tiered::LockedLog;
 use ottla_wire::Uuid;
 
@@ -35,6 +38,17 @@ pub trait LeaderLog: LockedLog + 'static {
 
     /// Reports that a newer leader has fenced the partition. No more records will be uploaded.
     fn on_fenced(&self);
+
+    /// Like [`LockedLog::with_log`], for the journal, which must not wait for one partition's disk.
+    /// If this gives up, the log calls [`crate::Journal::wake`] once it is available again.
+    fn with_log_unless_hung<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.with_log(work)
+    }
+
+    /// Runs a report from the journal. A log whose disk can hang does so in the background.
+    fn deliver(self: Arc<Self>, report: impl FnOnce(&Self) + Send + 'static) {
+        report(&self);
+    }
 
     /// Requests a prompt call to [`crate::Leader::snapshot`]. Acknowledgments may be waiting for
     /// it.

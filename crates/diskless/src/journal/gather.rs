@@ -7,6 +7,7 @@ use ottla_wire::records::crc32c;
 
 use super::members::QueuedMember;
 use super::object::{IndexEntry, ObjectIndex};
+use super::unless_hung::UnlessHung;
 use crate::batches::{BatchReader, Chunk};
 use crate::error::{Error, Result};
 use crate::lineage::end_in_epoch;
@@ -62,7 +63,7 @@ pub(super) fn gather<L: LeaderLog>(
             let chunk = batches.read(bytes_per_member);
             // A follower may truncate its log, so the bytes are valid only if this broker is still
             // the leader.
-            with_locked_log(log.as_ref(), |_| Ok(()))?;
+            with_locked_log(&UnlessHung(log.as_ref()), |_| Ok(()))?;
             let chunk = chunk?;
             let crc = crc32c(&chunk.bytes);
             Ok(Some(Contribution { chunk, crc, log_start, is_drained: batches.is_done() }))
@@ -91,6 +92,7 @@ fn pending_batches(
     queued: &QueuedMember,
     log: &impl LeaderLog,
 ) -> Result<Option<(BatchReader, i64)>> {
+    let log = &UnlessHung(log);
     let pending = with_locked_log(log, |log| {
         let stored = queued.stored;
         let end = end_in_epoch(log, queued.leader_epoch);

@@ -23,6 +23,7 @@ mod pacing;
 mod reading;
 mod sizing;
 mod trim;
+mod unless_hung;
 mod upload;
 mod write;
 

@@ -177,8 +177,10 @@ impl<L: LeaderLog> Journal<L> {
                  process: all partitions will claim the journal again"
             );
         }
-        fenced.iter().for_each(|log| log.on_fenced());
-        stored.iter().for_each(|(log, offsets)| log.on_journaled(*offsets));
+        fenced.into_iter().for_each(|log| log.deliver(L::on_fenced));
+        for (log, offsets) in stored {
+            log.deliver(move |log| log.on_journaled(offsets));
+        }
         let bytes = object.bytes.len() as u64;
         let partitions = object.entries.len();
         Ok(other.is_none().then_some(UploadStats {

@@ -365,6 +365,17 @@ impl LeaderLog for LeaderLogHandle {
         partition.cluster.reconcile_storage_tasks();
     }
 
+    fn with_log_unless_hung<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        let mut state = self.partition.state.lock_for_journal()?;
+        state.stored.led_epoch().filter(|led| led.leader_epoch == self.leader_epoch)?;
+        state.log.as_mut().filter(|log| !log.is_offline() || log.is_disk_full()).map(work)
+    }
+
+    fn deliver(self: Arc<Self>, report: impl FnOnce(&Self) + Send + 'static) {
+        // Tasks do not pile up, because the journal has nothing to report on a log that it skips.
+        tokio::spawn(async move { report(&self) });
+    }
+
     fn request_snapshot(&self) {
         self.snapshot_requested.notify_one();
     }

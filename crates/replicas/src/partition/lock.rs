@@ -5,6 +5,7 @@
 //!
 //! The lock is held during writes, so a slow disk can keep it for a long time. Work that serves many
 //! partitions uses [`PartitionLock::lock_unless_stuck`], and returns to the partition when it is woken.
+//! Such work does not queue for the lock, so queued writes leave it a turn before they continue.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
@@ -21,10 +22,16 @@ use parking_lot::Mutex;
 use super::Partition;
 use super::leader_state::LeaderState;
 use super::state::PartitionState;
-use crate::waiters::Waiters;
+use crate::waiters::{Waiter, Waiters, WakeCondition};
 
 /// Time after which a held lock counts as stuck. An ordinary append takes microseconds.
 const STUCK_AFTER: Duration = Duration::from_millis(10);
+
+/// How long writes leave the lock to the work that has skipped the partition.
+const TURN: Duration = Duration::from_millis(5);
+
+/// How long the journal waits for one partition's lock, while the other partitions' records wait too.
+const JOURNAL_WAIT_MAX: Duration = Duration::from_millis(250);
 
 /// A partition's role and offsets. It includes everything that decides a fetch at the end of the
 /// log, on the leader and on the follower, and takes constant time to compute.
@@ -96,6 +103,26 @@ impl Partition {
     pub fn is_lock_stuck(&self) -> bool {
         self.state.lock_unless_stuck().is_none()
     }
+
+    /// Waits while the lock is stuck, without occupying a thread. A request that blocked on the lock
+    /// would keep its client from learning of a failover.
+    ///
+    /// # Errors
+    /// Returns `NOT_LEADER_OR_FOLLOWER` if another broker takes over in the meantime.
+    pub async fn ready_for_lookup(&self) -> Result<(), ErrorCode> {
+        while self.is_lock_stuck() {
+            let waiter = Waiter::for_commit();
+            let _registration = self.waiters.register(&waiter, WakeCondition::Committed(i64::MAX));
+            if self.is_replaced() {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
+            // Check again, because a release before the registration would not wake this waiter.
+            if self.state.is_known_stuck() {
+                waiter.woken().await;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The lock that guards a partition's state.
@@ -107,6 +134,10 @@ pub(super) struct PartitionLock {
     is_stuck: AtomicBool,
     /// True if a write holds the lock, or waits for the current holder.
     has_writer: AtomicBool,
+    /// True if a caller has skipped the partition, and has not had its turn yet.
+    is_turn_due: AtomicBool,
+    /// True if the next release must wake the journal.
+    has_delayed_journal: AtomicBool,
     waiters: Arc<Waiters>,
     broker_id: NodeId,
 }
@@ -118,6 +149,8 @@ impl PartitionLock {
             state: CriticalMutex::new(state),
             is_stuck: AtomicBool::new(false),
             has_writer: AtomicBool::new(false),
+            is_turn_due: AtomicBool::new(false),
+            has_delayed_journal: AtomicBool::new(false),
             waiters,
             broker_id,
         }
@@ -125,16 +158,29 @@ impl PartitionLock {
 
     /// Waits for the lock. During a long wait, another thread runs the runtime's other tasks.
     pub(super) fn lock(&self) -> PartitionGuard<'_> {
-        self.lock_unless_stuck()
+        self.wait_briefly()
             .unwrap_or_else(|| self.guard(worker::block_in_place(|| self.state.lock())))
     }
 
     /// Like [`PartitionLock::lock`], for an append. Only the wait of an append can be a stall.
     pub(super) fn lock_for_write(&self) -> PartitionGuard<'_> {
-        self.announce_writer();
-        let guard = self.lock();
-        self.announce_writer();
-        guard
+        #[allow(clippy::disallowed_methods, reason = "simulated locks never contend")]
+        self.lock_after_turn(|| worker::block_in_place(|| std::thread::sleep(TURN)))
+    }
+
+    /// Waits for the lock. If a turn is due, first leaves the lock free during `pause`.
+    fn lock_after_turn(&self, mut pause: impl FnMut()) -> PartitionGuard<'_> {
+        loop {
+            self.announce_writer();
+            let guard = self.lock();
+            if !self.is_turn_due.load(Ordering::Relaxed) {
+                self.announce_writer();
+                return guard;
+            }
+            drop(guard);
+            pause();
+            self.is_turn_due.store(false, Ordering::Relaxed);
+        }
     }
 
     /// Records that a write waits until the lock is next released.
@@ -159,6 +205,25 @@ impl PartitionLock {
     /// Waits briefly for the lock, or not at all if it is known to be stuck. If this returns `None`,
     /// the release of the lock wakes all waiters and ends all watches.
     pub(super) fn lock_unless_stuck(&self) -> Option<PartitionGuard<'_>> {
+        let guard = self.wait_briefly();
+        if guard.is_none() {
+            self.is_turn_due.store(true, Ordering::Relaxed);
+        }
+        guard
+    }
+
+    /// Waits for a slow holder, but only once for a holder that hangs. If this returns `None`, the
+    /// release of the lock wakes the journal.
+    pub(super) fn lock_for_journal(&self) -> Option<PartitionGuard<'_>> {
+        self.lock_unless_stuck().or_else(|| {
+            if self.has_delayed_journal.swap(true, Ordering::AcqRel) {
+                return None;
+            }
+            self.state.try_lock_for(JOURNAL_WAIT_MAX).map(|state| self.guard(state))
+        })
+    }
+
+    fn wait_briefly(&self) -> Option<PartitionGuard<'_>> {
         if !self.is_stuck.load(Ordering::Relaxed)
             && let Some(state) = self.state.try_lock_for(STUCK_AFTER)
         {
@@ -209,11 +274,34 @@ impl Drop for PartitionGuard<'_> {
     fn drop(&mut self) {
         let has_changed = self.may_have_changed && self.lock.publish(self);
         self.lock.has_writer.store(false, Ordering::Relaxed);
+        if self.lock.has_delayed_journal.swap(false, Ordering::AcqRel) {
+            self.stored.request_upload(0);
+        }
         self.state = None;
         if self.lock.is_stuck.swap(false, Ordering::AcqRel) {
             self.lock.waiters.changed();
         } else if has_changed {
             self.lock.waiters.watchers().changed();
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::fixture::Fixture;
+
+    #[tokio::test]
+    async fn write_leaves_one_turn_to_a_reader_that_has_skipped_the_partition() {
+        let mut fixture = Fixture::new();
+        fixture.create("t", 1, &[]);
+        let partition = fixture.partition("t", 0);
+        let reads_before_write = || {
+            let mut reads = Vec::new();
+            drop(partition.state.lock_after_turn(|| reads.push(!partition.is_lock_stuck())));
+            reads
+        };
+        partition.with_log(|_| assert!(partition.is_lock_stuck()));
+        assert_eq!(reads_before_write(), [true]);
+        assert!(reads_before_write().is_empty(), "no reader has skipped the partition since");
     }
 }

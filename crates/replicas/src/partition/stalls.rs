@@ -46,7 +46,8 @@ impl Partition {
     }
 
     /// Returns true if clients belong on another broker, whatever role the locked state still has.
-    pub(super) fn is_replaced(&self) -> bool {
+    #[must_use]
+    pub fn is_replaced(&self) -> bool {
         self.is_stalled()
             || self.unapplied_leader().is_some_and(|(leader, _)| leader != self.identity.broker_id)
     }

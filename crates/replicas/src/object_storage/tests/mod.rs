@@ -2,6 +2,7 @@
 mod empty_logs;
 mod failover;
 mod failures;
+mod hung_partitions;
 mod journal;
 mod snapshots;
 
