@@ -3,7 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_ids::LeaderEpoch;
@@ -17,6 +19,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{Semaphore, mpsc, oneshot};
+use tokio::time::timeout;
 
 use super::failures::ShardFailures;
 use super::log_config::CoordinatorLogConfig;
@@ -28,6 +31,9 @@ use crate::metrics::{MetricsWriter, ShardMetrics};
 /// Capacity of a shard's queue. When it is full, requests are rejected with
 /// `COORDINATOR_LOAD_IN_PROGRESS`.
 pub(crate) const QUEUE_MAX: usize = 10_000;
+
+/// How often a waiting request checks whether another broker has replaced its shard.
+const REPLACEMENT_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Dependencies shared by all shards.
 #[derive(Clone)]
@@ -158,7 +164,7 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
     /// it leads the partition and the log is open.
     #[must_use]
     pub fn is_coordinator_for(&self, name: &str) -> bool {
-        self.queue_for(name).is_ok()
+        self.shard_for(name).is_ok()
     }
 
     /// Runs stateless validation, then sends a request to the coordinator for a group or
@@ -188,13 +194,27 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         if let Some(rejection) = self.shard.reject_invalid(&request) {
             return Ok(rejection);
         }
-        self.queue_for(name)?.call(request, verification).await
+        let (partition, queue) = self.shard_for(name)?;
+        let mut response = pin!(queue.call(request, verification));
+        // A task that hangs in an append cannot send its clients to the next coordinator.
+        loop {
+            if let Ok(response) = timeout(REPLACEMENT_CHECK_INTERVAL, &mut response).await {
+                return response;
+            }
+            if partition.is_replaced() {
+                return Err(ErrorCode::NotCoordinator);
+            }
+        }
     }
 
-    /// Returns the queue for the shard that coordinates a group or transactional ID.
-    fn queue_for(&self, name: &str) -> Result<Queue<S>, ErrorCode> {
+    /// Returns the partition and queue of the shard that coordinates a group or transactional ID.
+    fn shard_for(&self, name: &str) -> Result<(Arc<Partition>, Queue<S>), ErrorCode> {
         let index = self.partition_of(name).ok_or(ErrorCode::NotCoordinator)?;
-        self.queue_at(index)
+        let tasks = self.tasks.lock();
+        // A broker whose metadata log is on the stalled disk does not learn of the next leader.
+        let task = tasks.by_partition.get(&index).filter(|task| !task.partition.is_stalled());
+        let task = task.ok_or(ErrorCode::NotCoordinator)?;
+        Ok((Arc::clone(&task.partition), task.queue.clone()))
     }
 
     /// Returns the queue for a partition's shard.

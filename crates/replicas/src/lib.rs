@@ -18,6 +18,7 @@
 //! - `throttles`: replication quotas
 //! - [`waiters`]: wakes long polls and `acks=all` requests
 //! - `watches`: tells fetch sessions and fetchers which quiet partitions have changed
+//! - [`woken_fetch`]: keeps a hung append from stranding a fetch
 //! - [`cleaner`]: log compaction
 //! - `fixture`: test fixtures on an in-memory disk
 #![cfg_attr(not(test), deny(clippy::disallowed_methods, clippy::disallowed_types))]
@@ -36,6 +37,7 @@ mod replica_manager;
 mod throttles;
 mod waiters;
 mod watches;
+pub mod woken_fetch;
 
 #[cfg(any(test, feature = "fixture"))]
 pub mod fixture;

@@ -55,6 +55,7 @@ impl Waiter {
     pub fn credit(&self, bytes: i64) {
         let before = self.0.bytes_missing.fetch_sub(bytes, Ordering::AcqRel);
         if before <= bytes {
+            crate::woken_fetch::on_woken();
             self.wake();
         }
     }

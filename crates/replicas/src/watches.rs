@@ -71,6 +71,7 @@ impl Watch {
         if self.end() {
             self.list.changed.lock().insert(self.partition);
             self.list.notify.notify_waiters();
+            crate::woken_fetch::on_woken();
         }
     }
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use ottla_ids::BrokerEpoch;
-use ottla_replicas::fixture::records_per_batch;
+use ottla_replicas::fixture::{records_per_batch, stall};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_commit_request::{
     OffsetCommitRequestPartition, OffsetCommitRequestTopic,
@@ -140,4 +140,27 @@ async fn coordinators_are_unavailable_until_their_log_is_open() {
     assert_eq!(find().await, 0);
     fixture.broker.stop_coordinators();
     assert_eq!(find().await, ErrorCode::CoordinatorNotAvailable.code());
+}
+
+#[tokio::test(start_paused = true)]
+async fn coordinator_on_a_stalled_disk_sends_its_clients_away() {
+    let mut fixture = Fixture::new();
+    fixture.create("t", 1, &[]);
+    // The follower never fetches, so the commit waits.
+    fixture.create_replicated(OFFSETS_TOPIC, 1, &[], &[BROKER, 2], &[BROKER, 2]);
+    let stall_after_append = async {
+        while batches_appended(&fixture) == 0 {
+            tokio::task::yield_now().await;
+        }
+        stall(&fixture.partition(OFFSETS_TOPIC, 0));
+    };
+    let both = async { tokio::join!(commit(&fixture, 0..1), stall_after_append) };
+    let (waiting, ()) =
+        tokio::time::timeout(Duration::from_secs(1), both).await.expect("a response");
+    assert_eq!(waiting, ErrorCode::NotCoordinator.code());
+    assert!(!fixture.broker.groups.is_coordinator_for("g"));
+}
+
+fn batches_appended(fixture: &Fixture) -> i64 {
+    fixture.partition(OFFSETS_TOPIC, 0).log_offsets().expect("the log is open").log_end
 }

@@ -144,6 +144,7 @@ async fn look_up(
     }
     let index = partition.partition_index;
     let hosted = broker.replicas.find(topic, index, &broker.image())?;
+    hosted.ready_for_lookup().await?;
     let epoch = partition.current_leader_epoch;
     let query = OffsetQuery {
         timestamp: partition.timestamp,

@@ -36,6 +36,8 @@ mod schema_tests;
 mod session_tests;
 pub(crate) mod share;
 #[cfg(test)]
+mod stall_tests;
+#[cfg(test)]
 mod tiered_tests;
 
 pub(crate) use delete_records::delete_records;

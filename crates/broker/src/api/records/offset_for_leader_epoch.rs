@@ -6,6 +6,7 @@
 //! Log cleaners use a tagged field of version 4 to ask how far this broker's replicas are compacted.
 
 use ottla_ids::LeaderEpoch;
+use ottla_log::EpochEnd;
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::offset_for_leader_epoch_request::OffsetForLeaderPartition;
@@ -28,24 +29,25 @@ pub(crate) async fn offset_for_leader_epoch(
     let may_describe = |topic: &str| {
         is_node || context.is_allowed(broker, Operation::Describe, ResourceType::Topic, topic)
     };
-    let topics = request.topics.into_iter().map(|topic| {
+    let mut response = OffsetForLeaderEpochResponse::default();
+    for topic in request.topics {
         let is_allowed = may_describe(&topic.topic);
-        let partitions = topic.partitions.iter().map(|partition| {
-            if is_allowed {
-                epoch_end(broker, &topic.topic, partition)
+        let mut partitions = Vec::with_capacity(topic.partitions.len());
+        for requested in &topic.partitions {
+            let found = if is_allowed {
+                epoch_end(broker, &topic.topic, requested).await
             } else {
-                EpochEndOffset {
-                    error_code: ErrorCode::TopicAuthorizationFailed.code(),
-                    partition: partition.partition,
-                    ..EpochEndOffset::default()
-                }
-            }
+                Err(ErrorCode::TopicAuthorizationFailed)
+            };
+            partitions.push(partition_response(requested.partition, found));
+        }
+        let topic = topic.topic;
+        response.topics.push(OffsetForLeaderTopicResult {
+            topic,
+            partitions,
+            ..Default::default()
         });
-        let partitions = partitions.collect();
-        OffsetForLeaderTopicResult { topic: topic.topic, partitions, ..Default::default() }
-    });
-    let mut response =
-        OffsetForLeaderEpochResponse { topics: topics.collect(), ..Default::default() };
+    }
     if is_node {
         let progress = broker.replicas.cleaner_progress(&request.unknown_tagged_fields);
         response.unknown_tagged_fields.extend(progress);
@@ -53,14 +55,22 @@ pub(crate) async fn offset_for_leader_epoch(
     response
 }
 
-fn epoch_end(broker: &Broker, topic: &str, requested: &OffsetForLeaderPartition) -> EpochEndOffset {
+async fn epoch_end(
+    broker: &Broker,
+    topic: &str,
+    requested: &OffsetForLeaderPartition,
+) -> Result<Option<EpochEnd>, ErrorCode> {
     let current = (requested.current_leader_epoch != -1)
         .then_some(LeaderEpoch(requested.current_leader_epoch));
-    let partition = requested.partition;
-    let found = broker
-        .replicas
-        .find(topic, partition, &broker.image())
-        .and_then(|hosted| hosted.epoch_end(current, LeaderEpoch(requested.leader_epoch)));
+    let hosted = broker.replicas.find(topic, requested.partition, &broker.image())?;
+    hosted.ready_for_lookup().await?;
+    hosted.epoch_end(current, LeaderEpoch(requested.leader_epoch))
+}
+
+fn partition_response(
+    partition: i32,
+    found: Result<Option<EpochEnd>, ErrorCode>,
+) -> EpochEndOffset {
     let (error, leader_epoch, end_offset) = match found {
         Ok(Some(end)) => (ErrorCode::None, end.leader_epoch, end.end_offset),
         Ok(None) => (ErrorCode::None, LeaderEpoch::NONE, -1),

@@ -142,7 +142,6 @@ async fn append_all(
     let mut appended = appended.with_response(response);
     let internal_allowed = context.client_id() == ADMIN_CLIENT_ID;
     let mut now_ms = broker.clock.now_ms();
-    let has_several_directories = broker.replicas.directory_paths().nth(1).is_some();
     for ValidBatch { response_index, topic, batch } in entries {
         let admitted = match batch.verification {
             _ if !(-1..=1).contains(&acks) => {
@@ -166,10 +165,7 @@ async fn append_all(
             Box::pin(partition.ready_for_append()).await;
             now_ms = broker.clock.now_ms();
         }
-        if has_several_directories {
-            // The previous append may have woken a fetch that also serves the other directories.
-            ottla_world::worker::share_woken_task();
-        }
+        ottla_replicas::woken_fetch::share();
         let append = AppendOptions {
             origin: AppendOrigin::Client,
             required_acks: acks,

@@ -120,8 +120,9 @@ fn read_one(
     {
         return Err(ErrorCode::InconsistentTopicId);
     }
-    // A stall that began after the lookup would not end a watch that starts from this version.
-    if partition.is_stalled() {
+    // A stall that began after the lookup would not end a watch that starts from this version, and a
+    // partition whose lock is stuck cannot apply a leader change.
+    if partition.is_replaced() {
         return Err(ErrorCode::NotLeaderOrFollower);
     }
     // A leader that has stood down would never have new records for the consumer.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use ottla_log::{FileSlice, Isolation};
 use ottla_replicas::fetch_session::FetchContext;
-use ottla_replicas::{FetchResult, Registration, Tier, Waiter, WakeCondition};
+use ottla_replicas::{FetchResult, Registration, Tier, Waiter, WakeCondition, woken_fetch};
 use tokio::time::{Instant, sleep_until};
 
 use super::params::FetchParams;
@@ -64,6 +64,7 @@ impl LongPoll<'_> {
                 return;
             };
             let next = self.wait(selection, bytes_min - bytes, deadline).await;
+            woken_fetch::on_resumed();
             bytes = self.read(&mut selection.reads, false).await;
             if next == AfterWait::Respond {
                 return;
