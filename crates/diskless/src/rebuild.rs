@@ -8,10 +8,11 @@ use std::pin::pin;
 use bytes::Bytes;
 use futures_util::{StreamExt, TryStreamExt, stream};
 use ottla_ids::LeaderEpoch;
-use ottla_log::{Log, RemotePart};
-use ottla_tiered::{LockedLog, PartitionId};
+use ottla_log::{Log, LogSteps, RemotePart};
+use ottla_tiered::{LockedLog, PartitionId, StepLock};
 use ottla_wire::TopicIdPartition;
 use ottla_wire::records::crc32c;
+use ottla_world::worker::wait_for_disk;
 use parking_lot::Mutex;
 use tokio::sync::SemaphorePermit;
 
@@ -188,7 +189,7 @@ impl LogStore {
             (None, None)
         };
         let manifest = untiered.as_ref().unwrap_or(manifest);
-        if !with_locked_log(log, |log| truncate_divergent(log, manifest, local, now_ms))? {
+        if !truncate_divergent(log, manifest, local, now_ms).await? {
             return Ok(());
         }
         *building_from = Some(manifest.number);
@@ -337,26 +338,31 @@ fn plan_repair(log: &Log, manifest: &Manifest, local: RepairContext) -> Repair {
 
 /// Truncates the local records that diverge from the stored log or cannot be kept. Returns false if
 /// the log must be left unchanged.
-fn truncate_divergent(
-    log: &mut Log,
+async fn truncate_divergent(
+    log: &impl LockedLog,
     manifest: &Manifest,
     local: RepairContext,
     now_ms: i64,
 ) -> Result<bool> {
-    let repair = plan_repair(log, manifest, local);
-    let log_end = log.log_end_offset();
-    if log.size() > 0 && repair != Repair::KeepAll && repair != Repair::KeepUpTo(log_end) {
-        tracing::info!(
-            directory = %log.directory().display(), log_end, ?repair,
-            "discarding local records that are outdated or diverge from object storage"
-        );
-    }
+    let (repair, log_end) = with_locked_log(log, |log| {
+        let repair = plan_repair(log, manifest, local);
+        let log_end = log.log_end_offset();
+        if log.size() > 0 && repair != Repair::KeepAll && repair != Repair::KeepUpTo(log_end) {
+            tracing::info!(
+                directory = %log.directory().display(), log_end, ?repair,
+                "discarding local records that are outdated or diverge from object storage"
+            );
+        }
+        Ok((repair, log_end))
+    })?;
     match repair {
         Repair::KeepAll => return Ok(false),
         Repair::KeepUpTo(offset) if offset == log_end => {}
+        // An interruption leaves some divergent records, for which the next plan is the same.
         Repair::KeepUpTo(offset) => {
-            log.truncate_to(offset, now_ms)?;
+            in_steps(log, |steps| steps.truncate_to(offset, now_ms).map(drop)).await?;
         }
+        // A part of this log could pass for a valid prefix, so it is emptied in the first step.
         Repair::Rebuild => {
             let producers = manifest.remote.as_ref().map(|remote| remote.producers.clone());
             let part = RemotePart {
@@ -365,9 +371,20 @@ fn truncate_divergent(
                 leader_epochs: manifest.epochs.clone(),
                 producer_snapshot: producers.unwrap_or_default(),
             };
-            log.start_after_remote(&part, now_ms)?;
+            in_steps(log, |steps| steps.start_after_remote(&part, now_ms)).await?;
         }
     }
-    log.ensure_prefix_guarantee()?;
+    with_locked_log(log, |log| Ok(log.ensure_prefix_guarantee()?))?;
     Ok(true)
+}
+
+/// Runs work that takes the log's lock once per step.
+async fn in_steps<Locked: LockedLog>(
+    log: &Locked,
+    work: impl FnOnce(&mut LogSteps<'_, StepLock<'_, Locked>>) -> ottla_log::Result<()>,
+) -> Result<()> {
+    match wait_for_disk(|| work(&mut LogSteps::new(&mut StepLock(log)))).await {
+        Err(ottla_log::Error::Stopped { .. }) => Err(Error::Cancelled),
+        outcome => Ok(outcome?),
+    }
 }

@@ -29,6 +29,21 @@ impl<Locked: LockedLog> ottla_log::LogLock for TieredLog<'_, Locked> {
     fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
         with_tiered(self.0, |log| Ok(step(log))).ok()
     }
+
+    fn with_open_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.0.with_open_log(step)
+    }
+}
+
+/// Runs work that takes a tiered log's lock once per step.
+async fn in_steps<Locked: LockedLog>(
+    log: &Locked,
+    work: impl FnOnce(&mut LogSteps<'_, TieredLog<'_, Locked>>) -> ottla_log::Result<()>,
+) -> Result<()> {
+    match wait_for_disk(|| work(&mut LogSteps::new(&mut TieredLog(log)))).await {
+        Err(ottla_log::Error::Stopped { .. }) => Err(Error::Cancelled),
+        outcome => Ok(outcome?),
+    }
 }
 
 impl RemoteStorage {
@@ -67,8 +82,8 @@ impl RemoteStorage {
     {
         let LeaderStart { log_start, fetch_from } = leader;
         if fetch_from <= log_start {
-            self.shorten(log).await?;
-            with_tiered(log, |log| Ok(log.truncate_fully_and_start_at(log_start, self.now_ms())?))?;
+            in_steps(log, |steps| steps.truncate_fully_and_start_at(log_start, self.now_ms()))
+                .await?;
             return Ok(log_start);
         }
         self.catch_up(partition).await?;
@@ -83,22 +98,12 @@ impl RemoteStorage {
                 end.leader_epoch == segment.last_epoch() && end.end_offset > segment.end_offset
             }) {
                 let part = self.download_remote_part(partition, &segment, log_start).await?;
-                self.shorten(log).await?;
-                with_tiered(log, |log| Ok(log.start_after_remote(&part, self.now_ms())?))?;
+                in_steps(log, |steps| steps.start_after_remote(&part, self.now_ms())).await?;
                 tracing::info!(%partition, log_start_offset = part.log_start, local_log_start_offset = part.local_start, "the replica begins after a remote segment");
                 return Ok(part.local_start);
             }
         }
         Err(Error::OutOfRange { offset })
-    }
-
-    /// Removes most segments of a log that is about to be emptied, taking its lock once per step.
-    async fn shorten(&self, log: &impl LockedLog) -> Result<()> {
-        let now_ms = self.now_ms();
-        match wait_for_disk(|| LogSteps::new(&mut TieredLog(log)).shorten(now_ms)).await {
-            Err(ottla_log::Error::Stopped { .. }) => Err(Error::Cancelled),
-            shortened => Ok(shortened?),
-        }
     }
 
     /// Sets the highest remote offset. The leader epochs that determine it are read under the same
@@ -117,13 +122,16 @@ impl RemoteStorage {
         })
     }
 
-    /// Restores a log's lost leader epochs from the remote segment that precedes its local records,
-    /// if there is one.
+    /// Restores a log's missing leader epochs from its local records, and from the remote segment
+    /// that precedes them, if there is one.
     pub(crate) async fn restore_epochs(
         &self,
         partition: &PartitionId,
         log: &impl LockedLog,
     ) -> Result<()> {
+        if with_tiered(log, |log| Ok(log.lacks_local_epochs()))? {
+            in_steps(log, |steps| steps.complete_local_epochs()).await?;
+        }
         let lacking =
             with_tiered(log, |log| Ok(log.lacks_remote_epochs().then(|| Lineage::from_log(log))))?;
         let Some(lineage) = lacking else { return Ok(()) };

@@ -49,4 +49,4 @@ pub use metadata::{
 };
 pub use reader::{INDEX_CACHE_BYTES_MAX, RemoteRecords};
 pub use storage::{RemoteStorage, TieredStorageParts};
-pub use traits::{Activity, LockedLog, MetadataLog, Observer};
+pub use traits::{Activity, LockedLog, MetadataLog, Observer, StepLock};

@@ -1,6 +1,6 @@
 //! Traits that the node implements. Implementations of the two async traits need `#[async_trait]`.
 use async_trait::async_trait;
-use ottla_log::Log;
+use ottla_log::{Log, LogLock};
 
 use crate::error::MetadataError;
 use crate::metadata::{PartitionId, SegmentEvent};
@@ -29,9 +29,29 @@ pub trait LockedLog: Send + Sync {
     /// since this handle was created.
     fn with_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T>;
 
+    /// Like [`LockedLog::with_log`], but also in a later leader epoch. See
+    /// [`LogLock::with_open_log`].
+    fn with_open_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.with_log(work)
+    }
+
     /// Called outside the lock after a leader advances the log start offset, so that followers can
     /// be notified.
     fn log_start_raised(&self) {}
+}
+
+/// Lets [`ottla_log::LogSteps`] take a [`LockedLog`] once per step.
+#[derive(Debug)]
+pub struct StepLock<'a, Locked>(pub &'a Locked);
+
+impl<Locked: LockedLog> LogLock for StepLock<'_, Locked> {
+    fn with_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.0.with_log(step)
+    }
+
+    fn with_open_log<T>(&mut self, step: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.0.with_open_log(step)
+    }
 }
 
 /// An operation counted in a topic's metrics.

@@ -9,7 +9,7 @@ use super::checkpoints::Checkpoint;
 use super::log_directory::{LogDirectory, NAME_BYTES_MAX, STRAY_SUFFIX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLogOptions, topic_id_in};
+use crate::log::{Log, OpenLogOptions, RecoveryProgress, UnopenedLog, topic_id_in};
 use crate::names::FUTURE_SUFFIX;
 
 /// A future log left by an earlier process.
@@ -19,14 +19,6 @@ pub struct FutureLog {
     pub partition: TopicPartition,
     /// The future log's directory.
     pub path: PathBuf,
-}
-
-/// Offsets of a cleanly closed log.
-#[derive(Clone, Copy, Debug, Default)]
-struct ClosedOffsets {
-    /// End of the synced records.
-    end: i64,
-    log_start: i64,
 }
 
 /// Returns true if the name of the partition's future log, including its 32-digit unique ID, fits
@@ -51,7 +43,8 @@ impl LogDirectory {
         self.free_log_path(partition)?;
         self.remove_from_checkpoints(partition)?;
         let path = self.path.join(format!("{partition}.{unique}{FUTURE_SUFFIX}"));
-        let created = self.open_moved(path.clone(), config, now_ms, None).and_then(|mut log| {
+        let options = self.moved_options(path.clone(), config, now_ms);
+        let created = Log::open(Arc::clone(&self.disk), options).and_then(|mut log| {
             log.assign_topic_id(topic_id)?;
             Ok(log)
         });
@@ -75,8 +68,9 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
-        let closed = self.clean_shutdown.map(|_| ClosedOffsets::default());
-        self.open_moved(future.path.clone(), config, now_ms, closed)
+        let mut options = self.moved_options(future.path.clone(), config, now_ms);
+        options.clean = self.clean_shutdown.is_some();
+        Log::open(Arc::clone(&self.disk), options)
     }
 
     /// Sets aside an unopened future log that has records, and returns its new path.
@@ -92,7 +86,7 @@ impl LogDirectory {
     }
 
     /// Promotes a future log to the current log. It is synced and closed, renamed, and then
-    /// reopened.
+    /// reopened without visiting its closed segments.
     pub fn promote(&self, mut future: Log, now_ms: i64) -> Result<Log> {
         let high_watermark = future.high_watermark();
         let log_start = future.log_start_offset();
@@ -112,10 +106,12 @@ impl LogDirectory {
             .rename(future.directory(), &path)
             .map_err(Error::io("rename", future.directory()))?;
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
-        let config = Arc::clone(future.config());
-        drop(future);
-        let closed = ClosedOffsets { end: recovered_to, log_start };
-        let mut log = self.open_moved(path, config, now_ms, Some(closed))?;
+        let mut options = self.moved_options(path, Arc::clone(future.config()), now_ms);
+        options.clean = true;
+        options.recovery_point = recovered_to;
+        options.log_start_offset = log_start;
+        let mut log =
+            UnopenedLog::from_closed(future, options)?.open(&RecoveryProgress::default())?;
         log.update_high_watermark(high_watermark)?;
         self.attach(&mut log);
         Ok(log)
@@ -130,20 +126,9 @@ impl LogDirectory {
         Ok(path)
     }
 
-    /// Opens a log in this directory, recovering it if `closed` is `None`.
-    fn open_moved(
-        &self,
-        path: PathBuf,
-        config: Arc<LogConfig>,
-        now_ms: i64,
-        closed: Option<ClosedOffsets>,
-    ) -> Result<Log> {
-        let mut options = OpenLogOptions::new(path, config, now_ms);
-        options.descriptors = Arc::clone(&self.descriptors);
-        options.clean = closed.is_some();
-        let ClosedOffsets { end, log_start } = closed.unwrap_or_default();
-        options.recovery_point = end;
-        options.log_start_offset = log_start;
-        Log::open(Arc::clone(&self.disk), options)
+    /// Returns the options for a log in this directory that has no checkpoints.
+    fn moved_options(&self, path: PathBuf, config: Arc<LogConfig>, now_ms: i64) -> OpenLogOptions {
+        let descriptors = Arc::clone(&self.descriptors);
+        OpenLogOptions { descriptors, ..OpenLogOptions::new(path, config, now_ms) }
     }
 }

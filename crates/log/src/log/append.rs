@@ -197,6 +197,15 @@ impl Log {
         self.append_with_offsets(batches, leader_epoch)
     }
 
+    /// Returns true if the first batch of fetched records begins before the log end offset and
+    /// continues after it. Only a log without records accepts such a batch.
+    pub fn ends_inside_first_batch(&self, records: Bytes, now_ms: i64) -> bool {
+        let validated = self.append_policy().validate(records, AppendOrigin::Replication, now_ms);
+        validated.ok().and_then(|batches| batches.batches.first().copied()).is_some_and(|first| {
+            first.header.base_offset < self.log_end && self.log_end <= first.header.last_offset()
+        })
+    }
+
     fn append_assigning_offsets(
         &mut self,
         batches: ValidatedBatches,
@@ -497,6 +506,7 @@ impl Log {
 
     /// Writes batches whose headers are final, first rolling the segment if they do not fit.
     fn write(&mut self, pieces: [&[u8]; 2], batches: &[ValidatedBatch], now_ms: i64) -> Result<()> {
+        self.complete_full_truncation()?;
         self.sync_lowered_offsets()?;
         let (Some(first), Some(last)) = (batches.first(), batches.last()) else { return Ok(()) };
         for batch in batches {

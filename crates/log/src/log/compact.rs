@@ -4,9 +4,8 @@
 //! segment would make the cleaner start again. A truncation cannot wait, and revokes the lease.
 use std::sync::{Arc, Weak};
 
-use super::Log;
 use super::status::Requirement;
-use crate::LogLock;
+use super::{Log, LogLock, LogSteps};
 use crate::cleaner::{Clearance, Compaction, DirtyStats, SourceSegment};
 use crate::directory::CleanerCheckpoint;
 use crate::error::{Error, Result};
@@ -69,9 +68,13 @@ impl Log {
             && self.first_dirty(cleaned_to) < self.active().base_offset()
     }
 
-    /// Reads the timestamps that the compaction lag settings need, taking the lock once per dirty
-    /// segment. [`Log::dirty_stats`] then finds them in memory.
+    /// Reads the timestamps that the compaction lag settings and the table hold need, taking the
+    /// lock once per dirty segment. [`Log::dirty_stats`] then finds them in memory.
     pub fn load_dirty_timestamps(log: &mut impl LogLock) -> Result<()> {
+        match LogSteps::new(log).load_hold_times() {
+            Err(Error::Stopped { .. }) => return Ok(()),
+            loaded => loaded?,
+        }
         let mut from = 0;
         while let Some(reader) = log.with_log(|log| log.next_lagging(from)).transpose()?.flatten() {
             from = reader.base_offset() + 1;

@@ -187,6 +187,7 @@ impl Log {
     /// Removes a segment whose records were truncated.
     pub(super) fn remove_segment_now(&mut self, base_offset: i64) -> Result<()> {
         let Some(segment) = self.segments.remove(&base_offset) else { return Ok(()) };
+        self.roll_sync = None;
         for path in segment.paths() {
             self.remove_file(&path)?;
         }

@@ -6,9 +6,26 @@
 //! with a failed batch at the same offset. The WAL retains its entries for the log throughout.
 use std::sync::Arc;
 
-use super::Log;
-use super::status::LogStatus;
+use super::status::{LogStatus, Requirement};
+use super::{Log, LogLock, LogSteps};
 use crate::error::{Error, Result};
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// Like [`Log::try_resume`], but syncs the records without the lock. After a failed sync they
+    /// are rewritten in a single step, during which the log is offline in any case.
+    pub fn try_resume(&mut self, now_ms: i64) -> Result<bool> {
+        if self.locked(|log| Ok(log.status == LogStatus::DiskFull))? {
+            if !self.step(Requirement::DirectoryEntries, Log::has_space_for_batch)? {
+                return Ok(false);
+            }
+            match self.flush(now_ms) {
+                Err(error) if error.is_disk_full() => return Ok(false),
+                flushed => flushed?,
+            }
+        }
+        self.locked(|log| log.try_resume(now_ms))
+    }
+}
 
 impl Log {
     /// Suspends writes until space is available. Returns false if the log must go offline instead.
@@ -143,6 +160,7 @@ impl Log {
             self.recover_unsynced(now_ms)?;
             self.status = LogStatus::DiskFull;
         }
+        self.complete_full_truncation()?;
         self.rewrite_metadata_files()?;
         // A truncation may have had no space to write its marker.
         let recovery_point = self.recovery_point();

@@ -7,6 +7,7 @@ mod durability;
 mod early_epochs;
 mod emptied_marker;
 mod full_disk;
+mod full_truncation;
 mod history;
 mod identity;
 mod inspect;

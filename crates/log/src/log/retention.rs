@@ -1,13 +1,11 @@
 //! Retention, which selects old segments and moves the log start offset past them. `deletion` then
 //! removes the segments below that offset.
 use super::status::Requirement;
+use super::steps::READERS_MAX;
 use super::{Log, LogLock, LogSteps};
 use crate::directory::Checkpoint;
 use crate::error::Result;
 use crate::segment::Segment;
-
-/// Maximum number of segments whose timestamps are read between two steps.
-const READERS_MAX: usize = 64;
 
 /// Maximum number of segments that are deleted without a checkpoint, which lists every log of the
 /// directory and would take longer than the deletion.
@@ -44,7 +42,6 @@ struct UnreadTimes {
     active_base: i64,
     /// Reading ends with the first segment that has this timestamp or a later one.
     kept_from_ms: i64,
-    has_table_hold: bool,
 }
 
 impl<Lock: LogLock> LogSteps<'_, Lock> {
@@ -55,6 +52,7 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
             log.expire(DeletionReason::LogStart, now_ms)
         })?;
         let mut deleted = self.delete_before_start(usize::MAX, now_ms)?;
+        self.load_hold_times()?;
         for limit in [Limit::Size, Limit::Time] {
             deleted += self.enforce(limit, now_ms)?;
         }
@@ -105,7 +103,7 @@ impl UnreadTimes {
         for reader in &self.readers {
             let has_timestamps = reader.largest()?.timestamp >= 0;
             reader.release();
-            if reader.base_offset() < self.active_base && (self.has_table_hold || !has_timestamps) {
+            if reader.base_offset() < self.active_base && !has_timestamps {
                 reader.cache_modified_ms()?;
             }
             if reader.retention_timestamp()? >= self.kept_from_ms {
@@ -170,7 +168,6 @@ impl Log {
     /// Returns the oldest segments that may have expired, but whose timestamps are not cached.
     fn unread_times(&self, kept_from_ms: i64) -> Option<UnreadTimes> {
         let active_base = self.active().base_offset();
-        let has_table_hold = self.table_hold().is_some();
         let may_have_expired = |segment: &&Segment| {
             segment.cached_retention_timestamp().is_none_or(|timestamp| timestamp < kept_from_ms)
         };
@@ -179,17 +176,11 @@ impl Log {
                 return segment.cached_largest().is_none();
             }
             segment.cached_retention_timestamp().is_none()
-                || (has_table_hold && segment.cached_modified_ms().is_none())
         };
         let committed = self.segments.range(..self.high_watermark).map(|(_, segment)| &**segment);
         let unread = committed.take_while(may_have_expired).filter(is_unread);
         let readers: Vec<Segment> = unread.take(READERS_MAX).map(Segment::reader).collect();
-        (!readers.is_empty()).then_some(UnreadTimes {
-            readers,
-            active_base,
-            kept_from_ms,
-            has_table_hold,
-        })
+        (!readers.is_empty()).then_some(UnreadTimes { readers, active_base, kept_from_ms })
     }
 
     /// Moves the log start offset past the segments to which `reason` applies. Returns false if
@@ -205,7 +196,7 @@ impl Log {
         }
         if deletable.len() == self.segments.len() {
             // A log always has a segment. An empty active segment can be kept instead of rolling.
-            if self.active().bytes() == 0 {
+            if self.active().bytes() == 0 || !self.prepare_roll()? {
                 deletable.pop();
             } else if let Err(error) = self.roll_to_delete(now_ms) {
                 // A full disk may have no space for a new file until the old files are deleted.

@@ -2,6 +2,7 @@
 use std::sync::Arc;
 
 use super::Log;
+use super::durability::RollSync;
 use super::status::Requirement;
 use crate::error::{Error, Result};
 use crate::names::FileKind;
@@ -35,7 +36,8 @@ impl Log {
         self.records_end.min(self.log_end)
     }
 
-    /// Rolls if `batches` do not fit in the active segment or the segment is too old.
+    /// Rolls if `batches` do not fit in the active segment or the segment is too old. A slow
+    /// directory sync postpones the roll for as long as the segment's indexes have room.
     pub(super) fn roll_for(
         &mut self,
         batches: &[AppendedBatch],
@@ -47,18 +49,28 @@ impl Log {
         let last_offset = batches.last().map_or(base_offset, |batch| batch.last_offset);
         let timestamp = batches.iter().map(|batch| batch.max_timestamp).max().unwrap_or(-1);
         let active = self.active_mut();
-        if active.is_full_for(bytes, last_offset, &config)?
-            || active.is_roll_due(now_ms, timestamp, &config)?
-        {
-            let next_base = self.next_base();
-            let can_hold_gap = last_offset - next_base <= i64::from(i32::MAX);
-            self.roll_at(if can_hold_gap { next_base } else { base_offset }, now_ms)?;
+        let is_due = active.is_full_for(bytes, last_offset, &config)?
+            || active.is_roll_due(now_ms, timestamp, &config)?;
+        if !is_due || (!self.prepare_roll()? && self.active().can_index(bytes, last_offset)?) {
+            return Ok(());
         }
-        Ok(())
+        let next_base = self.next_base();
+        if last_offset - next_base <= i64::from(i32::MAX) {
+            return self.roll_at(next_base, now_ms);
+        }
+        // The marker must be durably gone, or recovery would take this gap for a lost tail.
+        self.roll_sync = None;
+        self.roll_at(base_offset, now_ms)
+    }
+
+    /// Rolls a segment that has records, unless that would mean waiting for a slow disk.
+    pub(super) fn try_roll(&mut self, now_ms: i64) -> Result<()> {
+        if self.prepare_roll()? { self.roll_at(self.next_base(), now_ms) } else { Ok(()) }
     }
 
     /// Rolls a new segment at `base_offset`.
     pub(super) fn roll_at(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
+        let is_synced = matches!(self.roll_sync.take(), Some(RollSync::Done));
         self.active_mut().seal()?;
         let replaced = self.segments.get(&base_offset).is_some_and(|segment| segment.bytes() > 0);
         if replaced || base_offset < self.active().base_offset() {
@@ -66,7 +78,7 @@ impl Log {
             return Err(Error::corrupt(&self.directory, detail));
         }
         self.mark_unsynced_segment(base_offset)?;
-        if self.has_prefix_guarantee {
+        if !is_synced {
             self.sync_for_prefix_guarantee()?;
         }
         // If a gap follows the records, the recovery point may be past them. Lower it so that the
@@ -94,6 +106,7 @@ impl Log {
 
     /// Creates an empty active segment.
     pub(super) fn add_segment(&mut self, base_offset: i64, now_ms: i64) -> Result<()> {
+        self.roll_sync = None;
         let created = Segment::create(&self.location, base_offset, &self.config, now_ms);
         if created.is_err() && !self.segments.contains_key(&base_offset) {
             // The next startup would mistake leftover files for a segment.

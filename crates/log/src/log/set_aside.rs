@@ -11,7 +11,8 @@ use ottla_wire::records::{BatchHeader, HEADER_BYTES};
 use ottla_world::disk::write_all_at;
 use ottla_world::{Disk, OpenMode};
 
-use super::{FileSlice, Log};
+use super::steps::SEGMENTS_PER_STEP;
+use super::{FileSlice, LogLock, LogSteps};
 use crate::directory::stray_name;
 use crate::names::FileKind;
 use crate::{Error, Result};
@@ -27,14 +28,26 @@ pub struct SetAside {
     slices: Vec<FileSlice>,
 }
 
-impl Log {
+impl<Lock: LogLock> LogSteps<'_, Lock> {
     /// Locates the records from `offset` on. `unique` becomes part of the directory's name.
-    pub fn set_aside(&self, offset: i64, unique: &str) -> Result<SetAside> {
-        Ok(SetAside {
-            disk: Arc::clone(&self.disk),
-            directory: self.directory.with_file_name(stray_name(self.partition(), unique)),
-            slices: self.slices(offset.clamp(self.log_start, self.log_end)..self.log_end)?,
-        })
+    pub fn set_aside(&mut self, offset: i64, unique: &str) -> Result<SetAside> {
+        let (mut records, mut rest) = self.locked(|log| {
+            let records = SetAside {
+                disk: Arc::clone(&log.disk),
+                directory: log.directory.with_file_name(stray_name(log.partition(), unique)),
+                slices: Vec::new(),
+            };
+            Ok((records, offset.clamp(log.log_start, log.log_end)..log.log_end))
+        })?;
+        while !rest.is_empty() {
+            rest.start = self.locked(|log| {
+                let next = log.segments.range(rest.start + 1..).nth(SEGMENTS_PER_STEP - 1);
+                let end = next.map_or(rest.end, |(base_offset, _)| rest.end.min(*base_offset));
+                records.slices.extend(log.slices(rest.start..end)?);
+                Ok(end)
+            })?;
+        }
+        Ok(records)
     }
 }
 

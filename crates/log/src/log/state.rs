@@ -8,7 +8,7 @@ use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
 use super::deletion::{RetiredFiles, UnsyncedDeletion};
-use super::durability::{RecoveryMarker, UnsyncedChanges, WalState};
+use super::durability::{RecoveryMarker, RollSync, UnsyncedChanges, WalState};
 use super::published::Published;
 use super::recent::RecentBatches;
 use super::status::LogStatus;
@@ -69,10 +69,14 @@ pub struct Log {
     pub(super) recent: RecentBatches,
     pub(super) retired: Vec<RetiredFiles>,
     pub(super) unsynced_deletion: Option<UnsyncedDeletion>,
+    /// Base offsets of the segments and snapshots that a full truncation has yet to remove.
+    pub(super) discarded: BTreeSet<i64>,
     /// True if the log's directory and its entries are durable.
     pub(super) is_directory_durable: bool,
     /// Set by [`Log::enable_prefix_guarantee`].
     pub(super) has_prefix_guarantee: bool,
+    /// The directory sync that precedes the roll of the active segment, once it has begun.
+    pub(super) roll_sync: Option<RollSync>,
     /// Base offsets of the segments that have a `.log.unsynced` marker.
     pub(super) unsynced_segments: BTreeSet<i64>,
     pub(super) wal_state: Option<WalState>,

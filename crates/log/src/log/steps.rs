@@ -12,6 +12,12 @@ use crate::error::{Error, Result};
 use crate::page_cache::{RestoreMode, suspend_attempt};
 use crate::segment::{Segment, SegmentLocation};
 
+/// Maximum number of segments whose files one step opens or removes.
+pub(super) const SEGMENTS_PER_STEP: usize = 4;
+
+/// Maximum number of segments whose timestamps are read between two steps.
+pub(super) const READERS_MAX: usize = 64;
+
 /// Access to a log that others can use between two calls.
 pub trait LogLock {
     /// False if nobody can use the log between two calls, so that more steps only cost time.
@@ -35,7 +41,7 @@ impl LogLock for Log {
     }
 }
 
-/// Runs retention or a truncation in steps, blocking on the disk in between. Every method returns
+/// Runs work on a log in steps, blocking on the disk in between. Every method returns
 /// [`Error::Stopped`] if the lock stops the work or guards another log than at the first step.
 #[derive(Debug)]
 pub struct LogSteps<'a, Lock> {
@@ -68,8 +74,9 @@ impl<'a, Lock: LogLock> LogSteps<'a, Lock> {
         outcome.flatten().unwrap_or_else(|| Err(self.stopped()))
     }
 
-    /// Hands the outcome of a sync to the log, even if the work has been stopped in the meantime.
-    pub(super) fn report(&mut self, step: impl FnOnce(&mut Log) -> Result<()>) -> Result<()> {
+    /// Runs a step even if the work has been stopped in the meantime, for example to hand the
+    /// outcome of a sync to the log.
+    pub(super) fn report<T>(&mut self, step: impl FnOnce(&mut Log) -> Result<T>) -> Result<T> {
         let outcome = self.lock.with_open_log(|log| {
             Arc::ptr_eq(self.location.as_ref()?, &log.location).then(|| step(log))
         });

@@ -6,9 +6,11 @@
 //! timestamps, which producers control.
 use ottla_ids::LeaderEpoch;
 
-use super::Log;
 use super::retention::DeletionReason;
+use super::steps::READERS_MAX;
+use super::{Log, LogLock, LogSteps};
 use crate::error::Result;
+use crate::segment::Segment;
 
 /// The part of a log that its table has committed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -32,6 +34,21 @@ impl TableHold {
     /// `since_ms`.
     pub fn retains(&self, next_offset: i64, since_ms: i64, now_ms: i64) -> bool {
         next_offset > self.offset && now_ms.saturating_sub(since_ms) < self.wait_ms
+    }
+}
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// Caches the modification times of the closed segments that the table does not have, so that
+    /// [`Log::first_held`] finds them in memory.
+    pub(super) fn load_hold_times(&mut self) -> Result<()> {
+        loop {
+            let readers = self.locked(|log| Ok(log.unread_hold_times()))?;
+            if readers.is_empty() {
+                return Ok(());
+            }
+            let outcome = readers.iter().try_for_each(Segment::cache_modified_ms);
+            self.locked(|log| if log.adopt_times(&readers) { outcome } else { Ok(()) })?;
+        }
     }
 }
 
@@ -92,6 +109,15 @@ impl Log {
             }
         }
         Ok(i64::MAX)
+    }
+
+    fn unread_hold_times(&self) -> Vec<Segment> {
+        let Some(hold) = self.table_hold().filter(|_| !self.is_offline()) else {
+            return Vec::new();
+        };
+        let closed = self.segments.range(self.floor_base(hold.offset)..self.active().base_offset());
+        let unread = closed.filter(|(_, segment)| segment.cached_modified_ms().is_none());
+        unread.take(READERS_MAX).map(|(_, segment)| segment.reader()).collect()
     }
 
     /// Logs a warning if `work` is about to remove records before `end_offset` that the table does not have.

@@ -10,16 +10,10 @@ use ottla_wal::WalEvent;
 use ottla_world::File;
 
 use super::status::Requirement;
+use super::steps::SEGMENTS_PER_STEP;
 use super::truncation_plan::{PlanOutcome, RemainingState, TruncationPlan};
-use super::{Log, LogLock, LogSteps, RemotePart};
-use crate::cleaner::discard;
-use crate::epochs::EPOCHS_FILE;
+use super::{Log, LogLock, LogSteps};
 use crate::error::{Error, Result};
-use crate::names::{FileKind, SWAP_SUFFIX};
-use crate::segment::{Segment, SegmentLocation};
-
-/// Maximum number of segments that a truncation removes per step.
-const SEGMENTS_PER_STEP: usize = 4;
 
 impl<Lock: LogLock> LogSteps<'_, Lock> {
     /// See [`Log::truncate_to`].
@@ -47,19 +41,7 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
         self.delete_before_start(usize::MAX, now_ms)?;
         // The records that replace them may need the space.
         self.remove_deleted_files(i64::MAX)?;
-        self.locked(|log| log.truncate_fully_and_start_at(offset, now_ms))
-    }
-
-    /// Removes all but the first few segments, so that a full truncation fits into one step. Unlike
-    /// [`LogSteps::skip_to`], an interruption leaves the log start offset as it is.
-    pub fn shorten(&mut self, now_ms: i64) -> Result<()> {
-        let end = self.locked(|log| {
-            Ok(log.segments.range(log.log_start..).nth(SEGMENTS_PER_STEP).map(|(base, _)| *base))
-        })?;
-        let Some(end) = end else { return Ok(()) };
-        self.revoke_compaction()?;
-        while self.truncate_toward(end, false, now_ms)? > end {}
-        Ok(())
+        self.truncate_fully_and_start_at(offset, now_ms)
     }
 
     fn truncate(&mut self, offset: i64, removes_gap: bool, now_ms: i64) -> Result<bool> {
@@ -93,15 +75,7 @@ impl<Lock: LogLock> LogSteps<'_, Lock> {
             let kept = log.floor_base(offset).max(last_kept);
             Ok(log.prepare_flush()?.map(|pending| pending.up_to(kept)))
         });
-        let flushed = prepared.and_then(|pending| {
-            let Some(pending) = pending else { return Ok(()) };
-            let outcome = pending.run();
-            while let Ok(flushed) = outcome
-                && self.locked(|log| log.finish_part_of_flush(flushed))?
-            {}
-            self.report(|log| log.finish_flush(outcome, now_ms))
-        });
-        match flushed {
+        match prepared.and_then(|pending| self.run_flush(pending, now_ms)) {
             // The truncation itself needs no space.
             Err(error) if error.is_disk_full() && !error.is_failed_sync() => Ok(()),
             flushed => flushed,
@@ -242,7 +216,7 @@ impl Log {
     }
 
     /// Lowers the offsets to the new log end.
-    fn set_log_end(&mut self, offset: i64) {
+    pub(super) fn set_log_end(&mut self, offset: i64) {
         self.log_end = offset;
         self.recovery_point = self.recovery_point.min(offset);
         self.producers.set_synced_to(self.recovery_point);
@@ -251,90 +225,4 @@ impl Log {
         self.truncations += 1;
         self.recent.clear();
     }
-
-    /// Removes all records and restarts the log at `offset`.
-    pub fn truncate_fully_and_start_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        self.mutate(Requirement::IntactRecords, |log| {
-            log.truncate_fully_at(offset, now_ms)?;
-            log.sync_truncation()
-        })
-    }
-
-    pub(super) fn truncate_fully_at(&mut self, offset: i64, now_ms: i64) -> Result<()> {
-        self.truncate_fully(offset, None, now_ms)
-    }
-
-    /// Empties the log. If a crash interrupts this, `remote` is dropped too, and the log is left
-    /// empty at its log start offset.
-    pub(super) fn truncate_fully(
-        &mut self,
-        offset: i64,
-        remote: Option<&RemotePart>,
-        now_ms: i64,
-    ) -> Result<()> {
-        self.location.truncations.fetch_add(1, Ordering::SeqCst);
-        self.revoke_compaction()?;
-        self.lower_cleaned_to(0)?;
-        // This offset may be checkpointed from now on.
-        self.recovery_marker.on_checkpointable(offset);
-        self.recovery_marker
-            .set_for_full_truncation(remote.map_or(offset, |part| part.log_start))?;
-        let outcome = self.replace_all(offset, remote, now_ms);
-        if outcome.is_err() {
-            // Only a restart can finish the truncation, even if the error was a full disk.
-            self.go_offline();
-        }
-        if self.segments.is_empty() {
-            // An offline log is still queried for its offsets, so it needs a segment.
-            let segment = Segment::without_files(&self.location, offset, &self.config, now_ms);
-            self.segments.insert(offset, Box::new(segment));
-        }
-        outcome
-    }
-
-    /// Replaces all segments with one empty segment. The new start offset is already in
-    /// `ottla-doubt`, so recovery can finish the job after a crash.
-    fn replace_all(&mut self, offset: i64, remote: Option<&RemotePart>, now_ms: i64) -> Result<()> {
-        // The new segment may have the same name.
-        self.finish_deletion()?;
-        let all: Vec<i64> = self.segments.keys().copied().collect();
-        for base_offset in all.into_iter().rev() {
-            // Otherwise, the next startup would install the result of an interrupted compaction.
-            discard(self.disk.as_ref(), &self.directory, base_offset, SWAP_SUFFIX)?;
-            self.remove_segment_now(base_offset)?;
-        }
-        self.add_segment(offset, now_ms)?;
-        self.epochs.clear()?;
-        self.producers.truncate_fully_at(offset)?;
-        self.set_log_end(offset);
-        self.records_end = offset;
-        // There are no records left for a crash to lose.
-        self.recovery_point = offset;
-        self.log_start = offset;
-        self.high_watermark = offset;
-        self.remote.start = None;
-        if let Some(part) = remote {
-            self.init_remote_part(part, now_ms)?;
-        }
-        self.write_wal_event(WalEvent::FullyTruncated(self.remote.start.unwrap_or(offset)));
-        // Sync the new segment before any append, because until then a restart would empty the log
-        // again.
-        self.sync_everything()?;
-        self.recovery_marker.finish_full_truncation()
-    }
-}
-
-/// Finishes a full truncation that a crash interrupted. `names` lists the files in the log's
-/// directory.
-pub(super) fn finish_full_truncation(location: &SegmentLocation, names: &[String]) -> Result<()> {
-    let SegmentLocation { disk, directory, .. } = location;
-    for name in names {
-        let whole = name.strip_suffix(SWAP_SUFFIX).unwrap_or(name);
-        if FileKind::parse(whole).is_none() && name != EPOCHS_FILE {
-            continue;
-        }
-        let path = directory.join(name);
-        disk.remove_file(&path).map_err(Error::io("remove", &path))?;
-    }
-    Ok(())
 }

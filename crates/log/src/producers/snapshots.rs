@@ -145,6 +145,11 @@ impl Producers {
         Ok(path)
     }
 
+    /// Returns the offsets of the snapshot files.
+    pub(crate) fn into_snapshots(self) -> BTreeSet<i64> {
+        self.snapshots
+    }
+
     fn snapshot_path(&self, offset: i64) -> PathBuf {
         FileKind::ProducerSnapshot.path(&self.directory, offset)
     }

@@ -12,7 +12,6 @@ use super::deferrals::Deferrals;
 use super::entry::Producer;
 use super::reset::is_producer_reset;
 use super::verification::{Verification, VerificationGuard, VerificationRequest, Verifications};
-use crate::error::Result;
 use crate::segment::AbortedRange;
 
 /// A producer in a DescribeProducers response.
@@ -300,16 +299,14 @@ impl Producers {
         self.end_offset = self.end_offset.max(log_start);
     }
 
-    /// Clears all state and snapshots for a log that restarts at `offset`.
-    pub(crate) fn truncate_fully_at(&mut self, offset: i64) -> Result<()> {
+    /// Clears all state and snapshots for a log that restarts at `offset`. Returns the offsets of the
+    /// snapshots, whose files the caller removes.
+    pub(crate) fn truncate_fully_at(&mut self, offset: i64) -> BTreeSet<i64> {
         self.clear();
         self.ended_from = None;
-        while let Some(snapshot) = self.snapshots.last().copied() {
-            self.remove_snapshot(snapshot)?;
-        }
         self.log_start = offset;
         self.end_offset = offset;
-        Ok(())
+        std::mem::take(&mut self.snapshots)
     }
 
     pub(super) fn is_expired(&self, producer: &Producer, now_ms: i64) -> bool {

@@ -139,6 +139,15 @@ impl Segment {
         duplicate
     }
 
+    /// Returns this sealed segment as it is found after its directory was renamed.
+    pub(crate) fn relocated(&self, location: &Arc<SegmentLocation>, config: &LogConfig) -> Segment {
+        let mut relocated = self.duplicate(location, config);
+        if self.transaction_index.is_known_empty() {
+            relocated.mark_no_aborts();
+        }
+        relocated
+    }
+
     /// Reads the offset index and time index of a closed segment. Both are only hints, so an index
     /// that fails its sanity check is returned empty.
     pub(crate) fn search_index_bytes(&self) -> Result<(Bytes, Bytes)> {
@@ -276,9 +285,15 @@ impl Segment {
         config: &LogConfig,
     ) -> Result<bool> {
         Ok(self.bytes + bytes > u64::try_from(config.segment_bytes).unwrap_or(0)
-            || self.offset_index.is_full()?
-            || self.time_index.is_full()?
-            || !self.can_hold(last_offset))
+            || !self.can_index(bytes, last_offset)?)
+    }
+
+    /// Returns true if the indexes can take `bytes` more bytes of batches that end at `last_offset`.
+    pub(crate) fn can_index(&self, bytes: u64, last_offset: i64) -> Result<bool> {
+        Ok(i32::try_from(self.bytes + bytes).is_ok()
+            && !self.offset_index.is_full()?
+            && !self.time_index.is_full()?
+            && self.can_hold(last_offset))
     }
 
     /// Returns the first batch's maximum timestamp, or else the file's modification time.

@@ -63,6 +63,11 @@ impl TransactionIndex {
         Ok(self.bytes()? == 0)
     }
 
+    /// Returns true if the index is empty, and that needs no disk access.
+    pub(super) fn is_known_empty(&self) -> bool {
+        self.bytes.get() == Some(&0)
+    }
+
     /// Returns true if a flush must include the file.
     pub(super) fn needs_sync(&self) -> Result<bool> {
         Ok(self.is_truncated || !self.is_empty()?)

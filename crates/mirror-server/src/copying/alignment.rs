@@ -129,11 +129,7 @@ impl Alignment<'_> {
         let host = &self.link.host;
         let unique = format!("{:016x}{:016x}", host.random.next_u64(), host.random.next_u64());
         let partition = Arc::clone(&copy.partition);
-        let written = blocking(move || {
-            let located = partition.with_log(|log| log.set_aside(offset, &unique));
-            let located = located.ok_or("the log is closed")?;
-            located.and_then(|records| records.write()).map_err(|error| error.to_string())
-        });
+        let written = blocking(move || partition.set_aside(offset, &unique));
         let path = written.await?.map_err(|error| {
             MirrorError::Failed(format!("The records to truncate cannot be set aside: {error}"))
         })?;

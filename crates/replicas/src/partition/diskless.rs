@@ -20,7 +20,8 @@ use std::time::Duration;
 
 use ottla_diskless::{Error, JournaledOffsets, LeaderLog, LockedLog};
 use ottla_ids::LeaderEpoch;
-use ottla_log::{EmptiedMarker, Log};
+use ottla_log::{EmptiedMarker, Log, LogSteps};
+use ottla_tiered::StepLock;
 use tokio::sync::Notify;
 
 use super::Partition;
@@ -38,7 +39,7 @@ const FAILOVER_WAIT_MAX: Duration = Duration::from_secs(2);
 
 impl Partition {
     /// Returns true if this broker is the leader but cannot serve the partition, because it is
-    /// recovering from object storage or has been fenced.
+    /// recovering from object storage or has been fenced. Also true during a mirror's truncation.
     #[must_use]
     pub fn is_serving_blocked(&self) -> bool {
         self.is_serving_blocked.load(Ordering::Acquire)
@@ -317,6 +318,10 @@ impl LockedLog for LeaderLogHandle {
         }
         Some(outcome)
     }
+
+    fn with_open_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.partition.with_log(work)
+    }
 }
 
 impl LeaderLog for LeaderLogHandle {
@@ -381,15 +386,9 @@ impl LeaderLog for LeaderLogHandle {
     }
 
     fn flush(&self, now_ms: i64) -> Result<(), Error> {
-        let slot = || self.partition.slot.load_full();
-        let prepared = self.with_log(|log| (log.prepare_flush(), slot()));
-        let (pending, flushed_slot) = prepared.ok_or(Error::Cancelled)?;
-        let Some(pending) = pending? else { return Ok(()) };
-        let outcome = pending.run();
-        // The log must learn of a failed sync even if the leader epoch has ended.
-        let finished = self.partition.with_log(|log| {
-            Arc::ptr_eq(&flushed_slot, &slot()).then(|| log.finish_flush(outcome, now_ms))
-        });
-        Ok(finished.flatten().ok_or(Error::Cancelled)??)
+        match LogSteps::new(&mut StepLock(self)).flush(now_ms) {
+            Err(ottla_log::Error::Stopped { .. }) => Err(Error::Cancelled),
+            flushed => Ok(flushed?),
+        }
     }
 }

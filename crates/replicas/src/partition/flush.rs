@@ -4,7 +4,8 @@
 //! A partition that needs a flush, for example after reaching `flush.messages`, queues itself at
 //! most once. The flush covers everything appended until it runs and wakes the requests waiting for
 //! it. A partition with zero padding also queues itself at most once, to be trimmed when it is
-//! idle. Each queue is therefore bounded by twice the number of partitions.
+//! idle. The same holds for a mirror's truncation. Each queue is therefore bounded by three times the
+//! number of partitions.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -33,6 +34,7 @@ enum Queue {
 enum Task {
     Flush(Weak<Partition>),
     Trim(Weak<Partition>),
+    TruncateForMirror(Weak<Partition>),
 }
 
 /// The tasks that a partition has queued.
@@ -41,8 +43,9 @@ pub(super) struct QueuedTasks {
     /// Indexed by [`Queue`].
     flush: [AtomicBool; 2],
     trim: AtomicBool,
+    mirror_truncation: AtomicBool,
     /// Held during a queued flush. Of two concurrent syncs, only one might see a write error.
-    running: tokio::sync::Mutex<()>,
+    pub(super) running: tokio::sync::Mutex<()>,
 }
 
 /// A handle to the flush threads, which exit when the last handle is dropped.
@@ -93,6 +96,7 @@ impl FlushThread {
             match task {
                 Some(Some(Task::Flush(partition))) => self.flush(&partition).await,
                 Some(Some(Task::Trim(partition))) => self.untrimmed.push(partition),
+                Some(Some(Task::TruncateForMirror(partition))) => self.truncate(&partition).await,
                 Some(None) => return,
                 None => {}
             }
@@ -117,6 +121,13 @@ impl FlushThread {
         worker::yield_point().await;
         partition.finish_flush(outcome, &slot, now_ms);
     }
+
+    async fn truncate(&self, partition: &Weak<Partition>) {
+        let Some(partition) = partition.upgrade() else { return };
+        partition.queued_tasks.mirror_truncation.store(false, Ordering::Release);
+        worker::yield_point().await;
+        partition.truncate_for_mirror(self.clock.now_ms());
+    }
 }
 
 impl Partition {
@@ -133,6 +144,13 @@ impl Partition {
     pub(super) fn request_trim(self: &Arc<Self>) {
         if !self.queued_tasks.trim.swap(true, Ordering::AcqRel) {
             self.enqueue(Queue::Background, Task::Trim(Arc::downgrade(self)));
+        }
+    }
+
+    /// Queues the work of the role `Truncating`.
+    pub(super) fn request_mirror_truncation(self: &Arc<Self>) {
+        if !self.queued_tasks.mirror_truncation.swap(true, Ordering::AcqRel) {
+            self.enqueue(Queue::Background, Task::TruncateForMirror(Arc::downgrade(self)));
         }
     }
 

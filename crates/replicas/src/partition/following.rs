@@ -63,6 +63,9 @@ pub(crate) enum FollowerError {
     Storage,
     #[error("the disk of this broker is full")]
     DiskFull,
+    /// The batch can be fetched again after [`Partition::restart_at_end`].
+    #[error("the log ends in the middle of the leader's batch")]
+    EndsInsideBatch,
     #[error("the leader's records can't be appended: {0}")]
     Rejected(String),
 }
@@ -151,17 +154,17 @@ impl Partition {
                 // A full log still adopts the leader's offsets, which lets it delete records.
                 let lacks_space = has_records && log.is_disk_full();
                 if has_records && !lacks_space {
-                    // After an unclean election, the leader's log may start at this offset in the
-                    // middle of a batch. Only an empty log accepts such a batch.
-                    let first =
-                        (fetched.log_start_offset == log_end).then(|| fetched.records.clone());
-                    match (log.append_fetched(fetched.records, leader_epoch, now_ms), first) {
-                        (Err(AppendError::Rejected(_)), Some(first)) if log.size() > 0 => {
-                            log.truncate_fully_and_start_at(log_end, now_ms)?;
-                            log.append_fetched(first, leader_epoch, now_ms)?
-                        }
-                        (outcome, _) => outcome?,
-                    };
+                    // After an unclean election, either log may start at this offset in the middle
+                    // of the leader's batch.
+                    let is_start =
+                        [fetched.log_start_offset, log.local_log_start_offset()].contains(&log_end);
+                    if is_start
+                        && log.size() > 0
+                        && log.ends_inside_first_batch(fetched.records.clone(), now_ms)
+                    {
+                        return Err(FollowerError::EndsInsideBatch.into());
+                    }
+                    log.append_fetched(fetched.records, leader_epoch, now_ms)?;
                 }
                 let new_end = log.log_end_offset();
                 let lag = fetched.high_watermark.saturating_sub(new_end).max(0);
@@ -247,6 +250,18 @@ impl Partition {
                 Ok(())
             }
         })
+    }
+
+    /// Empties the log without changing its end offset. This blocks on the disk, and does nothing
+    /// if the leader has changed.
+    pub(crate) fn restart_at_end(
+        &self,
+        leader_epoch: LeaderEpoch,
+        position: FollowPosition,
+        now_ms: i64,
+    ) -> Result<(), FollowerError> {
+        let mut log = FollowerLog { partition: self, leader_epoch, position, leader_start: None };
+        log.truncate(|steps| steps.truncate_fully_and_start_at(position.fetch_offset, now_ms))
     }
 
     /// Returns the log end offset if the records before it do not satisfy `ottla.durability` yet.
@@ -668,6 +683,9 @@ mod tests {
             BatchOptions { base_offset: 2, partition_leader_epoch: 1, ..BatchOptions::default() };
         let around = fetched(3, batch_with(options, &["2", "3", "4"]), 5);
         let around = FetchedRecords { log_start_offset: 3, ..around };
+        let rejected = partition.append_fetched(LeaderEpoch(1), around.clone(), START_MS);
+        assert_eq!(rejected, Err(FollowerError::EndsInsideBatch));
+        partition.restart_at_end(LeaderEpoch(1), position_of(&partition), START_MS).unwrap();
         partition
             .append_fetched(LeaderEpoch(1), around, START_MS)
             .expect("the replica should be a follower");

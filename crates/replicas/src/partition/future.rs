@@ -9,6 +9,7 @@ use std::sync::Arc;
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
     AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions, RemotePart,
+    TieringConfig,
 };
 use ottla_world::worker;
 
@@ -22,9 +23,11 @@ pub(super) struct FutureReplica {
     slot: DirectorySlot,
 }
 
-/// A truncation of the future log, which runs without the current log's lock.
-enum Truncation {
-    To(i64),
+/// A change to the future log that visits its segments, and therefore runs without
+/// the current log's lock.
+enum Adjustment {
+    SetTiering(Option<TieringConfig>),
+    TruncateTo(i64),
     StartAt(i64),
     StartAfter(RemotePart),
 }
@@ -94,7 +97,7 @@ impl Partition {
             return Ok(());
         }
         match self.future.lock().as_mut().filter(|future| future.log.size() > 0) {
-            Some(future) => future.truncate(Truncation::StartAt(0), now_ms),
+            Some(future) => future.adjust(Adjustment::StartAt(0), now_ms),
             None => Ok(()),
         }
     }
@@ -132,11 +135,11 @@ impl Partition {
         let read = loop {
             let mut state = self.state.lock();
             let Ok(log) = state.log_mut() else { return Ok(CopyOutcome::Cancelled) };
-            let Some(truncation) = future.align_with(log)? else {
+            let Some(adjustment) = future.align_with(log)? else {
                 break future.read(log, bytes).map_err(|error| self.unreadable(error))?;
             };
             drop(state);
-            future.truncate(truncation, now_ms)?;
+            future.adjust(adjustment, now_ms)?;
         };
         match read {
             Some(read) => {
@@ -216,6 +219,7 @@ impl Partition {
         let path = copy.directory().to_owned();
         let promoted = directory.promote(copy, now_ms);
         if promoted.as_ref().is_err_and(Error::is_disk_full) {
+            drop(state);
             // The copy no longer belongs to a move, so nothing else would free its space.
             directory.remove(&path).map_err(failed)?;
             return Err(CopyError::NoSpaceToPromote { directory: slot.directory() });
@@ -281,30 +285,31 @@ impl FutureReplica {
         })
     }
 
-    fn truncate(&mut self, truncation: Truncation, now_ms: i64) -> Result<(), CopyError> {
-        self.with_log(|copy| match truncation {
-            Truncation::To(offset) => copy.truncate_as_follower(offset, now_ms),
-            Truncation::StartAt(offset) => copy.truncate_fully_and_start_at(offset, now_ms),
-            Truncation::StartAfter(remote) => copy.start_after_remote(&remote, now_ms),
+    fn adjust(&mut self, adjustment: Adjustment, now_ms: i64) -> Result<(), CopyError> {
+        self.with_log(|copy| match adjustment {
+            Adjustment::SetTiering(tiering) => copy.set_tiering(tiering),
+            Adjustment::TruncateTo(offset) => copy.truncate_as_follower(offset, now_ms),
+            Adjustment::StartAt(offset) => copy.truncate_fully_and_start_at(offset, now_ms),
+            Adjustment::StartAfter(remote) => copy.start_after_remote(&remote, now_ms),
         })
     }
 
-    /// Adopts the current log's start offset, or returns a truncation that must come first.
-    fn align_with(&mut self, log: &Log) -> Result<Option<Truncation>, CopyError> {
+    /// Adopts the current log's start offset, or returns an adjustment that must come first.
+    fn align_with(&mut self, log: &Log) -> Result<Option<Adjustment>, CopyError> {
         let log_start = log.log_start_offset();
         let local_start = log.local_log_start_offset();
         let tiering = log.tiering().copied();
         if self.log.tiering() != tiering.as_ref() {
-            self.with_log(|copy| copy.set_tiering(tiering))?;
+            return Ok(Some(Adjustment::SetTiering(tiering)));
         }
         if let Some(offset) = self.diverging_offset(log) {
-            return Ok(Some(Truncation::To(offset)));
+            return Ok(Some(Adjustment::TruncateTo(offset)));
         }
         let lacks_remote = tiering.is_some() && self.log.log_start_offset() > log_start;
         if self.log.log_end_offset() < local_start || lacks_remote {
             let remote = log.remote_part().map_err(CopyError::Read)?;
             return Ok(Some(
-                remote.map_or(Truncation::StartAt(local_start), Truncation::StartAfter),
+                remote.map_or(Adjustment::StartAt(local_start), Adjustment::StartAfter),
             ));
         }
         if log_start > self.log.log_start_offset() {

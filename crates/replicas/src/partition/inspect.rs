@@ -55,7 +55,7 @@ impl Partition {
             Role::Leader(leader) => (ReplicaRole::Leader, Some(leader)),
             Role::Recovering(_) => (ReplicaRole::Recovering, None),
             Role::Fenced => (ReplicaRole::Fenced, None),
-            Role::Follower => (ReplicaRole::Follower, None),
+            Role::Truncating(_) | Role::Follower => (ReplicaRole::Follower, None),
         };
         // While a log cannot use the WAL, its durable end omits what the WAL synced earlier.
         let knows_synced_end =

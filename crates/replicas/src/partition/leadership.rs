@@ -27,6 +27,7 @@ use super::Partition;
 use super::consumers::ReadableFollower;
 use super::leader_state::{Follower, FollowerFetch, IsrProposal, LeaderState};
 use super::lock::PartitionGuard;
+use super::mirror_truncation::MirrorTruncation;
 use super::mirroring::MirrorRole;
 use super::state::PartitionState;
 use super::storage_state::Election;
@@ -58,6 +59,8 @@ pub(super) enum Role {
     /// The leader according to stale metadata. A newer leader has fenced this broker in object
     /// storage.
     Fenced,
+    /// Neither serves nor fetches until a mirror's truncation is complete.
+    Truncating(MirrorTruncation),
     /// Copies the leader's log, or waits for a leader.
     Follower,
 }
@@ -110,9 +113,9 @@ impl Leadership {
     }
 
     /// Returns true if the metadata names this broker as the leader but its log may be missing
-    /// acknowledged records.
+    /// acknowledged records, or if a mirror is truncating the log.
     pub(super) fn is_serving_blocked(&self) -> bool {
-        matches!(self.role, Role::Recovering(_) | Role::Fenced)
+        matches!(self.role, Role::Recovering(_) | Role::Fenced | Role::Truncating(_))
     }
 
     /// Returns true if another broker is the leader.
@@ -198,7 +201,7 @@ impl Leadership {
     pub(super) fn leader_state(&self) -> Option<&LeaderState> {
         match &self.role {
             Role::Leader(leader_state) => Some(leader_state),
-            Role::Recovering(_) | Role::Fenced | Role::Follower => None,
+            Role::Recovering(_) | Role::Fenced | Role::Truncating(_) | Role::Follower => None,
         }
     }
 
@@ -206,7 +209,7 @@ impl Leadership {
     pub(super) fn leader_state_mut(&mut self) -> Option<(&mut LeaderState, &Assignment)> {
         match &mut self.role {
             Role::Leader(leader_state) => Some((leader_state, &self.assignment)),
-            Role::Recovering(_) | Role::Fenced | Role::Follower => None,
+            Role::Recovering(_) | Role::Fenced | Role::Truncating(_) | Role::Follower => None,
         }
     }
 }
@@ -313,66 +316,73 @@ impl Partition {
     /// Fails if the log cannot be written, which takes the partition offline.
     pub(super) fn assign(
         self: &Arc<Self>,
-        guard: PartitionGuard<'_>,
+        mut state: PartitionGuard<'_>,
         assignment: Assignment,
     ) -> Result<(), ottla_log::Error> {
-        let (advanced, waits_for_flush) = {
-            let mut state = guard;
-            if self.cluster.has_store() {
-                state.load_restore_marker()?;
-                self.mark_if_emptied_as_leader(&mut state);
+        if self.cluster.has_store() {
+            state.load_restore_marker()?;
+            self.mark_if_emptied_as_leader(&mut state);
+        }
+        let known = &state.leadership.assignment;
+        if known.leader_epoch.is_valid() && assignment.partition_epoch < known.partition_epoch {
+            return Ok(());
+        }
+        let is_new_epoch = assignment.leader_epoch > known.leader_epoch;
+        // Metadata changes arrive in batches, so another broker may have been the leader in a
+        // skipped epoch.
+        let is_unbroken = assignment.leader_epoch.0 <= known.leader_epoch.0.saturating_add(1);
+        state.leadership.full_replicas = self.full_replicas();
+        state.leadership.adding_count = self.count_adding(&assignment);
+        state.leadership.assignment = assignment;
+        if is_new_epoch {
+            state.begin_mirror_truncation();
+        }
+        self.start_role(state, is_new_epoch, is_unbroken)
+    }
+
+    /// Gives the replica the role in its assignment, and releases the lock. `is_unbroken` is true
+    /// if the replica has had a role in every leader epoch since its previous one.
+    pub(super) fn start_role(
+        self: &Arc<Self>,
+        mut state: PartitionGuard<'_>,
+        is_new_epoch: bool,
+        is_unbroken: bool,
+    ) -> Result<(), ottla_log::Error> {
+        let Assignment { leader, is_recovering, .. } = state.leadership.assignment;
+        let leads = leader == self.identity.broker_id;
+        let PartitionState { leadership, stored, .. } = &mut *state;
+        match leadership {
+            Leadership { role: Role::Truncating(_), .. } => self.request_mirror_truncation(),
+            leadership if !leads => {
+                let has_served = is_unbroken && !leadership.is_serving_blocked();
+                let is_in_sync = leadership.assignment.isr.contains(&self.identity.broker_id);
+                stored.leadership_ended(leader, has_served, is_in_sync);
+                leadership.role = Role::Follower;
             }
-            let known = &state.leadership.assignment;
-            if known.leader_epoch.is_valid() && assignment.partition_epoch < known.partition_epoch {
-                return Ok(());
+            Leadership { role: Role::Leader(leader_state), assignment, .. } if !is_new_epoch => {
+                leader_state.on_reassigned(assignment);
             }
-            let is_new_epoch = assignment.leader_epoch > known.leader_epoch;
-            // Metadata changes arrive in batches, so another broker may have been the leader in a
-            // skipped epoch.
-            let is_unbroken = assignment.leader_epoch.0 <= known.leader_epoch.0.saturating_add(1);
-            state.leadership.full_replicas = self.full_replicas();
-            let leader = assignment.leader;
-            let is_recovering = assignment.is_recovering;
-            let leads = leader == self.identity.broker_id;
-            state.leadership.adding_count = self.count_adding(&assignment);
-            state.leadership.assignment = assignment;
-            if is_new_epoch {
-                state.truncate_for_mirror(self.cluster.now_ms())?;
-            }
-            let PartitionState { leadership, stored, .. } = &mut *state;
-            match leadership {
-                leadership if !leads => {
-                    let has_served = is_unbroken && !leadership.is_serving_blocked();
-                    let is_in_sync = leadership.assignment.isr.contains(&self.identity.broker_id);
-                    stored.leadership_ended(leader, has_served, is_in_sync);
-                    leadership.role = Role::Follower;
+            leadership if leadership.is_serving_blocked() && !is_new_epoch => {}
+            leadership => {
+                let election = Election {
+                    leader_epoch: leadership.leader_epoch(),
+                    is_reelection: is_unbroken && leadership.leader_state().is_some(),
+                    is_unclean: is_recovering && self.cluster.has_store(),
+                };
+                if stored.on_elected(election) {
+                    leadership.role = Role::Recovering(self.cluster.now());
+                } else {
+                    self.make_leader(&mut state)?;
                 }
-                Leadership { role: Role::Leader(leader_state), assignment, .. }
-                    if !is_new_epoch =>
-                {
-                    leader_state.on_reassigned(assignment);
-                }
-                leadership if leadership.is_serving_blocked() && !is_new_epoch => {}
-                leadership => {
-                    let election = Election {
-                        leader_epoch: leadership.leader_epoch(),
-                        is_reelection: is_unbroken && leadership.leader_state().is_some(),
-                        is_unclean: is_recovering && self.cluster.has_store(),
-                    };
-                    if stored.on_elected(election) {
-                        leadership.role = Role::Recovering(self.cluster.now());
-                    } else {
-                        self.make_leader(&mut state)?;
-                    }
-                }
             }
-            state.enable_prefix_guarantee_if_needed();
-            self.publish_role(&state);
-            state.update_restore_marker()?;
-            self.report_recovery(&mut state);
-            let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
-            (state.advance_high_watermark(&self.cluster)?, waits_for_flush)
-        };
+        }
+        state.enable_prefix_guarantee_if_needed();
+        self.publish_role(&state);
+        state.update_restore_marker()?;
+        self.report_recovery(&mut state);
+        let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
+        let advanced = state.advance_high_watermark(&self.cluster)?;
+        drop(state);
         // Recovered records may be only in the page cache, and are not readable until they are on
         // disk.
         if waits_for_flush {

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use ottla_ids::LeaderEpoch;
-use ottla_log::{AppendError, AppendInfo, EpochEnd, Log, producer_reset};
+use ottla_log::{AppendError, AppendInfo, EpochEnd, Log, LogSteps, producer_reset};
 use ottla_metadata::MetadataImage;
 use ottla_mirror::state::{
     MirrorPartition, MirrorTopic, OpenTransaction, Phase, read_only_message,
@@ -17,7 +17,9 @@ use ottla_mirror::state::{
 use ottla_wire::records::{BatchMut, EndTransactionMarker};
 use ottla_wire::{ErrorCode, TopicIdPartition};
 
+use super::mirror_truncation::MirrorTruncation;
 use super::state::PartitionState;
+use super::steps::LogWhile;
 use super::{Partition, PartitionAppendError};
 
 /// A replica's view of a partition that is or was mirrored.
@@ -42,6 +44,18 @@ impl MirrorRole {
     pub(crate) fn find(image: &MetadataImage, id: TopicIdPartition) -> Option<Box<Self>> {
         let MirrorPartition { phase, start_offset, .. } = MirrorPartition::find(image, id)?;
         Some(Box::new(Self { phase, start_offset: start_offset.unwrap_or(0) }))
+    }
+
+    /// Returns the change that a log ending at `log_end` needs when a leader epoch begins.
+    pub(super) fn truncation(&self, log_end: i64) -> Option<MirrorTruncation> {
+        match self.phase {
+            // Even if there are no such records, this drops a last epoch without records.
+            Phase::Truncating { offset, .. } => Some(MirrorTruncation::To(offset.min(log_end))),
+            Phase::Mirroring | Phase::Stopping { .. } if log_end < self.start_offset => {
+                Some(MirrorTruncation::StartAt(self.start_offset))
+            }
+            _ => None,
+        }
     }
 }
 
@@ -81,28 +95,6 @@ impl PartitionState {
             log.latest_epoch().unwrap_or(LeaderEpoch::NONE)
         } else {
             self.leadership.leader_epoch()
-        }
-    }
-
-    /// Removes what the source does not have, before a leader epoch begins on any replica. No leader
-    /// then serves offsets below those that an earlier leader has skipped to.
-    pub(super) fn truncate_for_mirror(&mut self, now_ms: i64) -> Result<(), ottla_log::Error> {
-        let (Some(role), Some(log)) = (&self.leadership.assignment.mirror, &mut self.log) else {
-            return Ok(());
-        };
-        let log_end = log.log_end_offset();
-        match role.phase {
-            // Even if there are no such records, this drops a last epoch without records.
-            Phase::Truncating { offset, .. } => {
-                log.truncate_as_follower(offset.min(log_end), now_ms)
-            }
-            Phase::Mirroring | Phase::Stopping { .. } if log_end < role.start_offset => {
-                match log.truncate_fully_and_start_at(role.start_offset, now_ms) {
-                    Err(error) if error.is_disk_full() => Ok(()),
-                    result => result,
-                }
-            }
-            _ => Ok(()),
         }
     }
 
@@ -170,10 +162,18 @@ impl Partition {
         if log.log_end_offset() >= role.start_offset {
             return Ok(());
         }
-        let skipped = log.truncate_fully_and_start_at(role.start_offset, now_ms);
         drop(state);
+        let is_due = |state: &PartitionState| {
+            state.leadership.leader_epoch() == leader_epoch
+                && state.log.as_ref().is_some_and(|log| log.log_end_offset() < role.start_offset)
+        };
+        let skipped = LogSteps::new(&mut LogWhile(self, is_due))
+            .truncate_fully_and_start_at(role.start_offset, now_ms);
         self.waiters.changed();
         skipped.map_err(|error| {
+            if matches!(error, ottla_log::Error::Stopped { .. }) {
+                return PartitionAppendError::from_code(ErrorCode::NotLeaderOrFollower);
+            }
             self.on_failure(&error);
             PartitionAppendError::from_code(ErrorCode::KafkaStorageError)
         })

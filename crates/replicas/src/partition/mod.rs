@@ -15,6 +15,7 @@ mod isolation;
 mod leader_state;
 mod leadership;
 mod lock;
+mod mirror_truncation;
 mod mirroring;
 mod offsets;
 mod parking;
@@ -25,6 +26,8 @@ mod settings;
 mod stalls;
 mod state;
 mod steps;
+#[cfg(test)]
+mod steps_tests;
 mod storage_state;
 mod tiering;
 mod traffic;

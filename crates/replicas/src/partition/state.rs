@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
 use ottla_ids::NodeId;
-use ottla_log::{AppendPolicy, Log, Offsets};
+use ottla_log::{AppendPolicy, Log, LogSteps, Offsets};
 use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 use parking_lot::Mutex;
 
@@ -16,6 +16,7 @@ use super::future::FutureReplica;
 use super::leadership::Leadership;
 use super::lock::{PartitionGuard, PartitionLock};
 use super::settings::TopicSettings;
+use super::steps::unless_stopped;
 use super::storage_state::ObjectStorageState;
 use super::traffic::TrafficSample;
 use crate::cluster::Cluster;
@@ -296,16 +297,21 @@ impl Partition {
     }
 
     /// Resumes appends if the disk was full and now has space.
-    pub(crate) fn resume(&self, now_ms: i64) {
-        let resume = |log: &mut Log| log.is_disk_full().then(|| log.try_resume(now_ms));
-        match self.with_log(resume).flatten() {
-            Some(Ok(true)) => {
+    pub(crate) fn resume(self: &Arc<Self>, now_ms: i64) {
+        if self.with_log(|log| log.is_disk_full()) != Some(true) {
+            return;
+        }
+        match unless_stopped(LogSteps::new(&mut self.log_lock()).try_resume(now_ms)) {
+            Ok(true) => {
                 self.jobs.flush.succeeded(self.name());
                 self.on_durable_end_moved(u64::MAX);
                 self.waiters.changed();
             }
-            Some(Err(error)) => self.on_failure(&error),
-            Some(Ok(false)) | None => {}
+            Ok(false) => {}
+            Err(error) => self.on_failure(&error),
+        }
+        if self.state.lock().mirror_truncation().is_some() {
+            self.request_mirror_truncation();
         }
     }
 

@@ -185,6 +185,10 @@ impl LockedLog for ReplicaLog {
         Some(outcome)
     }
 
+    fn with_open_log<T>(&self, work: impl FnOnce(&mut Log) -> T) -> Option<T> {
+        self.partition.with_log(work)
+    }
+
     fn log_start_raised(&self) {
         let mut state = self.partition.state.lock();
         state.stored.request_upload(0);

@@ -78,12 +78,9 @@ impl Update<'_> {
         snapshots: SnapshotSettings,
     ) {
         let Self { partition, mut state } = self;
-        let outcome = state.set_tiering(tiering, partition.cluster.has_store());
+        state.set_tiering(tiering, partition.cluster.has_store());
         state.set_snapshot_settings(snapshots);
         partition.update_settings(state, settings);
-        if let Err(error) = outcome {
-            partition.on_failure(&error);
-        }
     }
 
     /// Returns the pending ISR change, if any.
@@ -93,17 +90,18 @@ impl Update<'_> {
 }
 
 impl PartitionState {
-    fn set_tiering(&mut self, topic: TopicTiering, has_store: bool) -> ottla_log::Result<()> {
+    fn set_tiering(&mut self, topic: TopicTiering, has_store: bool) {
         self.deletes_on_disable = topic.deletes_on_disable;
         if topic.tiering.is_some() {
             self.stored.set_has_full_snapshot(false);
         }
-        let changed = self.log.as_mut().filter(|log| log.tiering() != topic.tiering.as_ref());
-        let outcome = changed.map_or(Ok(()), |log| log.set_tiering(topic.tiering));
+        if let Some(log) = self.log.as_mut().filter(|log| log.tiering() != topic.tiering.as_ref()) {
+            // The tiering task completes the leader epochs.
+            log.configure_tiering(topic.tiering);
+        }
         if let Some(log) = self.log.as_mut().filter(|_| has_store) {
             log.allow_tiering();
         }
-        outcome
     }
 
     fn set_snapshot_settings(&mut self, settings: SnapshotSettings) {

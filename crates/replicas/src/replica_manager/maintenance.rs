@@ -50,9 +50,7 @@ impl ReplicaManager {
     /// flushes the logs, because the cleaner skips unflushed records.
     pub fn roll_old_segments(&self, now_ms: i64) {
         for partition in self.all() {
-            let outcome = partition
-                .with_recovered_log(|log| log.roll_if_due(now_ms).and_then(|()| log.flush(now_ms)));
-            if let Some(Err(error)) = outcome {
+            if let Err(error) = partition.roll_if_due_and_flush(now_ms) {
                 let topic = partition.topic();
                 let index = partition.index();
                 tracing::error!(%topic, partition = index, %error, "cannot roll a segment");

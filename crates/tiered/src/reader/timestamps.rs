@@ -1,6 +1,6 @@
 //! Looks up offsets by timestamp across remote and local records.
 use ottla_ids::LeaderEpoch;
-use ottla_log::{Log, TimestampOffset};
+use ottla_log::{Log, TimestampOffset, TimestampSearch, TimestampTarget};
 use ottla_wire::records::BatchView;
 
 use super::cursor::Cursor;
@@ -8,11 +8,18 @@ use super::search::SearchStep;
 use crate::error::Result;
 use crate::lineage::{Lineage, SegmentRange};
 use crate::metadata::PartitionId;
-use crate::storage::{RemoteStorage, with_tiered};
+use crate::storage::{RemoteStorage, blocking, with_tiered};
 use crate::traits::LockedLog;
 
 /// Number of bytes a search reads at a time.
 const SEARCH_BYTES: usize = 256 << 10;
+
+/// The result of searching the local records.
+enum LocalResult {
+    Found(Option<TimestampOffset>),
+    /// Records were removed during the search, and may now be in remote storage only.
+    Outdated,
+}
 
 impl RemoteStorage {
     /// Returns the first record with a timestamp at or after `timestamp`. This is
@@ -32,9 +39,12 @@ impl RemoteStorage {
         loop {
             let may_have =
                 |segment_range: &SegmentRange| segment_range.segment.max_timestamp_ms >= timestamp;
-            let local = |log: &Log| log.offset_for_timestamp(timestamp);
+            let local = |log: &Log| Ok(log.prepare_search(TimestampTarget::AtLeast(timestamp)));
             let segment_range = match self.search(partition, log, offset, may_have, local)? {
-                SearchStep::Local(found) => return Ok(found),
+                SearchStep::Local(search) => match search_local(log, search).await? {
+                    LocalResult::Found(found) => return Ok(found),
+                    LocalResult::Outdated => continue,
+                },
                 SearchStep::Remote(segment_range) => segment_range,
             };
             if let Some(found) = self.find(partition, log, &segment_range, timestamp).await? {
@@ -55,8 +65,14 @@ impl RemoteStorage {
         log: &impl LockedLog,
     ) -> Result<Option<TimestampOffset>> {
         self.loaded(partition).await?;
-        let (lineage, mut best) =
-            with_tiered(log, |log| Ok((Lineage::from_log(log), log.max_timestamp_offset()?)))?;
+        let (lineage, mut best) = loop {
+            let (lineage, search) = with_tiered(log, |log| {
+                Ok((Lineage::from_log(log), log.prepare_search(TimestampTarget::Max)))
+            })?;
+            if let LocalResult::Found(found) = search_local(log, search).await? {
+                break (lineage, found);
+            }
+        };
         let mut segment_ranges: Vec<SegmentRange> = self.catalog().with_index(partition, |index| {
             let segment_ranges = lineage.segment_ranges(index, lineage.log_start);
             segment_ranges
@@ -149,6 +165,16 @@ impl RemoteStorage {
             cursor.skip(header.size());
         }
         Ok(None)
+    }
+}
+
+/// Runs a search without the log's lock.
+async fn search_local(log: &impl LockedLog, mut search: TimestampSearch) -> Result<LocalResult> {
+    let (found, search) = blocking(move || (search.run(), search)).await?;
+    if with_tiered(log, |log| Ok(log.finish_search(&search)))? {
+        Ok(LocalResult::Found(found?))
+    } else {
+        Ok(LocalResult::Outdated)
     }
 }
 

@@ -11,8 +11,8 @@ use ottla_world::{Disk, File, OpenMode};
 
 use crate::directory::Checkpoint;
 use crate::error::{Error, Result};
-use crate::log::Log;
 use crate::log::status::Requirement;
+use crate::log::{Log, LogLock, LogSteps};
 use crate::segment::{FileName, LazyFile};
 
 /// Number of segments whose files a flush opens under the lock. It opens older ones when it runs.
@@ -155,6 +155,27 @@ impl PendingFlush {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
             synced => synced.map_err(Error::io("sync", path)),
         }
+    }
+}
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// Syncs the log up to its present end.
+    pub fn flush(&mut self, now_ms: i64) -> Result<()> {
+        let pending = self.locked(Log::prepare_flush)?;
+        self.run_flush(pending, now_ms)
+    }
+
+    pub(in crate::log) fn run_flush(
+        &mut self,
+        pending: Option<PendingFlush>,
+        now_ms: i64,
+    ) -> Result<()> {
+        let Some(pending) = pending else { return Ok(()) };
+        let outcome = pending.run();
+        while let Ok(flushed) = outcome
+            && self.locked(|log| log.finish_part_of_flush(flushed))?
+        {}
+        self.report(|log| log.finish_flush(outcome, now_ms))
     }
 }
 
@@ -307,6 +328,8 @@ impl Log {
     /// afterward.
     pub fn close(&mut self, now_ms: i64) -> Result<i64> {
         let recovery_point = self.mutate(Requirement::IntactRecords, |log| {
+            log.complete_full_truncation()?;
+            log.roll_sync = None;
             log.rewrite_metadata_files()?;
             log.active_mut().seal()?;
             log.producers.set_end_offset(log.log_end);

@@ -154,9 +154,9 @@ impl RecoveryMarker {
     }
 
     /// Records that everything below `recovery_point` is on disk. Removes the marker once no
-    /// checkpoint can be higher and no sync is in progress.
+    /// checkpoint can be higher and no sync or full truncation is in progress.
     pub(in crate::log) fn on_synced(&mut self, recovery_point: i64) -> Result<()> {
-        if !self.is_set {
+        if !self.is_set || self.full_truncation_offset.is_some() {
             return Ok(());
         }
         if recovery_point < self.checkpoint_max {

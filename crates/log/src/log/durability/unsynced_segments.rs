@@ -17,17 +17,24 @@ impl Log {
     /// Marks the active segment if it has unsynced records that end at `next_base`.
     pub(in crate::log) fn mark_unsynced_segment(&mut self, next_base: i64) -> Result<()> {
         if self.recovery_point >= next_base || self.records_end != next_base {
-            return Ok(());
+            // A postponed roll has marked the segment in advance.
+            return self.unmark_segment(self.active().base_offset());
         }
+        self.mark_active_segment()
+    }
+
+    pub(super) fn mark_active_segment(&mut self) -> Result<()> {
         let base_offset = self.active().base_offset();
         let path = self.unsynced_marker_path(base_offset);
         self.unsynced_segments.insert(base_offset);
         self.disk.open(&path, OpenMode::Create).map(drop).map_err(Error::io("create", &path))
     }
 
-    /// Removes the markers of all segments except the closed ones that end after `recovery_point`.
+    /// Removes the markers of all segments except the closed ones that end after `recovery_point`,
+    /// and an active segment whose roll is postponed.
     pub(in crate::log) fn unmark_synced_segments(&mut self, recovery_point: i64) -> Result<()> {
-        let unsynced = self.floor_base(recovery_point)..self.active().base_offset();
+        let end = if self.roll_sync.is_some() { i64::MAX } else { self.active().base_offset() };
+        let unsynced = self.floor_base(recovery_point)..end;
         while let Some(base_offset) =
             self.unsynced_segments.iter().copied().find(|base| !unsynced.contains(base))
         {

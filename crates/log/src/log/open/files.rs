@@ -12,7 +12,7 @@ use super::salvage::SALVAGE_FILE;
 use crate::error::{Error, Result};
 use crate::log::Log;
 use crate::log::durability::{RECOVERY_MARKER_FILE, RecoveryMarker};
-use crate::log::truncate::finish_full_truncation;
+use crate::log::full_truncation::finish_full_truncation;
 use crate::names::{
     CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, REBUILDING_SUFFIX, SWAP_SUFFIX, UNSYNCED_SUFFIX,
     parse_directory_name, with_suffix,
@@ -53,13 +53,7 @@ impl UnopenedLog {
     pub fn find(disk: Arc<dyn Disk>, mut options: OpenLogOptions) -> Result<UnopenedLog> {
         let _restore = crate::page_cache::suspend_attempt();
         let partition = parse_partition(&options.directory)?;
-        let location = Arc::new(SegmentLocation {
-            disk,
-            descriptors: Arc::clone(&options.descriptors),
-            directory: options.directory.clone(),
-            suffix: "",
-            truncations: 0.into(),
-        });
+        let location = new_location(disk, &options);
         let listed = list_files(&location)?;
         let has_marker = listed.iter().flatten().any(|name| name == RECOVERY_MARKER_FILE);
         let checkpointed = options.recovery_point;
@@ -92,6 +86,32 @@ impl UnopenedLog {
         };
         found.classify_files(&names)?;
         Ok(found)
+    }
+
+    /// Like [`UnopenedLog::find`] for a log that was just closed and whose directory was renamed.
+    /// The closed log knows its files, so this does not visit them.
+    pub(crate) fn from_closed(closed: Log, mut options: OpenLogOptions) -> Result<UnopenedLog> {
+        let location = new_location(Arc::clone(&closed.disk), &options);
+        let has_marker = closed.recovery_marker.is_set();
+        let checkpointed = options.recovery_point;
+        let recovery_marker =
+            RecoveryMarker::load(&location.disk, &location.directory, has_marker, checkpointed)?;
+        options.recovery_point = recovery_marker.cap_recovery_point(checkpointed);
+        let segments = closed.segments.iter().map(|(base_offset, segment)| {
+            (*base_offset, Box::new(segment.relocated(&location, &options.config)))
+        });
+        Ok(UnopenedLog {
+            segments: segments.collect(),
+            options,
+            partition: closed.partition,
+            location,
+            is_new: false,
+            unindexed: BTreeSet::new(),
+            unsynced_segments: closed.unsynced_segments,
+            snapshots: closed.producers.into_snapshots(),
+            recovery_marker,
+            is_salvage_requested: false,
+        })
     }
 
     fn classify_files(&mut self, names: &[String]) -> Result<()> {
@@ -215,6 +235,16 @@ impl UnopenedLog {
             .or_else(|| self.segments.first_key_value());
         floor.map_or(i64::MAX, |(base_offset, _)| *base_offset)
     }
+}
+
+fn new_location(disk: Arc<dyn Disk>, options: &OpenLogOptions) -> Arc<SegmentLocation> {
+    Arc::new(SegmentLocation {
+        disk,
+        descriptors: Arc::clone(&options.descriptors),
+        directory: options.directory.clone(),
+        suffix: "",
+        truncations: 0.into(),
+    })
 }
 
 pub(super) fn rebuild_marker_path(directory: &Path, base_offset: i64) -> PathBuf {

@@ -13,6 +13,7 @@ mod recovery;
 mod recovery_marker;
 mod retention;
 mod simulated;
+mod slow_syncs;
 mod steps;
 mod table_hold;
 mod tiering;

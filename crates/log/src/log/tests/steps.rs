@@ -203,13 +203,66 @@ fn lookup_by_timestamp_needs_no_disk_call_under_the_lock() {
 }
 
 #[test]
-fn shortening_keeps_the_log_start_offset() {
+fn full_truncation_makes_few_disk_calls_per_step() {
+    for start in [0, SEGMENTS / 2, 2 * SEGMENTS] {
+        let disk = MemoryDisk::new(1);
+        let mut log = reopened_log(&disk, SEGMENTS);
+        let mut lock = lock(&mut log, &disk, |_| true);
+        LogSteps::new(&mut lock).truncate_fully_and_start_at(start, NOW).unwrap();
+        assert!(lock.calls_max < 120, "{} calls", lock.calls_max);
+        assert!(names(&disk).len() < 7, "{:?}", names(&disk));
+        assert_eq!(append(&mut log, batch(&[NOW])).base_offset, start);
+    }
+}
+
+#[test]
+fn interrupted_full_truncation_leaves_all_old_records_or_none() {
+    type Action = fn(&mut Log);
+    let actions: [(Action, i64); 4] = [
+        (|_| {}, 0),
+        (|log| log.flush(NOW).unwrap(), 0),
+        (|log| assert!(log.close(NOW).is_ok()), 0),
+        (
+            |log| {
+                append(log, batch(&[NOW]));
+                log.flush(NOW).unwrap();
+            },
+            1,
+        ),
+    ];
+    for (action, appended) in actions {
+        for (seed, steps) in (0..10).flat_map(|seed| (0..8).map(move |steps| (seed, steps))) {
+            let disk = MemoryDisk::new(seed);
+            let mut log = reopened_log(&disk, 20);
+            let mut allowed = 0..steps;
+            let mut lock = lock(&mut log, &disk, |_| allowed.next().is_some());
+            let _ = LogSteps::new(&mut lock).truncate_fully_and_start_at(7, NOW);
+            let offsets = (log.log_start_offset(), log.log_end_offset());
+            assert!([(0, 20), (7, 7)].contains(&offsets), "{offsets:?} after {steps} steps");
+            action(&mut log);
+            disk.crash();
+            let log = open(&disk);
+            let found = (log.log_start_offset(), log.log_end_offset() - appended);
+            assert_eq!(found, offsets, "seed {seed}, {steps} steps");
+        }
+    }
+}
+
+#[test]
+fn first_flush_of_a_recovered_tiered_log_makes_few_disk_calls_per_step() {
     let disk = MemoryDisk::new(1);
-    let mut log = reopened_log(&disk, SEGMENTS);
+    let mut log = reopened_log(&disk, 1);
+    for _ in 0..SEGMENTS {
+        log.roll(NOW).unwrap();
+        append(&mut log, batch(&[NOW]));
+    }
+    disk.kill();
+    let mut log = open(&disk);
+    log.set_tiering(Some(TieringConfig::default())).unwrap();
     let mut lock = lock(&mut log, &disk, |_| true);
-    LogSteps::new(&mut lock).shorten(NOW).unwrap();
-    assert!(lock.calls_max < 80, "{} calls", lock.calls_max);
-    assert_eq!((log.log_start_offset(), log.segment_count()), (0, 5));
+    LogSteps::new(&mut lock).flush(NOW).unwrap();
+    assert!(lock.calls_max < 60, "{} calls", lock.calls_max);
+    assert_eq!(log.recovery_point(), SEGMENTS + 1);
 }
 
 #[test]

@@ -121,7 +121,7 @@ impl Log {
                 // Only closed segments can be copied. On a full disk, the roll needs reserved space.
                 // Without it, the next retention check tries again.
                 if !self.is_offline()
-                    && let Err(error) = self.roll_at(self.next_base(), now_ms)
+                    && let Err(error) = self.try_roll(now_ms)
                     && !(error.is_disk_full() && self.handle_disk_full(&error))
                 {
                     return Err(error);

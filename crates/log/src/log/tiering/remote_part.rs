@@ -3,8 +3,8 @@ use bytes::Bytes;
 
 use crate::epochs::{EpochStart, epochs_within};
 use crate::error::Result;
-use crate::log::Log;
 use crate::log::status::Requirement;
+use crate::log::{Log, LogLock, LogSteps};
 
 /// Metadata about the remote-only part of a tiered log.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -17,6 +17,17 @@ pub struct RemotePart {
     pub leader_epochs: Vec<EpochStart>,
     /// Producer state at the local log start offset, in the `.snapshot` file format.
     pub producer_snapshot: Bytes,
+}
+
+impl<Lock: LogLock> LogSteps<'_, Lock> {
+    /// See [`Log::start_after_remote`].
+    pub fn start_after_remote(&mut self, part: &RemotePart, now_ms: i64) -> Result<()> {
+        if part.log_start >= part.local_start {
+            return self.truncate_fully_and_start_at(part.local_start, now_ms);
+        }
+        self.locked(|log| log.producers.check_snapshot(part.local_start, &part.producer_snapshot))?;
+        self.truncate_fully(part.local_start, Some(part), now_ms)
+    }
 }
 
 impl Log {
@@ -46,14 +57,7 @@ impl Log {
     /// Returns [`crate::Error::Corrupt`] for a corrupt snapshot, leaving the log unchanged. Also
     /// fails on I/O errors.
     pub fn start_after_remote(&mut self, part: &RemotePart, now_ms: i64) -> Result<()> {
-        if part.log_start >= part.local_start {
-            return self.truncate_fully_and_start_at(part.local_start, now_ms);
-        }
-        self.producers.check_snapshot(part.local_start, &part.producer_snapshot)?;
-        self.mutate(Requirement::IntactRecords, |log| {
-            log.truncate_fully(part.local_start, Some(part), now_ms)?;
-            log.sync_truncation()
-        })
+        LogSteps::new(self).start_after_remote(part, now_ms)
     }
 
     /// Returns true if the leader epochs of the remote records are unknown because the checkpoint

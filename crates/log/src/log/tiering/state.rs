@@ -3,8 +3,9 @@ use ottla_ids::LeaderEpoch;
 
 use crate::epochs::EpochStart;
 use crate::error::Result;
+use crate::log::early_epochs::OLD_FORMAT_EPOCH;
 use crate::log::status::{LogStatus, Requirement};
-use crate::log::{AbortedTransaction, Log, TieringConfig};
+use crate::log::{AbortedTransaction, Log, LogSteps, TieringConfig};
 
 /// A log's tiered storage state.
 #[derive(Debug, Default)]
@@ -17,10 +18,6 @@ pub(in crate::log) struct RemoteState {
     /// Set by [`Log::allow_tiering`].
     is_allowed: bool,
 }
-
-/// The epoch that a tiered log assumes for leading messages in formats 0 and 1, which have none.
-/// Remote segments are looked up by epoch, so every replica must choose the same.
-const OLD_FORMAT_EPOCH: LeaderEpoch = LeaderEpoch(0);
 
 impl Log {
     /// Returns the tiered storage settings, or `None` if the log is not tiered.
@@ -38,18 +35,24 @@ impl Log {
     /// # Errors
     /// Fails on an I/O error, but the settings still take effect.
     pub fn set_tiering(&mut self, tiering: Option<TieringConfig>) -> Result<()> {
-        let was_tiered = std::mem::replace(&mut self.remote.tiering, tiering).is_some();
+        self.configure_tiering(tiering);
+        LogSteps::new(self).complete_local_epochs()
+    }
+
+    /// Like [`Log::set_tiering`], but does not access the disk. No segment may be copied or looked
+    /// up in remote storage before [`LogSteps::complete_local_epochs`].
+    pub fn configure_tiering(&mut self, tiering: Option<TieringConfig>) {
+        self.remote.tiering = tiering;
         if tiering.is_none() {
             self.remote.highest_offset = None;
             self.remote.start = self.remote.start.filter(|_| self.has_remote_epochs());
             self.epochs.set_irreplaceable(self.remote.start.is_some());
             self.publish();
-            return Ok(());
+            return;
         }
         self.epochs.set_irreplaceable(true);
         self.producers.save_earlier_batches();
         self.publish();
-        if was_tiered { Ok(()) } else { self.complete_local_epochs() }
     }
 
     /// Records that the broker has remote storage, so the topic can be tiered by the next startup.
@@ -167,17 +170,5 @@ impl Log {
         let start = checkpointed.max(earliest.map_or(0, |earliest| earliest.start_offset));
         self.remote.start = (start < self.log_start).then_some(start);
         self.epochs.set_irreplaceable(self.hides_remote_start());
-    }
-
-    /// Gives every local record an epoch, because remote segments are looked up by epoch.
-    fn complete_local_epochs(&mut self) -> Result<()> {
-        if self.epochs_known_from() <= self.log_start {
-            return Ok(());
-        }
-        self.mutate(Requirement::DirectoryEntries, |log| {
-            let found = log.read_early_epochs(OLD_FORMAT_EPOCH)?;
-            log.epochs.prepend(&found, log.log_start)?;
-            log.epochs.truncate_from_start(log.log_start)
-        })
     }
 }

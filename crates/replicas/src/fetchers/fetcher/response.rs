@@ -114,6 +114,11 @@ impl Fetcher {
             ErrorCode::None => match self.append(followed, position, &data, now_ms) {
                 Ok(advance) => return Ok(advance),
                 Err(FollowerError::Cancelled) => self.followed.wait_for_metadata(id, *leader_epoch),
+                Err(FollowerError::EndsInsideBatch) => {
+                    self.in_background(followed, move |followed| {
+                        followed.partition.restart_at_end(followed.leader_epoch, position, now_ms)
+                    })
+                }
                 Err(error) => return Err(warn_of_failure(followed, &error)),
             },
             code @ (ErrorCode::OffsetMovedToTieredStorage | ErrorCode::OffsetOutOfRange)

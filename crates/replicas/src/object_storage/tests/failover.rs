@@ -13,7 +13,7 @@ use tokio::time::sleep;
 
 use super::{DISKLESS, Host, OUTAGE};
 use crate::fixture::remote::{TIERED, offload, wait_until};
-use crate::fixture::{BROKER, append, batch, config, follow};
+use crate::fixture::{BROKER, LockHolds, START_MS, append, batch, config, follow};
 use crate::{Fetch, IsrDecision, OffsetQuery, Partition, PartitionRequest, timestamp};
 
 /// Returns the errors from Produce, Fetch, ListOffsets, OffsetForLeaderEpoch, DeleteRecords and
@@ -223,4 +223,26 @@ async fn replacement_log_resumes_its_recovery_after_a_restart() {
     next.served().await;
     assert_eq!(next.high_watermark(), 3);
     assert!(!next.restart().await.partition.is_serving_blocked());
+}
+
+#[tokio::test(start_paused = true)]
+async fn divergent_log_is_repaired_in_steps() {
+    // Without a shared record, the log is emptied instead of truncated.
+    for acknowledged in [0, 1] {
+        let host = Host::new(&[DISKLESS[0], ("internal.segment.bytes", "100")]);
+        host.produce(acknowledged).await;
+        let next = host.successor(MemoryDisk::new(2), &[]);
+        next.produce(1).await;
+        for _ in 0..200 {
+            host.append();
+        }
+        host.fixture.partitions().stop_remote_storage().await;
+        host.fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
+        host.fixture.disk.crash();
+        let returned = next.successor(host.fixture.disk.clone(), &[]);
+        let holds = LockHolds::observe(&returned.fixture.disk);
+        returned.served().await;
+        holds.assert_at_most(150);
+        assert_eq!(returned.partition.log_offsets().unwrap().log_end, acknowledged as i64 + 1);
+    }
 }
