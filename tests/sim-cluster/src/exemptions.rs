@@ -21,7 +21,6 @@ pub(crate) enum Exemption {
     ManualElectionAfterLoss,
     IncompleteDisklessCandidate,
     DisklessTruncation,
-    RepairInOneHold,
     ExitWithFaultyDisk,
     RestartAfterFaultyDisk,
     RestartAfterFullVolume,
@@ -90,11 +89,6 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
         Exemption::DisklessTruncation,
         "A replica of a diskless partition may discard committed records when the leader changes, \
          because the bucket has them.",
-    ),
-    (
-        Exemption::RepairInOneHold,
-        "A leader that recovers from the bucket discards unusable segments in one hold of the lock, \
-         because a partly shortened log could pass for a valid prefix. It serves no requests yet.",
     ),
     (Exemption::ExitWithFaultyDisk, "A node may exit while one of its disks fails."),
     (

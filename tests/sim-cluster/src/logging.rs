@@ -10,7 +10,6 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 use tracing_subscriber::filter::Targets;
 
-use crate::invariants::lock_holds;
 use crate::{coverage, trace};
 
 pub(crate) struct Logger {
@@ -42,7 +41,6 @@ impl Subscriber for Logger {
             }
         });
         coverage::observe_log(&message);
-        lock_holds::observe_log(&message);
         if is_printed {
             let seconds = trace::now().as_secs_f64();
             let host = trace::current_host().map(|host| host.to_string()).unwrap_or_default();

@@ -9,7 +9,6 @@ use std::path::Path;
 use ottla_supervision::panics::critical_section;
 use ottla_world::memory::DiskCall;
 
-use crate::exemptions::Exemption;
 use crate::trace;
 
 /// Fewer than the segments of the longest logs, so that even one call per segment exceeds it.
@@ -18,15 +17,11 @@ const CALLS_MAX: u32 = 256;
 /// Emptying a log takes about 20 syncs, regardless of its size.
 const SYNCS_MAX: u32 = 32;
 
-/// The start of the message that a node logs in a hold that [`Exemption::RepairInOneHold`] excuses.
-const REPAIR_MESSAGE: &str = "discarding local records";
-
 #[derive(Default)]
 struct Hold {
     id: u64,
     calls: u32,
     syncs: u32,
-    is_repair: bool,
 }
 
 thread_local! {
@@ -35,36 +30,22 @@ thread_local! {
 
 /// Counts a node's call. A violation panics, so that `--log` shows the loop in a backtrace.
 pub(crate) fn observe_call(call: DiskCall, path: &Path) {
-    with_current_hold(|hold| {
-        // One append can fill many of the simulator's tiny segments, but only a few real ones.
-        if call == DiskCall::Create && path.extension().is_some_and(|it| it == "log") {
-            hold.calls = 0;
-            hold.syncs = 0;
+    // The simulator's own checks read whole logs under the lock, outside any host.
+    let Some(id) = critical_section().filter(|_| trace::current_host().is_some()) else { return };
+    // One append can fill many of the simulator's tiny segments, but only a few real ones.
+    let is_roll = call == DiskCall::Create && path.extension().is_some_and(|it| it == "log");
+    LAST_HOLD.with_borrow_mut(|hold| {
+        if hold.id != id || is_roll {
+            *hold = Hold { id, ..Hold::default() };
         }
         hold.calls += 1;
         hold.syncs += u32::from(call == DiskCall::Sync);
-        let Hold { calls, syncs, is_repair, .. } = *hold;
-        let is_bounded = calls <= CALLS_MAX && syncs <= SYNCS_MAX;
+        let Hold { calls, syncs, .. } = *hold;
         assert!(
-            is_bounded || Exemption::RepairInOneHold.applies_if(is_repair),
+            calls <= CALLS_MAX && syncs <= SYNCS_MAX,
             "one hold of a partition's lock has made {calls} disk calls, including {syncs} syncs; \
              the last is for {}",
             path.display()
         );
-    });
-}
-
-pub(crate) fn observe_log(message: &str) {
-    with_current_hold(|hold| hold.is_repair |= message.starts_with(REPAIR_MESSAGE));
-}
-
-fn with_current_hold(update: impl FnOnce(&mut Hold)) {
-    // The simulator's own checks read whole logs under the lock, outside any host.
-    let Some(id) = critical_section().filter(|_| trace::current_host().is_some()) else { return };
-    LAST_HOLD.with_borrow_mut(|hold| {
-        if hold.id != id {
-            *hold = Hold { id, ..Hold::default() };
-        }
-        update(hold);
     });
 }
