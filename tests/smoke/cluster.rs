@@ -33,7 +33,7 @@ fn mirror_copies_a_topic_that_accepts_writes_after_its_promotion() {
     until_true("the mirror has created the topic", || {
         tools.run("topics --list").contains("orders")
     });
-    tools.run("cluster-mirrors --promote --mirror old");
+    tools.run("cluster-mirrors --promote --mirror old --topics orders");
     tools.produce("orders", "c\n");
     assert_eq!(tools.consume("orders", 3), "a\nb\nc\n");
 }

@@ -87,7 +87,8 @@ mod tests {
     fn run_script(script: &str) -> Result<String, ConnectError> {
         let directory = tempfile::tempdir().expect("a directory");
         let program = directory.path().join("program");
-        std::fs::write(&program, format!("#!/bin/sh\n{script}\n")).expect("the write succeeds");
+        let text = format!("#!/bin/sh\nPATH=$PATH:/usr/bin:/bin\n{script}\n");
+        std::fs::write(&program, text).expect("the write succeeds");
         std::fs::set_permissions(&program, Permissions::from_mode(0o755))
             .expect("the permissions can be set");
         run_with_timeout(Duration::from_secs(1), &program, "tasks", &"x".repeat(1 << 20))
