@@ -230,15 +230,19 @@ fn interrupted_full_truncation_leaves_all_old_records_or_none() {
             1,
         ),
     ];
-    for (action, appended) in actions {
-        for (seed, steps) in (0..10).flat_map(|seed| (0..8).map(move |steps| (seed, steps))) {
+    for (start, (action, appended)) in [7, 30].into_iter().flat_map(|at| actions.map(|it| (at, it)))
+    {
+        for (seed, steps) in (0..4).flat_map(|seed| (0..8).map(move |steps| (seed, steps))) {
             let disk = MemoryDisk::new(seed);
             let mut log = reopened_log(&disk, 20);
             let mut allowed = 0..steps;
             let mut lock = lock(&mut log, &disk, |_| allowed.next().is_some());
-            let _ = LogSteps::new(&mut lock).truncate_fully_and_start_at(7, NOW);
+            let _ = LogSteps::new(&mut lock).truncate_fully_and_start_at(start, NOW);
             let offsets = (log.log_start_offset(), log.log_end_offset());
-            assert!([(0, 20), (7, 7)].contains(&offsets), "{offsets:?} after {steps} steps");
+            assert!(
+                [(0, 20), (start, start)].contains(&offsets),
+                "{offsets:?} after {steps} steps"
+            );
             action(&mut log);
             disk.crash();
             let log = open(&disk);
