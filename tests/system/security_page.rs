@@ -4,6 +4,8 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output};
 
+use crate::harness::server;
+
 const PAGE: &str = include_str!("../../docs/security.md");
 
 /// Runs a script in separate namespaces, with a private localhost. Any remaining processes are

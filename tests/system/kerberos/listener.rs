@@ -8,6 +8,7 @@ use super::node::{
     JAAS_KEY, MODULE, assert_fails, kcat, kerberized, keytab_module, list_topics, properties,
     service, tool,
 };
+use crate::harness::server;
 
 const RULES: &str = "sasl.kerberos.principal.to.local.rules";
 

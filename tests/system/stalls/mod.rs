@@ -179,17 +179,19 @@ fn follower_with_a_hung_directory_keeps_replicating_in_its_other_directory() {
 fn background_syncs_of_15_seconds_on_all_brokers_change_no_isr() {
     let cluster = start(2);
     for id in 1..=3 {
-        create(&cluster, &format!("t{id}"), id, "flush.ms=100");
+        create(&cluster, &format!("flushing{id}"), id, "flush.ms=100");
+        create(&cluster, &format!("rolling{id}"), id, ROLLING);
     }
     for id in 1..=3 {
         hang(&cluster, id, "syncs", METADATA_LOG);
     }
     until_true("a sync has lasted 15 seconds on every broker", || {
         for id in 1..=3 {
-            let topic = format!("t{id}");
-            produce(&cluster, id, &topic).expect("appends complete");
-            let known = cluster.partition_known_to(id, &topic, 0).expect("the topic exists");
-            assert_eq!((known.leader_epoch, known.isr_nodes.len()), (0, 3));
+            for topic in [format!("flushing{id}"), format!("rolling{id}")] {
+                produce(&cluster, id, &topic).expect("appends complete");
+                let known = cluster.partition_known_to(id, &topic, 0).expect("the topic exists");
+                assert_eq!((known.leader_epoch, known.isr_nodes.len()), (0, 3));
+            }
         }
         (1..=3).all(|id| cluster.setup(id).directory().join("long").exists())
     });
