@@ -24,7 +24,7 @@ fn changes_arrive_exactly_once_while_workers_are_killed() {
     let runtime = tokio::runtime::Runtime::new().expect("the runtime starts");
     database.query("postgres", "CREATE TABLE a (id int PRIMARY KEY, n int)");
     let start = |number: u32| {
-        let settings = ["exactly.once.source.support=enabled", "session.timeout.ms=1000"];
+        let settings = ["exactly.once.source.support=enabled", "session.timeout.ms=3000"];
         Worker::join(&node, directory.path(), &format!("worker-{number}"), &settings)
     };
     let source = database.source(
