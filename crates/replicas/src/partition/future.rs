@@ -5,6 +5,7 @@
 //! to the log start offset. Its lock must be acquired before the current log's lock.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
 use ottla_log::{
@@ -15,6 +16,18 @@ use ottla_world::worker;
 
 use super::Partition;
 use crate::replica_manager::DirectorySlot;
+
+/// How long a report waits for the future log's lock before it repeats the previous figures.
+const USAGE_WAIT: Duration = Duration::from_millis(10);
+
+/// What is known about a move without the future log's lock, which is held across disk calls.
+#[derive(Debug, Default)]
+pub(super) struct MoveProgress {
+    /// The future log's directory, and its figures as they were last read.
+    usage: Option<FutureUsage>,
+    /// The directory in which a promotion is working, while it holds the current log's lock.
+    promoting_in: Option<usize>,
+}
 
 /// The future log and its directory.
 #[derive(Debug)]
@@ -80,12 +93,26 @@ pub(crate) enum PromoteOutcome {
 impl Partition {
     /// Starts a move with an empty future log or one left by an earlier process.
     pub(crate) fn begin_future(&self, log: Log, slot: DirectorySlot) {
-        *self.future.lock() = Some(FutureReplica { log, slot });
+        let mut future = self.future.lock();
+        let usage = FutureUsage { directory: slot.directory(), bytes: log.size(), offset_lag: -1 };
+        self.move_progress.lock().usage = Some(usage);
+        *future = Some(FutureReplica { log, slot });
     }
 
     /// Returns the future log's directory.
     pub(crate) fn future_directory(&self) -> Option<usize> {
-        self.future.lock().as_ref().map(|future| future.slot.directory())
+        self.move_progress.lock().usage.map(|usage| usage.directory)
+    }
+
+    /// Returns the directories whose disks this partition's writes can wait for.
+    pub(crate) fn directories_in_use(&self) -> impl Iterator<Item = usize> + use<> {
+        let promoting_in = self.move_progress.lock().promoting_in;
+        std::iter::once(self.directory()).chain(promoting_in)
+    }
+
+    /// Returns true if a step of a move keeps the future log's lock for all of `wait`.
+    pub(crate) fn is_move_blocked_for(&self, wait: Duration) -> bool {
+        self.future_directory().is_some() && self.future.try_lock_for(wait).is_none()
     }
 
     /// Empties the future log of a compacted log. The cleaner may have removed tombstones since the
@@ -105,14 +132,17 @@ impl Partition {
     /// Returns the progress of the future log.
     #[must_use]
     pub fn future_usage(&self) -> Option<FutureUsage> {
-        let future = self.future.lock();
-        let future = future.as_ref()?;
-        let log_end = self.state.lock().log.as_ref().map(Log::log_end_offset);
-        Some(FutureUsage {
-            directory: future.slot.directory(),
-            bytes: future.log.size(),
-            offset_lag: log_end.map_or(-1, |log_end| log_end - future.log.log_end_offset()),
-        })
+        self.future_directory()?;
+        if let Some(future) = self.future.try_lock_for(USAGE_WAIT) {
+            let future = future.as_ref()?;
+            let log_end = self.state.lock().log.as_ref().map(Log::log_end_offset);
+            self.move_progress.lock().usage = Some(FutureUsage {
+                directory: future.slot.directory(),
+                bytes: future.log.size(),
+                offset_lag: log_end.map_or(-1, |log_end| log_end - future.log.log_end_offset()),
+            });
+        }
+        self.move_progress.lock().usage
     }
 
     /// Detaches the future log if `matches_directory` returns true for its directory.
@@ -125,6 +155,7 @@ impl Partition {
             return None;
         }
         let FutureReplica { log, slot } = future.take()?;
+        self.move_progress.lock().usage = None;
         Some((log, slot.directory()))
     }
 
@@ -178,7 +209,25 @@ impl Partition {
         bytes_max: usize,
         now_ms: i64,
     ) -> Result<PromoteOutcome, CopyError> {
-        let mut guard = self.future.lock();
+        let mut future = self.future.lock();
+        self.move_progress.lock().promoting_in = future.as_ref().map(|copy| copy.slot.directory());
+        let outcome = self.promote(&mut future, directory, retire, bytes_max, now_ms);
+        let mut progress = self.move_progress.lock();
+        progress.promoting_in = None;
+        if future.is_none() {
+            progress.usage = None;
+        }
+        outcome
+    }
+
+    fn promote(
+        &self,
+        guard: &mut Option<FutureReplica>,
+        directory: &LogDirectory,
+        retire: impl FnOnce(Log, usize),
+        bytes_max: usize,
+        now_ms: i64,
+    ) -> Result<PromoteOutcome, CopyError> {
         let Some(future) = guard.as_mut() else { return Ok(PromoteOutcome::Cancelled) };
         if future.log.directory().parent() != Some(directory.path()) {
             // A request for another destination has replaced the future log and queued a new move.

@@ -12,7 +12,7 @@ use parking_lot::Mutex;
 use super::cleaning::{CleaningGuard, CleaningLock};
 use super::counters::{Counters, Counts};
 use super::flush::{Flusher, QueuedTasks};
-use super::future::FutureReplica;
+use super::future::{FutureReplica, MoveProgress};
 use super::leadership::Leadership;
 use super::lock::{PartitionGuard, PartitionLock};
 use super::settings::TopicSettings;
@@ -63,6 +63,7 @@ pub struct Partition {
     pub(super) cluster: Arc<Cluster>,
     pub(super) slot: ArcSwap<DirectorySlot>,
     pub(super) future: Mutex<Option<FutureReplica>>,
+    pub(super) move_progress: Mutex<MoveProgress>,
     pub(super) queued_tasks: QueuedTasks,
     pub(super) cleaning: CleaningLock,
     /// Mirrors `Leadership::is_serving_blocked`, so that requests can check it without the lock.
@@ -129,6 +130,7 @@ impl Partition {
             cluster: services.cluster,
             slot: ArcSwap::from_pointee(services.slot),
             future: Mutex::default(),
+            move_progress: Mutex::default(),
             queued_tasks: QueuedTasks::default(),
             cleaning: CleaningLock::default(),
             is_serving_blocked: AtomicBool::new(false),

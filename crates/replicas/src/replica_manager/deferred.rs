@@ -10,6 +10,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use ottla_metadata::MetadataImage;
 use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
@@ -18,6 +19,9 @@ use tokio::sync::Notify;
 
 use super::{ReplicaManager, ReplicaState};
 use crate::partition::Partition;
+
+/// How long a deletion waits for one step of the partition's move before it is deferred.
+const MOVE_STEP_WAIT: Duration = Duration::from_millis(10);
 
 /// The deferred work. Bounded by the number of logs.
 #[derive(Debug, Default)]
@@ -136,6 +140,8 @@ impl ReplicaManager {
         self.cluster.defers_updates.load(Ordering::Acquire)
             && (is_cleaning
                 || self.states.is_stalled(partition.directory())
+                || partition.future_directory().is_some_and(|to| self.states.is_stalled(to))
+                || partition.is_move_blocked_for(MOVE_STEP_WAIT)
                 || partition.is_lock_stuck())
     }
 

@@ -105,7 +105,7 @@ impl StallDetector {
     /// Takes replicas out of service and returns them. If the broker `is_fenced` because of a stall,
     /// that applies to all directories. Call this after every check, because ISRs change.
     pub fn update_replicas(&mut self, is_fenced: bool) {
-        let has_stalls = self.stalls().next().is_some();
+        let has_stalls = is_fenced || self.stalls().next().is_some();
         if !std::mem::replace(&mut self.has_stalled_replicas, has_stalls) && !has_stalls {
             return;
         }
@@ -117,10 +117,12 @@ impl StallDetector {
                 continue;
             };
             let own = replicas.broker_id();
-            let is_given_up = if has_stalls && is_fenced {
+            let is_given_up = if is_fenced {
                 known.leader != own || image.can_replace(partition.key(), own)
             } else {
-                replicas.states.is_stalled(partition.directory())
+                partition
+                    .directories_in_use()
+                    .any(|directory| replicas.states.is_stalled(directory))
                     && (known.leader != own || replicas.can_fail_over(partition.key()))
             };
             if is_given_up {
@@ -140,8 +142,11 @@ impl StallDetector {
 
 impl ReplicaManager {
     fn blocked_writes(&self, directory: usize) -> impl Iterator<Item = (TopicIdPartition, i64)> {
-        let partitions = self.all().into_iter().filter(move |each| each.directory() == directory);
-        partitions.filter_map(|partition| Some((partition.key(), partition.blocked_write()?)))
+        let mut partitions = self.all();
+        partitions.retain(|partition| partition.directories_in_use().any(|used| used == directory));
+        partitions
+            .into_iter()
+            .filter_map(|partition| Some((partition.key(), partition.blocked_write()?)))
     }
 
     /// Returns true if reporting a replica as stalled makes another broker take over.

@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::path::Path;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use ottla_log::{Error, FutureLog, Log, LogConfig, can_move};
 use ottla_metadata::MetadataImage;
@@ -102,6 +103,9 @@ impl Moves {
     }
 }
 
+/// How long a request waits for one step of the partition's current move.
+const MOVE_STEP_WAIT: Duration = Duration::from_secs(5);
+
 impl ReplicaManager {
     /// Moves a log to the directory at `path`, or arranges for it to be created there once the
     /// partition is hosted.
@@ -148,6 +152,14 @@ impl ReplicaManager {
             }
             ReplicaState::Online(partition) => partition,
         };
+        // Waiting for a hung disk under the lock below would block the broker's metadata updates.
+        let is_stalled = |directory| self.states.is_stalled(directory);
+        if is_stalled(destination)
+            || partition.future_directory().is_some_and(is_stalled)
+            || partition.is_move_blocked_for(MOVE_STEP_WAIT)
+        {
+            return Err(ErrorCode::KafkaStorageError);
+        }
         // Serialize requests so that they cannot create two future logs.
         let _state_change_guard = self.lock_state_for_request();
         if let Some((copy, directory)) = partition.take_future(|known| known != destination) {
