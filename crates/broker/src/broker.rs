@@ -37,6 +37,7 @@ use crate::authorization::Permissions;
 use crate::forward::ControllerChannel;
 use crate::internal_topics::{COORDINATOR_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
 use crate::log_levels::Logging;
+use crate::metadata_lag::MetadataLag;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
 use crate::metrics::history::{CertificateSource, History};
@@ -137,6 +138,7 @@ pub struct Broker {
     image: Arc<ArcSwap<MetadataImage>>,
     /// See [`Broker::preview_image`].
     preview: ArcSwapOption<MetadataImage>,
+    pub metadata_lag: MetadataLag,
     /// Held while coordinators start and stop.
     coordinator_lock: Mutex<()>,
 }
@@ -222,6 +224,7 @@ impl Broker {
             image: Arc::clone(&topics.image),
             topics,
             preview: ArcSwapOption::empty(),
+            metadata_lag: MetadataLag::default(),
             coordinator_lock: Mutex::default(),
         }
     }

@@ -5,6 +5,7 @@ use std::process::Command;
 
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::MetadataRequest;
+use ottla_wire::messages::metadata_request::MetadataRequestTopic;
 use ottla_wire::records::{BatchBuilder, BatchOptions};
 
 use crate::harness::client::{Client, batch, now_ms, produce_request};
@@ -149,6 +150,35 @@ fn broker_whose_metadata_log_hangs_too_is_fenced_and_sends_its_clients_away() {
         cluster.client(active).call(&request, 12).expect("a response").brokers.len() == 2
     });
     assert_failover_and_return(&cluster, stalled);
+}
+
+#[test]
+fn broker_that_misses_its_election_because_only_its_metadata_hangs_is_replaced() {
+    let cluster = start(2);
+    let active = cluster.active_controller();
+    let stalled = next(active);
+    let rule = format!("syncs {METADATA_LOG} nothing");
+    fs::write(cluster.setup(stalled).directory().join("rule"), rule).expect("writable");
+    let replicas = format!("{stalled}:{active}:{}", next(stalled));
+    // This change may still reach the broker, whose sync of it then hangs.
+    cluster.retry_tool(active, "topics", &["--create", "--topic", "first"]);
+    let creation = ["--create", "--topic", "new", "--replica-assignment", &replicas];
+    cluster.retry_tool(active, "topics", &creation);
+
+    until_true("another broker accepts a record", || produce(&cluster, active, "new").is_ok());
+    let topics = vec![MetadataRequestTopic { name: Some("new".to_owned()), ..Default::default() }];
+    let request = MetadataRequest {
+        topics: Some(topics),
+        allow_auto_topic_creation: false,
+        ..MetadataRequest::default()
+    };
+    let response = cluster.client(stalled).call(&request, 12).expect("a response");
+    assert_eq!(response.topics[0].error_code, ErrorCode::LeaderNotAvailable.code());
+
+    resume(&cluster, stalled);
+    until_true("the broker is in sync again", || {
+        cluster.partition_known_to(active, "new", 0).is_some_and(|known| known.isr_nodes.len() == 3)
+    });
 }
 
 #[test]

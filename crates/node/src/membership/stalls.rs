@@ -5,6 +5,9 @@
 //! log is on the same disk. While it leads a partition that no other broker can take over, it only
 //! reports the stall, because Apache Kafka's controller would fence it regardless. Ottla's controller
 //! then takes its other partitions away.
+//!
+//! A disk can also block only the metadata. Writes to a partition that the broker should lead are
+//! then rejected instead of waiting, so its followers' fetches are the evidence of that stall.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -70,6 +73,7 @@ impl StallWatch {
             timeout,
             may_have_peers: membership.may_have_peers,
             publication: None,
+            outdated_for: Duration::ZERO,
             wants_fencing: false,
         };
         let mut watch = Self::default();
@@ -117,6 +121,8 @@ struct StallMonitor {
     may_have_peers: bool,
     /// The offset of the broker's image, and how long a newer image has waited to replace it.
     publication: Option<(i64, Duration)>,
+    /// How long followers have waited for the broker to replace its image.
+    outdated_for: Duration,
     wants_fencing: bool,
 }
 
@@ -132,7 +138,15 @@ impl StallMonitor {
     fn check(&mut self, calls: &[SlowCall]) {
         self.detector.check(calls, CHECK_INTERVAL);
         let publication_delay = self.check_publication();
-        let stall = self.detector.stalls().next().map(|(_, call)| self.describe(call));
+        let metadata_stall = self.check_metadata(calls, publication_delay);
+        let replicas = &self.broker.replicas;
+        let mut stalls: Vec<(String, String)> = self
+            .detector
+            .stalls()
+            .map(|(index, call)| (replicas.path(index).display().to_string(), self.describe(call)))
+            .collect();
+        stalls.extend(metadata_stall.map(|call| (METADATA_LOG.to_owned(), self.describe(call))));
+        let stall = stalls.first().map(|(_, description)| description.clone());
         if stall.is_none() {
             self.wants_fencing = false;
         } else if !self.wants_fencing && self.needs_fencing(calls, publication_delay) {
@@ -141,9 +155,26 @@ impl StallMonitor {
         }
         self.registration.report_stall(stall.filter(|_| self.wants_fencing));
         self.detector.update_replicas(self.wants_fencing && self.registration.is_fenced());
-        self.job.finish_round(self.detector.stalls().map(|(directory, call)| {
-            (self.broker.replicas.path(directory).display(), self.describe(call))
-        }));
+        self.broker.metadata_lag.set_stalled(self.wants_fencing);
+        self.job.finish_round(stalls);
+    }
+
+    /// Returns the call that has blocked the metadata for the timeout, if followers have waited as
+    /// long for it. A slow sync that delays no change to this broker's partitions is not a stall.
+    fn check_metadata<'a>(
+        &mut self,
+        calls: &'a [SlowCall],
+        publication_delay: Duration,
+    ) -> Option<&'a SlowCall> {
+        if !self.broker.metadata_lag.is_outdated(&self.broker.image()) {
+            self.outdated_for = Duration::ZERO;
+            return None;
+        }
+        self.outdated_for += CHECK_INTERVAL;
+        let blocking =
+            calls.iter().filter(|call| publication_delay >= self.timeout || is_metadata(call));
+        let oldest = blocking.max_by_key(|call| call.age)?;
+        (oldest.age.min(self.outdated_for) >= self.timeout).then_some(oldest)
     }
 
     /// Returns how long the broker has been applying one metadata update. Creating or deleting a log
@@ -167,7 +198,7 @@ impl StallMonitor {
     fn needs_fencing(&self, calls: &[SlowCall], publication_delay: Duration) -> bool {
         let metadata_delay = calls
             .iter()
-            .filter(|call| call.path.iter().any(|name| name == METADATA_LOG))
+            .filter(|call| is_metadata(call))
             .fold(publication_delay, |delay, call| delay.max(call.age));
         let version = self.broker.image().metadata_version().unwrap_or_default();
         self.may_have_peers
@@ -183,4 +214,8 @@ impl StallMonitor {
             call.path.display()
         )
     }
+}
+
+fn is_metadata(call: &SlowCall) -> bool {
+    call.path.iter().any(|name| name == METADATA_LOG)
 }

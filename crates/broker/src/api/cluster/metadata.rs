@@ -228,6 +228,8 @@ fn describe_by_name(
         Some(name) if ottla_metadata::topic_name::check(name).is_err() => {
             ErrorCode::InvalidTopicException
         }
+        // Clients retry this error, whereas many give up on an unknown topic.
+        Some(_) if broker.metadata_lag.is_stalled() => ErrorCode::LeaderNotAvailable,
         Some(_) => ErrorCode::UnknownTopicOrPartition,
     };
     tracing::debug!(node = broker.node_id.0, topic = ?requested.name, ?code, "metadata requested for an unknown topic");
