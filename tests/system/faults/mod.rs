@@ -122,13 +122,14 @@ impl<'a> FaultInjectors<'a> {
 
 #[test]
 fn faults_of_one_node_cost_no_record_and_little_time() {
-    let _exclusive = run_exclusively();
     let name = "faults::faults_of_one_node_cost_no_record_and_little_time";
     let network = match PrivateNetwork::enter(name) {
         NetworkMode::Own(network) => Some(network),
         NetworkMode::Shared => None,
         NetworkMode::Elsewhere => return,
     };
+    // Only now, because the test may have repeated itself in another process.
+    let _exclusive = run_exclusively();
     let minutes = std::env::var("OTTLA_TEST_MINUTES").ok().and_then(|text| text.parse().ok());
     let duration = Duration::from_secs_f64(minutes.unwrap_or(0.0) * 60.0);
     let attempt = || run(network.as_ref(), duration);
