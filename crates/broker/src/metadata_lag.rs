@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use ottla_metadata::MetadataImage;
 use ottla_wire::ErrorCode;
 
-/// What a broker knows about the metadata that it lacks.
+/// The signs that a broker lacks metadata.
 #[derive(Debug)]
 pub struct MetadataLag {
     /// The offset of the latest image that lacked something that a follower asked for.

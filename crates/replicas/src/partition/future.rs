@@ -20,7 +20,7 @@ use crate::replica_manager::DirectorySlot;
 /// How long a report waits for the future log's lock before it repeats the previous figures.
 const USAGE_WAIT: Duration = Duration::from_millis(10);
 
-/// What is known about a move without the future log's lock, which is held across disk calls.
+/// A move's state, readable without the future log's lock, which is held across disk calls.
 #[derive(Debug, Default)]
 pub(super) struct MoveProgress {
     /// The future log's directory, and its figures as they were last read.
