@@ -16,23 +16,30 @@ impl Log {
     /// that is already current is kept, because a snapshot may hold only each producer's last
     /// batch, and a producer may retry several batches after a crash.
     pub(super) fn reload_producers(&mut self, now_ms: i64) -> Result<()> {
-        let start = self.retained_start_offset();
+        let start = self.producer_history_start();
         if self.producers.end_offset() == self.log_end {
             self.producers.remove_snapshots_outside(start, self.log_end)?;
-            self.producers.log_start_moved(start);
             self.producers.expire(now_ms);
-            return Ok(());
+        } else {
+            self.producers.reload(start, self.log_end, now_ms)?;
         }
-        self.producers.reload(start, self.log_end, now_ms)?;
-        if self.producers.end_offset() >= self.log_end {
-            return Ok(());
+        if self.producers.end_offset() < self.log_end {
+            let from = self.floor_base(self.producers.end_offset());
+            for segment in self.segments.range(from..).map(|(_, segment)| segment) {
+                replay(&mut self.producers, segment, self.log_end)?;
+            }
+            self.producers.set_end_offset(self.log_end);
         }
-        let from = self.floor_base(self.producers.end_offset());
-        for segment in self.segments.range(from..).map(|(_, segment)| segment) {
-            replay(&mut self.producers, segment, self.log_end)?;
-        }
-        self.producers.set_end_offset(self.log_end);
+        self.producers.log_start_moved(self.retained_start_offset());
         Ok(())
+    }
+
+    /// Returns the lowest offset from which the producer state can be rebuilt.
+    ///
+    /// Unlike Kafka, the log also uses the snapshots and batches at and below its start offset. If it
+    /// forgot the producers of deleted records, it would accept their retries out of order or twice.
+    pub(super) fn producer_history_start(&self) -> i64 {
+        self.retained_start_offset().min(self.first_base())
     }
 
     /// See [`LogSteps::read_back_producers`]. `end` is the offset of the loaded snapshot.

@@ -33,7 +33,7 @@ pub(super) struct RemainingState {
 impl TruncationPlan {
     /// Plans a truncation to an offset within the log's segments, without accessing the disk.
     pub(super) fn new(log: &Log, offset: i64) -> Self {
-        let start = log.retained_start_offset().min(offset);
+        let start = log.producer_history_start().min(offset);
         let snapshot = log.producers.newest_snapshot_within(start, offset);
         let producers = (log.producers.end_offset() != offset).then(|| {
             let mut producers = log.producers.empty_at(start);

@@ -16,13 +16,13 @@ use crate::error::{Error, Result};
 use crate::names::{DELETED_SUFFIX, FileKind, with_suffix};
 
 impl Producers {
-    /// Reloads the latest snapshot in `(log_start, end]` and removes the snapshots outside that
-    /// range. The caller replays the batches that follow.
-    pub(crate) fn reload(&mut self, log_start: i64, end: i64, now_ms: i64) -> Result<()> {
-        self.remove_snapshots_outside(log_start, end)?;
+    /// Reloads the latest snapshot in `start..=end` and removes the snapshots outside that range.
+    /// The caller replays the batches that follow.
+    pub(crate) fn reload(&mut self, start: i64, end: i64, now_ms: i64) -> Result<()> {
+        self.remove_snapshots_outside(start, end)?;
         self.clear();
-        self.log_start = log_start;
-        self.end_offset = log_start;
+        self.log_start = start;
+        self.end_offset = start;
         while let Some(offset) = self.snapshots.last().copied() {
             match self.load_unexpired(offset, now_ms) {
                 Ok(()) => break,
@@ -36,9 +36,9 @@ impl Producers {
         Ok(())
     }
 
-    /// Returns the offset of the latest snapshot in `(log_start, end]`.
-    pub(crate) fn newest_snapshot_within(&self, log_start: i64, end: i64) -> Option<i64> {
-        self.snapshots.range(..=end).next_back().copied().filter(|offset| *offset > log_start)
+    /// Returns the offset of the latest snapshot in `start..=end`.
+    pub(crate) fn newest_snapshot_within(&self, start: i64, end: i64) -> Option<i64> {
+        self.snapshots.range(..=end).next_back().copied().filter(|offset| *offset >= start)
     }
 
     /// Loads the snapshot at `offset` into an empty state, without its expired producers.
@@ -187,18 +187,22 @@ impl Producers {
         self.unread_before = None;
     }
 
-    /// Removes snapshots outside of (`log_start`, `end`].
-    pub(crate) fn remove_snapshots_outside(&mut self, log_start: i64, end: i64) -> Result<()> {
+    /// Removes snapshots outside of `start..=end`.
+    pub(crate) fn remove_snapshots_outside(&mut self, start: i64, end: i64) -> Result<()> {
         let outside: Vec<i64> = (self.snapshots.iter().copied())
-            .filter(|offset| *offset > end || *offset <= log_start)
+            .filter(|offset| !(start..=end).contains(offset))
             .collect();
         outside.into_iter().try_for_each(|offset| self.remove_snapshot(offset))
     }
 
-    /// Writes a snapshot at the end offset, unless one exists or the log is empty. Returns the new
-    /// file's path for the caller to sync.
+    /// Writes a snapshot at the end offset, unless one exists or the log has neither records nor
+    /// producers. Returns the new file's path for the caller to sync.
     pub(crate) fn take_snapshot(&mut self) -> Result<Option<PathBuf>> {
-        if self.end_offset <= self.snapshots.last().copied().unwrap_or(self.log_start) {
+        let is_needless = match self.snapshots.last() {
+            Some(newest) => self.end_offset <= *newest,
+            None => self.end_offset <= self.log_start && self.producers.is_empty(),
+        };
+        if is_needless {
             return Ok(None);
         }
         self.add_snapshot(self.end_offset, &self.snapshot_bytes()?).map(Some)

@@ -355,8 +355,7 @@ impl Log {
         now_ms: i64,
     ) -> Result<u64> {
         if self.producers.end_offset() != base_offset {
-            let log_start = self.retained_start_offset().min(base_offset);
-            self.producers.reload(log_start, base_offset, now_ms)?;
+            self.producers.reload(self.producer_history_start(), base_offset, now_ms)?;
             replay_up_to(&self.segments, &mut self.producers, base_offset)?;
         }
         let cut = self.scan_segment(base_offset, None, scope)?;

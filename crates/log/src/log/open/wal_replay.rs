@@ -131,7 +131,7 @@ impl Log {
         Ok(true)
     }
 
-    fn first_base(&self) -> i64 {
+    pub(in crate::log) fn first_base(&self) -> i64 {
         self.segments.first_key_value().map_or(self.log_start, |(base_offset, _)| *base_offset)
     }
 

@@ -3,6 +3,7 @@ use std::io::IoSlice;
 use std::path::Path;
 
 use ottla_ids::LeaderEpoch;
+use ottla_wire::ErrorCode;
 use ottla_world::OpenMode;
 use ottla_world::disk::{read_file, write_all_at};
 use ottla_world::memory::MemoryDisk;
@@ -223,6 +224,37 @@ fn producers_of_deleted_records_survive_a_crash() {
     drop(log);
     let log = open_with(&disk, |options, _| options.log_start_offset = 2);
     assert_eq!(producers(&log), [5, 6]);
+}
+
+#[test]
+fn producers_are_remembered_after_all_records_are_deleted() {
+    for (is_clean, deletes_segments) in [(true, true), (true, false), (false, true), (false, false)]
+    {
+        let disk = MemoryDisk::new(1);
+        let mut log = open(&disk);
+        append(&mut log, produced(5, 0, 0, 2));
+        log.update_high_watermark(2).unwrap();
+        log.increment_log_start_offset(2).unwrap();
+        if deletes_segments {
+            log.roll(NOW).unwrap();
+            assert_eq!(log.delete_old_segments(NOW).unwrap(), 1);
+        }
+        if is_clean {
+            log.close(NOW).unwrap();
+        }
+        drop(log);
+        let mut log = open_with(&disk, |options, _| {
+            options.log_start_offset = 2;
+            options.clean = is_clean;
+        });
+        for _ in 0..2 {
+            let rejection = expect_rejection(&mut log, produced(5, 0, 4, 2));
+            assert_eq!(rejection.code, ErrorCode::OutOfOrderSequenceNumber);
+            assert!(append(&mut log, produced(5, 0, 0, 2)).duplicate);
+            assert_eq!(append(&mut log, produced(5, 0, 2, 2)).base_offset, 2);
+            log.truncate_to(2, NOW).unwrap();
+        }
+    }
 }
 
 /// Also covers the states in which Kafka's cleaner can be interrupted.
