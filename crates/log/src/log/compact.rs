@@ -26,17 +26,6 @@ impl Log {
         self.first_dirty(self.cleaned_to)
     }
 
-    /// Returns the earliest modification time of the log's files, by which the log already existed.
-    /// This accesses every file, so it is only for a log that is not in use.
-    pub fn oldest_file_ms(&self) -> Result<i64> {
-        let entries =
-            self.disk.read_dir(&self.directory).map_err(Error::io("list", &self.directory))?;
-        entries.iter().try_fold(i64::MAX, |oldest, entry| {
-            let path = self.directory.join(&entry.name);
-            Ok(oldest.min(self.disk.metadata(&path).map_err(Error::io("stat", &path))?.modified_ms))
-        })
-    }
-
     pub(crate) fn attach_cleaner_checkpoint(&mut self, checkpoint: Arc<CleanerCheckpoint>) {
         self.cleaner_checkpoint = Some(checkpoint);
     }

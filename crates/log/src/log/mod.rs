@@ -1,5 +1,6 @@
 //! A partition's log.
 mod append;
+mod assignment_marker;
 mod compact;
 mod consistency;
 mod deletion;

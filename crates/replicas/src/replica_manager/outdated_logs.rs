@@ -6,8 +6,8 @@
 //! is in sync. A log that has not been checked since that epoch is checked as soon as there is a
 //! leader, and before the replica fetches from it.
 //!
-//! The metadata cannot distinguish an outdated log from an interrupted copy, but a copy that began
-//! within `delete.retention.ms` has missed nothing.
+//! The metadata cannot distinguish an outdated log from an interrupted copy, so each copy begins with
+//! a marker of that epoch.
 
 use ottla_log::{Log, LogConfig};
 use ottla_metadata::PartitionImage;
@@ -77,8 +77,8 @@ impl ReplicaManager {
         {
             return Some(found);
         }
-        let retained_since_ms = self.cluster.now_ms().saturating_sub(config.delete_retention_ms);
-        if found.log.oldest_file_ms().is_ok_and(|oldest_ms| oldest_ms > retained_since_ms) {
+        let added_in = known.added_in(self.settings.broker_id);
+        if found.log.read_assignment_marker().is_ok_and(|marked| marked == added_in) {
             return Some(found);
         }
         let log_directory = &self.directories[found.directory].log_directory;
@@ -94,6 +94,21 @@ impl ReplicaManager {
             }
         }
         None
+    }
+
+    /// Marks the empty log of a new replica, so that its copy continues after a restart.
+    pub(super) fn mark_new_copy(&self, log: &Log, known: &PartitionImage, config: &LogConfig) {
+        if let Some(added_in) = known.added_in(self.settings.broker_id)
+            && log.size() == 0
+            && is_compacted(log, config)
+            && let Err(error) = log.write_assignment_marker(added_in)
+        {
+            tracing::warn!(
+                partition = %log.partition(), %error,
+                "cannot mark a new replica: it is copied again if the broker restarts before it is \
+                 in sync"
+            );
+        }
     }
 }
 

@@ -271,10 +271,18 @@ impl ReplicaManager {
         let Some(UnclaimedLog { directory, log }) = claimed.or_else(|| {
             let assigned = image.directory_of(self.settings.broker_id);
             let is_restoring = self.needs_restore_marker(target.image, &topic.name, image);
-            self.create(&name, topic.id, assigned, settings, is_restoring, target.now_ms)
+            let created =
+                self.create(&name, topic.id, assigned, settings, is_restoring, target.now_ms)?;
+            // Creation adopts a future log, and reopens a log that could not be set aside.
+            let kept = self.keep_unless_outdated(created, topic.id, image, &settings.log);
+            if kept.is_none() {
+                self.missing.lock().insert(name.clone());
+            }
+            kept
         }) else {
             return ReplicaState::Offline;
         };
+        self.mark_new_copy(&log, image, &settings.log);
         self.requested_directories.forget(&name);
         let generation =
             if is_new { self.created_logs.fetch_add(1, Ordering::Relaxed) + 1 } else { 0 };

@@ -8,15 +8,12 @@ use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
 const NO_LEADER: i32 = -1;
 const SAME_LEADER: i32 = -2;
 
-/// Returns a broker whose compacted replica has one record. Every log counts as old.
+/// Returns a broker whose compacted replica has one record.
 fn with_record() -> Fixture {
     let mut fixture = Fixture::new();
     fixture.create_replicated("t", 1, &[], &[BROKER, 2], &[BROKER, 2]);
     fixture.partition("t", 0).append(batch(&["old"]), append(1)).expect("appended");
-    fixture.apply([
-        config("t", "cleanup.policy", Some("compact")),
-        config("t", "delete.retention.ms", Some("0")),
-    ]);
+    fixture.apply([config("t", "cleanup.policy", Some("compact"))]);
     fixture
 }
 
@@ -90,16 +87,24 @@ async fn log_of_a_replica_that_was_only_absent_is_kept() {
 }
 
 #[tokio::test]
-async fn recent_copy_is_kept_and_not_checked_again() {
-    for restarts in [true, false] {
-        let mut fixture = with_record();
-        fixture.apply([config("t", "delete.retention.ms", Some(&i64::MAX.to_string()))]);
-        let records = readdition(&fixture, 2);
-        let mut fixture = miss(fixture, records, restarts);
-        fixture.apply([config("t", "delete.retention.ms", Some("0"))]);
-        fixture.apply([change(&fixture, 2, &[2, BROKER], &[BROKER])]);
-        assert!(!is_set_aside(&fixture));
-    }
+async fn interrupted_copy_is_kept_only_during_the_assignment_that_began_it() {
+    let fixture = with_record();
+    let records = readdition(&fixture, 2);
+    let fixture = miss(fixture, records, true);
+    let partition = fixture.partition("t", 0);
+    let (_, epoch) = partition.leader();
+    let copied = partition.with_log(|log| log.append_as_follower(batch(&["new"]), epoch, START_MS));
+    copied.expect("open").expect("appended");
+    drop(partition);
+    let log_end = |fixture: &Fixture| fixture.partition("t", 0).log_offsets().unwrap().log_end;
+
+    let fixture = miss(fixture, Vec::new(), true);
+    assert_eq!(log_end(&fixture), 1);
+    let records = readdition(&fixture, 2);
+    let fixture = miss(fixture, records, true);
+    // The fixture repeats its random names, so the first attempt to set this log aside fails.
+    assert_eq!(fixture.partitions().create_missing(START_MS).len(), 1);
+    assert_eq!(log_end(&fixture), 0);
 }
 
 #[tokio::test]
