@@ -1,16 +1,19 @@
 use std::path::Path;
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Waker};
 
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::{MetadataImage, directory};
 use ottla_wire::messages::{FeatureLevelRecord, MetadataRecord, RegisterBrokerRecord};
-use ottla_wire::{ErrorCode, Uuid};
-use ottla_world::memory::{ManualClock, MemoryDisk};
+use ottla_wire::{ErrorCode, TopicPartition, Uuid};
+use ottla_world::memory::{DiskCall, ManualClock, MemoryDisk};
+use parking_lot::Mutex;
 
 use super::*;
 use crate::Partition;
 use crate::fixture::{BROKER, Fixture, START_MS, append, batch, config};
+use crate::replica_manager::Copiers;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 const BOTH: &[i32] = &[BROKER, 2];
@@ -168,4 +171,66 @@ async fn topic_that_is_recreated_while_locked_starts_empty() {
     });
     assert!(fixture.partitions().apply_deferred(START_MS));
     assert_eq!(fixture.partition("t", 0).append(batch(&["y"]), append(1)).unwrap().base_offset, 0);
+}
+
+/// Runs `test` while a move of `t-0` to `/b` is blocked in a call on a path with this `suffix`.
+fn with_hung_move(fixture: &mut Fixture, suffix: &'static str, test: impl FnOnce(&mut Fixture)) {
+    static TURN: Mutex<()> = Mutex::new(());
+    static HANG: Mutex<Option<&str>> = Mutex::new(None);
+    static GATE: Mutex<()> = Mutex::new(());
+    static IS_HUNG: AtomicBool = AtomicBool::new(false);
+
+    let _turn = TURN.lock();
+    let partitions = Arc::clone(fixture.partitions());
+    partitions.move_to(&TopicPartition::new("t", 0), "/b", &fixture.image, START_MS).unwrap();
+    let gate = GATE.lock();
+    *HANG.lock() = Some(suffix);
+    fixture.disk.set_observer(|call, path| {
+        let matches = |suffix: &mut &str| path.to_string_lossy().ends_with(*suffix);
+        if call == DiskCall::Other
+            && path.starts_with("/b")
+            && HANG.lock().take_if(matches).is_some()
+        {
+            IS_HUNG.store(true, Ordering::SeqCst);
+            drop(GATE.lock());
+        }
+    });
+    let copiers = Copiers::new(partitions, fixture.clock.clone());
+    copiers.start(Some(1)).unwrap();
+    while !IS_HUNG.swap(false, Ordering::SeqCst) {
+        std::thread::yield_now();
+    }
+    test(fixture);
+    drop(gate);
+    copiers.stop();
+}
+
+#[tokio::test]
+async fn hung_copy_blocks_no_write_report_request_or_deletion() {
+    let (mut fixture, partition, mut detector) = leader(&["/a", "/b"]);
+    fixture.create("u", 1, &[]);
+    partition.append(batch(&["x"]), append(1)).unwrap();
+    with_hung_move(&mut fixture, ".log", |fixture| {
+        partition.append(batch(&["y"]), append(1)).unwrap();
+        assert!(!is_stall(&mut detector, &[call("/b/t-0", TIMEOUT)]));
+        assert_eq!(partition.future_usage().map(|usage| usage.directory), Some(1));
+        let name = TopicPartition::new("t", 0);
+        let cancelled = fixture.partitions().move_to(&name, "/a", &fixture.image, START_MS);
+        assert_eq!(cancelled, Err(ErrorCode::KafkaStorageError));
+        fixture.delete(partition.topic_id());
+        assert!(!fixture.partitions().apply_deferred(START_MS));
+    });
+    assert!(fixture.partitions().apply_deferred(START_MS));
+}
+
+#[tokio::test]
+async fn hung_promotion_is_a_stall_of_the_destination() {
+    let (mut fixture, partition, mut detector) = leader(&["/a", "/b"]);
+    with_hung_move(&mut fixture, "-future", |fixture| {
+        assert!(partition.is_lock_stuck());
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(pin!(partition.ready_for_append()).poll(&mut context).is_pending());
+        assert!(is_stall(&mut detector, &[call("/b/t-0", TIMEOUT)]));
+        assert_eq!(given_up(fixture), [partition.topic_id()]);
+    });
 }
