@@ -23,7 +23,8 @@ const SECTION: &str = "ottla_sql";
 /// The exported function that allocates memory for an argument.
 const ALLOCATE: &str = "ottla_alloc";
 /// Approximate maximum number of instructions per call.
-const FUEL: u64 = 100_000_000;
+/// Unit tests use a limit that an unoptimized interpreter reaches quickly.
+const FUEL: u64 = if cfg!(test) { 1_000_000 } else { 100_000_000 };
 const MEMORY_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Number of calls after which an instance is replaced, so that a module never needs to free
 /// memory.

@@ -19,8 +19,8 @@ use super::{NO_SESSION, TopicKey};
 pub const EVICTION_MS: i64 = 120_000;
 
 /// Maximum number of partitions across all sessions, enough for 1,000 fetchers with 1,000
-/// partitions each.
-pub(super) const PARTITIONS_MAX: usize = 1_000_000;
+/// partitions each. Unit tests use a limit that they reach quickly.
+pub(super) const PARTITIONS_MAX: usize = if cfg!(test) { 20_000 } else { 1_000_000 };
 
 /// A session's priority for staying cached. Followers outrank consumers, and larger sessions
 /// outrank smaller sessions.
