@@ -9,7 +9,7 @@ use super::checkpoints::Checkpoint;
 use super::log_directory::{LogDirectory, NAME_BYTES_MAX, STRAY_SUFFIX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLogOptions, RecoveryProgress, UnopenedLog, topic_id_in};
+use crate::log::{Log, RecoveryProgress, UnopenedLog, topic_id_in};
 use crate::names::FUTURE_SUFFIX;
 
 /// A future log left by an earlier process.
@@ -43,7 +43,7 @@ impl LogDirectory {
         self.free_log_path(partition)?;
         self.remove_from_checkpoints(partition)?;
         let path = self.path.join(format!("{partition}.{unique}{FUTURE_SUFFIX}"));
-        let options = self.moved_options(path.clone(), config, now_ms);
+        let options = self.log_options(path.clone(), config, now_ms);
         let created = Log::open(Arc::clone(&self.disk), options).and_then(|mut log| {
             log.assign_topic_id(topic_id)?;
             Ok(log)
@@ -68,7 +68,7 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
-        let mut options = self.moved_options(future.path.clone(), config, now_ms);
+        let mut options = self.log_options(future.path.clone(), config, now_ms);
         options.clean = self.clean_shutdown.is_some();
         Log::open(Arc::clone(&self.disk), options)
     }
@@ -106,7 +106,7 @@ impl LogDirectory {
             .rename(future.directory(), &path)
             .map_err(Error::io("rename", future.directory()))?;
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
-        let mut options = self.moved_options(path, Arc::clone(future.config()), now_ms);
+        let mut options = self.log_options(path, Arc::clone(future.config()), now_ms);
         options.clean = true;
         options.recovery_point = recovered_to;
         options.log_start_offset = log_start;
@@ -124,11 +124,5 @@ impl LogDirectory {
             return Err(Error::Occupied { path });
         }
         Ok(path)
-    }
-
-    /// Returns the options for a log in this directory that has no checkpoints.
-    fn moved_options(&self, path: PathBuf, config: Arc<LogConfig>, now_ms: i64) -> OpenLogOptions {
-        let descriptors = Arc::clone(&self.descriptors);
-        OpenLogOptions { descriptors, ..OpenLogOptions::new(path, config, now_ms) }
     }
 }

@@ -12,7 +12,7 @@ use super::future_logs::FutureLog;
 use super::log_directory::{DELETE_SUFFIX, LogDirectory, STRAY_SUFFIX};
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLogOptions, RecoveryProgress, UnopenedLog};
+use crate::log::{Log, RecoveryProgress, UnopenedLog};
 use crate::names::{FUTURE_SUFFIX, parse_directory_name};
 
 /// The metadata log, which the node manages separately.
@@ -89,15 +89,13 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<UnopenedLog> {
-        let mut options =
-            OpenLogOptions::new(self.path.join(partition.to_string()), config, now_ms);
+        let mut options = self.log_options(self.path.join(partition.to_string()), config, now_ms);
         let row = self.checkpoints.row(partition);
         options.recovery_point = row.get(Checkpoint::RecoveryPoints).unwrap_or(0);
         options.log_start_offset = row.get(Checkpoint::LogStarts).unwrap_or(0);
         options.high_watermark = row.get(Checkpoint::HighWatermarks).unwrap_or(0);
         options.cleaned_to = self.cleaner_checkpoint.get(partition);
         options.clean = self.clean_shutdown.is_some();
-        options.descriptors = Arc::clone(&self.descriptors);
         let found = UnopenedLog::find(Arc::clone(&self.disk), options);
         found.inspect_err(|_| self.on_log_open_failed())
     }

@@ -17,7 +17,7 @@ use super::pending_work::WaitingLogs;
 use super::wal::DirectoryWal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
-use crate::log::{Log, OpenLogOptions, create_restore_marker_in, topic_id_in};
+use crate::log::{Log, OpenLogOptions, RollSyncSpeed, create_restore_marker_in, topic_id_in};
 
 const LOCK: &str = ".lock";
 const CLEAN_SHUTDOWN: &str = ".kafka_cleanshutdown";
@@ -42,7 +42,8 @@ pub struct LogDirectory {
     has_unsynced_renames: Mutex<bool>,
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
     pub(super) clean_shutdown: Option<BrokerEpoch>,
-    pub(super) descriptors: Arc<DescriptorCache>,
+    descriptors: Arc<DescriptorCache>,
+    roll_sync_speed: Arc<RollSyncSpeed>,
     pub(super) wal: Option<DirectoryWal>,
     #[expect(dead_code, reason = "held, not used")]
     pub(super) lock: Box<dyn Lock>,
@@ -79,6 +80,7 @@ impl LogDirectory {
             clean_shutdown: None,
             wal: None,
             descriptors: Arc::default(),
+            roll_sync_speed: Arc::default(),
             lock,
         };
         directory.clean_shutdown = directory.take_clean_shutdown()?;
@@ -236,6 +238,20 @@ impl LogDirectory {
         Ok(())
     }
 
+    /// Returns the options for a log in this directory that has no checkpoints.
+    pub(super) fn log_options(
+        &self,
+        path: PathBuf,
+        config: Arc<LogConfig>,
+        now_ms: i64,
+    ) -> OpenLogOptions {
+        OpenLogOptions {
+            descriptors: Arc::clone(&self.descriptors),
+            roll_sync_speed: Arc::clone(&self.roll_sync_speed),
+            ..OpenLogOptions::new(path, config, now_ms)
+        }
+    }
+
     fn open_new_log(
         &self,
         directory: PathBuf,
@@ -243,8 +259,7 @@ impl LogDirectory {
         config: Arc<LogConfig>,
         now_ms: i64,
     ) -> Result<Log> {
-        let mut options = OpenLogOptions::new(directory, config, now_ms);
-        options.descriptors = Arc::clone(&self.descriptors);
+        let options = self.log_options(directory, config, now_ms);
         let mut log = Log::open(Arc::clone(&self.disk), options)?;
         if let Some(topic_id) = topic_id {
             log.assign_topic_id(topic_id)?;

@@ -8,7 +8,7 @@ use ottla_wire::{TopicPartition, Uuid};
 use ottla_world::Disk;
 
 use super::deletion::{RetiredFiles, UnsyncedDeletion};
-use super::durability::{RecoveryMarker, RollSync, UnsyncedChanges, WalState};
+use super::durability::{RecoveryMarker, RollSync, RollSyncSpeed, UnsyncedChanges, WalState};
 use super::published::Published;
 use super::recent::RecentBatches;
 use super::status::LogStatus;
@@ -77,6 +77,7 @@ pub struct Log {
     pub(super) has_prefix_guarantee: bool,
     /// The directory sync that precedes the roll of the active segment, once it has begun.
     pub(super) roll_sync: Option<RollSync>,
+    pub(super) roll_sync_speed: Arc<RollSyncSpeed>,
     /// Base offsets of the segments that have a `.log.unsynced` marker.
     pub(super) unsynced_segments: BTreeSet<i64>,
     pub(super) wal_state: Option<WalState>,

@@ -8,6 +8,7 @@ mod wal;
 pub(super) use flush::UnsyncedChanges;
 pub use flush::{FlushedTo, PendingFlush};
 pub(super) use prefix_guarantee::RollSync;
+pub use prefix_guarantee::RollSyncSpeed;
 pub use recovery_marker::RECOVERY_MARKER_FILE;
 pub(super) use recovery_marker::{RecoveryMarker, set_marker as create_recovery_marker};
 pub(super) use wal::WalState;

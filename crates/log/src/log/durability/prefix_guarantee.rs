@@ -7,9 +7,11 @@
 //! its directory before rolling a new segment.
 //!
 //! Writes do not depend on that sync, only the new segment does. If the sync is slow, the roll is
-//! postponed, and the active segment grows beyond its limits until the sync has returned.
+//! postponed, and the active segment grows beyond its limits until the sync has returned. One
+//! request can roll many logs, so the logs of a log directory share the knowledge that it is slow.
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
 use std::time::Duration;
 
@@ -23,6 +25,28 @@ use crate::log::status::Requirement;
 /// How long the first attempt to roll waits for the sync. This is long enough for a healthy disk,
 /// whose segments therefore keep their limits, and too short for a stall.
 const ROLL_SYNC_WAIT: Duration = Duration::from_millis(500);
+
+/// A sync that takes longer than this marks its log directory as slow, until one is faster.
+const SLOW_SYNC: Duration = Duration::from_millis(100);
+
+/// Replaces [`ROLL_SYNC_WAIT`] in a slow log directory.
+const SLOW_ROLL_SYNC_WAIT: Duration = Duration::from_millis(10);
+
+/// Remembers whether the latest sync for a roll in a log directory was slow.
+#[derive(Debug, Default)]
+pub struct RollSyncSpeed {
+    is_slow: AtomicBool,
+}
+
+impl RollSyncSpeed {
+    fn record(&self, duration: Duration) {
+        self.is_slow.store(duration > SLOW_SYNC, Ordering::Relaxed);
+    }
+
+    pub(in crate::log) fn wait(&self) -> Duration {
+        if self.is_slow.load(Ordering::Relaxed) { SLOW_ROLL_SYNC_WAIT } else { ROLL_SYNC_WAIT }
+    }
+}
 
 /// A sync of the directory that covers the active segment and its `.log.unsynced` marker.
 #[derive(Debug)]
@@ -54,7 +78,8 @@ impl Log {
         if !self.needs_directory_sync() || self.is_disk_full() {
             return Ok(true);
         }
-        let wait = if self.roll_sync.is_some() { Duration::ZERO } else { ROLL_SYNC_WAIT };
+        let wait =
+            if self.roll_sync.is_some() { Duration::ZERO } else { self.roll_sync_speed.wait() };
         if self.roll_sync.is_none() {
             self.start_roll_sync()?;
         }
@@ -66,6 +91,9 @@ impl Log {
             worker::block_in_place(|| outcome.recv_timeout(wait))
         };
         if matches!(received, Err(RecvTimeoutError::Timeout)) {
+            if wait == ROLL_SYNC_WAIT {
+                self.roll_sync_speed.record(wait);
+            }
             return Ok(false);
         }
         self.roll_sync = None;
@@ -87,9 +115,13 @@ impl Log {
         self.mark_active_segment()?;
         let location = Arc::clone(&self.location);
         let (sender, outcome) = mpsc::sync_channel(1);
+        let speed = Arc::clone(&self.roll_sync_speed);
         let sync = async move {
+            let started_at = worker::now();
+            let synced = location.disk.sync_dir(&location.directory);
+            speed.record(worker::now() - started_at);
             // The log may no longer need the outcome.
-            let _ = sender.send(location.disk.sync_dir(&location.directory));
+            let _ = sender.send(synced);
         };
         if Worker::spawn("ottla-roll", sync).is_ok() {
             self.roll_sync = Some(RollSync::Running(Mutex::new(outcome)));

@@ -115,6 +115,7 @@ impl UnopenedLog {
             is_directory_durable: options.clean,
             has_prefix_guarantee: false,
             roll_sync: None,
+            roll_sync_speed: Arc::clone(&options.roll_sync_speed),
             unsynced_segments,
             wal_state: None,
             inventory: None,

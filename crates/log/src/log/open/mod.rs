@@ -14,6 +14,7 @@ pub use progress::RecoveryProgress;
 
 use ottla_world::DescriptorCache;
 
+use super::RollSyncSpeed;
 use crate::config::LogConfig;
 
 /// Options for opening a log.
@@ -37,6 +38,8 @@ pub struct OpenLogOptions {
     pub now_ms: i64,
     /// The open file limit, shared with the broker's other logs.
     pub descriptors: Arc<DescriptorCache>,
+    /// The speed of directory syncs, shared with the other logs in the log directory.
+    pub roll_sync_speed: Arc<RollSyncSpeed>,
 }
 
 impl OpenLogOptions {
@@ -56,6 +59,7 @@ impl OpenLogOptions {
             clean: false,
             now_ms,
             descriptors: Arc::default(),
+            roll_sync_speed: Arc::default(),
         }
     }
 }

@@ -141,3 +141,27 @@ fn segment_with_a_full_index_is_rolled_after_a_sync_of_its_own() {
     assert_eq!(disk.take_own_syncs(), 1);
     assert!(log.log_end_offset() > 2, "the roll was postponed at first");
 }
+
+#[test]
+fn slow_sync_shortens_the_wait_of_other_logs_until_a_sync_is_fast() {
+    let config = LogConfig { segment_bytes: 100, ..LogConfig::default() };
+    let (disk, mut log) = GatedDisk::open_log("shared-speed", config.clone());
+    let speed = Arc::clone(&log.roll_sync_speed);
+    let healthy_wait = speed.wait();
+    let _gate = disk.gate.lock();
+    append(&mut log, batch(&[NOW]));
+    append(&mut log, batch(&[NOW]));
+    assert!(speed.wait() < healthy_wait / 10);
+
+    for number in 0.. {
+        let (_disk, mut other) = GatedDisk::open_log(&format!("fast-{number}"), config.clone());
+        other.roll_sync_speed = Arc::clone(&speed);
+        while other.segment_count() == 1 {
+            append(&mut other, batch(&[NOW]));
+        }
+        if speed.wait() == healthy_wait {
+            return;
+        }
+        assert!(number < 20, "fast syncs restore the wait");
+    }
+}
