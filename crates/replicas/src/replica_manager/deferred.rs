@@ -153,15 +153,19 @@ impl ReplicaManager {
         topic_id: Uuid,
         candidates: &[usize],
     ) -> bool {
-        let undeleted = self.deferred.deletions.lock().get(name).map(|old| old.directory());
-        let directory = undeleted.or(candidates.first().copied());
-        let stalled = directory.filter(|directory| self.states.is_stalled(*directory));
-        if undeleted.is_none() && stalled.is_none() {
+        let undeleted = self.deferred.deletions.lock().get(name).cloned();
+        let directory = undeleted.as_ref().map(|old| old.directory());
+        let directory = directory.or(candidates.first().copied());
+        let is_stalled = directory.is_some_and(|directory| self.states.is_stalled(directory));
+        if undeleted.is_none() && !is_stalled {
             return false;
         }
         let is_retry = !self.missing.lock().insert(name.clone());
         self.jobs.creation.failed(name, "its log directory does not respond");
-        if let Some(directory) = stalled {
+        // The destination of a move receives no writes, so it can hang without being stalled.
+        let has_hung_move =
+            is_retry && undeleted.is_some_and(|old| old.is_move_blocked_for(MOVE_STEP_WAIT));
+        if let Some(directory) = directory.filter(|_| is_stalled || has_hung_move) {
             let replica = TopicIdPartition::new(topic_id, name.partition);
             self.report_stalled_creation(replica, directory, is_retry);
         }

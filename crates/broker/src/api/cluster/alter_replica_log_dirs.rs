@@ -4,7 +4,7 @@
 //! do not exist yet. The response is sent once the moves have started. DescribeLogDirs shows their
 //! progress.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use ottla_security::acl::Operation;
 use ottla_wire::messages::alter_replica_log_dirs_response::{
@@ -34,13 +34,23 @@ pub(crate) async fn alter_replica_log_dirs(
             }
         }
     }
+    let mut unresponsive = BTreeSet::new();
+    for path in requested.values().copied().collect::<BTreeSet<_>>() {
+        if broker.replicas.is_unresponsive(path).await {
+            unresponsive.insert(path);
+        }
+    }
     let mut topics: BTreeMap<String, Vec<AlterReplicaLogDirPartitionResult>> = BTreeMap::new();
     let image = broker.image();
     let now_ms = broker.clock.now_ms();
     let mut requested: Vec<_> = requested.into_iter().collect();
     requested.sort();
     for (name, path) in requested {
-        let outcome = broker.replicas.move_to(&name, path, &image, now_ms);
+        let outcome = if unresponsive.contains(path) {
+            Err(ErrorCode::KafkaStorageError)
+        } else {
+            broker.replicas.move_to(&name, path, &image, now_ms)
+        };
         if let Err(code) = outcome {
             tracing::warn!(partition = %name, path, code = code.name(), "cannot move a log to another directory");
         }

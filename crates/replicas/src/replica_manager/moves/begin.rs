@@ -11,6 +11,7 @@ use std::time::Duration;
 use ottla_log::{Error, FutureLog, Log, LogConfig, can_move};
 use ottla_metadata::MetadataImage;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
+use ottla_world::worker;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -103,7 +104,7 @@ impl Moves {
     }
 }
 
-/// How long a request waits for one step of the partition's current move.
+/// How long a request waits for its destination, or for one step of the partition's current move.
 const MOVE_STEP_WAIT: Duration = Duration::from_secs(5);
 
 impl ReplicaManager {
@@ -187,6 +188,20 @@ impl ReplicaManager {
             return Ok(());
         }
         self.begin_move(&partition, name, destination, now_ms)
+    }
+
+    /// Returns true if the log directory at `path` does not complete a sync in time.
+    ///
+    /// A directory without writes is never found to be stalled, and [`ReplicaManager::move_to`] would
+    /// block metadata updates while it waits for that directory.
+    pub async fn is_unresponsive(&self, path: &str) -> bool {
+        let Ok(directory) = self.destination(Path::new(path)) else { return false };
+        let log_directory = &self.directories[directory].log_directory;
+        let disk = Arc::clone(log_directory.disk());
+        let path = log_directory.path().to_owned();
+        let probe = worker::spawn_blocking(move || disk.sync_dir(&path));
+        // An error is left for the move to report.
+        worker::timeout(MOVE_STEP_WAIT, probe).await.is_none()
     }
 
     /// Resolves a path to the index of an online log directory.

@@ -219,8 +219,14 @@ async fn hung_copy_blocks_no_write_report_request_or_deletion() {
         assert_eq!(cancelled, Err(ErrorCode::KafkaStorageError));
         fixture.delete(partition.topic_id());
         assert!(!fixture.partitions().apply_deferred(START_MS));
+
+        fixture.create_replicated("t", 1, &[], BOTH, BOTH);
+        assert_eq!(given_up(fixture), []);
+        fixture.partitions().create_missing(START_MS);
+        assert_eq!(given_up(fixture).len(), 1, "the new replica cannot be created yet");
     });
     assert!(fixture.partitions().apply_deferred(START_MS));
+    assert_eq!(given_up(&fixture), []);
 }
 
 #[tokio::test]
