@@ -5,6 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
 use arc_swap::{ArcSwap, ArcSwapOption, Guard};
@@ -37,7 +38,6 @@ use crate::authorization::Permissions;
 use crate::forward::ControllerChannel;
 use crate::internal_topics::{COORDINATOR_TOPICS, OFFSETS_TOPIC, TRANSACTIONS_TOPIC, TopicCreator};
 use crate::log_levels::Logging;
-use crate::metadata_lag::MetadataLag;
 use crate::metrics;
 use crate::metrics::clients::ClientMetrics;
 use crate::metrics::history::{CertificateSource, History};
@@ -138,7 +138,9 @@ pub struct Broker {
     image: Arc<ArcSwap<MetadataImage>>,
     /// See [`Broker::preview_image`].
     preview: ArcSwapOption<MetadataImage>,
-    pub metadata_lag: MetadataLag,
+    /// True while a hung disk blocks the metadata, so that a topic may exist although it is missing
+    /// from the image.
+    pub is_metadata_stalled: AtomicBool,
     /// Held while coordinators start and stop.
     coordinator_lock: Mutex<()>,
 }
@@ -224,7 +226,7 @@ impl Broker {
             image: Arc::clone(&topics.image),
             topics,
             preview: ArcSwapOption::empty(),
-            metadata_lag: MetadataLag::default(),
+            is_metadata_stalled: AtomicBool::new(false),
             coordinator_lock: Mutex::default(),
         }
     }

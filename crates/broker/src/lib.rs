@@ -34,7 +34,6 @@ pub mod broker;
 pub mod forward;
 mod internal_topics;
 pub mod log_levels;
-pub mod metadata_lag;
 pub mod metrics;
 pub mod mirrored_offsets;
 pub mod mirrors;

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use ottla_ids::NodeId;
 use ottla_metadata::config::broker::topic_rules::is_topic_rule;
 use ottla_metadata::topic_rules::TopicRules;
-use ottla_metadata::{ApplyError, ConfigResource, MetadataImage, MetadataVersion, TopicImage};
+use ottla_metadata::{
+    ApplyError, ConfigResource, MetadataImage, MetadataVersion, PartitionImage, TopicImage,
+};
 use ottla_mirror::Tagged;
 use ottla_mirror::command::Command;
 use ottla_security::Principal;
@@ -83,6 +85,9 @@ pub struct Controller {
     pub(crate) sessions: Sessions,
     /// Offset of each broker's registration.
     pub(crate) registered_at: BTreeMap<NodeId, Offset>,
+    /// For each broker, the offset of the last change that it must learn of to lead correctly.
+    /// Changes in the snapshot that the controller started from are not included.
+    pub(crate) leadership_changed_at: BTreeMap<NodeId, Offset>,
     /// The offset after the last record.
     pub(crate) next_offset: Offset,
     pub(crate) balance_due: Option<ScanDue>,
@@ -113,6 +118,7 @@ impl Controller {
             index: PartitionIndex::from_image(&image),
             sessions: Sessions::default(),
             registered_at: image.brokers.keys().map(|id| (*id, image.provenance.offset)).collect(),
+            leadership_changed_at: BTreeMap::new(),
             next_offset: image.provenance.offset + 1,
             balance_due: None,
             unclean_election_due: None,
@@ -223,6 +229,7 @@ impl Controller {
             }
             R::UnregisterBroker(record) => {
                 self.registered_at.remove(&NodeId(record.broker_id));
+                self.leadership_changed_at.remove(&NodeId(record.broker_id));
                 self.sessions.forget(NodeId(record.broker_id));
             }
             R::RemoveTopic(removed) => {
@@ -235,11 +242,11 @@ impl Controller {
             }
             R::Partition(changed) => {
                 let key = TopicIdPartition::new(changed.topic_id, changed.partition_id);
-                return self.apply_partition_record(key, record);
+                return self.apply_partition_record(key, offset, record);
             }
             R::PartitionChange(changed) => {
                 let key = TopicIdPartition::new(changed.topic_id, changed.partition_id);
-                return self.apply_partition_record(key, record);
+                return self.apply_partition_record(key, offset, record);
             }
             R::ClearElr(_) => {
                 self.image.apply(record)?;
@@ -268,6 +275,7 @@ impl Controller {
     fn apply_partition_record(
         &mut self,
         key: TopicIdPartition,
+        offset: Offset,
         record: &MetadataRecord,
     ) -> Result<(), ApplyError> {
         let state = |image: &MetadataImage| {
@@ -277,8 +285,20 @@ impl Controller {
         self.image.apply(record)?;
         let new = state(&self.image);
         self.index.update_partition(key, old.as_deref(), new.as_deref());
+        if let Some(new) = &new
+            && old.as_ref().is_none_or(|old| affects_leaders(old, new))
+        {
+            for partition in old.iter().chain([new]).filter(|partition| partition.has_leader()) {
+                self.leadership_changed_at.insert(partition.leader, offset);
+            }
+        }
         Ok(())
     }
+}
+
+/// Returns true if a leader that misses this change would accept, reject or delay writes wrongly.
+fn affects_leaders(old: &PartitionImage, new: &PartitionImage) -> bool {
+    old.leader_epoch != new.leader_epoch || old.isr.iter().any(|replica| !new.isr.contains(replica))
 }
 
 fn topic_rules(settings: &Settings, image: &MetadataImage) -> TopicRules {

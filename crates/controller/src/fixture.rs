@@ -204,7 +204,7 @@ impl TestController {
         })
     }
 
-    fn send_heartbeat(&mut self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
+    pub fn send_heartbeat(&mut self, request: BrokerHeartbeatRequest) -> BrokerHeartbeatResponse {
         match self.call(request, 1).1 {
             ResponseBody::BrokerHeartbeat(response) => *response,
             other => panic!("expected a heartbeat response, got {other:?}"),

@@ -39,7 +39,7 @@ mod golden;
 #[cfg(test)]
 mod model;
 
-pub use brokers::{STALL_TAG, VOLUME_FULL_TAG};
+pub use brokers::{LEADERSHIP_OFFSET_TAG, STALL_TAG, VOLUME_FULL_TAG};
 pub use controller::{Controller, SoftStateUpdate};
 pub use mutation_quota::MutationQuota;
 pub use partitions::failover::{FAILOVER_VERSION, is_complete_in_storage};

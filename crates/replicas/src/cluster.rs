@@ -35,6 +35,8 @@ pub(crate) struct Cluster {
     pub lease: Lease,
     /// True if metadata updates skip a partition instead of waiting for it.
     pub defers_updates: AtomicBool,
+    /// True while replicas may be out of service because a directory or the metadata is stalled.
+    pub has_stalls: AtomicBool,
     /// The tiered storage manager, if it is running.
     pub remote: ArcSwapOption<RemoteLogManager>,
     /// The manager for snapshots and the journal in object storage, if it is running.
@@ -72,6 +74,7 @@ impl Cluster {
             failovers: Failovers::default(),
             lease: Lease::default(),
             defers_updates: AtomicBool::new(false),
+            has_stalls: AtomicBool::new(false),
             remote: ArcSwapOption::empty(),
             log_store: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),

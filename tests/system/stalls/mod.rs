@@ -182,6 +182,30 @@ fn broker_that_misses_its_election_because_only_its_metadata_hangs_is_replaced()
 }
 
 #[test]
+fn leader_that_misses_its_replacement_because_only_its_metadata_hangs_stops_accepting_writes() {
+    let cluster = start(2);
+    let active = cluster.active_controller();
+    let stalled = next(active);
+    create(&cluster, "t", stalled, ROLLING);
+    let rule = format!("syncs {METADATA_LOG} nothing");
+    fs::write(cluster.setup(stalled).directory().join("rule"), rule).expect("writable");
+    cluster.retry_tool(active, "topics", &["--create", "--topic", "first"]);
+    let replicas = [active, next(stalled)];
+    let plan =
+        format!(r#"{{"partitions":[{{"topic":"t","partition":0,"replicas":{replicas:?}}}]}}"#);
+    let path = cluster.setup(active).directory().join("plan.json");
+    fs::write(&path, plan).expect("writable");
+    let execution = ["--execute", "--reassignment-json-file", &path.display().to_string()];
+    cluster.retry_tool(active, "reassign-partitions", &execution);
+
+    until_true("the former leader sends its clients away", || {
+        cluster.partition_known_to(stalled, "t", 0).is_some_and(|known| known.leader_id != stalled)
+    });
+    assert_eq!(produce(&cluster, stalled, "t"), Err(ErrorCode::NotLeaderOrFollower.code()));
+    resume(&cluster, stalled);
+}
+
+#[test]
 fn follower_with_a_hung_directory_keeps_replicating_in_its_other_directory() {
     let mut cluster = start(2);
     create(&cluster, "t", 1, ROLLING);

@@ -18,6 +18,7 @@ use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::BrokerImage;
 use ottla_state_machine::{Decision, Offset};
 use ottla_time::MonotonicMillis;
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::{
     BrokerHeartbeatRequest, BrokerHeartbeatResponse, BrokerRegistrationChangeRecord, MetadataRecord,
 };
@@ -32,6 +33,11 @@ pub const VOLUME_FULL_TAG: u32 = 0x4f84;
 
 /// A field with this tag in a heartbeat describes a stall that affects the whole broker.
 pub const STALL_TAG: u32 = 0x4f8d;
+
+/// An empty field with this tag in a heartbeat asks whether the broker has yet to apply a change to
+/// a partition that it leads or has led. If so, the response has the offset of the latest such
+/// change in the same field, as a 64-bit integer.
+pub const LEADERSHIP_OFFSET_TAG: u32 = 0x4f94;
 
 /// The state of a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,11 +95,20 @@ impl Controller {
             // The next incarnation need not wait for the session to expire.
             updates.push(SessionUpdate::Ended { broker: id });
         }
+        let missed_change = self
+            .leadership_changed_at
+            .get(&id)
+            .filter(|changed_at| offset < **changed_at && has_tag(LEADERSHIP_OFFSET_TAG))
+            .map(|changed_at| RawTaggedField {
+                tag: LEADERSHIP_OFFSET_TAG,
+                data: changed_at.to_be_bytes().to_vec().into(),
+            });
         let response = BrokerHeartbeatResponse {
             is_caught_up: offset >= self.registration_offset(id),
             is_fenced: is_stalled
                 || matches!(next, BrokerControlState::Fenced | BrokerControlState::ShutdownNow),
             should_shut_down: next == BrokerControlState::ShutdownNow,
+            unknown_tagged_fields: missed_change.into_iter().collect(),
             ..Default::default()
         };
         let mut outcome = ControllerResult::new(records, response).with_session_updates(updates);

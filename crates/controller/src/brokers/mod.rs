@@ -7,4 +7,4 @@ pub(crate) mod sessions;
 #[cfg(test)]
 mod tests;
 
-pub use heartbeat::{STALL_TAG, VOLUME_FULL_TAG};
+pub use heartbeat::{LEADERSHIP_OFFSET_TAG, STALL_TAG, VOLUME_FULL_TAG};

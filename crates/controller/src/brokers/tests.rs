@@ -175,6 +175,35 @@ fn stalled_broker_leads_no_new_partition_until_it_recovers() {
 }
 
 #[test]
+fn heartbeats_tell_only_leaders_that_they_have_missed_a_change() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3, 4]);
+    let outdated_brokers = |fixture: &mut TestController, applied_offset| -> Vec<i32> {
+        let is_outdated = |broker: &i32| {
+            let question =
+                RawTaggedField { tag: crate::LEADERSHIP_OFFSET_TAG, data: Default::default() };
+            let request = BrokerHeartbeatRequest {
+                broker_id: *broker,
+                broker_epoch: fixture.epoch(*broker),
+                current_metadata_offset: applied_offset,
+                unknown_tagged_fields: vec![question],
+                ..Default::default()
+            };
+            !fixture.send_heartbeat(request).unknown_tagged_fields.is_empty()
+        };
+        [1, 2, 3].into_iter().filter(is_outdated).collect()
+    };
+    let before_creation = fixture.offset - 1;
+    fixture.topic("t", &[&[1, 2, 4], &[4, 3, 2]]);
+    let after_creation = fixture.offset - 1;
+    assert_eq!(outdated_brokers(&mut fixture, before_creation), [1]);
+    assert_eq!(outdated_brokers(&mut fixture, after_creation), [0; 0]);
+
+    // Broker 1 loses a follower, and broker 3 is elected.
+    fixture.heartbeat(4, true);
+    assert_eq!(outdated_brokers(&mut fixture, after_creation), [1, 3]);
+}
+
+#[test]
 fn brokers_with_many_partitions_are_fenced_in_steps() {
     let mut fixture = TestController::with_brokers(&[1, 2]);
     let count = PARTITIONS_PER_STEP_MAX + 1;

@@ -166,6 +166,7 @@ impl ControllerHandler for ControllerApis {
         };
         if let ResponseBody::BrokerHeartbeat(heartbeat) = &mut response {
             heartbeat.unknown_tagged_fields.extend(reports);
+            heartbeat.unknown_tagged_fields.sort_by_key(|field| field.tag);
         }
         address.reply(&response).map(Some)
     }

@@ -1,11 +1,11 @@
 //! Broker registration, heartbeats and controlled shutdown.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 use std::time::Duration;
 
 use ottla_broker::{ControllerChannel, Requester};
-use ottla_controller::{STALL_TAG, VOLUME_FULL_TAG};
+use ottla_controller::{LEADERSHIP_OFFSET_TAG, STALL_TAG, VOLUME_FULL_TAG};
 use ottla_ids::{BrokerEpoch, NodeId};
 use ottla_metadata::config::preconditions::IneffectiveSettings;
 use ottla_replicas::{ReplicaManager, assignment_request};
@@ -77,6 +77,8 @@ pub struct BrokerRegistration {
     epoch: BrokerEpoch,
     /// Offset up to which the broker has read the metadata log; part of each heartbeat.
     metadata_offset: Mutex<i64>,
+    /// The offset of the latest change to this broker's leaderships that a controller has reported.
+    leadership_offset: AtomicI64,
     partitions: Arc<ReplicaManager>,
     /// The reserve of the metadata directory.
     reserve: Arc<Reserve>,
@@ -164,6 +166,7 @@ impl BrokerRegistration {
             node_id,
             epoch,
             metadata_offset: Mutex::new(epoch.0),
+            leadership_offset: AtomicI64::new(-1),
             partitions,
             reserve,
             retry_timeouts,
@@ -185,6 +188,11 @@ impl BrokerRegistration {
     pub fn advance_metadata_offset(&self, offset: i64) {
         let mut known = self.metadata_offset.lock();
         *known = offset.max(*known);
+    }
+
+    /// Returns true if the broker has yet to apply a change to a partition that it leads or has led.
+    pub(super) fn has_outdated_leadership(&self) -> bool {
+        *self.metadata_offset.lock() < self.leadership_offset.load(Ordering::Relaxed)
     }
 
     /// Makes heartbeats report `stall` and ask for fencing if that is safe, or ends that.
@@ -352,6 +360,8 @@ impl BrokerRegistration {
                 .unknown_tagged_fields
                 .push(RawTaggedField { tag: STALL_TAG, data: stall.into() });
         }
+        let question = RawTaggedField { tag: LEADERSHIP_OFFSET_TAG, data: bytes::Bytes::new() };
+        request.unknown_tagged_fields.push(question);
         let request = RequestBody::from(request);
         let sent_at = Instant::now();
         match self.controller.send(request, HEARTBEAT_VERSION, Requester::BROKER).await? {
@@ -359,6 +369,9 @@ impl BrokerRegistration {
                 self.is_fenced.store(response.is_fenced, Ordering::Relaxed);
                 if !response.is_fenced {
                     self.partitions.renew_lease(sent_at.elapsed());
+                }
+                if let Some(offset) = leadership_offset(&response) {
+                    self.leadership_offset.fetch_max(offset, Ordering::Relaxed);
                 }
                 // The report is informational, so a malformed one must not fail the heartbeat.
                 let failures = JobFailures::find(&response.unknown_tagged_fields).ok().flatten();
@@ -373,6 +386,12 @@ impl BrokerRegistration {
             _ => Err(ErrorCode::UnknownServerError),
         }
     }
+}
+
+fn leadership_offset(response: &BrokerHeartbeatResponse) -> Option<i64> {
+    let fields = &response.unknown_tagged_fields;
+    let field = fields.iter().find(|field| field.tag == LEADERSHIP_OFFSET_TAG)?;
+    Some(i64::from_be_bytes(*field.data.first_chunk()?))
 }
 
 /// Sends heartbeats until stopped. It uses a dedicated thread so that a runtime busy with requests

@@ -6,10 +6,11 @@
 //! reports the stall, because Apache Kafka's controller would fence it regardless. Ottla's controller
 //! then takes its other partitions away.
 //!
-//! A disk can also block only the metadata. Writes to a partition that the broker should lead are
-//! then rejected instead of waiting, so its followers' fetches are the evidence of that stall.
+//! A disk can also block only the metadata. That is a stall once the broker misses a change to a
+//! partition that it leads, which the controller reports in its heartbeat responses.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_broker::Broker;
@@ -121,7 +122,7 @@ struct StallMonitor {
     may_have_peers: bool,
     /// The offset of the broker's image, and how long a newer image has waited to replace it.
     publication: Option<(i64, Duration)>,
-    /// How long followers have waited for the broker to replace its image.
+    /// How long the broker has been missing a change to its leaderships.
     outdated_for: Duration,
     wants_fencing: bool,
 }
@@ -155,18 +156,18 @@ impl StallMonitor {
         }
         self.registration.report_stall(stall.filter(|_| self.wants_fencing));
         self.detector.update_replicas(self.wants_fencing && self.registration.is_fenced());
-        self.broker.metadata_lag.set_stalled(self.wants_fencing);
+        self.broker.is_metadata_stalled.store(self.wants_fencing, Ordering::Relaxed);
         self.job.finish_round(stalls);
     }
 
-    /// Returns the call that has blocked the metadata for the timeout, if followers have waited as
-    /// long for it. A slow sync that delays no change to this broker's partitions is not a stall.
+    /// Returns the call that has blocked the metadata for the timeout, if a change to the broker's
+    /// leaderships has waited as long. A slow sync that delays no such change is not a stall.
     fn check_metadata<'a>(
         &mut self,
         calls: &'a [SlowCall],
         publication_delay: Duration,
     ) -> Option<&'a SlowCall> {
-        if !self.broker.metadata_lag.is_outdated(&self.broker.image()) {
+        if !self.registration.has_outdated_leadership() {
             self.outdated_for = Duration::ZERO;
             return None;
         }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_ids::{BrokerEpoch, NodeId};
@@ -57,7 +58,9 @@ impl ReplicaManager {
     /// has stood down or its replica is stalled.
     #[must_use]
     pub fn successor(&self, topic: &str, index: i32) -> Option<NodeId> {
-        if self.cluster.lease.successors.load().is_empty() && !self.states.has_stalled() {
+        if self.cluster.lease.successors.load().is_empty()
+            && !self.cluster.has_stalls.load(Ordering::Acquire)
+        {
             return None;
         }
         self.online(&TopicPartition::new(topic, index))?.successor()

@@ -19,6 +19,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use ottla_ids::NodeId;
 use ottla_metadata::{BrokerImage, MetadataImage, PartitionImage, TopicImage};
@@ -229,7 +230,9 @@ fn describe_by_name(
             ErrorCode::InvalidTopicException
         }
         // Clients retry this error, whereas many give up on an unknown topic.
-        Some(_) if broker.metadata_lag.is_stalled() => ErrorCode::LeaderNotAvailable,
+        Some(_) if broker.is_metadata_stalled.load(Ordering::Relaxed) => {
+            ErrorCode::LeaderNotAvailable
+        }
         Some(_) => ErrorCode::UnknownTopicOrPartition,
     };
     tracing::debug!(node = broker.node_id.0, topic = ?requested.name, ?code, "metadata requested for an unknown topic");

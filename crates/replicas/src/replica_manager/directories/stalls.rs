@@ -13,6 +13,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_wire::TopicIdPartition;
@@ -29,7 +30,6 @@ pub struct StallDetector {
     replicas: Arc<ReplicaManager>,
     timeout: Duration,
     directories: Vec<Condition>,
-    has_stalled_replicas: bool,
 }
 
 #[derive(Debug)]
@@ -47,7 +47,7 @@ impl StallDetector {
     pub fn new(replicas: Arc<ReplicaManager>, timeout: Duration) -> Self {
         let directories =
             replicas.directories.iter().map(|_| Condition::InService(BTreeMap::new())).collect();
-        Self { replicas, timeout, directories, has_stalled_replicas: false }
+        Self { replicas, timeout, directories }
     }
 
     /// Updates the directories' conditions from the slow calls, `interval` after the last check.
@@ -106,7 +106,7 @@ impl StallDetector {
     /// that applies to all directories. Call this after every check, because ISRs change.
     pub fn update_replicas(&mut self, is_fenced: bool) {
         let has_stalls = is_fenced || self.stalls().next().is_some();
-        if !std::mem::replace(&mut self.has_stalled_replicas, has_stalls) && !has_stalls {
+        if !self.replicas.cluster.has_stalls.swap(has_stalls, Ordering::AcqRel) && !has_stalls {
             return;
         }
         let replicas = &self.replicas;

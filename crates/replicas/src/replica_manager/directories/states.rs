@@ -133,11 +133,6 @@ impl DirectoryStates {
         self.states[directory].is_stalled.load(Ordering::Acquire)
     }
 
-    /// Returns true if any directory is stalled.
-    pub(crate) fn has_stalled(&self) -> bool {
-        (0..self.states.len()).any(|directory| self.is_stalled(directory))
-    }
-
     pub(super) fn set_stalled(&self, directory: usize, is_stalled: bool) {
         self.states[directory].is_stalled.store(is_stalled, Ordering::Release);
     }

@@ -12,7 +12,6 @@ use super::response::{
 use super::selection::Selection;
 use super::wait::LongPoll;
 use crate::broker::Broker;
-use crate::metadata_lag::MetadataLag;
 use crate::request::RequestContext;
 
 /// Handles a fetch, returning when there are enough records or the maximum wait time has elapsed.
@@ -60,9 +59,6 @@ pub(crate) async fn fetch(
             Some((result.topic.as_deref()?, result.data.error_code, result.slice.is_some()))
         });
         context.audit_fetch(broker, partitions);
-    } else if results.iter().any(|(_, result)| MetadataLag::is_indicated_by(result.data.error_code))
-    {
-        broker.metadata_lag.mark_outdated(&broker.image());
     }
     let random = || broker.random.next_u64();
     let now_ms = broker.clock.now_ms();
