@@ -237,6 +237,9 @@ impl Controller {
                 self.image.apply(record)?;
                 if let Some(topic) = topic {
                     self.index.remove_topic(&topic);
+                    for (_, partition) in &topic.partitions {
+                        self.record_leadership_change(partition, offset);
+                    }
                 }
                 return Ok(());
             }
@@ -288,17 +291,25 @@ impl Controller {
         if let Some(new) = &new
             && old.as_ref().is_none_or(|old| affects_leaders(old, new))
         {
-            for partition in old.iter().chain([new]).filter(|partition| partition.has_leader()) {
-                self.leadership_changed_at.insert(partition.leader, offset);
+            for partition in old.iter().chain([new]) {
+                self.record_leadership_change(partition, offset);
             }
         }
         Ok(())
     }
+
+    fn record_leadership_change(&mut self, partition: &PartitionImage, offset: Offset) {
+        if partition.has_leader() {
+            self.leadership_changed_at.insert(partition.leader, offset);
+        }
+    }
 }
 
-/// Returns true if a leader that misses this change would accept, reject or delay writes wrongly.
+/// Returns true if a leader that misses this change would mishandle writes or replica fetches.
 fn affects_leaders(old: &PartitionImage, new: &PartitionImage) -> bool {
-    old.leader_epoch != new.leader_epoch || old.isr.iter().any(|replica| !new.isr.contains(replica))
+    old.leader_epoch != new.leader_epoch
+        || new.replicas.iter().any(|replica| !old.replicas.contains(replica))
+        || old.isr.iter().any(|replica| !new.isr.contains(replica))
 }
 
 fn topic_rules(settings: &Settings, image: &MetadataImage) -> TopicRules {

@@ -201,6 +201,25 @@ fn heartbeats_tell_only_leaders_that_they_have_missed_a_change() {
     // Broker 1 loses a follower, and broker 3 is elected.
     fixture.heartbeat(4, true);
     assert_eq!(outdated_brokers(&mut fixture, after_creation), [1, 3]);
+
+    let before_addition = fixture.offset - 1;
+    let partition = alter_partition_reassignments_request::ReassignablePartition {
+        replicas: Some(vec![1, 2, 3]),
+        ..Default::default()
+    };
+    let topic = alter_partition_reassignments_request::ReassignableTopic {
+        name: "t".to_owned(),
+        partitions: vec![partition],
+        ..Default::default()
+    };
+    fixture
+        .call(AlterPartitionReassignmentsRequest { topics: vec![topic], ..Default::default() }, 0);
+    assert_eq!(outdated_brokers(&mut fixture, before_addition), [1]);
+
+    let before_deletion = fixture.offset - 1;
+    fixture
+        .call(DeleteTopicsRequest { topic_names: vec!["t".to_owned()], ..Default::default() }, 5);
+    assert_eq!(outdated_brokers(&mut fixture, before_deletion), [1, 3]);
 }
 
 #[test]

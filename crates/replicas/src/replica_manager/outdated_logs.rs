@@ -9,6 +9,7 @@
 //! The metadata cannot distinguish an outdated log from an interrupted copy, so each copy begins with
 //! a marker of that epoch.
 
+use ottla_ids::PartitionEpoch;
 use ottla_log::{Log, LogConfig};
 use ottla_metadata::PartitionImage;
 use ottla_wire::{TopicPartition, Uuid};
@@ -96,19 +97,24 @@ impl ReplicaManager {
         None
     }
 
-    /// Marks the empty log of a new replica, so that its copy continues after a restart.
-    pub(super) fn mark_new_copy(&self, log: &Log, known: &PartitionImage, config: &LogConfig) {
-        if let Some(added_in) = known.added_in(self.settings.broker_id)
-            && log.size() == 0
-            && is_compacted(log, config)
-            && let Err(error) = log.write_assignment_marker(added_in)
+    /// Marks the empty log of a new replica, so that its copy continues after a restart. Compaction
+    /// may be enabled before then.
+    pub(super) fn mark_new_copy(&self, log: &Log, known: &PartitionImage) {
+        if let Some(added_in) = known.added_in(self.settings.broker_id).filter(|_| log.size() == 0)
         {
-            tracing::warn!(
-                partition = %log.partition(), %error,
-                "cannot mark a new replica: it is copied again if the broker restarts before it is \
-                 in sync"
-            );
+            mark_assignment(log, added_in);
         }
+    }
+}
+
+/// Writes a log's assignment marker, or logs the failure.
+pub(super) fn mark_assignment(log: &Log, added_in: PartitionEpoch) {
+    if let Err(error) = log.write_assignment_marker(added_in) {
+        tracing::warn!(
+            partition = %log.partition(), %error,
+            "cannot mark a new replica: it may be copied again if the broker restarts before it is \
+             in sync"
+        );
     }
 }
 

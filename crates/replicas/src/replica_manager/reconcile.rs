@@ -282,7 +282,7 @@ impl ReplicaManager {
         }) else {
             return ReplicaState::Offline;
         };
-        self.mark_new_copy(&log, image, &settings.log);
+        self.mark_new_copy(&log, image);
         self.requested_directories.forget(&name);
         let generation =
             if is_new { self.created_logs.fetch_add(1, Ordering::Relaxed) + 1 } else { 0 };

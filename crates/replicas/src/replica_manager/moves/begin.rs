@@ -11,12 +11,13 @@ use std::time::Duration;
 use ottla_log::{Error, FutureLog, Log, LogConfig, can_move};
 use ottla_metadata::MetadataImage;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
-use ottla_world::worker;
+use ottla_world::{OpenMode, worker};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::postponed::PostponedMove;
 use crate::partition::Partition;
+use crate::replica_manager::outdated_logs::mark_assignment;
 use crate::replica_manager::{ReplicaManager, ReplicaState};
 
 /// The queue of moves waiting for a copier thread. Bounded by the number of partitions.
@@ -107,6 +108,9 @@ impl Moves {
 /// How long a request waits for its destination, or for one step of the partition's current move.
 const MOVE_STEP_WAIT: Duration = Duration::from_secs(5);
 
+/// The empty file that exists while a destination is being checked.
+const PROBE_FILE: &str = "ottla-probe";
+
 impl ReplicaManager {
     /// Moves a log to the directory at `path`, or arranges for it to be created there once the
     /// partition is hosted.
@@ -190,7 +194,7 @@ impl ReplicaManager {
         self.begin_move(&partition, name, destination, now_ms)
     }
 
-    /// Returns true if the log directory at `path` does not complete a sync in time.
+    /// Returns true if the log directory at `path` does not create and sync a file in time.
     ///
     /// A directory without writes is never found to be stalled, and [`ReplicaManager::move_to`] would
     /// block metadata updates while it waits for that directory.
@@ -198,8 +202,11 @@ impl ReplicaManager {
         let Ok(directory) = self.destination(Path::new(path)) else { return false };
         let log_directory = &self.directories[directory].log_directory;
         let disk = Arc::clone(log_directory.disk());
-        let path = log_directory.path().to_owned();
-        let probe = worker::spawn_blocking(move || disk.sync_dir(&path));
+        let path = log_directory.path().join(PROBE_FILE);
+        let probe = worker::spawn_blocking(move || {
+            let synced = disk.open(&path, OpenMode::Create).and_then(|file| file.sync_all());
+            synced.and(disk.remove_file(&path))
+        });
         // An error is left for the move to report.
         worker::timeout(MOVE_STEP_WAIT, probe).await.is_none()
     }
@@ -237,6 +244,9 @@ impl ReplicaManager {
             self.states.report(destination, &error);
             ErrorCode::KafkaStorageError
         })?;
+        if let Some(Ok(Some(epoch))) = partition.with_log(|log| log.read_assignment_marker()) {
+            mark_assignment(&log, epoch);
+        }
         partition.begin_future(log, self.states.slot(destination));
         let to = log_directory.path().display();
         tracing::info!(partition = %name, %to, "moving a log to another directory");

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use ottla_ids::{BrokerEpoch, LeaderEpoch};
+use ottla_ids::{BrokerEpoch, LeaderEpoch, PartitionEpoch};
 use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::BatchOptions;
@@ -435,15 +435,16 @@ fn copy_to(fixture: &Fixture, directory: &str) {
 }
 
 #[tokio::test]
-async fn moved_log_keeps_its_object_storage_markers() {
+async fn moved_log_keeps_its_markers() {
     let fixture = fixture();
     Bucket::default().attach_all(fixture.partitions(), 1, &[]);
     let partition = fixture.partition("t", 0);
     partition.delete_records(-1).unwrap();
     partition.with_log(|log| log.create_restore_marker().unwrap());
+    partition.with_log(|log| log.write_assignment_marker(PartitionEpoch(1)).unwrap());
     assert_eq!(request_move(&fixture, "/b"), Ok(()));
     copy(&fixture);
-    for marker in ["/b/t-0/ottla-restoring", "/b/t-0/ottla-emptied"] {
+    for marker in ["/b/t-0/ottla-assigned", "/b/t-0/ottla-restoring", "/b/t-0/ottla-emptied"] {
         assert!(fixture.disk.exists(Path::new(marker)).unwrap(), "{marker}");
     }
 }
