@@ -1,12 +1,14 @@
 //! `cargo xtask simulate-bugs`: checks that the simulator finds bugs that Ottla once had.
 //!
-//! Each patch in `tests/sim-cluster/bugs` reintroduces one bug into a copy of the work tree. The bug
-//! counts as found if a seed fails with the patch and passes without it.
+//! Each patch in `tests/sim-cluster/bugs` reintroduces one bug into a copy of the work tree, behind
+//! the placeholder `BUG`. That becomes a test of an environment variable, so one build contains all
+//! bugs. The search runs each seed with all bugs that have not been found yet. A bug counts as found
+//! if a seed fails with only that bug enabled, and passes with none.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use harness::{TestCounts, cargo, target_directory};
@@ -14,6 +16,9 @@ use harness::{TestCounts, cargo, target_directory};
 use crate::commands::stdout_of;
 
 const PATCH_DIRECTORY: &str = "tests/sim-cluster/bugs";
+
+/// The environment variable that lists the enabled bugs, separated by commas.
+const BUG_VARIABLE: &str = "OTTLA_TEST_BUG";
 
 /// Options for `cargo xtask simulate-bugs`.
 #[derive(Debug, clap::Args)]
@@ -24,7 +29,7 @@ pub struct Options {
     /// First seed to run
     #[arg(long, value_name = "N", default_value_t = 1)]
     seed: u64,
-    /// Time limit for each bug on one core, excluding the build
+    /// Time limit for the search on one core, excluding the build and the replays of failed seeds
     #[arg(long, value_name = "M", default_value_t = 10.0)]
     minutes: f64,
 }
@@ -32,22 +37,20 @@ pub struct Options {
 /// Searches for each bug, and returns an error if any of them was not found.
 pub fn run(root: &Path, options: &Options) -> Result<()> {
     let names = select_bugs(root, &options.names)?;
-    let scratch = Scratch::create(root)?;
-    println!("Builds and logs are in {}", scratch.directory.display());
-    let unpatched = scratch.build("unpatched")?;
+    let scratch = Scratch::create(root, &root.join(target_directory(root)).join("simulate-bugs"))?;
+    println!("The build is in {}", scratch.directory.display());
+    scratch.apply_patches(&names)?;
+    let binary = scratch.build()?;
 
     let mut counts = TestCounts::default();
-    println!("{:34} {:>7} {:>10}  violated property", "bug", "seconds", "seed");
-    for name in &names {
-        match scratch.find_bug(name, &unpatched, options) {
-            Ok(Finding { seconds, seed, property }) => {
-                println!("{name:34} {seconds:7} {seed:10}  {property}");
-                counts.passed += 1;
-            }
-            Err(error) => {
-                println!("{name:34} FAILED: {error:#}");
-                counts.failed += 1;
-            }
+    println!("{:34} {:>10}  violated property", "bug", "seed");
+    for has_mirrors in [true, false] {
+        let mut bugs: Vec<&str> = names.iter().map(String::as_str).collect();
+        bugs.retain(|name| name.starts_with("mirror-") == has_mirrors);
+        let simulator = Simulator { binary: &binary, has_mirrors };
+        for name in simulator.search(bugs, options, &mut counts)? {
+            println!("{name:34} FAILED: no seed failed in {} minutes", options.minutes);
+            counts.failed += 1;
         }
     }
     counts.finish("bugs were not found")
@@ -67,22 +70,16 @@ fn select_bugs(root: &Path, requested: &[String]) -> Result<Vec<String>> {
     Ok(names)
 }
 
-struct Finding {
-    seconds: u64,
-    seed: u64,
-    property: String,
-}
-
-/// A directory with a copy of the work tree, its builds and the simulator's logs.
+/// A directory with a copy of the work tree and its build.
 struct Scratch {
     directory: PathBuf,
     tree: PathBuf,
 }
 
 impl Scratch {
-    /// Replaces any earlier copy, which an interrupted run may have left patched.
-    fn create(root: &Path) -> Result<Self> {
-        let directory = root.join(target_directory(root)).join("simulate-bugs");
+    /// Replaces any earlier copy.
+    fn create(root: &Path, directory: &Path) -> Result<Self> {
+        let directory = directory.to_owned();
         let tree = directory.join("tree");
         if tree.exists() {
             fs::remove_dir_all(&tree).with_context(|| tree.display().to_string())?;
@@ -101,55 +98,95 @@ impl Scratch {
         Ok(Self { directory, tree })
     }
 
-    /// Builds the simulator, and returns a copy of the binary that later builds leave intact.
-    fn build(&self, binary_name: &str) -> Result<PathBuf> {
+    fn apply_patches(&self, names: &[String]) -> Result<()> {
+        for name in names {
+            let path = format!("{PATCH_DIRECTORY}/{name}.patch");
+            let patch = fs::read_to_string(self.tree.join(&path))?;
+            ensure!(patch.contains("BUG"), "{path} does not make its change depend on `BUG`");
+            let is_enabled = format!(
+                r#"std::env::var("{BUG_VARIABLE}").is_ok_and(|bugs| bugs.split(',').any(|bug| bug == "{name}"))"#
+            );
+            fs::write(self.tree.join(&path), patch.replace("BUG", &is_enabled))?;
+            git(&self.tree, &["apply", &path])?;
+        }
+        Ok(())
+    }
+
+    /// Builds the simulator and returns its path.
+    fn build(&self) -> Result<PathBuf> {
         let target = self.directory.join("target");
         let build =
             ["build", "--quiet", "--profile", "simulation", "--package", "ottla-sim-cluster"];
         stdout_of(cargo(&self.tree, &build).arg("--target-dir").arg(&target))?;
-        let binary = self.directory.join(binary_name);
-        fs::copy(target.join("simulation/ottla-sim-cluster"), &binary)?;
-        Ok(binary)
-    }
-
-    fn find_bug(&self, name: &str, unpatched: &Path, options: &Options) -> Result<Finding> {
-        let patch = patch_path(name);
-        git(&self.tree, &["apply", &patch])?;
-        let patched = self.build("patched");
-        git(&self.tree, &["apply", "--reverse", &patch])?;
-
-        let log = self.directory.join(format!("{name}.log"));
-        let started_at = Instant::now();
-        simulator(&patched?, name, options.seed)
-            .args(["--minutes", &options.minutes.to_string()])
-            .stdout(File::create(&log)?)
-            .status()?;
-        let seconds = started_at.elapsed().as_secs();
-        let output = fs::read_to_string(&log)?;
-        let (seed, property) = output
-            .lines()
-            .find_map(parse_failure)
-            .with_context(|| format!("no seed failed in {seconds} seconds"))?;
-
-        let status = simulator(unpatched, name, seed).output()?.status;
-        ensure!(status.success(), "seed {seed} also fails without the patch");
-        Ok(Finding { seconds, seed, property: property.to_owned() })
+        Ok(target.join("simulation/ottla-sim-cluster"))
     }
 }
 
-fn patch_path(name: &str) -> String {
-    format!("{PATCH_DIRECTORY}/{name}.patch")
+/// The simulator that contains the bugs, and the kind of seeds to run.
+struct Simulator<'a> {
+    binary: &'a Path,
+    has_mirrors: bool,
+}
+
+impl Simulator<'_> {
+    /// Prints and counts the bugs that are found in time, and returns the others.
+    fn search<'a>(
+        &self,
+        mut bugs: Vec<&'a str>,
+        options: &Options,
+        counts: &mut TestCounts,
+    ) -> Result<Vec<&'a str>> {
+        let mut time_left = Duration::try_from_secs_f64(options.minutes * 60.0)?;
+        let mut first_seed = options.seed;
+        while !bugs.is_empty() && !time_left.is_zero() {
+            let started_at = Instant::now();
+            let minutes = (time_left.as_secs_f64() / 60.0).to_string();
+            let failure = self.first_failure(&bugs, first_seed, ["--minutes", &minutes])?;
+            let Some((seed, _)) = failure else { break };
+            time_left = time_left.saturating_sub(started_at.elapsed());
+            first_seed = seed + 1;
+
+            let replay = |bugs: &[&str]| self.first_failure(bugs, seed, ["--seeds", "1"]);
+            ensure!(replay(&[])?.is_none(), "seed {seed} also fails without any bug");
+            for name in std::mem::take(&mut bugs) {
+                if let Some((_, property)) = replay(&[name])? {
+                    println!("{name:34} {seed:10}  {property}");
+                    counts.passed += 1;
+                } else {
+                    bugs.push(name);
+                }
+            }
+        }
+        Ok(bugs)
+    }
+
+    /// Runs seeds with `bugs` enabled, and returns the first one that fails with its violated
+    /// property.
+    fn first_failure(
+        &self,
+        bugs: &[&str],
+        first_seed: u64,
+        limit: [&str; 2],
+    ) -> Result<Option<(u64, String)>> {
+        let output = Command::new(self.binary)
+            .args(["--jobs", "1", "--fail-fast", "--no-shrink", "--seed", &first_seed.to_string()])
+            .args(limit)
+            .args(self.has_mirrors.then_some("--mirrors"))
+            .env(BUG_VARIABLE, bugs.join(","))
+            .output()?;
+        let text = String::from_utf8_lossy(&output.stdout);
+        let failure = text.lines().find_map(parse_failure);
+        ensure!(
+            failure.is_some() || text.contains(" passed, 0 failed"),
+            "the simulator ended without a result: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        Ok(failure.map(|(seed, property)| (seed, property.to_owned())))
+    }
 }
 
 fn git(directory: &Path, arguments: &[&str]) -> Result<String> {
     stdout_of(Command::new("git").args(arguments).current_dir(directory))
-}
-
-fn simulator(binary: &Path, bug: &str, first_seed: u64) -> Command {
-    let mut command = Command::new(binary);
-    command.args(["--jobs", "1", "--fail-fast", "--no-shrink", "--seed", &first_seed.to_string()]);
-    command.args(bug.starts_with("mirror-").then_some("--mirrors"));
-    command
 }
 
 /// Parses the seed and the violated property from the line that reports a failed seed.
@@ -165,14 +202,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_patch_applies() {
+    fn all_patches_apply_together() {
         let root = harness::root();
         let names = select_bugs(root, &[]).unwrap();
         assert!(!names.is_empty());
-        for name in names {
-            git(root, &["apply", "--check", &patch_path(&name)])
-                .expect("a patch must be updated along with the code that it changes");
-        }
+        let directory = tempfile::tempdir().unwrap();
+        Scratch::create(root, directory.path())
+            .unwrap()
+            .apply_patches(&names)
+            .expect("a patch must be updated along with the code that it changes");
     }
 
     #[test]
