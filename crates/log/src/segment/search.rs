@@ -54,12 +54,12 @@ impl Segment {
         Ok(None)
     }
 
-    /// Returns true if `offset` lies in a gap before one of the batches.
-    pub(crate) fn skips(&self, offset: i64) -> Result<bool> {
+    /// Returns true if `offset` lies in a gap right before the last batch.
+    pub(crate) fn last_batch_skips(&self, offset: i64) -> Result<bool> {
         let mut scan = self.scan_from(offset)?;
         while let Some(LocatedBatch { header, .. }) = scan.next()? {
             if header.last_offset() >= offset {
-                return Ok(header.base_offset > offset);
+                return Ok(header.base_offset > offset && scan.next()?.is_none());
             }
         }
         Ok(false)

@@ -466,7 +466,7 @@ impl Log {
         if end > required_end
             && required_end == scope.recovery_point
             && !is_compacted
-            && newest.skips(required_end - 1)?
+            && newest.last_batch_skips(required_end - 1)?
         {
             return Err(self.missing_records(required_end - 1, scope));
         }

@@ -257,6 +257,23 @@ fn producers_are_remembered_after_all_records_are_deleted() {
     }
 }
 
+/// The checkpoint can date from before a truncation, and the leader may have compacted the records.
+#[test]
+fn gap_at_the_recovery_point_is_accepted_if_a_later_batch_confirms_it() {
+    let disk = MemoryDisk::new(1);
+    let mut log = open(&disk);
+    for base_offset in [8, 9] {
+        let records = batch_with(BatchOptions { base_offset, ..BatchOptions::default() }, &[NOW]);
+        log.append_as_follower(records, LeaderEpoch(1), NOW).unwrap();
+    }
+    drop(log);
+    let log = open_with(&disk, |options, _| {
+        options.recovery_point = 1;
+        options.high_watermark = 10;
+    });
+    assert_eq!(log.log_end_offset(), 10);
+}
+
 /// Also covers the states in which Kafka's cleaner can be interrupted.
 #[test]
 fn interrupted_swaps_are_finished_or_undone_as_in_kafka() {
