@@ -226,7 +226,7 @@ impl Simulation {
         // watermark.
         history.delete_before(log.high_watermark());
         let outcome = LogSteps::new(&mut SharedLog(log)).delete_old_segments(now_ms);
-        if outcome.is_ok() {
+        if outcome.is_ok() || log.is_disk_full() {
             history.log_start = log.log_start_offset();
         }
         let moved = history.log_start > before;
