@@ -92,6 +92,10 @@ impl Log {
             let base_offset = self.active().base_offset();
             self.remove_segment_now(base_offset)?;
         }
+        if self.active().next_offset()? > log_end {
+            // If this process is killed, the next one has to sync the rollback.
+            self.unsynced_rollback = Some(self.recovery_marker.set_for_sync());
+        }
         self.active_mut().roll_back_to(log_end, &config)?;
         self.recent.clear();
         self.roll_back_epochs()?;
@@ -167,6 +171,7 @@ impl Log {
         self.recovery_marker.set_for_truncation(recovery_point)?;
         self.epochs.write_pending()?;
         let flushed = self.sync_everything()?;
+        self.unsynced_rollback = None;
         self.recovery_marker.finish_full_truncation()?;
         self.on_flushed(flushed.offset)
     }

@@ -87,6 +87,8 @@ pub struct Log {
     /// Keeps the `ottla-doubt` marker in place until the topic ID and leader epoch files have been
     /// rewritten after a possibly failed sync.
     pub(super) pending_metadata_rewrite: Option<Arc<()>>,
+    /// Keeps that marker in place until the rollback of a completely written batch has been synced.
+    pub(super) unsynced_rollback: Option<Arc<()>>,
     pub(super) status: LogStatus,
 }
 

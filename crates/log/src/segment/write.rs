@@ -66,12 +66,14 @@ impl Segment {
             largest = TimestampAt { timestamp: batch.max_timestamp, offset: batch.last_offset };
             self.largest = OnceLock::from(largest);
         }
+        // The batch is in the file even if an index fails, and a rollback has to find it.
+        let position = self.bytes;
+        self.bytes += batch.bytes;
         if self.bytes_since_index_entry > index_interval_bytes {
-            self.offset_index.append(batch.last_offset, self.bytes)?;
+            self.offset_index.append(batch.last_offset, position)?;
             self.time_index.append_if_later(largest, false)?;
             self.bytes_since_index_entry = 0;
         }
-        self.bytes += batch.bytes;
         self.bytes_since_index_entry += batch.bytes;
         Ok(())
     }

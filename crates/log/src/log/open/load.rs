@@ -121,6 +121,7 @@ impl UnopenedLog {
             inventory: None,
             recovery_marker,
             pending_metadata_rewrite: None,
+            unsynced_rollback: None,
             status: LogStatus::Online,
         };
         progress.set_remaining(remaining);

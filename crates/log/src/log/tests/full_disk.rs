@@ -79,6 +79,35 @@ fn producers_on_full_disk_send_the_failed_batch_again() {
 }
 
 #[test]
+fn batch_that_was_rolled_back_does_not_return_after_a_kill_and_a_crash() {
+    let abort = || marker(7, false);
+    let mut checked = 0;
+    for seed in 0..200 {
+        let disk = MemoryDisk::new(seed);
+        let mut log = segments_of(&disk, 10_000, 0);
+        append(&mut log, batch_with(in_transaction(7, 0), &[NOW]));
+        // The marker fits, but its entry in the transaction index does not.
+        fill(&disk, abort().len() as u64);
+        log.append(abort(), AppendOrigin::Coordinator, leader(0)).unwrap_err();
+        if !names(&disk).iter().any(|name| name.ends_with(".txnindex")) {
+            // The disk cannot create files, so it cannot create `ottla-doubt` either.
+            continue;
+        }
+        drop(log);
+        disk.kill();
+        disk.set_faults(Faults::default());
+
+        let mut log = open(&disk);
+        append(&mut log, batch(&[NOW, NOW]));
+        drop(log);
+        disk.crash();
+        assert!(!ranges(&open(&disk), 0).contains(&(1, 1)), "seed {seed}");
+        checked += 1;
+    }
+    assert!(checked > 0);
+}
+
+#[test]
 fn failed_follower_append_does_not_move_the_start_of_an_epoch() {
     let fetched = |base_offset, partition_leader_epoch| {
         let options =
