@@ -92,7 +92,7 @@ impl Log {
             let base_offset = self.active().base_offset();
             self.remove_segment_now(base_offset)?;
         }
-        if self.active().next_offset()? > log_end {
+        if self.active().has_failed_batch(log_end)? {
             // If this process is killed, the next one has to sync the rollback.
             self.unsynced_rollback = Some(self.recovery_marker.set_for_sync());
         }

@@ -3,6 +3,7 @@ use std::io::IoSlice;
 use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 
+use ottla_wire::records::LENGTH_OVERHEAD_BYTES;
 use ottla_world::padding::{Padding, ZEROS};
 
 use super::file::LazyFile;
@@ -66,7 +67,7 @@ impl Segment {
             largest = TimestampAt { timestamp: batch.max_timestamp, offset: batch.last_offset };
             self.largest = OnceLock::from(largest);
         }
-        // The batch is in the file even if an index fails, and a rollback has to find it.
+        // The batch is in the file even if an index fails, and a rollback must remove its entries.
         let position = self.bytes;
         self.bytes += batch.bytes;
         if self.bytes_since_index_entry > index_interval_bytes {
@@ -167,6 +168,20 @@ impl Segment {
             }
         }
         Ok(largest)
+    }
+
+    /// Returns true if a failed append has left a complete batch from `log_end` on.
+    pub(crate) fn has_failed_batch(&self, log_end: i64) -> Result<bool> {
+        if self.next_offset()? > log_end {
+            return Ok(true);
+        }
+        // A write of several batches may have stopped after the first.
+        let mut prefix = [0; LENGTH_OVERHEAD_BYTES];
+        let read = self.records.read_up_to(&mut prefix, self.bytes)?;
+        let [.., a, b, c, d] = prefix;
+        let length = u64::from(u32::from_be_bytes([a, b, c, d]));
+        let end = self.bytes + LENGTH_OVERHEAD_BYTES as u64 + length;
+        Ok(read == prefix.len() && length > 0 && end <= self.records.len()?)
     }
 
     /// Rolls back a failed append: removes the batches from `log_end` on and any partial batch, and

@@ -108,6 +108,28 @@ fn batch_that_was_rolled_back_does_not_return_after_a_kill_and_a_crash() {
 }
 
 #[test]
+fn rollback_of_a_short_write_is_marked_only_if_it_removes_a_complete_batch() {
+    let at = |base_offset| {
+        let options = BatchOptions { base_offset, partition_leader_epoch: 0, ..Default::default() };
+        batch_with(options, &[NOW])
+    };
+    let size = at(1).len() as u64;
+    for (free_bytes, has_complete_batch) in [(size - 1, false), (size + 1, true)] {
+        // Creating a file on a full disk fails intermittently.
+        let is_marked = (0..30).any(|seed| {
+            let disk = MemoryDisk::new(seed);
+            let mut log = open(&disk);
+            log.append_as_follower(at(0), LeaderEpoch(0), NOW).unwrap();
+            fill(&disk, free_bytes);
+            let records = [at(1), at(2)].concat().into();
+            log.append_as_follower(records, LeaderEpoch(0), NOW).unwrap_err();
+            names(&disk).iter().any(|name| name == RECOVERY_MARKER_FILE)
+        });
+        assert_eq!(is_marked, has_complete_batch);
+    }
+}
+
+#[test]
 fn failed_follower_append_does_not_move_the_start_of_an_epoch() {
     let fetched = |base_offset, partition_leader_epoch| {
         let options =
