@@ -112,6 +112,16 @@ async fn apply_deferred(broker: Arc<Broker>) {
     }
 }
 
+/// The state of a metadata update at the last check.
+#[derive(Clone, Copy)]
+struct Publication {
+    /// The offset of the image that the update replaces.
+    offset: i64,
+    progress: u64,
+    /// How long neither of these has changed.
+    delay: Duration,
+}
+
 struct StallMonitor {
     broker: Arc<Broker>,
     registration: Arc<BrokerRegistration>,
@@ -120,8 +130,8 @@ struct StallMonitor {
     job: Job,
     timeout: Duration,
     may_have_peers: bool,
-    /// The offset of the broker's image, and how long a newer image has waited to replace it.
-    publication: Option<(i64, Duration)>,
+    /// Present while a newer image waits to replace the broker's image.
+    publication: Option<Publication>,
     /// How long the broker has been missing a change to its leaderships.
     outdated_for: Duration,
     wants_fencing: bool,
@@ -178,17 +188,22 @@ impl StallMonitor {
         (oldest.age.min(self.outdated_for) >= self.timeout).then_some(oldest)
     }
 
-    /// Returns how long the broker has been applying one metadata update. Creating or deleting a log
-    /// can hang before a stall is detected, so clients get their leaders from a newer image meanwhile.
+    /// Returns how long a metadata update has made no progress. An update of thousands of partitions
+    /// is slow, but not blocked. Creating or deleting a log can hang before a stall is detected, so
+    /// clients get their leaders from a newer image meanwhile.
     fn check_publication(&mut self) -> Duration {
         let committed = self.quorum.image();
-        let published = self.broker.image().provenance.offset;
-        let delay = match self.publication {
-            Some((offset, delay)) if offset == published => delay + CHECK_INTERVAL,
-            _ => Duration::ZERO,
-        };
-        self.publication = (published < committed.provenance.offset).then_some((published, delay));
-        if !delay.is_zero() && self.may_have_peers {
+        let offset = self.broker.image().provenance.offset;
+        let progress = self.broker.replicas.reconcile_progress();
+        let unfinished = self.publication.filter(|last| last.offset == offset);
+        let blocked = unfinished.filter(|last| last.progress == progress);
+        let delay = blocked.map_or(Duration::ZERO, |last| last.delay + CHECK_INTERVAL);
+        self.publication = (offset < committed.provenance.offset).then_some(Publication {
+            offset,
+            progress,
+            delay,
+        });
+        if unfinished.is_some() && self.may_have_peers {
             self.broker.preview_image(Some(Arc::clone(&committed)));
         } else if self.publication.is_none() {
             self.broker.preview_image(None);

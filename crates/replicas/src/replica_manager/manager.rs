@@ -71,6 +71,8 @@ pub struct ReplicaManager {
     pub(super) deferred: Deferred,
     /// Held while any topic's partitions are being changed.
     pub(super) state_change_lock: Mutex<()>,
+    /// The number of partitions that metadata updates have visited.
+    pub(super) state_changes: AtomicU64,
     pub(super) settings: SettingsSource,
     pub(super) flusher: Flusher,
     pub(super) jobs: Arc<LogJobs>,
@@ -187,6 +189,7 @@ impl ReplicaManager {
             assignments: Assignments::default(),
             deferred: Deferred::default(),
             state_change_lock: Mutex::new(()),
+            state_changes: AtomicU64::new(0),
             settings: parts.settings,
             flusher,
             jobs: Arc::new(LogJobs::new(&environment.jobs)),

@@ -37,6 +37,12 @@ impl ReplicaManager {
         self.create_planned();
     }
 
+    /// Returns a count that grows while a metadata update proceeds from one partition to the next.
+    #[must_use]
+    pub fn reconcile_progress(&self) -> u64 {
+        self.state_changes.load(Ordering::Relaxed)
+    }
+
     fn change(&self, changes: &Changes, image: &Arc<MetadataImage>, now_ms: i64) {
         let _state_change_guard = self.state_change_lock.lock();
         // An aborted startup shuts down while still subscribed to the metadata. Opening a log now
@@ -120,6 +126,7 @@ impl ReplicaManager {
     fn delete_topic(&self, id: Uuid, now_ms: i64) {
         if let Some(topic) = self.topics.remove(id) {
             for (index, replica) in topic.states() {
+                self.state_changes.fetch_add(1, Ordering::Relaxed);
                 self.delete_replica(&topic, index, replica, now_ms);
             }
         }
@@ -140,6 +147,7 @@ impl ReplicaManager {
         let mut settings = None;
         let keys = self.settings.snapshot_settings(image, &topic.name, self.cluster.has_store());
         for index in indices {
+            self.state_changes.fetch_add(1, Ordering::Relaxed);
             let Some(partition) = topic.partition(*index) else { continue };
             if !partition.replicas.contains(&broker_id) {
                 if let Some(hosted) = &hosted {
