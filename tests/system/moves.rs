@@ -65,7 +65,7 @@ fn is_copy(name: &str) -> bool {
 }
 
 /// Requests a move and returns the error code.
-fn move_to(client: &mut Client, topic: &str, path: &Path) -> i16 {
+pub fn move_to(client: &mut Client, topic: &str, path: &Path) -> i16 {
     let request = AlterReplicaLogDirsRequest {
         dirs: vec![AlterReplicaLogDir {
             path: path.display().to_string(),

@@ -2,7 +2,8 @@
 //
 // While the file `$HANG/rule` holds "KIND INCLUDED EXCLUDED", calls hang on each path that contains
 // INCLUDED but not EXCLUDED. KIND is `syncs` or `all`. A call that has hung for 15 seconds creates
-// the directory `$HANG/long`.
+// the directory `$HANG/long`. While `$HANG/slow-deletion` exists, the rename that deletes a log takes
+// half a second.
 #define _GNU_SOURCE
 #include <linux/fcntl.h>
 #include <stdio.h>
@@ -13,6 +14,7 @@
 
 #define PATH_BYTES 1024
 #define POLL_MS 50
+#define SLOW_RENAME_MS 500
 
 static int hangs(const char *path, int is_sync) {
     char name[PATH_BYTES], kind[8], included[256], excluded[256];
@@ -59,4 +61,13 @@ int fsync(int fd) {
 int fdatasync(int fd) {
     wait_for_file(fd, 1);
     return syscall(SYS_fdatasync, fd);
+}
+
+int rename(const char *from, const char *to) {
+    char name[PATH_BYTES];
+    snprintf(name, sizeof name, "%s/slow-deletion", getenv("HANG"));
+    if (strstr(to, "-delete") && access(name, F_OK) == 0) {
+        usleep(SLOW_RENAME_MS * 1000);
+    }
+    return renameat(AT_FDCWD, from, AT_FDCWD, to);
 }

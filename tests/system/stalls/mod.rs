@@ -12,6 +12,7 @@ use crate::harness::client::{Client, batch, now_ms, produce_request};
 use crate::harness::cluster::{Cluster, Voters};
 use crate::harness::node::{Setup, program};
 use crate::harness::wait::until_true;
+use crate::moves::move_to;
 
 const METADATA_LOG: &str = "__cluster_metadata";
 
@@ -265,6 +266,49 @@ fn write_does_not_wait_for_the_background_sync_of_another_log() {
         }
         directory.join("long").exists()
     });
+}
+
+#[test]
+fn slow_deletion_of_many_partitions_beside_a_background_sync_is_not_a_stall() {
+    let cluster = start(2);
+    create(&cluster, "background", 1, "flush.ms=100");
+    let partitions = 30;
+    cluster.client(1).create_replicated("many", partitions, 3, &[]);
+    let remaining = || {
+        let exists = |index: &i32| cluster.data(1).join(format!("many-{index}")).exists();
+        (0..partitions).filter(exists).count()
+    };
+    until_true("the logs are created", || remaining() == partitions as usize);
+    let directory = cluster.setup(1).directory();
+    let rule = format!("syncs {} nothing", cluster.data(1).join("background-0").display());
+    fs::write(directory.join("rule"), rule).expect("writable");
+    fs::write(directory.join("slow-deletion"), "").expect("writable");
+
+    cluster.retry_tool(2, "topics", &["--delete", "--topic", "many"]);
+    until_true("the logs are deleted, and the sync has lasted 15 seconds", || {
+        produce(&cluster, 1, "background").expect("the leader stays in service");
+        remaining() == 0 && directory.join("long").exists()
+    });
+}
+
+#[test]
+fn slow_destination_rejects_only_requests_that_start_a_move() {
+    let mut cluster = start(2);
+    create(&cluster, "t", 1, ROLLING);
+    let other = cluster.setup(2).directory().join("other");
+    let directories = format!("{},{}", cluster.data(2).display(), other.display());
+    cluster.restart_with(2, "log.dirs", directories);
+    let request_move = |path| move_to(&mut cluster.client(2), "t", path);
+    until_true("the replica is online", || request_move(cluster.data(2)) == 0);
+
+    let rule = cluster.setup(2).directory().join("rule");
+    fs::write(rule, "syncs ottla-probe nothing").expect("writable");
+    assert_eq!(request_move(&other), ErrorCode::KafkaStorageError.code());
+    assert_eq!(request_move(cluster.data(2)), 0);
+
+    resume(&cluster, 2);
+    assert_eq!(request_move(&other), 0);
+    until_true("the log has moved", || other.join("t-0").exists());
 }
 
 #[test]

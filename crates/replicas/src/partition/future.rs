@@ -301,8 +301,11 @@ impl Partition {
         Ok(PromoteOutcome::Done)
     }
 
-    /// Copies the markers that a recovery from object storage depends on.
+    /// Copies the markers that a restart or a recovery from object storage depends on.
     fn copy_markers(&self, log: &Log, future: &mut FutureReplica) -> Result<(), CopyError> {
+        if let Some(epoch) = log.read_assignment_marker().map_err(|error| self.unreadable(error))? {
+            future.with_log(|copy| copy.write_assignment_marker(epoch))?;
+        }
         if log.has_restore_marker().map_err(|error| self.unreadable(error))? {
             future.with_log(Log::create_restore_marker)?;
         }

@@ -9,7 +9,6 @@
 //! The metadata cannot distinguish an outdated log from an interrupted copy, so each copy begins with
 //! a marker of that epoch.
 
-use ottla_ids::PartitionEpoch;
 use ottla_log::{Log, LogConfig};
 use ottla_metadata::PartitionImage;
 use ottla_wire::{TopicPartition, Uuid};
@@ -101,20 +100,14 @@ impl ReplicaManager {
     /// may be enabled before then.
     pub(super) fn mark_new_copy(&self, log: &Log, known: &PartitionImage) {
         if let Some(added_in) = known.added_in(self.settings.broker_id).filter(|_| log.size() == 0)
+            && let Err(error) = log.write_assignment_marker(added_in)
         {
-            mark_assignment(log, added_in);
+            tracing::warn!(
+                partition = %log.partition(), %error,
+                "cannot mark a new replica: it may be copied again if the broker restarts before \
+                 it is in sync"
+            );
         }
-    }
-}
-
-/// Writes a log's assignment marker, or logs the failure.
-pub(super) fn mark_assignment(log: &Log, added_in: PartitionEpoch) {
-    if let Err(error) = log.write_assignment_marker(added_in) {
-        tracing::warn!(
-            partition = %log.partition(), %error,
-            "cannot mark a new replica: it may be copied again if the broker restarts before it is \
-             in sync"
-        );
     }
 }
 

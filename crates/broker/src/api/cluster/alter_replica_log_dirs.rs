@@ -34,9 +34,12 @@ pub(crate) async fn alter_replica_log_dirs(
             }
         }
     }
+    let replicas = &broker.replicas;
     let mut unresponsive = BTreeSet::new();
-    for path in requested.values().copied().collect::<BTreeSet<_>>() {
-        if broker.replicas.is_unresponsive(path).await {
+    let starting = requested.iter().filter(|(name, path)| replicas.needs_future_log(name, path));
+    let destinations: BTreeSet<&str> = starting.map(|(_, path)| *path).collect();
+    for path in destinations {
+        if replicas.is_unresponsive(path).await {
             unresponsive.insert(path);
         }
     }
@@ -46,10 +49,10 @@ pub(crate) async fn alter_replica_log_dirs(
     let mut requested: Vec<_> = requested.into_iter().collect();
     requested.sort();
     for (name, path) in requested {
-        let outcome = if unresponsive.contains(path) {
+        let outcome = if unresponsive.contains(path) && replicas.needs_future_log(&name, path) {
             Err(ErrorCode::KafkaStorageError)
         } else {
-            broker.replicas.move_to(&name, path, &image, now_ms)
+            replicas.move_to(&name, path, &image, now_ms)
         };
         if let Err(code) = outcome {
             tracing::warn!(partition = %name, path, code = code.name(), "cannot move a log to another directory");

@@ -17,7 +17,6 @@ use tokio::sync::Notify;
 
 use super::postponed::PostponedMove;
 use crate::partition::Partition;
-use crate::replica_manager::outdated_logs::mark_assignment;
 use crate::replica_manager::{ReplicaManager, ReplicaState};
 
 /// The queue of moves waiting for a copier thread. Bounded by the number of partitions.
@@ -162,6 +161,7 @@ impl ReplicaManager {
         if is_stalled(destination)
             || partition.future_directory().is_some_and(is_stalled)
             || partition.is_move_blocked_for(MOVE_STEP_WAIT)
+            || partition.directory() != destination && is_stalled(partition.directory())
         {
             return Err(ErrorCode::KafkaStorageError);
         }
@@ -192,6 +192,17 @@ impl ReplicaManager {
             return Ok(());
         }
         self.begin_move(&partition, name, destination, now_ms)
+    }
+
+    /// Returns true if [`ReplicaManager::move_to`] would have to create a log in the directory at
+    /// `path`.
+    #[must_use]
+    pub fn needs_future_log(&self, name: &TopicPartition, path: &str) -> bool {
+        let Ok(destination) = self.destination(Path::new(path)) else { return false };
+        let Some(topic) = self.topics.by_name(&name.topic) else { return false };
+        matches!(self.replica_of(&topic, name.partition), ReplicaState::Online(partition)
+            if partition.directory() != destination
+                && partition.future_directory() != Some(destination))
     }
 
     /// Returns true if the log directory at `path` does not create and sync a file in time.
@@ -244,9 +255,6 @@ impl ReplicaManager {
             self.states.report(destination, &error);
             ErrorCode::KafkaStorageError
         })?;
-        if let Some(Ok(Some(epoch))) = partition.with_log(|log| log.read_assignment_marker()) {
-            mark_assignment(&log, epoch);
-        }
         partition.begin_future(log, self.states.slot(destination));
         let to = log_directory.path().display();
         tracing::info!(partition = %name, %to, "moving a log to another directory");
