@@ -62,6 +62,7 @@ const OBSERVED: &[&str] = &[
     "tombstone expired",
     "compaction under load",
     "quiet partition woken",
+    "batches retried after a restart",
     "many segments expired",
     "week-long outage",
 ];

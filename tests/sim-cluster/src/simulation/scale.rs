@@ -1,5 +1,5 @@
-//! The phases in which a healthy cluster has quiet partitions, removes many segments at once, and
-//! is turned off for a week.
+//! The phases in which a healthy cluster has quiet partitions, restarts, removes many segments at
+//! once, and is turned off for a week.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,13 +13,15 @@ use crate::invariants::require;
 use crate::scenario::{
     AdminOperation, CrashPoint, LongOutage, QUIET_TOPIC, SEGMENTED_TOPIC, ScalePlan, SegmentRemoval,
 };
-use crate::workloads::LedPartitions;
+use crate::workloads::{Attempt, LedPartitions};
 use crate::{Violation, coverage, trace};
 
 const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 /// How long the other nodes run without an absent broker, before and after the outage.
 const ABSENCE: Duration = Duration::from_secs(4);
+
+const RESTART_DOWNTIME: Duration = Duration::from_secs(1);
 
 /// Twice `log.retention.check.interval.ms`.
 const RETENTION_CHECKS: Duration = Duration::from_secs(2);
@@ -29,10 +31,11 @@ const DISTURBANCES: [&str; 2] = ["lagging follower", "broker fenced"];
 
 impl Simulation {
     /// Requires that writes to quiet partitions wake followers and consumers, and that neither they
-    /// nor the removal of many segments disturb the cluster.
+    /// nor the removal of many segments disturb the cluster. A restart must not forget producers.
     pub(super) fn exercise_scale(&mut self, plan: ScalePlan) -> Result<(), Violation> {
         self.set_calm(true);
         self.settle_leaders()?;
+        self.retry_after_restart(plan.outage)?;
         self.without_disturbance(Self::wake_quiet_partitions)?;
         self.add_segments(plan.segments)?;
         self.set_calm(false);
@@ -46,6 +49,19 @@ impl Simulation {
             self.cluster.machine(node).stop(WEEK);
             self.run_until(trace::now() + ABSENCE)?;
         }
+        self.turn_off(outage)?;
+        trace::advance(WEEK);
+        if let LongOutage::AbsentBroker(node) = outage {
+            self.cluster.machine(node).delay_start(ABSENCE);
+            self.clients
+                .run(|workloads| async move { workloads.write_to_first_partitions().await });
+        }
+        coverage::hit("week-long outage");
+        self.wait_until_settled("cluster recovers after a week")
+    }
+
+    /// Stops or kills all nodes. They return after a week, unless their start is scheduled again.
+    fn turn_off(&mut self, outage: LongOutage) -> Result<(), Violation> {
         for machine in &mut self.cluster.machines {
             match outage {
                 LongOutage::Kill => machine.crash(Crash::Kill, CrashPoint::Now, WEEK),
@@ -55,15 +71,32 @@ impl Simulation {
         self.wait_for("nodes stop", |simulation| {
             let are_down = simulation.cluster.machines.iter().all(Machine::is_down);
             if are_down { Ok(()) } else { Err("a node is still stopping".to_owned()) }
-        })?;
-        trace::advance(WEEK);
-        if let LongOutage::AbsentBroker(node) = outage {
-            self.cluster.machine(node).delay_start(ABSENCE);
-            self.clients
-                .run(|workloads| async move { workloads.write_to_first_partitions().await });
+        })
+    }
+
+    /// Requires that a leader recognizes every batch that a producer had in flight before all nodes
+    /// restarted.
+    fn retry_after_restart(&mut self, outage: LongOutage) -> Result<(), Violation> {
+        self.send_in_flight_batches(Attempt::First)?;
+        trace::event("all nodes restart");
+        self.turn_off(outage)?;
+        for machine in &mut self.cluster.machines {
+            machine.delay_start(RESTART_DOWNTIME);
         }
-        coverage::hit("week-long outage");
-        self.wait_until_settled("cluster recovers after a week")
+        self.wait_until_settled("cluster recovers after a restart")?;
+        self.settle_leaders()?;
+        self.send_in_flight_batches(Attempt::Retry)?;
+        coverage::hit("batches retried after a restart");
+        Ok(())
+    }
+
+    fn send_in_flight_batches(&mut self, attempt: Attempt) -> Result<(), Violation> {
+        for led in self.leaders_of(QUIET_TOPIC) {
+            self.clients.check(|workloads| async move {
+                workloads.send_in_flight_batches(led, attempt).await
+            });
+        }
+        self.wait_until_settled("quiet partitions accept writes")
     }
 
     /// Limits all delays, so that a slow response can only mean a missed wake-up.

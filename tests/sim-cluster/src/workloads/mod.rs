@@ -42,7 +42,7 @@ use crate::scenario::{Action, AdminOperation, ProducerMode, Scenario, WorkloadSp
 use crate::{Violation, coverage, trace};
 use actor::{Actor, Context};
 pub(crate) use retry::until_ok;
-pub(crate) use scale::LedPartitions;
+pub(crate) use scale::{Attempt, LedPartitions};
 pub(crate) use site::{Contents, Offsets, Site};
 use topics::Topics;
 

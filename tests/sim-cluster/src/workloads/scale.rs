@@ -30,6 +30,22 @@ const WRITES_PER_ROUND: usize = 4;
 /// Within `message.timestamp.after.max.ms`, and beyond the duration of a run.
 const UNEXPIRED_LEAD_MS: i64 = 30 * 60 * 1000;
 
+/// The number of batches that an idempotent producer may have in flight.
+const IN_FLIGHT_MAX: i32 = 5;
+
+/// The number of partitions that receive such batches.
+const RETRIED_PARTITIONS: i32 = 3;
+
+/// Higher than any ID that a broker assigns during a run.
+const RETRYING_PRODUCER_ID: i64 = 1 << 40;
+
+/// Whether a producer sends its batches for the first time.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Attempt {
+    First,
+    Retry,
+}
+
 /// The partitions of one topic that a broker leads.
 pub(crate) struct LedPartitions {
     pub broker: i32,
@@ -45,6 +61,18 @@ impl Workloads {
         let actor = Actor::new(&self.context, format!("quiet-{}", led.broker));
         wake_quiet_partitions(&actor, &led).await.map_err(|error| {
             Violation::new("no missed wake-up", format!("node {}: {error:#}", led.broker))
+        })
+    }
+
+    /// Sends the first batches of an idempotent producer, and requires that a retry appends nothing.
+    pub(crate) async fn send_in_flight_batches(
+        &self,
+        led: LedPartitions,
+        attempt: Attempt,
+    ) -> Result<(), Violation> {
+        let actor = Actor::new(&self.context, format!("retries-{}", led.broker));
+        send_in_flight_batches(&actor, &led, attempt).await.map_err(|error| {
+            Violation::new("retries are recognized", format!("node {}: {error:#}", led.broker))
         })
     }
 
@@ -113,6 +141,28 @@ async fn wake_quiet_partitions(actor: &Actor, led: &LedPartitions) -> Result<()>
             };
             try_join(produce, consume).await.with_context(|| format!("{}-{index}", led.topic))?;
             coverage::hit("quiet partition woken");
+        }
+    }
+    Ok(())
+}
+
+async fn send_in_flight_batches(
+    actor: &Actor,
+    led: &LedPartitions,
+    attempt: Attempt,
+) -> Result<()> {
+    let mut writer = replicated_writer(actor, led).await?;
+    writer.options.producer_id = RETRYING_PRODUCER_ID;
+    writer.options.producer_epoch = 0;
+    for &(index, end) in led.ends.iter().filter(|(index, _)| *index < RETRIED_PARTITIONS) {
+        let partition = TopicPartition::new(led.topic, index);
+        for sequence in 0..IN_FLIGHT_MAX {
+            writer.options.base_sequence = sequence;
+            let written = writer.write(led.topic_id, &partition).await?;
+            ensure!(
+                written.is_ok_and(|offset| (offset < end) == matches!(attempt, Attempt::Retry)),
+                "{attempt:?} of sequence {sequence} gives {written:?}, and {partition} ended at {end}"
+            );
         }
     }
     Ok(())
