@@ -11,11 +11,11 @@ pub mod inspect;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_core::future::BoxFuture;
 use ottla_audit::Reporter;
 use ottla_broker::Broker;
 use ottla_http_server::tls_settings;
@@ -61,8 +61,6 @@ const CLOSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for closing the metadata log when no controller is active.
 const ABANDON_TIMEOUT: Duration = Duration::from_millis(1500);
-
-type Boxed<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 /// Context passed to each component at startup.
 #[derive(Clone, Copy)]
@@ -114,7 +112,7 @@ impl Node {
     pub fn start(
         config: ServerConfig,
         environment: Environment,
-    ) -> Boxed<'static, Result<Self, StartError>> {
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
         let started = Self::start_until(config, environment, std::future::pending());
         Box::pin(async {
             started.await?.ok_or_else(|| {
@@ -134,14 +132,23 @@ impl Node {
         config: ServerConfig,
         environment: Environment,
         stopped: impl Future<Output = ()> + Send + 'a,
-    ) -> Boxed<'a, Result<Option<Self>, StartError>> {
-        Box::pin(Self::start_inner(config, environment, Box::pin(stopped)))
+    ) -> BoxFuture<'a, Result<Option<Self>, StartError>> {
+        Self::start_boxed(config, environment, Box::pin(stopped))
+    }
+
+    /// Is not generic, so that callers do not compile the future again.
+    fn start_boxed(
+        config: ServerConfig,
+        environment: Environment,
+        stopped: BoxFuture<'_, ()>,
+    ) -> BoxFuture<'_, Result<Option<Self>, StartError>> {
+        Box::pin(Self::start_inner(config, environment, stopped))
     }
 
     async fn start_inner(
         config: ServerConfig,
         environment: Environment,
-        mut stopped: Boxed<'_, ()>,
+        mut stopped: BoxFuture<'_, ()>,
     ) -> Result<Option<Self>, StartError> {
         if uses_portable_io() {
             tracing::info!(
@@ -361,7 +368,7 @@ impl Node {
     /// Resolves when the cluster has decommissioned the node. The caller then stops the node and
     /// exits successfully.
     #[must_use]
-    pub fn decommissioned(&self) -> Boxed<'static, ()> {
+    pub fn decommissioned(&self) -> BoxFuture<'static, ()> {
         let audit = self.audit.as_ref().map(|audit| audit.handed_over(&self.metadata.quorum));
         Box::pin(self.departure.clone().wait(async {
             if let Some(handed_over) = audit {
@@ -413,7 +420,7 @@ impl Node {
 
     /// Shuts down cleanly: completes accepted requests, flushes the logs, and writes the clean
     /// shutdown marker.
-    pub fn stop(self) -> Boxed<'static, ()> {
+    pub fn stop(self) -> BoxFuture<'static, ()> {
         Box::pin(self.stop_inner())
     }
 

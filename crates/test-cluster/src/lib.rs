@@ -36,7 +36,7 @@ mod settings;
 use std::path::Path;
 use std::sync::Arc;
 
-use async_trait::async_trait;
+use futures_core::future::BoxFuture;
 use ottla_node::LogLevels;
 
 use self::cluster::Cluster;
@@ -47,16 +47,19 @@ pub use self::port::ReservedPort;
 
 /// Services that run beside the nodes as their clients, such as the schema registry. A reset stops
 /// and restarts them.
-#[async_trait]
 pub trait Services: Send + Sync {
     /// Starts the services and waits until they are ready. They may keep files in `directory`.
-    async fn start(&mut self, bootstrap_servers: &str, directory: &Path) -> Result<(), String>;
+    fn start<'a>(
+        &'a mut self,
+        bootstrap_servers: &'a str,
+        directory: &'a Path,
+    ) -> BoxFuture<'a, Result<(), String>>;
 
     /// Returns true if a running service would wait for unavailable brokers when it is stopped.
     fn needs_brokers_to_stop(&self) -> bool;
 
     /// Stops the services that are running.
-    async fn stop(&mut self);
+    fn stop(&mut self) -> BoxFuture<'_, ()>;
 }
 
 /// A running cluster and its control interface.

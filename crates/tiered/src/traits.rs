@@ -1,5 +1,6 @@
-//! Traits that the node implements. Implementations of the two async traits need `#[async_trait]`.
+//! Traits that the node implements.
 use async_trait::async_trait;
+use futures_core::future::BoxFuture;
 use ottla_log::{Log, LogLock};
 
 use crate::error::MetadataError;
@@ -10,16 +11,18 @@ use crate::metadata::{PartitionId, SegmentEvent};
 ///
 /// Local segments are deleted once an event marks them as copied, so this topic must be at least as
 /// durable as any other.
-#[async_trait]
 pub trait MetadataLog: Send + Sync {
     /// Appends the result of [`SegmentEvent::encode`], with no key, to
     /// [`PartitionId::metadata_partition`]. Returns once this node's catalog has applied the
     /// record. The caller enforces the timeout and may drop the future.
-    async fn append(&self, event: &SegmentEvent) -> Result<(), MetadataError>;
+    fn append<'a>(&'a self, event: &'a SegmentEvent) -> BoxFuture<'a, Result<(), MetadataError>>;
 
     /// Waits until the catalog has applied all events for `partition` that were committed before
     /// the call. Returns immediately if the topic is known not to exist.
-    async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError>;
+    fn catch_up<'a>(
+        &'a self,
+        partition: &'a PartitionId,
+    ) -> BoxFuture<'a, Result<(), MetadataError>>;
 }
 
 /// Locked access to a replica's log.

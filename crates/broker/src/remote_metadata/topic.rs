@@ -3,8 +3,8 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_core::future::BoxFuture;
 use ottla_ids::NodeId;
 use ottla_replicas::timestamp;
 use ottla_tiered::{METADATA_TOPIC, MetadataError, MetadataLog, PartitionId, SegmentEvent};
@@ -52,19 +52,25 @@ struct MetadataPartition {
     partition: LedPartition,
 }
 
-#[async_trait]
 impl MetadataLog for MetadataTopic {
-    async fn append(&self, event: &SegmentEvent) -> Result<(), MetadataError> {
-        let batch = encode_batch(event).map_err(|error| MetadataError(error.to_string()))?;
-        // Events are idempotent, so a duplicate append is harmless.
-        with_retries(|| self.send(event, &batch)).await?;
-        self.catch_up(&event.partition).await
+    fn append<'a>(&'a self, event: &'a SegmentEvent) -> BoxFuture<'a, Result<(), MetadataError>> {
+        Box::pin(async move {
+            let batch = encode_batch(event).map_err(|error| MetadataError(error.to_string()))?;
+            // Events are idempotent, so a duplicate append is harmless.
+            with_retries(|| self.send(event, &batch)).await?;
+            self.catch_up(&event.partition).await
+        })
     }
 
-    async fn catch_up(&self, partition: &PartitionId) -> Result<(), MetadataError> {
-        let (location, end) = with_retries(|| self.end(partition)).await?;
-        self.progress.wait_for_offset(location.topic_id, location.partition.index, end).await;
-        Ok(())
+    fn catch_up<'a>(
+        &'a self,
+        partition: &'a PartitionId,
+    ) -> BoxFuture<'a, Result<(), MetadataError>> {
+        Box::pin(async move {
+            let (location, end) = with_retries(|| self.end(partition)).await?;
+            self.progress.wait_for_offset(location.topic_id, location.partition.index, end).await;
+            Ok(())
+        })
     }
 }
 

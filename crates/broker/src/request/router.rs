@@ -414,17 +414,19 @@ impl Call<'_> {
     }
 
     /// Like [`Call::boxed`], for a change that the broker makes itself and records in the audit log.
-    fn change<'a, R, F>(
-        &'a self,
+    fn change<R, F>(
+        &self,
         request: R,
-        handle: impl FnOnce(R) -> F + Send + 'a,
-    ) -> Pin<Box<dyn Future<Output = RequestOutcome> + Send + 'a>>
+        handle: impl FnOnce(R) -> F,
+    ) -> Pin<Box<impl Future<Output = RequestOutcome>>>
     where
-        R: Clone + Into<RequestBody> + Send + 'a,
-        F: Future<Output: Message + Into<ResponseBody> + Send> + Send + 'a,
+        R: Clone + Into<RequestBody>,
+        F: Future<Output: Message + Into<ResponseBody>>,
     {
-        let Some(audit) = self.broker.audit() else { return self.boxed(handle(request)) };
         Box::pin(async move {
+            let Some(audit) = self.broker.audit() else {
+                return self.reply(&handle(request).await);
+            };
             let body = request.clone().into();
             let version = self.context.version;
             let image = Arc::clone(&self.broker.image());
@@ -487,10 +489,10 @@ impl Call<'_> {
 
     /// Boxes a handler's future. Each request would otherwise allocate as much memory as the largest
     /// handler needs.
-    fn boxed<'a>(
-        &'a self,
-        response: impl Future<Output = impl Message + Into<ResponseBody>> + Send + 'a,
-    ) -> Pin<Box<dyn Future<Output = RequestOutcome> + Send + 'a>> {
+    fn boxed(
+        &self,
+        response: impl Future<Output = impl Message + Into<ResponseBody>>,
+    ) -> Pin<Box<impl Future<Output = RequestOutcome>>> {
         Box::pin(async move { self.reply(&response.await) })
     }
 }

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_core::future::BoxFuture;
 use ottla_broker::audit::Audit;
 use ottla_broker::{Broker, Connection};
 
@@ -18,17 +18,16 @@ use super::secured::{AuthenticatedConnection, Channel};
 use super::socket::Socket;
 
 /// The request handlers of a controller listener.
-#[async_trait]
 pub trait ControllerHandler: Send + Sync {
     /// Returns the response frame, or `None` to close the connection without a warning.
     ///
     /// # Errors
     /// Returns the reason for closing the connection.
-    async fn handle(
-        &self,
-        connection: &Arc<Connection>,
+    fn handle<'a>(
+        &'a self,
+        connection: &'a Arc<Connection>,
         frame: Bytes,
-    ) -> Result<Option<Bytes>, RequestError>;
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>>;
 
     /// Returns this node's broker, if it has one.
     fn broker(&self) -> Option<&Broker> {

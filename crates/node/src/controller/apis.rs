@@ -7,8 +7,8 @@
 
 use std::sync::{Arc, OnceLock};
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_core::future::BoxFuture;
 use ottla_audit::Caller;
 use ottla_broker::audit::{Audit, Trigger, has_credential, send_unless_protected};
 use ottla_broker::metrics::jobs::job_failures;
@@ -70,14 +70,13 @@ pub(crate) struct ControllerApis {
 /// The response to a request, as a frame.
 type Frame = Bytes;
 
-#[async_trait]
-impl ControllerHandler for ControllerApis {
+impl ControllerApis {
     /// Handles one request frame. Returns `None` if the quorum has shut down on this node, so that
     /// the peer tries another node.
     ///
     /// # Errors
     /// Returns the reason for rejecting the request and closing the connection.
-    async fn handle(
+    async fn respond(
         &self,
         connection: &Arc<Connection>,
         frame: Bytes,
@@ -169,6 +168,16 @@ impl ControllerHandler for ControllerApis {
             heartbeat.unknown_tagged_fields.sort_by_key(|field| field.tag);
         }
         address.reply(&response).map(Some)
+    }
+}
+
+impl ControllerHandler for ControllerApis {
+    fn handle<'a>(
+        &'a self,
+        connection: &'a Arc<Connection>,
+        frame: Bytes,
+    ) -> BoxFuture<'a, Result<Option<Frame>, RequestError>> {
+        Box::pin(self.respond(connection, frame))
     }
 
     fn broker(&self) -> Option<&Broker> {

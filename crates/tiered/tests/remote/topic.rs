@@ -2,8 +2,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_core::future::BoxFuture;
 use ottla_sim_support::SimRng;
 use ottla_tiered::{Catalog, MetadataError, MetadataLog, PartitionId, SegmentEvent};
 use parking_lot::Mutex;
@@ -47,31 +47,34 @@ impl Feed {
     }
 }
 
-#[async_trait]
 impl MetadataLog for Feed {
-    async fn append(&self, event: &SegmentEvent) -> Result<(), MetadataError> {
-        let topic = Arc::clone(&self.topic);
-        let record = event.encode().unwrap();
-        let one_in = *topic.failure_one_in.lock();
-        if one_in > 0 && topic.rng.one_in(one_in) {
-            if let Some(seconds) = topic.rng.pick(&[None, Some(0), Some(5), Some(200)]) {
-                tokio::spawn(async move {
-                    advance_time(Duration::from_secs(seconds)).await;
-                    topic.records.lock().push(record);
-                });
+    fn append<'a>(&'a self, event: &'a SegmentEvent) -> BoxFuture<'a, Result<(), MetadataError>> {
+        Box::pin(async move {
+            let topic = Arc::clone(&self.topic);
+            let record = event.encode().unwrap();
+            let one_in = *topic.failure_one_in.lock();
+            if one_in > 0 && topic.rng.one_in(one_in) {
+                if let Some(seconds) = topic.rng.pick(&[None, Some(0), Some(5), Some(200)]) {
+                    tokio::spawn(async move {
+                        advance_time(Duration::from_secs(seconds)).await;
+                        topic.records.lock().push(record);
+                    });
+                }
+                return Err(MetadataError("no answer".to_owned()));
             }
-            return Err(MetadataError("no answer".to_owned()));
-        }
-        if one_in > 0 {
-            advance_time(Duration::from_millis(topic.rng.pick(&[1, 10, 3000]))).await;
-        }
-        topic.records.lock().push(record);
-        self.read_to_end();
-        Ok(())
+            if one_in > 0 {
+                advance_time(Duration::from_millis(topic.rng.pick(&[1, 10, 3000]))).await;
+            }
+            topic.records.lock().push(record);
+            self.read_to_end();
+            Ok(())
+        })
     }
 
-    async fn catch_up(&self, _: &PartitionId) -> Result<(), MetadataError> {
-        self.read_to_end();
-        Ok(())
+    fn catch_up<'a>(&'a self, _: &'a PartitionId) -> BoxFuture<'a, Result<(), MetadataError>> {
+        Box::pin(async move {
+            self.read_to_end();
+            Ok(())
+        })
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::str::FromStr;
 
 use anyhow::{Context as _, Result, bail};
-use async_trait::async_trait;
+use futures_core::future::BoxFuture;
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_metadata::config::broker::OTTLA_CONSOLE_LISTENER;
 use ottla_registry_server::RegistryServer;
@@ -131,18 +131,23 @@ impl TestServices {
     }
 }
 
-#[async_trait]
 impl Services for TestServices {
-    async fn start(&mut self, bootstrap_servers: &str, directory: &Path) -> Result<(), String> {
-        if self.ports.is_empty() {
-            return Ok(());
-        }
-        self.ports.values_mut().for_each(ReservedPort::before_start);
-        let runtime = ServicesRuntime::start().map_err(|error| error.to_string())?;
-        let servers = runtime.enter(self.start_servers(bootstrap_servers, directory)).await;
-        let servers = servers.map_err(|error| format!("{error:#}"))?;
-        self.running = Some(Running { servers, runtime });
-        Ok(())
+    fn start<'a>(
+        &'a mut self,
+        bootstrap_servers: &'a str,
+        directory: &'a Path,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            if self.ports.is_empty() {
+                return Ok(());
+            }
+            self.ports.values_mut().for_each(ReservedPort::before_start);
+            let runtime = ServicesRuntime::start().map_err(|error| error.to_string())?;
+            let servers = runtime.enter(self.start_servers(bootstrap_servers, directory)).await;
+            let servers = servers.map_err(|error| format!("{error:#}"))?;
+            self.running = Some(Running { servers, runtime });
+            Ok(())
+        })
     }
 
     fn needs_brokers_to_stop(&self) -> bool {
@@ -150,21 +155,23 @@ impl Services for TestServices {
         self.running.as_ref().is_some_and(|running| running.servers.sql.is_some())
     }
 
-    async fn stop(&mut self) {
-        let Some(Running { servers, runtime }) = self.running.take() else { return };
-        let stopping = async {
-            if let Some(console) = servers.console {
-                console.stop().await;
-            }
-            if let Some(sql) = servers.sql {
-                sql.stop().await;
-            }
-            if let Some(registry) = servers.registry {
-                registry.stop().await;
-            }
-        };
-        runtime.enter(stopping).await;
-        self.ports.values_mut().for_each(ReservedPort::after_stop);
+    fn stop(&mut self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            let Some(Running { servers, runtime }) = self.running.take() else { return };
+            let stopping = async {
+                if let Some(console) = servers.console {
+                    console.stop().await;
+                }
+                if let Some(sql) = servers.sql {
+                    sql.stop().await;
+                }
+                if let Some(registry) = servers.registry {
+                    registry.stop().await;
+                }
+            };
+            runtime.enter(stopping).await;
+            self.ports.values_mut().for_each(ReservedPort::after_stop);
+        })
     }
 }
 

@@ -3,8 +3,8 @@
 
 use std::sync::Arc;
 
-use async_trait::async_trait;
 use bytes::Bytes;
+use futures_core::future::BoxFuture;
 use ottla_broker::{Connection, controller_api_versions};
 use ottla_metadata::MetadataImage;
 use ottla_node_network::connections::{ControllerHandler, RequestError};
@@ -38,20 +38,13 @@ impl FormingApis {
         *current = report;
         has_changed
     }
-}
 
-#[async_trait]
-impl ControllerHandler for FormingApis {
     /// Handles one request frame. Returns `None` for a request that needs a cluster, so that the
     /// peer tries another node.
     ///
     /// # Errors
     /// Returns the reason for rejecting the request and closing the connection.
-    async fn handle(
-        &self,
-        _: &Arc<Connection>,
-        frame: Bytes,
-    ) -> Result<Option<Bytes>, RequestError> {
+    async fn respond(&self, frame: Bytes) -> Result<Option<Bytes>, RequestError> {
         let mut reader = Reader::bounded(&frame, REQUEST_ELEMENT_BYTES_MAX);
         let start = decode_request_header(&mut reader)?;
         let api = start.api_key;
@@ -87,5 +80,15 @@ impl ControllerHandler for FormingApis {
             }
             _ => Ok(None),
         }
+    }
+}
+
+impl ControllerHandler for FormingApis {
+    fn handle<'a>(
+        &'a self,
+        _: &'a Arc<Connection>,
+        frame: Bytes,
+    ) -> BoxFuture<'a, Result<Option<Bytes>, RequestError>> {
+        Box::pin(self.respond(frame))
     }
 }
