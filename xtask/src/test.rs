@@ -24,8 +24,11 @@ use self::runner::{Limits, Results};
 use self::skips::AllowedSkips;
 pub use self::skips::MARKER as SKIP_MARKER;
 
-/// The targets with the slowest tests. They start first, so that none ends up running alone.
-const SLOW_TARGETS: [&str; 3] = ["seeds", "scenarios", "system"];
+/// The targets whose tests spend much of their time waiting for other processes.
+const WAITING_TARGETS: [&str; 2] = ["scenarios", "system"];
+
+/// The targets with the longest computations.
+const COMPUTING_TARGETS: [&str; 4] = ["cases", "generated", "seeds", "simulation"];
 
 /// Options for `cargo xtask test`.
 #[derive(Debug, clap::Args)]
@@ -108,7 +111,11 @@ fn run_stages(root: &Path, scope: &Scope, options: &Options) -> Result<()> {
     let mut binaries = binaries::compiled(build)?;
     println!("== {:5.1} min  build", started_at.elapsed().as_secs_f64() / 60.0);
     binaries.retain(|binary| scope.includes(binary));
-    binaries.sort_by_key(|binary| !SLOW_TARGETS.contains(&binary.name.as_str()));
+    // The runner works from both ends of the list, so no slow test ends up running alone.
+    binaries.sort_by_key(|binary| {
+        let name = binary.name.as_str();
+        (!WAITING_TARGETS.contains(&name), COMPUTING_TARGETS.contains(&name))
+    });
     let mut tests = Vec::new();
     for binary in &binaries {
         tests.extend(binary.tests()?.into_iter().filter(|test| options.selects(test)));

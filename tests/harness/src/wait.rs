@@ -24,19 +24,22 @@ pub fn until<T>(what: &str, mut check: impl FnMut() -> Option<T>) -> T {
     }
 }
 
-/// Polls until `check` succeeds. The checks slow down as the wait gets longer.
+/// Polls until `check` succeeds. The checks slow down as the wait gets longer, and a check that
+/// takes long, such as one that runs a program, is followed by a longer pause.
 ///
 /// # Errors
 /// Returns the last error of `check` after the timeout.
 pub fn within<T, E>(timeout: Duration, mut check: impl FnMut() -> Result<T, E>) -> Result<T, E> {
     let started_at = Instant::now();
     loop {
+        let checked_at = Instant::now();
         let outcome = check();
         let elapsed = started_at.elapsed();
         if outcome.is_ok() || elapsed >= timeout {
             return outcome;
         }
-        thread::sleep(POLL_INTERVAL.max(elapsed / 100));
+        let pause = checked_at.elapsed().clamp(POLL_INTERVAL, RETRY_INTERVAL);
+        thread::sleep(pause.max(elapsed / 100));
     }
 }
 

@@ -2,8 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc;
+use std::sync::{Mutex, PoisonError, mpsc};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -64,16 +63,23 @@ impl Results {
     }
 }
 
-/// Starts the tests in order. Prints the progress, each failure, and the slowest tests.
+/// Runs the tests, and prints the progress, each failure, and the slowest tests.
+///
+/// One job in four takes its tests from the end of the list. If the list starts with tests that wait
+/// and ends with tests that compute, the cores stay busy.
 pub fn run(tests: &[Test<'_>], limits: Limits) -> Result<Results> {
-    let next = AtomicUsize::new(0);
+    let queue = Mutex::new(tests.iter());
     std::thread::scope(|scope| {
         let (sender, outcomes) = mpsc::channel();
-        for _ in 0..limits.jobs {
+        for job in 1..=limits.jobs {
             let sender = sender.clone();
-            let next = &next;
+            let queue = &queue;
+            let next = move || {
+                let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+                if job.is_multiple_of(4) { queue.next_back() } else { queue.next() }
+            };
             scope.spawn(move || {
-                while let Some(test) = tests.get(next.fetch_add(1, Ordering::Relaxed)) {
+                while let Some(test) = next() {
                     if sender.send((test, process::run(test.command(), limits.timeout))).is_err() {
                         break;
                     }
