@@ -238,7 +238,8 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
     let failed = |error: io::Error| {
         EarlyExit::error(format!("error: cannot create {}\n  {error}", directory.display()))
     };
-    let port = first_free_port(host, FIRST_PORT, 2 * count).ok_or_else(|| {
+    let is_free = |port: u16| TcpListener::bind((host, port)).is_ok();
+    let port = first_free_port(FIRST_PORT, 2 * count, is_free).ok_or_else(|| {
         EarlyExit::error(format!(
             "error: {host} has no free ports\n  hint: stop other servers on this machine"
         ))
@@ -250,7 +251,7 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
     let cluster_id = random_id().to_string();
     let nodes: Vec<Node> = (1..=count).map(|id| Node::new(directory, id)).collect();
     // The other nodes validate schemas with the registry that the first node will run.
-    let registry = first_free_port(host, REGISTRY_PORT, 1)
+    let registry = first_free_port(REGISTRY_PORT, 1, is_free)
         .map(|port| format!("{CONFLUENT_SCHEMA_REGISTRY_URL}=http://{host}:{port}\n"));
     for node in &nodes {
         let id = node.id;
@@ -269,7 +270,7 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
             servers.join(","),
             data.display(),
             replicas.min(2),
-            services(host, id),
+            services(host, id, is_free),
             registry.as_deref().filter(|_| id != 1).unwrap_or_default(),
         );
         let part = node.directory.join("server.properties.part");
@@ -299,9 +300,9 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
 }
 
 /// Returns the listener settings for a node's embedded services.
-fn services(host: &str, node: u16) -> String {
+fn services(host: &str, node: u16, is_free: impl Fn(u16) -> bool) -> String {
     let setting = |(key, first): (&str, u16)| {
-        let port = if node == 1 { first_free_port(host, first, 1) } else { None };
+        let port = if node == 1 { first_free_port(first, 1, &is_free) } else { None };
         let address = port.map(|port| format!("{host}:{port}"));
         format!("{key}={}\n", address.unwrap_or_default())
     };
@@ -309,10 +310,9 @@ fn services(host: &str, node: u16) -> String {
 }
 
 /// Returns the start of a range of `count` free ports, searching upward from `first` in steps of 100.
-fn first_free_port(host: &str, first: u16, count: u16) -> Option<u16> {
+fn first_free_port(first: u16, count: u16, is_free: impl Fn(u16) -> bool) -> Option<u16> {
     let bases = (first..20_000).step_by(usize::from(PORTS_PER_CLUSTER));
-    let is_free = |port: u16| TcpListener::bind((host, port)).is_ok();
-    bases.into_iter().find(|base| (*base..base + count).all(is_free))
+    bases.into_iter().find(|base| (*base..base + count).all(&is_free))
 }
 
 /// Runs the nodes until a shutdown signal arrives.
@@ -506,20 +506,15 @@ mod tests {
         assert!(!exists(1) && !exists(2) && exists(3) && !path.exists());
     }
 
-    // Only Linux has loopback addresses other than 127.0.0.1 by default.
-    #[cfg(target_os = "linux")]
     #[test]
     fn ports_in_use_are_skipped() {
-        let host = "127.86.0.9";
-        assert_eq!(first_free_port(host, FIRST_PORT, 6), Some(FIRST_PORT));
-        let _taken = TcpListener::bind((host, FIRST_PORT + 5)).expect("the port was free");
-        assert_eq!(first_free_port(host, FIRST_PORT, 6), Some(FIRST_PORT + PORTS_PER_CLUSTER));
-        let _taken = TcpListener::bind((host, 8088)).expect("the port was free");
-        let own = format!(
-            "ottla.registry.listener={host}:8081\nottla.sql.listener={host}:8188\nottla.console.listener={host}:9021\n"
-        );
-        assert_eq!(services(host, 1), own);
+        assert_eq!(first_free_port(FIRST_PORT, 6, |_| true), Some(FIRST_PORT));
+        let is_free = |port| ![FIRST_PORT + 5, 8088].contains(&port);
+        assert_eq!(first_free_port(FIRST_PORT, 6, is_free), Some(FIRST_PORT + PORTS_PER_CLUSTER));
+        let own = "ottla.registry.listener=host:8081\nottla.sql.listener=host:8188\n\
+                   ottla.console.listener=host:9021\n";
+        assert_eq!(services("host", 1, is_free), own);
         let none = "ottla.registry.listener=\nottla.sql.listener=\nottla.console.listener=\n";
-        assert_eq!(services(host, 2), none);
+        assert_eq!(services("host", 2, is_free), none);
     }
 }

@@ -109,17 +109,21 @@ fn protobuf_options_are_nested_as_deeply_as_messages() {
     assert!(parse(SchemaType::Protobuf, &option(33)).is_err());
 }
 
+const THREAD_TIMES: &str = "/proc/thread-self/schedstat";
+
 /// Returns this thread's CPU time in nanoseconds.
-#[cfg(target_os = "linux")]
 fn cpu_time_ns() -> u64 {
-    let times = std::fs::read_to_string("/proc/thread-self/schedstat").expect("readable");
+    let times = std::fs::read_to_string(THREAD_TIMES).expect("readable");
     times.split(' ').next().and_then(|time| time.parse().ok()).expect("a number")
 }
 
-#[cfg(target_os = "linux")]
 #[test]
 fn protobuf_schemas_are_parsed_in_linear_time() {
     const FEW: usize = 5_000;
+    if !std::path::Path::new(THREAD_TIMES).exists() {
+        println!("skipped: this system has no {THREAD_TIMES}");
+        return;
+    }
     let many = |count: usize, part: fn(usize) -> String| (0..count).map(part).collect::<String>();
     let kinds: [(&str, fn(usize) -> String, &str); 6] = [
         // Field numbers just below 20,000 are reserved.

@@ -262,18 +262,14 @@ impl Drop for Channel {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
-
+    use super::super::test_script;
     use super::*;
 
     #[tokio::test]
     async fn a_caller_that_gives_up_learns_the_exit_status_later() {
         let directory = tempfile::TempDir::new().expect("a temporary directory");
-        let program = directory.path().join("program");
-        let script = "#!/bin/sh\necho 'no more' >&2\nexec <&- >&-\nsleep 0.2\nexit 3\n";
-        std::fs::write(&program, script).expect("the write succeeds");
-        let executable = std::fs::Permissions::from_mode(0o755);
-        std::fs::set_permissions(&program, executable).expect("the permissions can be set");
+        let script = "echo 'no more' >&2; exec <&- >&-; sleep 0.2; exit 3";
+        let program = test_script::write(directory.path(), script);
         let mut channel = Channel::open(&program, "test").expect("started");
         let error = loop {
             let result = channel.call(&Request::Poll);

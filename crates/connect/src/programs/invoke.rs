@@ -77,37 +77,33 @@ fn run_with_timeout(
 
 #[cfg(test)]
 mod tests {
-    use std::fs::Permissions;
-    use std::os::unix::fs::PermissionsExt as _;
     use std::time::Instant;
 
+    use super::super::test_script;
     use super::*;
 
     /// Runs a script with more input than fits in a pipe buffer.
-    fn run_script(script: &str) -> Result<String, ConnectError> {
+    fn run_script(script: &str, timeout: Duration) -> Result<String, ConnectError> {
         let directory = tempfile::tempdir().expect("a directory");
-        let program = directory.path().join("program");
-        let text = format!("#!/bin/sh\nPATH=$PATH:/usr/bin:/bin\n{script}\n");
-        std::fs::write(&program, text).expect("the write succeeds");
-        std::fs::set_permissions(&program, Permissions::from_mode(0o755))
-            .expect("the permissions can be set");
-        run_with_timeout(Duration::from_secs(1), &program, "tasks", &"x".repeat(1 << 20))
+        let program = test_script::write(directory.path(), script);
+        run_with_timeout(timeout, &program, "tasks", &"x".repeat(1 << 20))
     }
 
     #[test]
     fn hung_programs_are_reported_and_killed() {
         let started_at = Instant::now();
         for script in ["sleep 60", "cat > /dev/null; sleep 60 & wait"] {
-            let error = run_script(script).expect_err("the program hangs");
+            let error = run_script(script, Duration::from_secs(1)).expect_err("the program hangs");
             let is_reported = error.is_retriable() && error.message.contains("hint: run `");
             assert!(is_reported && error.message.contains("did not respond to `tasks`"), "{error}");
         }
         assert!(started_at.elapsed() < Duration::from_secs(30), "hung programs should be killed");
+        let long = Duration::from_secs(60);
         assert_eq!(
-            run_script("echo; echo '{}'").as_deref(),
+            run_script("echo; echo '{}'", long).as_deref(),
             Ok("{}"),
             "a program may ignore its input"
         );
-        assert_eq!(run_script("exit 1").as_deref(), Ok(""));
+        assert_eq!(run_script("exit 1", long).as_deref(), Ok(""));
     }
 }

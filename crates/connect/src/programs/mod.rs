@@ -5,6 +5,8 @@
 mod channel;
 mod connector;
 mod invoke;
+#[cfg(test)]
+mod test_script;
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::PermissionsExt as _;
