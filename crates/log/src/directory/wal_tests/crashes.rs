@@ -82,8 +82,7 @@ fn records_survive_a_stop_in_any_operation() {
     for seed in 0..6 {
         let all = operations(seed);
         assert!(all > 50, "seed {seed}: {all} operations");
-        let step = if cfg!(debug_assertions) { 3 } else { 1 };
-        for stop in (seed % step..all).step_by(step as usize) {
+        for stop in 0..all {
             let what = format!("seed {seed}, stopped in operation {stop}");
             let disk = prepared(seed);
             let mut fixture = TestDirectory::open(&disk);
