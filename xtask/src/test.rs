@@ -13,13 +13,14 @@ mod skips;
 
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use harness::{Report, ReportEntry, cargo, parse_summary_line};
 
 use self::binaries::{Binary, Test};
+use self::process::{Ending, Finished};
 use self::runner::{Limits, Results};
 use self::skips::AllowedSkips;
 pub use self::skips::MARKER as SKIP_MARKER;
@@ -30,13 +31,16 @@ const WAITING_TARGETS: [&str; 2] = ["scenarios", "system"];
 /// The targets with the longest computations.
 const COMPUTING_TARGETS: [&str; 4] = ["cases", "generated", "seeds", "simulation"];
 
+/// Each test process can claim one of the harness's 156 blocks of ports.
+const DEFAULT_JOBS_MAX: usize = 64;
+
 /// Options for `cargo xtask test`.
 #[derive(Debug, clap::Args)]
 pub struct Options {
     /// Run only the tests whose name, such as cli/system::crash::NAME, contains one of these strings
     #[arg(value_name = "FILTER")]
     filters: Vec<String>,
-    /// Number of tests to run at once [default: two per core, and one more]
+    /// Number of tests to run at once [default: two per core, and one more, but at most 64]
     #[arg(long, value_name = "N")]
     jobs: Option<NonZeroUsize>,
     /// Kill and fail a test that runs longer than this
@@ -57,7 +61,7 @@ impl Options {
     fn limits(&self) -> Limits {
         // Most of the slow tests spend half of their time waiting for other processes.
         let default_jobs = 2 * std::thread::available_parallelism().map_or(1, usize::from) + 1;
-        let jobs = self.jobs.map_or(default_jobs, usize::from);
+        let jobs = self.jobs.map_or(default_jobs.min(DEFAULT_JOBS_MAX), usize::from);
         Limits { jobs, timeout: Duration::from_secs(self.timeout) }
     }
 
@@ -121,15 +125,19 @@ fn run_stages(root: &Path, scope: &Scope, options: &Options) -> Result<()> {
         tests.extend(binary.tests()?.into_iter().filter(|test| options.selects(test)));
     }
     let is_filtered = !options.filters.is_empty();
-    ensure!(!is_filtered || !tests.is_empty(), "no test matches {}", options.filters.join(" or "));
+    for filter in &options.filters {
+        let has_match = tests.iter().any(|test| test.to_string().contains(filter));
+        ensure!(has_match, "no test matches {filter}");
+    }
     run_tests(&tests, options.limits(), &allowed, &mut report)?;
     if !cfg!(target_os = "linux") {
-        report.add_skipped_test("cli/system and cli/scenarios: they need Linux".to_owned());
+        let targets = "cli/system, cli/scenarios and sim-cluster/seeds";
+        report.add_skipped_test(format!("{targets}: they need Linux"));
     }
     if let Some(packages) = scope.doc_packages.as_ref().filter(|_| !is_filtered) {
         let mut command = cargo(root, &["test", "--quiet", "--no-fail-fast", "--doc"]);
         command.args(packages);
-        report.add(documentation(command)?);
+        report.add(documentation(command, options.limits().timeout)?);
     }
     report.finish(false, started_at.elapsed())
 }
@@ -143,7 +151,7 @@ fn run_tests(
 ) -> Result<()> {
     println!("== running {} tests, {} at once", tests.len(), limits.jobs);
     let started_at = Instant::now();
-    let Results { passed, mut failed, skipped, cases, .. } = runner::run(tests, limits)?;
+    let Results { passed, mut failed, skipped, ignored, cases, .. } = runner::run(tests, limits)?;
     report.set_cases(cases);
     let is_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
     for skip in skipped {
@@ -158,25 +166,27 @@ fn run_tests(
             report.add_skipped_test(skip.to_string());
         }
     }
+    for test in ignored {
+        report.add_skipped_test(format!("{test}: only a suite or another test runs it"));
+    }
     let name = "tests".to_owned();
     report.add(ReportEntry { name, passed, failed, skipped: None, elapsed: started_at.elapsed() });
     Ok(())
 }
 
 /// Compiles and runs the examples in the documentation.
-fn documentation(mut command: Command) -> Result<ReportEntry> {
+fn documentation(command: Command, timeout: Duration) -> Result<ReportEntry> {
     println!("== documentation");
-    let started_at = Instant::now();
-    let result = command.stderr(Stdio::inherit()).output().context("cannot run cargo")?;
-    let output = String::from_utf8_lossy(&result.stdout);
-    println!("{output}");
+    let Finished { ending, output, elapsed } = process::run(command, timeout)?;
     let summaries = output.lines().filter_map(parse_summary_line);
     let (passed, mut failed) =
         summaries.fold((0, 0), |sum, (passed, failed)| (sum.0 + passed, sum.1 + failed));
-    // An example that does not compile may not produce a summary line.
-    if !result.status.success() && failed == 0 {
-        failed = 1;
+    if ending != Ending::Succeeded {
+        let verb = if ending == Ending::TimedOut { "timed out" } else { "failed" };
+        println!("{output}\nnot ok documentation: {verb}\n");
+        // An example that does not compile may not produce a summary line.
+        failed = failed.max(1);
     }
     let name = "documentation".to_owned();
-    Ok(ReportEntry { name, passed, failed, skipped: None, elapsed: started_at.elapsed() })
+    Ok(ReportEntry { name, passed, failed, skipped: None, elapsed })
 }

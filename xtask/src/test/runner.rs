@@ -30,6 +30,8 @@ pub struct Results {
     pub passed: u64,
     pub failed: u64,
     pub skipped: Vec<Skip>,
+    /// The tests with `#[ignore]`, which a suite or another test runs.
+    pub ignored: Vec<String>,
     pub cases: CaseCounts,
     durations: Vec<(Duration, String)>,
 }
@@ -40,17 +42,25 @@ impl Results {
         let Finished { ending, output, elapsed } = finished;
         self.cases.add(CaseCounts::parse(output));
         self.durations.push((*elapsed, test.to_string()));
-        if *ending != Ending::Succeeded {
-            let verb = if *ending == Ending::TimedOut { "timed out" } else { "failed" };
+        // Earlier summaries come from processes that the test ran.
+        let summary = output.lines().rev().find_map(parse_summary_line);
+        let passed = summary.map_or(0, |(passed, _)| passed);
+        let failure = match ending {
+            Ending::TimedOut => Some("timed out"),
+            Ending::Failed => Some("failed"),
+            Ending::Succeeded if test.name.is_some() && summary.is_none() => Some("exited early"),
+            Ending::Succeeded => None,
+        };
+        if let Some(verb) = failure {
             // `.ci/run` repeats the lines that begin with `not ok` at the end of its log.
             println!("{output}\nnot ok {test}: {verb} after {:.1} s\n", elapsed.as_secs_f64());
             self.failed += 1;
         } else if let Some(skip) = Skip::find(test.to_string(), output) {
             self.skipped.push(skip);
+        } else if test.name.is_none() || passed > 0 {
+            self.passed += passed;
         } else {
-            // An ignored test reports no pass. Earlier lines come from processes that a test ran.
-            let summary = output.lines().rev().find_map(parse_summary_line);
-            self.passed += summary.map_or(0, |(passed, _)| passed);
+            self.ignored.push(test.to_string());
         }
     }
 
@@ -95,6 +105,7 @@ pub fn run(tests: &[Test<'_>], limits: Limits) -> Result<Results> {
             progress.advance(test, results.failed);
         }
         results.skipped.sort();
+        results.ignored.sort();
         results.print_slowest();
         Ok(results)
     })
@@ -163,9 +174,18 @@ mod tests {
     }
 
     #[test]
-    fn ignored_test_is_not_counted() {
+    fn ignored_test_is_listed_and_not_counted() {
         let results = run_own_test("::without_its_server");
         assert_eq!((results.passed, results.failed), (0, 0));
+        assert_eq!(results.ignored, ["xtask/example::test::runner::tests::without_its_server"]);
+    }
+
+    #[test]
+    fn test_that_exits_without_a_result_fails() {
+        let binary = binary(PathBuf::from("/usr/bin/true"));
+        let test = Test { binary: &binary, name: Some("exits".to_owned()) };
+        let results = run(&[test], LIMITS).unwrap();
+        assert_eq!((results.passed, results.failed), (0, 1));
     }
 
     /// Runs the test below as a separate process, so that the runner sees what the test harness
