@@ -11,6 +11,9 @@ use crate::tidy;
 
 const FORMAT: &[&str] = &["fmt", "--all", "--check"];
 
+/// The fuzz targets are a separate workspace.
+const FORMAT_FUZZ: &[&str] = &["fmt", "--manifest-path=fuzz/Cargo.toml", "--check"];
+
 /// The `test` profile includes the code behind `debug_assertions`.
 const CLIPPY: &[&str] =
     &["clippy", "--quiet", "--workspace", "--all-targets", "--profile=test", "--", "-Dwarnings"];
@@ -20,6 +23,7 @@ pub fn run(root: &Path) -> Result<()> {
     let started_at = Instant::now();
     let mut report = Report::default();
     report.add(check("format", || commands::run(&mut cargo(root, FORMAT))));
+    report.add(check("format of fuzz", || commands::run(&mut cargo(root, FORMAT_FUZZ))));
     report.add(check("tidy", || tidy::run(root)));
     report.add(check("clippy", || commands::run(&mut cargo(root, CLIPPY))));
     report.finish(false, started_at.elapsed())
