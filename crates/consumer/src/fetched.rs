@@ -326,6 +326,20 @@ mod tests {
     }
 
     #[test]
+    fn read_committed_skips_a_transaction_that_started_first_and_aborted_last() {
+        let parts = [
+            batch(0, 1, 7),
+            batch(1, 1, 8),
+            marker(2, 8, false),
+            marker(3, 7, false),
+            batch(4, 1, -1),
+        ];
+        // The broker lists aborted transactions in the order of their markers.
+        let mut committed = fetched(&parts, 0, &[(8, 1), (7, 0)], true);
+        assert_eq!(offsets(&mut committed, 9), (vec![4], 5, true));
+    }
+
+    #[test]
     fn corrupt_and_incomplete_batches_are_detected() {
         let mut bytes = batch(10, 1, -1);
         let last = bytes.len() - 1;

@@ -186,3 +186,32 @@ pub fn set(offsets: &mut Vec<OffsetPair>, partition: Json, offset: Json) {
         None => offsets.push((partition, offset)),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use ottla_connect_api::{BoxFuture, SourceRecord};
+
+    use super::*;
+
+    struct IdleTask;
+
+    impl SourceTask for IdleTask {
+        fn poll(&mut self) -> BoxFuture<'_, Result<Vec<SourceRecord>, ConnectError>> {
+            Box::pin(std::future::pending())
+        }
+    }
+
+    #[tokio::test]
+    async fn offsets_after_a_rejected_record_are_not_committed() {
+        let id = TaskId { connector: "source".to_owned(), task: 0 };
+        let mut records = SubmittedRecords::new(id, false);
+        for offset in 1..=3 {
+            records.add(None, Json::Null, Json::Integer(offset));
+        }
+        records.complete_oldest(None, &mut IdleTask).expect("the record was dropped");
+        let error = Error::ConnectTimeout { address: "broker".to_owned(), timeout_ms: 1 };
+        records.complete_oldest(Some(Err(error)), &mut IdleTask).expect_err("the task fails");
+        records.batch_sent(&mut IdleTask).await.expect("nothing is in flight");
+        assert_eq!(records.offsets, [(Json::Null, Json::Integer(1))]);
+    }
+}
