@@ -258,7 +258,7 @@ public final class JavaClients {
             Judge.equal(4999, state.activeProducers().get(0).lastSequence(), "last sequence");
         });
         judge.test("the create time is kept", () -> {
-            String topic = cluster.create("create-time", 1);
+            String topic = cluster.create("create-time", 1, "retention.ms", "-1");
             try (var producer = Cluster.producer()) {
                 producer.send(new ProducerRecord<>(topic, 0, 1234567890123L, null, Cluster.bytes("old"))).get();
             }

@@ -159,7 +159,7 @@ test("an idempotent producer keeps order", async () => {
 });
 
 test("the create time is kept", async () => {
-  const topic = await create(unique("create-time"));
+  const topic = await create(unique("create-time"), 1, { "retention.ms": "-1" });
   await send(topic, [{ value: "old", timestamp: "1234567890123" }]);
   assert.equal((await readAll(topic, 1))[0].timestamp, "1234567890123");
 });

@@ -205,7 +205,7 @@ async def test_idempotent_producer_keeps_order(admin, name):
 
 
 async def test_create_time_is_kept(admin, name):
-    await create(admin, name)
+    await create(admin, name, retention_ms=-1)
     async with Sender() as out:
         await out.send_and_wait(name, b"old", timestamp_ms=1234567890123)
     record = (await read_all(name, 1))[0]

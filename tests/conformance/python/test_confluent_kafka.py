@@ -257,7 +257,7 @@ def test_idempotent_producer_keeps_order(admin, name):
 
 
 def test_create_time_is_kept(admin, name):
-    create(admin, name)
+    create(admin, name, retention_ms=-1)
     out = producer()
     out.produce(name, b"old", partition=0, timestamp=1234567890123)
     assert out.flush(30) == 0

@@ -222,7 +222,7 @@ def test_keys_headers_and_nulls(admin, name):
 
 
 def test_create_time_is_kept(admin, name):
-    create(admin, name)
+    create(admin, name, retention_ms=-1)
     out = KafkaProducer(bootstrap_servers=BOOTSTRAP)
     assert out.send(name, b"old", timestamp_ms=1234567890123).get(30).timestamp == 1234567890123
     out.close()
