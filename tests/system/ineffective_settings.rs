@@ -13,21 +13,18 @@ fn status(broker: &Setup) -> String {
 }
 
 #[test]
-fn dependent_setting_is_rejected_without_its_switch_and_reported_once_the_switch_is_off() {
+fn dependent_setting_is_reported_while_its_switch_is_off() {
     let setup = Setup::new();
     let node = setup.start();
-    let create = format!("topics --create --topic payments --config {MODE}=content");
-    assert_rejected(&setup, &create, SWITCH);
-    assert_accepted(&setup, &format!("{create} --config {SWITCH}=true"));
-
-    let alter = "configs --alter --topic payments";
-    assert_accepted(&setup, &format!("{alter} --delete-config {SWITCH}"));
-    assert_accepted(&setup, &format!("{alter} --add-config retention.ms=1000"));
+    assert_accepted(&setup, &format!("topics --create --topic payments --config {MODE}=content"));
     node.wait_for_output(&format!("in topic payments, {MODE} has no effect"));
     let output = status(&setup);
     assert!(output.contains("topic payments has an ineffective setting"), "{output}");
 
-    assert_accepted(&setup, &format!("{alter} --delete-config {MODE}"));
+    assert_accepted(
+        &setup,
+        &format!("configs --alter --topic payments --add-config {SWITCH}=true"),
+    );
     until_true("the finding is gone", || !status(&setup).contains("ineffective"));
 }
 

@@ -43,19 +43,10 @@ impl Controller {
     ) -> Result<Vec<MetadataRecord>, ApiError> {
         let values = self.changed_overrides(resource, &changes);
         let records = self.config_records(resource, changes)?;
-        self.check_preconditions(resource, &values)?;
+        // Mirrors skip this check, because they copy whatever their source has stored.
+        preconditions::check_change(resource, &values, self.layers(), &self.image)
+            .map_err(|problem| rules::invalid_config(problem.to_string()))?;
         Ok(records)
-    }
-
-    /// Rejects new values that cannot have any effect. Mirrors skip this check, because they copy
-    /// whatever their source has stored.
-    pub(crate) fn check_preconditions(
-        &self,
-        resource: &ConfigResource,
-        values: &Values,
-    ) -> Result<(), ApiError> {
-        preconditions::check_change(resource, values, self.layers(), &self.image)
-            .map_err(|problem| rules::invalid_config(problem.to_string()))
     }
 
     /// Checks changes (`None` deletes) and turns them into records.

@@ -46,7 +46,6 @@ impl Controller {
                 continue;
             }
             let created = self.validated_configs(topic).and_then(|configs| {
-                self.check_preconditions(&ConfigResource::topic(&topic.name), &configs)?;
                 self.create_validated(topic, &configs, rng, &mut mutations, &mut records)
             });
             topics.push(match created {

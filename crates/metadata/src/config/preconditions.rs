@@ -44,10 +44,10 @@ type Check = fn(&Scope<'_>, Entry<'_>) -> Option<String>;
 /// The response to a client that sets an ineffective value.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Enforcement {
+    /// For values that are wrong whatever else is set, such as a misspelled name.
     Reject,
-    /// For values that an existing topic can be given in preparation for a later change.
-    RejectForNewTopic,
-    /// For Kafka's settings, and for conditions that are usually met later.
+    /// For Kafka's settings, and for conditions that a later change can meet. Scripts set options
+    /// before their switches, and MirrorMaker copies options without them.
     Warn,
 }
 
@@ -102,11 +102,8 @@ pub fn check_change(
     let Some(owner) = Owner::from_resource(resource) else { return Ok(()) };
     let none = Values::new();
     let before = image.configs.get(resource).map_or(&none, AsRef::as_ref);
-    let is_enforced = |precondition: &&Precondition| match precondition.enforcement {
-        Enforcement::Reject => true,
-        Enforcement::RejectForNewTopic => image.topics.id_of(&resource.name).is_none(),
-        Enforcement::Warn => false,
-    };
+    let is_enforced =
+        |precondition: &&Precondition| precondition.enforcement == Enforcement::Reject;
     let proposed = Scope::new(&owner, after, layers, image);
     for entry in proposed.entries() {
         let is_stored = before.get(entry.name).is_some_and(|value| value.trim() == entry.value);

@@ -19,7 +19,7 @@ pub(super) static TABLE: &[Precondition] = &[
         "Every registered broker must run a release of Ottla that supports this setting.",
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &[group::SHARE_RELEASE_BACKOFF_MAX_MS.name()],
         initial_backoff,
         SET_BOTH,

@@ -40,7 +40,7 @@ pub(super) static TABLE: &[Precondition] = &[
     // to decommissions and to `ottla cluster balance`.
     Precondition::new(Reject, PROTECTED, names::topic_patterns, PATTERN_HINT).urgent(),
     Precondition::new(Warn, PROTECTED, names::bracketed_pattern, BRACKETS_HINT).urgent(),
-    Precondition::new(Reject, PROTECTED, internal_topic, "Use ACLs to protect internal topics."),
+    Precondition::new(Warn, PROTECTED, internal_topic, "Use ACLs to protect internal topics."),
     Precondition::new(Reject, OTHER_PATTERNS, names::topic_patterns, PATTERN_HINT),
     Precondition::new(Warn, OTHER_PATTERNS, names::bracketed_pattern, BRACKETS_HINT),
     Precondition::new(
@@ -62,13 +62,13 @@ pub(super) static TABLE: &[Precondition] = &[
         "Separate the entries with commas, and use no quotes, comments or wildcards.",
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &["confluent.balancer.*"],
         overridden_synonym,
         "Use only one of the two names.",
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &[broker::CONFLUENT_BALANCER_HEAL_UNEVEN_LOAD_TRIGGER.name()],
         balancer_trigger,
         "Set ottla.balancer.mode instead.",
@@ -102,7 +102,7 @@ pub(super) static TABLE: &[Precondition] = &[
         COMPLETE_OR_REMOVE,
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &[
             broker::OTTLA_DISKLESS_UPLOAD_INTERVAL_MS.name(),
             broker::OTTLA_REMOTE_SNAPSHOT_INTERVAL_MS.name(),

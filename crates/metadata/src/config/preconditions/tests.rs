@@ -101,25 +101,11 @@ fn ineffective_value_is_rejected_when_set_and_only_reported_when_stored() {
         (Broker, "ottla.topic.protected=\"orders,payments\""),
         (Broker, "ottla.topic.protected=orders;payments"),
         (Broker, "ottla.topic.protected=orders|payments # important"),
-        (Broker, "ottla.topic.protected=__consumer_offsets"),
         (Broker, "ottla.topic.protect=orders"),
         (Broker, "ottla.topic.name.pattern=a.*,b.*"),
         (Broker, "ottla.balancer.exclude.topics=a b"),
         (Broker, "confluent.balancer.exclude.topic.prefixes=a*"),
-        (Broker, "confluent.balancer.enable=true & ottla.balancer.mode=off"),
-        (Broker, "confluent.balancer.heal.uneven.load.trigger=ANY_UNEVEN_LOAD"),
-        (Broker, "ottla.diskless.upload.interval.ms=50"),
         (Broker, CONTENT),
-        (Topic, CONTENT),
-        (
-            Topic,
-            "ottla.schema.validation.mode=value-content & confluent.key.schema.validation=true",
-        ),
-        (Topic, "redpanda.key.subject.name.strategy=RecordNameStrategy"),
-        (Topic, "ottla.iceberg.hold.max.ms=5 & ottla.iceberg.mode=off"),
-        (Topic, "ottla.iceberg.write.mode=upsert"),
-        (Group, "share.release.backoff.max.ms=5"),
-        (Group, "share.release.backoff.max.ms=5 & share.release.backoff.ms=6"),
     ] {
         let mut node = Node::new("");
         assert!(!node.accepts(kind, text), "{text}");
@@ -131,8 +117,22 @@ fn ineffective_value_is_rejected_when_set_and_only_reported_when_stored() {
 }
 
 #[test]
-fn defaults_and_kafkas_settings_are_reported_but_never_rejected() {
+fn dependent_values_and_kafkas_settings_are_reported_but_never_rejected() {
     for (kind, text) in [
+        (Broker, "ottla.topic.protected=__consumer_offsets"),
+        (Broker, "confluent.balancer.enable=true & ottla.balancer.mode=off"),
+        (Broker, "confluent.balancer.heal.uneven.load.trigger=ANY_UNEVEN_LOAD"),
+        (Broker, "ottla.diskless.upload.interval.ms=50"),
+        (Topic, CONTENT),
+        (
+            Topic,
+            "ottla.schema.validation.mode=value-content & confluent.key.schema.validation=true",
+        ),
+        (Topic, "redpanda.key.subject.name.strategy=RecordNameStrategy"),
+        (Topic, "ottla.iceberg.hold.max.ms=5 & ottla.iceberg.mode=off"),
+        (Topic, "ottla.iceberg.write.mode=upsert"),
+        (Group, "share.release.backoff.max.ms=5"),
+        (Group, "share.release.backoff.max.ms=5 & share.release.backoff.ms=6"),
         (Topic, "ottla.schema.validation.mode=id"),
         (Broker, "some.plugin.setting=1"),
         (Broker, "sasl.enabled.mechanisms=PLAIN"),

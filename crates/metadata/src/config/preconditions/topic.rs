@@ -1,6 +1,6 @@
 //! The preconditions of topic settings.
 
-use super::Enforcement::{Reject, RejectForNewTopic, Warn};
+use super::Enforcement::Warn;
 use super::{Entry, Owner, Precondition, Scope, needs};
 use crate::config::schema_validation::{EXEMPT_TOPICS, ValidationRules};
 use crate::config::{tiering, topic};
@@ -22,14 +22,14 @@ pub(super) static TABLE: &[Precondition] = &[
         "Remove the setting.",
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &[topic::OTTLA_SCHEMA_VALIDATION_MODE.name()],
         validation_mode,
         SET_BOTH,
     )
     .even_for_default(),
     Precondition::new(
-        Reject,
+        Warn,
         &[
             topic::CONFLUENT_KEY_SUBJECT_NAME_STRATEGY.name(),
             topic::REDPANDA_KEY_SUBJECT_NAME_STRATEGY.name(),
@@ -38,7 +38,7 @@ pub(super) static TABLE: &[Precondition] = &[
         SET_BOTH,
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &[
             topic::CONFLUENT_VALUE_SUBJECT_NAME_STRATEGY.name(),
             topic::REDPANDA_VALUE_SUBJECT_NAME_STRATEGY.name(),
@@ -47,7 +47,7 @@ pub(super) static TABLE: &[Precondition] = &[
         SET_BOTH,
     ),
     Precondition::new(
-        Reject,
+        Warn,
         &[
             topic::REDPANDA_KEY_SUBJECT_NAME_STRATEGY.name(),
             topic::REDPANDA_VALUE_SUBJECT_NAME_STRATEGY.name(),
@@ -58,7 +58,7 @@ pub(super) static TABLE: &[Precondition] = &[
     .even_for_default(),
     // Iceberg tables. The settings that shape the rows must be in place before a table is enabled.
     Precondition::new(
-        Reject,
+        Warn,
         &[
             topic::OTTLA_ICEBERG_COMMIT_INTERVAL_MS.name(),
             topic::OTTLA_ICEBERG_HOLD_MAX_MS.name(),
@@ -68,20 +68,20 @@ pub(super) static TABLE: &[Precondition] = &[
         SET_BOTH,
     ),
     Precondition::new(
-        RejectForNewTopic,
+        Warn,
         &["ottla.iceberg.avro.legacy.bytes", PLACEHOLDER],
         |scope, _| table_with_columns(scope),
         SET_BOTH,
     ),
     Precondition::new(
-        RejectForNewTopic,
+        Warn,
         &[WRITE_MODE],
         |scope, entry| table_with_columns(scope).filter(|_| entry.value == "debezium"),
         SET_BOTH,
     ),
-    Precondition::new(RejectForNewTopic, &["ottla.iceberg.*"], table, SET_BOTH),
+    Precondition::new(Warn, &["ottla.iceberg.*"], table, SET_BOTH),
     Precondition::new(
-        RejectForNewTopic,
+        Warn,
         &[PLACEHOLDER],
         |scope, _| {
             needs(
