@@ -28,8 +28,6 @@ pub(crate) const FORBIDDEN: u32 = 40300;
 /// The server is not authorized to access a topic.
 pub(crate) const FORBIDDEN_TOPIC: u32 = 40301;
 pub(crate) const NOT_FOUND: u32 = 40400;
-/// The client accepts none of an endpoint's media types.
-pub(crate) const NOT_ACCEPTABLE: u32 = 40600;
 pub(crate) const ASSERTION_FAILED: u32 = 41700;
 pub(crate) const SERVER_ERROR: u32 = 50000;
 /// A change cannot be recorded in the audit log.

@@ -82,7 +82,7 @@ test("an insert ignores members that are not columns", TIMEOUT, async () => {
 test("errors are returned, not thrown", TIMEOUT, async () => {
   await create("STREAM", "strict", "k STRING KEY, v INT");
   assert.match((await client.insertInto("strict", { k: "a", v: "one" })).error.message, /Can't coerce/);
-  assert.match((await client.insertInto("strict", { v: 1 })).error.message, /Key field must be specified/);
+  assert.match((await client.insertInto("strict", { key: "a", v: 1 })).error.message, /Key field must be specified/);
   assert.equal((await client.query("SELECT * FROM missing;")).status, 400);
   assert.equal((await client.streamQuery("SELECT * FROM missing EMIT CHANGES;")).status, 400);
 });

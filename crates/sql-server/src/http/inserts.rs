@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::StreamExt as _;
 use futures_util::stream::unfold;
 use ottla_http_server::{BodyCharge, BodyError, body_deadline, check_json_size};
-use ottla_java::decimal::Decimal;
+use ottla_java::decimal::{Decimal, Rounding};
 use ottla_sql::Engine;
 use ottla_sql::datum::Datum;
 use ottla_sql::engine::InsertedRecord;
@@ -113,7 +113,7 @@ fn body_error(error: BodyError) -> String {
 }
 
 pub(super) async fn run(server: &Arc<Server>, request: Request) -> Result<Response, ApiError> {
-    let format = media_types::for_inserts(request.headers())?;
+    let format = media_types::for_inserts(request.headers());
     let mut rows = LineReader::new(request.into_body());
     let bad_request = |error: String| ApiError::new(BAD_REQUEST, error);
     let first = rows.next(1).await.map_err(bad_request)?.pop().unwrap_or_default();
@@ -243,8 +243,8 @@ fn normalize_identifier(written: &str) -> String {
     unquote("`").or_else(|| unquote("\"")).unwrap_or_else(|| written.to_uppercase())
 }
 
-/// Converts a JSON row to a record. As in ksqlDB, members that are not columns are ignored, and
-/// every key column needs a value.
+/// Converts a JSON row to a record. As in ksqlDB, members that are not columns are ignored. Such
+/// a member may be a misspelled key, so only a row without one may omit its key.
 fn record(
     engine: &Engine,
     settings: &Settings,
@@ -267,6 +267,10 @@ fn record(
     let member = |column: &str| {
         members.iter().find(|(name, _)| name == column).map_or(&Json::Null, |(_, value)| *value)
     };
+    let is_column = |name: &String| {
+        name == TIMESTAMP_COLUMN
+            || source.is_some_and(|source| source.columns.iter().any(|column| column.name == *name))
+    };
     let mut columns = Vec::new();
     let mut values = Vec::new();
     for column in source.iter().flat_map(|source| &source.columns) {
@@ -274,7 +278,8 @@ fn record(
             continue;
         }
         let value = member(&column.name);
-        if column.role == ColumnRole::Key && matches!(value, Json::Null) {
+        let lacks_key = column.role == ColumnRole::Key && matches!(value, Json::Null);
+        if lacks_key && !members.iter().all(|(name, _)| is_column(name)) {
             return Err(bad_request(format!("Key field must be specified: {}", column.name)));
         }
         if !fits(value, &column.kind) {
@@ -340,13 +345,14 @@ fn java_class(value: &Json) -> &'static str {
 }
 
 /// Converts a JSON value to a literal for a column of the given type. The engine then checks it
-/// like a literal in an `INSERT` statement.
+/// like a literal in an `INSERT` statement, except that decimals are rounded, as in ksqlDB.
 fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
     let literal = Expr::Literal;
     match (value, kind) {
         (Json::Null, _) => literal(Datum::Null),
-        (Json::Number(number) | Json::String(number), Some(SqlType::Decimal(..))) => {
-            literal(Decimal::parse(number.trim()).map_or(Datum::Null, Datum::Decimal))
+        (Json::Number(number) | Json::String(number), Some(SqlType::Decimal(_, scale))) => {
+            let number = Decimal::parse(number.trim()).map(|number| rounded(&number, *scale));
+            literal(number.map_or(Datum::Null, Datum::Decimal))
         }
         (Json::Boolean(value), _) => literal(Datum::Boolean(*value)),
         (Json::Number(number), _) => {
@@ -393,6 +399,14 @@ fn expression(value: &Json, kind: Option<&SqlType>) -> Expr {
     }
 }
 
+fn rounded(number: &Decimal, scale: u32) -> Decimal {
+    let rounded = number.with_scale(i32::try_from(scale).unwrap_or(i32::MAX), Rounding::HalfUp);
+    if rounded != *number {
+        tracing::warn!(scale, "/inserts-stream has rounded a number to the scale of its column");
+    }
+    rounded
+}
+
 #[cfg(test)]
 mod tests {
     use std::time::Duration;
@@ -432,12 +446,12 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_not_rounded_or_made_infinite() {
+    fn numbers_are_rounded_but_never_made_infinite() {
         let number = |text: &str| Json::Number(text.into());
         let price = SqlType::Decimal(4, 2);
         assert!(fits(&number("1e308"), &SqlType::Double));
         assert!(!fits(&number("1e999"), &SqlType::Double));
         assert!(!fits(&number("1e99999"), &price));
-        assert_eq!(expression(&number("1.239"), Some(&price)).to_string(), "1.239");
+        assert_eq!(expression(&number("1.239"), Some(&price)).to_string(), "1.24");
     }
 }

@@ -57,7 +57,7 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         }
         (Method::POST, ["query"]) => {
             let server = app.server().await?;
-            let format = media_types::for_query(request.headers())?;
+            let format = media_types::for_query(request.headers());
             let extras = requested_extras(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "ksql")?;
@@ -67,7 +67,7 @@ pub(super) async fn route(app: &Arc<App>, request: Request) -> Result<Response, 
         }
         (Method::POST, ["query-stream"]) => {
             let server = app.server().await?;
-            let format = media_types::for_query_stream(request.headers())?;
+            let format = media_types::for_query_stream(request.headers());
             let extras = requested_extras(&request);
             let (headers, body) = headers_and_body(request).await?;
             let statement = statement(&body, "sql")?;
