@@ -111,6 +111,9 @@ fn sql_routes_accept_every_media_type_of_ksqldb() {
         ("/inserts-stream", "*/*", DELIMITED, "{\"status\":\"ok\",\"seq\":0}\n"),
         ("/inserts-stream", DELIMITED, DELIMITED, "{\"status\":\"ok\",\"seq\":0}\n"),
         ("/inserts-stream", JSON, JSON, r#"[{"status":"ok","seq":0}]"#),
+        ("/inserts-stream", "text/html", DELIMITED, "{\"status\":\"ok\",\"seq\":0}\n"),
+        ("/query", "text/html", KSQL_JSON, objects),
+        ("/query-stream", "application/x-ndjson", DELIMITED, "}\n[\"a\"]\n"),
         ("/query", "*/*", KSQL_JSON, objects),
         ("/query", KSQL_JSON, KSQL_JSON, objects),
         ("/query", JSON, KSQL_JSON, objects),
@@ -128,7 +131,6 @@ fn sql_routes_accept_every_media_type_of_ksqldb() {
         let body = if path == "/inserts-stream" { row } else { query };
         let reply = send(address, &route, accept, body);
         assert!(reply.media_type == expected && reply.body.contains(part), "{accept}: {reply:?}");
-        assert_eq!(send(address, &route, "text/html", body).status, 406, "{route}");
     }
 }
 
@@ -147,16 +149,20 @@ fn inserts_take_the_columns_from_each_object() {
         json!({"key": "b", "v": 1}),
         json!(["c"]),
         json!({"\"K\"": "d", "rowoffset": 1, "rowtime": 6}),
+        json!({"v": 2, "rowtime": 7}),
     ]);
     let statuses: Vec<_> = acks.iter().map(|ack| &ack["status"]).collect();
-    assert_eq!(statuses, ["ok", "error", "error", "ok"], "{acks:?}");
+    assert_eq!(statuses, ["ok", "error", "error", "ok", "ok"], "{acks:?}");
     assert_eq!(acks[1]["message"], "Key field must be specified: K");
     let query = r#"{"sql":"SELECT k, v, n, ROWTIME AS t FROM s;"}"#;
-    let rows = until("both rows are readable", || {
+    let rows = until("the rows are readable", || {
         let reply = send(address, "POST /query-stream", JSON, query);
-        serde_json::from_str::<Vec<Value>>(&reply.body).ok().filter(|rows| rows.len() == 3)
+        serde_json::from_str::<Vec<Value>>(&reply.body).ok().filter(|rows| rows.len() == 4)
     });
-    assert_eq!(rows[1..], [json!(["a", 1, {"A": 2}, 5]), json!(["d", null, null, 6])]);
+    assert_eq!(
+        rows[1..],
+        [json!(["a", 1, {"A": 2}, 5]), json!(["d", null, null, 6]), json!([null, 2, null, 7])]
+    );
 }
 
 #[test]

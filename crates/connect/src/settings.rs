@@ -41,6 +41,8 @@ pub struct WorkerConfig {
     pub offset_flush_timeout: Duration,
     /// How long to wait for a task to stop.
     pub task_shutdown_timeout: Duration,
+    /// Whether validation runs the connector's checks against its external system.
+    pub validation_connects: bool,
     pub creates_topics: bool,
     /// `topic.tracking.enable`.
     pub tracks_topics: bool,
@@ -171,6 +173,7 @@ impl WorkerConfig {
             offset_flush_interval: settings.millis("offset.flush.interval.ms"),
             offset_flush_timeout: settings.millis("offset.flush.timeout.ms"),
             task_shutdown_timeout: settings.millis("task.shutdown.graceful.timeout.ms"),
+            validation_connects: settings.flag(worker_keys::VALIDATION_CONNECTS),
             creates_topics: settings.flag("topic.creation.enable"),
             tracks_topics: settings.flag("topic.tracking.enable"),
             override_policy: policy,

@@ -11,6 +11,8 @@ pub(crate) const BOOTSTRAP_SERVERS: &str = "bootstrap.servers";
 
 pub(crate) const PLUGIN_PATH: &str = "plugin.path";
 
+pub(crate) const VALIDATION_CONNECTS: &str = "ottla.validation.connect.enable";
+
 const NO_JVM: &str = "there is no JVM";
 const READS_ON: &str = "a worker continues as soon as it has read the config topic";
 
@@ -86,6 +88,12 @@ pub static COMMON_KEYS: &[Key] = &[
     )
     .rule(Rule::AnyItems)
     .or(""),
+    Key::new(
+        VALIDATION_CONNECTS,
+        Boolean,
+        "Whether the validation of a connector's configuration connects to the external system.",
+    )
+    .or("true"),
     Key::new(
         "config.providers",
         List,

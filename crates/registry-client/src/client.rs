@@ -85,13 +85,13 @@ pub enum ClientError {
 }
 
 impl ClientError {
-    /// Returns true if a retry may succeed, because the registry is unreachable or cannot reach its
-    /// brokers.
+    /// Returns true if a retry may succeed, because the registry is unreachable, limits its
+    /// request rate, or cannot reach its brokers.
     #[must_use]
     pub fn is_outage(&self) -> bool {
         match self {
             Self::Http(_) => true,
-            Self::Refused { code, .. } => (500..600).contains(&status_of(*code)),
+            Self::Refused { code, .. } => matches!(status_of(*code), 408 | 429 | 500..600),
             Self::Config(_) | Self::Response(_) => false,
         }
     }

@@ -320,7 +320,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
         }
         let writer = self
             .writer(topic, value.schema.as_ref())
-            .ok_or_else(|| ConnectError::retriable("the schema is not known yet"))?;
+            .ok_or_else(|| ConnectError::connect("the schema was not fetched beforehand"))?;
         let mut out = Vec::with_capacity(64);
         let path = self.format.path(value);
         let id = self
@@ -368,7 +368,7 @@ impl<F: Format> Converter for RegistryConverter<F> {
         let framed = self.split(topic, headers, bytes)?;
         let reader = self
             .reader(topic, framed.id)
-            .ok_or_else(|| ConnectError::retriable("the schema is not known yet"))?;
+            .ok_or_else(|| ConnectError::connect("the schema was not fetched beforehand"))?;
         let checked = reader.schema.check(header(headers, FAILED_RULE_HEADER));
         checked.map_err(|error| self.failed("deserialize", topic, &error))?;
         let (path, data) = self.format.split(framed)?;

@@ -76,8 +76,6 @@ class Worker(Process):
 
     def create(self, name: str, config: dict[str, str]) -> None:
         self.configs[name] = config
-        # The registry is unavailable while the node restarts.
-        config = config | {"errors.retry.timeout": str(PATIENCE * 1000), "errors.retry.delay.max.ms": "1000"}
         self.request("PUT", f"{name}/config", config)
 
     def delete(self, name: str) -> None:

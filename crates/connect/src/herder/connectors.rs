@@ -80,7 +80,7 @@ impl Herder {
         let name = name.and_then(|(_, name)| name.as_deref()).unwrap_or_default();
         let mut validation = self.validate_from(Origin::Request, name, submitted)?;
         // The errors include the restrictions on files and credentials, which apply to the checks too.
-        if validation.error_count() == 0 {
+        if validation.error_count() == 0 && self.context.config.validation_connects {
             let config = without_nulls(submitted.clone());
             for (setting, problem) in self.preflight(self.plugin(&config)?, name, &config).await {
                 validation.add_problem(&setting, problem);

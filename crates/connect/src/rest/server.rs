@@ -265,7 +265,10 @@ fn parse_signature(headers: &HeaderMap) -> Option<Signature> {
     Some(Signature { algorithm: algorithm?, value: value? })
 }
 
-/// Decodes the segments of a normalized path. Returns `None` if it is malformed or ambiguous.
+/// Decodes the segments of a normalized path. Returns `None` if it is malformed.
+///
+/// Kafka's server also rejects names such as `..` and `a/b`, although a connector can be created with
+/// them. Such a connector could never be deleted, so each segment is taken literally here.
 fn decode_path(path: &str) -> Option<Vec<String>> {
     let path = path.strip_prefix('/')?;
     if path.is_empty() {
@@ -277,12 +280,8 @@ fn decode_path(path: &str) -> Option<Vec<String>> {
             let digits = part.as_bytes().get(at + 1..at + 3);
             byte == b'%' && !digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_hexdigit))
         });
-        let is_ambiguous = decoded.is_empty()
-            || matches!(&*decoded, "." | "..")
-            || decoded
-                .chars()
-                .any(|character| matches!(character, '/' | '%' | '\\') || character.is_control());
-        (!is_broken && !is_ambiguous).then(|| decoded.into_owned())
+        let is_name = !decoded.is_empty() && !decoded.contains(char::is_control);
+        (!is_broken && is_name).then(|| decoded.into_owned())
     };
     path.split('/').map(part).collect()
 }
@@ -322,7 +321,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ambiguous_paths_are_rejected() {
+    fn a_path_can_name_every_connector_but_must_be_well_formed() {
         let parts = |path: &str| {
             decode_path(&PathRules::Connect.normalize(path)).map(|parts| parts.join("|"))
         };
@@ -332,9 +331,10 @@ mod tests {
             ("/connectors/a%20b;x=1/status", Some("connectors|a b|status")),
             ("//", None),
             ("/connectors//x", None),
-            ("/connectors/%2e%2e", None),
-            ("/connectors/a%2Fb", None),
-            ("/connectors/a%25", None),
+            ("/connectors/%2e%2e", Some("connectors|..")),
+            ("/connectors/a%2Fb", Some("connectors|a/b")),
+            ("/connectors/a%25", Some("connectors|a%")),
+            ("/connectors/a%0a", None),
             ("/connectors/a%zz", None),
             ("/connectors/%ff", None),
         ] {

@@ -1,4 +1,7 @@
 //! Error handling for failed records (`errors.*`): retries, tolerance and logging.
+//!
+//! A retriable error, such as an outage of the schema registry, says nothing about the record. Unlike
+//! in Kafka, it is therefore retried indefinitely unless the user has set `errors.retry.timeout`.
 
 use std::fmt;
 use std::time::Duration;
@@ -72,8 +75,17 @@ impl fmt::Display for FailedRecord<'_> {
 /// The initial retry backoff, which doubles after each attempt.
 const DELAY_MIN: Duration = Duration::from_millis(300);
 
+/// The longest default backoff if `errors.retry.timeout` is not set, so that a task continues soon
+/// after an outage.
+const OUTAGE_DELAY_MAX_MS: i64 = 5000;
+
 /// The subject of the warning about a converter or transform that is being retried.
-const RETRY: &str = "record processing";
+pub const RETRY: &str = "record processing";
+
+/// Reports that a record waits for a retry, until [`RETRY`] is resolved.
+pub fn report_retry(error: &ConnectError) {
+    retrying(RETRY, format!("cannot process a record, will retry: {}", with_causes(error)));
+}
 
 /// Formats an error and its causes on one line, without the exception classes.
 pub fn with_causes(error: &ConnectError) -> String {
@@ -92,6 +104,8 @@ pub struct ErrorPolicy {
     /// `None` retries indefinitely.
     retry_timeout: Option<Duration>,
     retry_delay_max: Duration,
+    /// Whether the caller, rather than this policy, retries indefinitely.
+    defers_retries: bool,
     pub tolerates_all: bool,
     dead_letter_topic: Option<String>,
     logs: bool,
@@ -101,18 +115,19 @@ pub struct ErrorPolicy {
 impl ErrorPolicy {
     /// Reads an already validated configuration.
     pub fn new(config: &Properties) -> Self {
-        let number = |key: &str, default: i64| {
-            config.get(key).and_then(|value| value.trim().parse().ok()).unwrap_or(default)
-        };
+        let number = |key: &str| config.get(key).and_then(|value| value.trim().parse::<i64>().ok());
         let flag = |key: &str| {
             config.get(key).is_some_and(|value| value.trim().eq_ignore_ascii_case("true"))
         };
-        let timeout = u64::try_from(number("errors.retry.timeout", 0)).ok();
+        let timeout_ms = number("errors.retry.timeout");
+        let default_delay_ms = if timeout_ms.is_some() { 60_000 } else { OUTAGE_DELAY_MAX_MS };
+        let delay_max_ms = number("errors.retry.delay.max.ms").unwrap_or(default_delay_ms);
         Self {
-            retry_timeout: timeout.map(Duration::from_millis),
-            retry_delay_max: Duration::from_millis(
-                number("errors.retry.delay.max.ms", 60_000).max(0).unsigned_abs(),
-            ),
+            retry_timeout: timeout_ms
+                .and_then(|ms| u64::try_from(ms).ok())
+                .map(Duration::from_millis),
+            retry_delay_max: Duration::from_millis(delay_max_ms.max(0).unsigned_abs()),
+            defers_retries: false,
             tolerates_all: config
                 .get("errors.tolerance")
                 .is_some_and(|value| value.trim() == "all"),
@@ -123,6 +138,12 @@ impl ErrorPolicy {
             logs: flag("errors.log.enable"),
             logs_records: flag("errors.log.include.messages"),
         }
+    }
+
+    /// Makes the policy return a retriable error instead of retrying it indefinitely. A sink must
+    /// keep polling while it waits, or it leaves its group.
+    pub fn deferring_retries(self) -> Self {
+        Self { defers_retries: self.retry_timeout.is_none(), ..self }
     }
 
     /// Counts a failed record as skipped if errors are tolerated, and logs it if
@@ -170,7 +191,8 @@ impl ErrorPolicy {
     /// `Ok(None)` if the operation failed and the record is skipped.
     ///
     /// # Errors
-    /// Fails if the operation failed and errors are not tolerated.
+    /// Fails if the operation failed and errors are not tolerated. Only a
+    /// [deferred](Self::deferring_retries) error is retriable.
     pub async fn attempt<T>(
         &self,
         stage: Stage,
@@ -190,6 +212,19 @@ impl ErrorPolicy {
                 Err(next_error) => error = next_error,
             }
         }
+        self.give_up(stage, class, error, report)
+    }
+
+    fn give_up<T>(
+        &self,
+        stage: Stage,
+        class: &str,
+        error: ConnectError,
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> Result<Option<T>, ConnectError> {
+        if self.defers_retries && error.is_retriable() {
+            return Err(error);
+        }
         report(RecordFailure { stage, class, error: &error });
         self.tolerate(error).map(|()| None)
     }
@@ -206,24 +241,27 @@ impl ErrorPolicy {
         }
     }
 
-    /// Runs an asynchronous fetch, retrying retriable errors until the retry timeout. `fetch` returns
-    /// `None` if there is nothing to fetch.
+    /// Like [`attempt`](Self::attempt), for an asynchronous fetch that a conversion needs. `fetch`
+    /// returns `None` if there is nothing to fetch.
     ///
     /// # Errors
-    /// Returns the last error.
-    pub async fn retry<'a>(
+    /// The same as for `attempt`.
+    pub async fn prepare<'a>(
         &self,
+        stage: Stage,
+        class: &str,
         fetch: impl Fn() -> Option<BoxFuture<'a, Result<(), ConnectError>>>,
-    ) -> Result<(), ConnectError> {
-        let Some(mut pending) = fetch() else { return Ok(()) };
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> Result<Option<()>, ConnectError> {
+        let Some(mut pending) = fetch() else { return Ok(Some(())) };
         let mut retry_budget = RetryBudget::new(self);
         loop {
-            match pending.await {
-                Err(error) if retry_budget.back_off(&error).await => {}
-                result => return result,
+            let Err(error) = pending.await else { return Ok(Some(())) };
+            if !retry_budget.back_off(&error).await {
+                return self.give_up(stage, class, error, report);
             }
-            let Some(next_error) = fetch() else { return Ok(()) };
-            pending = next_error;
+            let Some(next) = fetch() else { return Ok(Some(())) };
+            pending = next;
         }
     }
 }
@@ -247,10 +285,10 @@ impl<'a> RetryBudget<'a> {
         let delay = self.backoff.next_delay();
         let timeout = self.policy.retry_timeout;
         let is_over = timeout.is_some_and(|timeout| self.started_at.elapsed() + delay > timeout);
-        if !error.is_retriable() || is_over {
+        if !error.is_retriable() || is_over || self.policy.defers_retries {
             return false;
         }
-        retrying(RETRY, format!("cannot process a record, will retry: {}", with_causes(error)));
+        report_retry(error);
         sleep(delay).await;
         true
     }
@@ -258,7 +296,9 @@ impl<'a> RetryBudget<'a> {
 
 impl Drop for RetryBudget<'_> {
     fn drop(&mut self) {
-        resolve(RETRY);
+        if !self.policy.defers_retries {
+            resolve(RETRY);
+        }
     }
 }
 
@@ -286,6 +326,27 @@ mod tests {
         let skipped =
             retrying.attempt(Stage::KeyConverter, "C", failing, &mut |_| reported += 1).await;
         assert_eq!((skipped, reported), (Ok(None), 1));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn an_outage_skips_a_record_only_after_an_explicit_timeout() {
+        let tolerant = ("errors.tolerance", "all");
+        for (policy, expected) in [
+            (policy(&[]), Ok(Some(()))),
+            (policy(&[tolerant]), Ok(Some(()))),
+            (policy(&[tolerant]).deferring_retries(), Err(ConnectError::retriable("down"))),
+            (policy(&[tolerant, ("errors.retry.timeout", "0")]).deferring_retries(), Ok(None)),
+        ] {
+            let end = Instant::now() + Duration::from_hours(1);
+            let fetch = || {
+                let failure = std::future::ready(Err(ConnectError::retriable("down")));
+                (Instant::now() < end).then(|| Box::pin(failure) as BoxFuture<'_, _>)
+            };
+            assert_eq!(
+                policy.prepare(Stage::KeyConverter, "C", fetch, &mut |_| ()).await,
+                expected
+            );
+        }
     }
 
     #[tokio::test(start_paused = true)]

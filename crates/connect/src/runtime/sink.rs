@@ -1,7 +1,7 @@
 //! The sink task loop: consumes, converts, transforms and delivers records, then commits the
 //! offsets that the sink reports as committable.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -21,7 +21,9 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::dead_letters::DeadLetterQueue;
-use super::errors::{ErrorPolicy, FailedRecord, RecordFailure, Stage, with_causes};
+use super::errors::{
+    ErrorPolicy, FailedRecord, RETRY, RecordFailure, Stage, report_retry, with_causes,
+};
 use super::positions::{with_positions, with_stage};
 use super::reporter::Reporter;
 use super::stages::Stages;
@@ -78,6 +80,8 @@ struct SinkRunner {
     dead_letters: Option<DeadLetterQueue>,
     consumer: Consumer,
     delivered: Delivered,
+    /// Polled records that wait for a converter, for example until the schema registry is back.
+    unconverted: VecDeque<ConsumerRecord>,
     /// Records that the sink has not accepted yet.
     batch: Vec<ConnectRecord>,
     /// The original consumed record for each record in `batch`.
@@ -126,11 +130,12 @@ pub async fn run(
         consumer.resume_lost_positions_at_log_start();
     }
     let mut run = SinkRunner {
-        policy: ErrorPolicy::new(&config),
+        policy: ErrorPolicy::new(&config).deferring_retries(),
         stages,
         dead_letters,
         consumer,
         delivered,
+        unconverted: VecDeque::new(),
         batch: Vec::new(),
         origins: Vec::new(),
         reached: BTreeMap::new(),
@@ -215,10 +220,10 @@ impl SinkRunner {
                 TaskTarget::Run | TaskTarget::Pause => reporter.reached(target),
             }
             loop {
-                self.set_paused(target == TaskTarget::Pause || !self.batch.is_empty())?;
-                // While the sink is not accepting records, poll with paused partitions to stay in
-                // the group.
-                let timeout = if self.batch.is_empty() { POLL_TIMEOUT } else { RETRY_BACKOFF };
+                // While records are waiting, poll with paused partitions to stay in the group.
+                let is_waiting = !self.batch.is_empty() || !self.unconverted.is_empty();
+                self.set_paused(target == TaskTarget::Pause || is_waiting)?;
+                let timeout = if is_waiting { RETRY_BACKOFF } else { POLL_TIMEOUT };
                 let polled = tokio::select! {
                     biased;
                     changed = target_receiver.changed() => match changed {
@@ -282,6 +287,7 @@ impl SinkRunner {
         let mut origins = self.origins.iter().map(is_read);
         self.batch.retain(|_| origins.next().unwrap_or(false));
         self.origins.retain(is_read);
+        self.unconverted.retain(is_read);
         let lost: Vec<SinkPartition> =
             self.assigned.iter().filter(|key| !is_kept(key)).map(to_sink_partition).collect();
         let is_new =
@@ -338,7 +344,7 @@ impl SinkRunner {
         Ok(())
     }
 
-    /// Converts and transforms the polled records.
+    /// Converts and transforms the polled records, up to one that must wait for a retry.
     async fn convert_records(
         &mut self,
         sink: &mut dyn SinkTask,
@@ -348,19 +354,17 @@ impl SinkRunner {
         // Records from the same partition are consecutive.
         let mut last: Option<(TopicPartition, i64)> = None;
         let mut topic_id = None;
-        for record in polled {
-            match &mut last {
-                Some((key, next)) if is_in_partition(&record, key) => *next = record.offset + 1,
-                _ => {
-                    let key = record.topic_partition();
-                    topic_id = self.consumer.topic_id(&key);
-                    if let Some(id) = topic_id
-                        && self.topic_ids.insert(key.clone(), id) != Some(id)
-                    {
-                        sink.topic_identified(&to_sink_partition(&key), &id.to_string());
-                    }
-                    self.reached.extend(last.replace((key, record.offset + 1)));
+        self.unconverted.extend(polled);
+        while let Some(record) = self.unconverted.pop_front() {
+            if last.as_ref().is_none_or(|(key, _)| !is_in_partition(&record, key)) {
+                let key = record.topic_partition();
+                topic_id = self.consumer.topic_id(&key);
+                if let Some(id) = topic_id
+                    && self.topic_ids.insert(key.clone(), id) != Some(id)
+                {
+                    sink.topic_identified(&to_sink_partition(&key), &id.to_string());
                 }
+                self.reached.extend(last.replace((key, record.offset)));
             }
             let task = &self.id;
             let policy = &self.policy;
@@ -383,6 +387,16 @@ impl SinkRunner {
                 Ok(None) => Ok(None),
                 Err(error) => Err(error),
             };
+            if let Err(error) = &transformed
+                && error.is_retriable()
+            {
+                report_retry(error);
+                self.unconverted.push_front(record);
+                break;
+            }
+            if let Some((_, next)) = &mut last {
+                *next = record.offset + 1;
+            }
             let transformed = transformed.map_err(|error| {
                 let error = match failed {
                     Some((stage, class)) => with_stage(error, stage.name(), &class),
@@ -396,6 +410,9 @@ impl SinkRunner {
             }
         }
         self.reached.extend(last);
+        if self.unconverted.is_empty() {
+            resolve(RETRY);
+        }
         match &self.dead_letters {
             Some(dead_letters) if !dlq_records.is_empty() => dead_letters.write(dlq_records).await,
             _ => Ok(()),

@@ -15,30 +15,42 @@ use crate::settings::with_prefix;
 
 /// A converter with its class.
 struct NamedConverter {
+    stage: Stage,
     class: &'static str,
     converter: Box<dyn Converter>,
 }
 
 impl NamedConverter {
-    /// Fetches what the converter needs for a value, such as its schema.
-    async fn before_writing(
+    /// Fetches what the converter needs for a value, such as its schema, and converts the value.
+    async fn write(
         &self,
         policy: &ErrorPolicy,
         topic: &str,
+        headers: &mut Vec<TopicHeader>,
         value: &SchemaAndValue,
-    ) -> Result<(), ConnectError> {
-        policy.retry(|| self.converter.prepare_to_bytes(topic, value)).await
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> StageResult<Option<Bytes>> {
+        let Self { stage, class, converter } = self;
+        let fetch = || converter.prepare_to_bytes(topic, value);
+        let Some(()) = policy.prepare(*stage, class, fetch, report).await? else { return Ok(None) };
+        let convert = || converter.to_bytes_with_headers(topic, headers, value);
+        policy.attempt(*stage, class, convert, report).await
     }
 
-    async fn before_reading(
+    /// The reverse of [`write`](Self::write).
+    async fn read(
         &self,
         policy: &ErrorPolicy,
         topic: &str,
         headers: &[TopicHeader],
         bytes: Option<&Bytes>,
-    ) -> Result<(), ConnectError> {
-        let prepare = || self.converter.prepare_to_value_with_headers(topic, headers, bytes);
-        policy.retry(prepare).await
+        report: &mut impl FnMut(RecordFailure<'_>),
+    ) -> StageResult<SchemaAndValue> {
+        let Self { stage, class, converter } = self;
+        let fetch = || converter.prepare_to_value_with_headers(topic, headers, bytes);
+        let Some(()) = policy.prepare(*stage, class, fetch, report).await? else { return Ok(None) };
+        let convert = || converter.to_value_with_headers(topic, headers, bytes);
+        policy.attempt(*stage, class, convert, report).await
     }
 }
 
@@ -76,9 +88,9 @@ impl Stages {
     pub fn new(context: &Context, config: &Properties) -> Result<Stages, ConnectError> {
         Ok(Stages {
             steps: steps(config)?,
-            key: converter(context, config, "key")?,
-            value: converter(context, config, "value")?,
-            headers: converter(context, config, "header")?,
+            key: converter(context, config, Stage::KeyConverter, "key")?,
+            value: converter(context, config, Stage::ValueConverter, "value")?,
+            headers: converter(context, config, Stage::HeaderConverter, "header")?,
         })
     }
 
@@ -131,20 +143,9 @@ impl Stages {
             let Some(value) = bytes else { return Ok(None) };
             headers.push(TopicHeader { key: header.key.clone().into(), value });
         }
-        let ready = self.key.before_writing(policy, topic, &record.key).await;
-        let mut convert = || {
-            ready.clone()?;
-            self.key.converter.to_bytes_with_headers(topic, &mut headers, &record.key)
-        };
-        let key = policy.attempt(Stage::KeyConverter, self.key.class, &mut convert, report).await?;
+        let key = self.key.write(policy, topic, &mut headers, &record.key, report).await?;
         let Some(key) = key else { return Ok(None) };
-        let ready = self.value.before_writing(policy, topic, &record.value).await;
-        let mut convert = || {
-            ready.clone()?;
-            self.value.converter.to_bytes_with_headers(topic, &mut headers, &record.value)
-        };
-        let value =
-            policy.attempt(Stage::ValueConverter, self.value.class, &mut convert, report).await?;
+        let value = self.value.write(policy, topic, &mut headers, &record.value, report).await?;
         let header = |TopicHeader { key, value }| RecordHeader { key, value };
         let headers = headers.into_iter().map(header).collect();
         Ok(value.map(|value| Converted { key, value, headers }))
@@ -166,22 +167,10 @@ impl Stages {
             value: header.value.clone(),
         };
         let raw_headers: Vec<TopicHeader> = record.headers.iter().map(header).collect();
-        let bytes = record.key.as_ref();
-        let ready = self.key.before_reading(policy, topic, &raw_headers, bytes).await;
-        let convert = || {
-            ready.clone()?;
-            self.key.converter.to_value_with_headers(topic, &raw_headers, bytes)
-        };
-        let key = policy.attempt(Stage::KeyConverter, self.key.class, convert, report).await?;
+        let key = self.key.read(policy, topic, &raw_headers, record.key.as_ref(), report).await?;
         let Some(key) = key else { return Ok(None) };
-        let bytes = record.value.as_ref();
-        let ready = self.value.before_reading(policy, topic, &raw_headers, bytes).await;
-        let convert = || {
-            ready.clone()?;
-            self.value.converter.to_value_with_headers(topic, &raw_headers, bytes)
-        };
         let value =
-            policy.attempt(Stage::ValueConverter, self.value.class, convert, report).await?;
+            self.value.read(policy, topic, &raw_headers, record.value.as_ref(), report).await?;
         let Some(value) = value else { return Ok(None) };
         let mut headers = Vec::with_capacity(record.headers.len());
         for header in &record.headers {
@@ -206,6 +195,7 @@ impl Stages {
 fn converter(
     context: &Context,
     config: &Properties,
+    stage: Stage,
     side: &str,
 ) -> Result<NamedConverter, ConnectError> {
     let name = format!("{side}.converter");
@@ -219,7 +209,7 @@ fn converter(
         .ok_or_else(|| ConnectError::unknown_class(&name, class))?;
     let mut properties = with_prefix(source, &format!("{name}."));
     properties.insert("converter.type".to_owned(), side.to_owned());
-    Ok(NamedConverter { class: plugin.class, converter: plugin.create(&properties)? })
+    Ok(NamedConverter { stage, class: plugin.class, converter: plugin.create(&properties)? })
 }
 
 fn steps(config: &Properties) -> Result<Vec<Step>, ConnectError> {

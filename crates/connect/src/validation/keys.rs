@@ -188,7 +188,8 @@ fn shared(worker: Option<&Properties>) -> Vec<ConfigKey> {
             LongType,
             Some,
             "How long to retry a failed operation, in milliseconds. Use -1 to retry \
-             indefinitely or 0 to disable retries.",
+             indefinitely or 0 to disable retries. If it is not set, the task waits \
+             indefinitely for an unavailable schema registry.",
         )
         .or("0")
         .shown(ERRORS, 1, Medium, "Retry Timeout for Errors"),

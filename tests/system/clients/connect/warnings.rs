@@ -177,3 +177,24 @@ fn preflight_checks_see_stored_offsets_and_run_only_for_valid_configurations() {
     }
     runtime.block_on(worker.stop());
 }
+
+#[test]
+fn validation_can_stay_offline_and_every_connector_can_be_deleted() {
+    let node = Node::start();
+    let directory = TempDir::new().unwrap();
+    let worker =
+        Worker::start(&node, directory.path(), &["ottla.validation.connect.enable=false"], &[]);
+    let config = json!({
+        "name": "..", "connector.class": "Postgres", "topic.prefix": "p", "database.user": "u",
+        "database.dbname": "d", "database.hostname": directory.path(),
+    });
+    let path = "/connector-plugins/Postgres/config/validate";
+    let (_, response) = worker.send("PUT", path, Some(&config.to_string()));
+    assert!(response.contains(r#""error_count":0"#), "{response}");
+
+    let creation = json!({"name": "..", "config": config}).to_string();
+    for name in ["%2E%2E", ".."] {
+        assert_eq!(worker.send("POST", "/connectors", Some(&creation)).0, 201);
+        assert_eq!(worker.send("DELETE", &format!("/connectors/{name}"), None).0, 204);
+    }
+}
