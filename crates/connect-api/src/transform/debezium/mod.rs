@@ -12,7 +12,7 @@ pub use logical_table::{
 pub use new_state::{config as new_state_config, create as create_new_state};
 pub use outbox::{config as outbox_config, create as create_outbox};
 
-use crate::config::{ConfigKey, ConfigType, ConfigValue, invalid};
+use crate::config::{ConfigKey, ConfigType, ConfigValue, Settings, invalid};
 use crate::data::{Schema, Struct, Value};
 use crate::record::ConnectRecord;
 
@@ -39,6 +39,11 @@ fn row<'a>(event: &'a Struct, name: &str) -> Option<&'a Struct> {
 fn field<'a>(row: &'a Struct, name: &str) -> Option<(&'a Schema, &'a Value)> {
     let (index, schema) = row.schema.field(name)?;
     Some((schema, row.values.get(index)?))
+}
+
+/// Returns an enumerated setting in lowercase, because Debezium ignores its case.
+fn mode(settings: &Settings, name: &str) -> String {
+    settings.string(name).to_ascii_lowercase()
 }
 
 /// Defines an unsupported Debezium setting that is rejected, because ignoring it would change the

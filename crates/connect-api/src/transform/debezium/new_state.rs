@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{event, operation, row, unsupported_setting};
+use super::{event, mode, operation, row, unsupported_setting};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, Importance, Properties, checks};
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::error::ConnectError;
@@ -10,6 +10,7 @@ use crate::record::{ConnectRecord, Header};
 use crate::transform::Transform;
 use crate::transform::side::{Side, field_value};
 
+const MODE: &str = "delete.tombstone.handling.mode";
 const DELETIONS: [&str; 5] =
     ["drop", "tombstone", "delete-to-tombstone", "rewrite", "rewrite-with-tombstone"];
 const DELETED: &str = "__deleted";
@@ -18,9 +19,9 @@ pub fn config() -> ConfigDef {
     let key = |name, text| ConfigKey::new(name, ConfigType::String, text);
     let list = |name, text| ConfigKey::new(name, ConfigType::List, text).or("");
     ConfigDef::new([
-        key("delete.tombstone.handling.mode", "How to handle delete events and their tombstones.")
+        key(MODE, "How to handle delete events and their tombstones.")
             .or("tombstone")
-            .check(|name, value| checks::one_of(name, value, &DELETIONS)),
+            .check(|name, value| checks::one_of_any_case(name, value, &DELETIONS)),
         list(
             "add.fields",
             "Event fields to add to the row, such as op, table, source.ts_ms or lsn:position.",
@@ -42,7 +43,9 @@ pub fn config() -> ConfigDef {
         )
         .or("")
         .importance(Importance::Low)
-        .check(|name, value| checks::one_of(name, value, &["", "drop", "rewrite", "none"])),
+        .check(|name, value| {
+            checks::one_of_any_case(name, value, &["", "drop", "rewrite", "none"])
+        }),
         key("drop.tombstones", "Superseded by delete.tombstone.handling.mode.")
             .or("")
             .importance(Importance::Low),
@@ -119,13 +122,17 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
         let items = settings.list(name).iter().filter(|item| !item.is_empty());
         items.map(|item| AddedField::new(&prefix, item)).collect()
     };
-    let former = (settings.string("delete.handling.mode"), settings.string("drop.tombstones"));
-    let drops_tombstones = !former.1.eq_ignore_ascii_case("false");
-    let mode = match (former.0.as_str(), former.1.as_str()) {
-        ("", "") => settings.string("delete.tombstone.handling.mode"),
-        ("rewrite", _) if drops_tombstones => "rewrite".to_owned(),
-        ("rewrite", _) => "rewrite-with-tombstone".to_owned(),
-        ("none", _) => "tombstone".to_owned(),
+    let former_mode = mode(&settings, "delete.handling.mode");
+    let former_drops = settings.string("drop.tombstones");
+    let drops_tombstones = !former_drops.eq_ignore_ascii_case("false");
+    // As in Debezium, the superseded settings apply only without their successor.
+    let is_superseded =
+        properties.contains_key(MODE) || (former_mode.is_empty() && former_drops.is_empty());
+    let mode = match former_mode.as_str() {
+        _ if is_superseded => mode(&settings, MODE),
+        "rewrite" if drops_tombstones => "rewrite".to_owned(),
+        "rewrite" => "rewrite-with-tombstone".to_owned(),
+        "none" => "tombstone".to_owned(),
         _ if drops_tombstones => "drop".to_owned(),
         _ => "delete-to-tombstone".to_owned(),
     };
@@ -325,6 +332,9 @@ mod tests {
                 .and_then(|one| one.value.schema);
             assert_eq!(schema.is_some(), has_schema, "{mode}");
         }
+        let both = [(MODE, "REWRITE"), ("drop.tombstones", "true")];
+        let marked = shown(&*create(CLASS, &both).expect("valid"), deletion());
+        assert_eq!(marked, text("Struct{id=1,note=old,__deleted=true}"));
         // The legacy settings still appear in copied configurations.
         let former = [("delete.handling.mode", "rewrite"), ("drop.tombstones", "false")];
         let former = create(CLASS, &former).expect("valid");

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use fancy_regex::Regex;
 
 use super::payload::PayloadReader;
-use super::{event, field, operation, row, unsupported_setting};
+use super::{event, field, mode, operation, row, unsupported_setting};
 use crate::config::{ConfigDef, ConfigKey, ConfigType, ConfigValue, Properties, checks, invalid};
 use crate::data::{Field, Schema, SchemaAndValue, SchemaType, Struct, Value};
 use crate::error::ConnectError;
@@ -49,7 +49,7 @@ pub fn config() -> ConfigDef {
             "How to handle a missing additional column: error or ignore.",
         )
         .or("error")
-        .check(|name, value| checks::one_of(name, value, &["error", "ignore"])),
+        .check(|name, value| checks::one_of_any_case(name, value, &["error", "ignore"])),
         key(
             "table.fields.additional.error.on.missing",
             "Superseded by table.field.additional.missing: true or false.",
@@ -61,20 +61,20 @@ pub fn config() -> ConfigDef {
             "How to handle nulls in a JSON payload: ignore, or optional_bytes to keep them.",
         )
         .or("ignore")
-        .check(|name, value| checks::one_of(name, value, &["ignore", "optional_bytes"])),
+        .check(|name, value| checks::one_of_any_case(name, value, &["ignore", "optional_bytes"])),
         key(
             "table.json.payload.empty.array.behavior",
             "How to handle empty arrays in a JSON payload: ignore or optional_string.",
         )
         .or("ignore")
-        .check(|name, value| checks::one_of(name, value, &["ignore", "optional_string"])),
+        .check(|name, value| checks::one_of_any_case(name, value, &["ignore", "optional_string"])),
         flag("route.tombstone.on.empty.payload", "Write a tombstone for an empty payload."),
         key(
             "table.op.invalid.behavior",
             "How to handle an update to the outbox table: warn, error or fatal.",
         )
         .or("warn")
-        .check(|name, value| checks::one_of(name, value, &["warn", "error", "fatal"])),
+        .check(|name, value| checks::one_of_any_case(name, value, &["warn", "error", "fatal"])),
         unsupported_setting("table.field.event.schema.version"),
     ])
 }
@@ -141,15 +141,15 @@ pub fn create(_side: Side, properties: &Properties) -> Result<Box<dyn Transform>
             .iter()
             .filter_map(|item| placement(item))
             .collect(),
-        needs_all: settings.string("table.field.additional.missing") == "error"
-            && settings.string("table.fields.additional.error.on.missing") != "false",
+        needs_all: mode(&settings, "table.field.additional.missing") == "error"
+            && mode(&settings, "table.fields.additional.error.on.missing") != "false",
         json: settings.flag("table.expand.json.payload").then(|| PayloadReader {
-            keeps_nulls: settings.string("table.json.payload.null.behavior") != "ignore",
-            keeps_empty_arrays: settings.string("table.json.payload.empty.array.behavior")
+            keeps_nulls: mode(&settings, "table.json.payload.null.behavior") != "ignore",
+            keeps_empty_arrays: mode(&settings, "table.json.payload.empty.array.behavior")
                 != "ignore",
         }),
         has_tombstones: settings.flag("route.tombstone.on.empty.payload"),
-        rejects_updates: settings.string("table.op.invalid.behavior") == "fatal",
+        rejects_updates: mode(&settings, "table.op.invalid.behavior") == "fatal",
     }))
 }
 
