@@ -484,6 +484,8 @@ fn is_string_or_null(json: &Json) -> bool {
 
 /// Converts the number of a [`DecodeStep::Date`], [`DecodeStep::Time`] or [`DecodeStep::Timestamp`] to days or microseconds.
 pub fn temporal_value(step: &DecodeStep, number: i64) -> Result<Value, RowError> {
+    /// The PostgreSQL source's number for the date `-infinity`, which lies in the far future.
+    const NEGATIVE_INFINITY_DAYS: i64 = 2_146_033_980;
     let out_of_range = |name| RowError::OutOfRange { number, name };
     match step {
         DecodeStep::Time(unit) => {
@@ -495,6 +497,7 @@ pub fn temporal_value(step: &DecodeStep, number: i64) -> Result<Value, RowError>
             let infinity = if number < 0 { -i64::MAX } else { i64::MAX };
             Ok(Value::Long(unit.to_micros(number).unwrap_or(infinity)))
         }
+        _ if number == NEGATIVE_INFINITY_DAYS => Ok(Value::Int(-i32::MAX)),
         _ => i32::try_from(number).map(Value::Int).map_err(|_| out_of_range("date")),
     }
 }

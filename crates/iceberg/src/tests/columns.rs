@@ -109,6 +109,17 @@ fn avro_types_become_columns() {
 }
 
 #[test]
+fn postgresqls_infinite_dates_keep_their_order() {
+    let mut fixture = schema_fixture();
+    let date = json!({"type": "int", "connect.name": "io.debezium.time.Date"});
+    let schema = record("Row", &[("first", date.clone()), ("last", date)]);
+    let prefix = fixture.register(SchemaType::Avro, &schema.to_string());
+    fixture.send_parts(&[&prefix, &longs(&[2_146_033_980, 2_146_033_979])]);
+    fixture.commit();
+    assert_eq!(fixture.values(), json!([{"first": -i32::MAX, "last": 2_146_033_979}]));
+}
+
+#[test]
 fn protobuf_types_become_columns() {
     let text = r#"syntax = "proto3";
         import "google/protobuf/timestamp.proto"; import "google/protobuf/wrappers.proto"; import "google/protobuf/struct.proto";
