@@ -12,7 +12,7 @@ use ottla_connect_api::{
     BoxFuture, ConnectError, Connector, SourceConnector, SourceOffsets, SourceRecord, SourceTask,
 };
 use ottla_connectors_common::descriptor;
-use ottla_connectors_common::keys::unsupported;
+use ottla_connectors_common::keys::{text, warn_if_set};
 use tokio::time::Instant;
 
 const TOPIC: &str = "kafka.topic";
@@ -20,6 +20,7 @@ const QUICKSTART: &str = "quickstart";
 const RATE: &str = "records.per.second";
 const COUNT: &str = "iterations";
 const QUICKSTARTS: [&str; 3] = ["clickstream", "orders", "pageviews"];
+const SCHEMA_SETTINGS: [&str; 3] = ["schema.filename", "schema.string", "schema.keyfield"];
 
 /// The maximum number of records in a batch.
 const BATCH_MAX: u64 = 1000;
@@ -34,7 +35,9 @@ impl Connector for Datagen {
     );
 
     fn config(&self) -> ConfigDef {
-        ConfigDef::new([
+        let ignored = SCHEMA_SETTINGS
+            .map(|name| text(name, "Has no effect: quickstart determines the schema and the key."));
+        let keys = [
             ConfigKey::new(TOPIC, ConfigType::String, "Topic to write the records to.")
                 .importance(Importance::High)
                 .check(checks::non_empty),
@@ -55,10 +58,8 @@ impl Connector for Datagen {
                 "Total number of records for each task, or -1 for no limit.",
             )
             .or("-1"),
-            unsupported!("schema.filename", "only the schemas of quickstart are available"),
-            unsupported!("schema.string", "only the schemas of quickstart are available"),
-            unsupported!("schema.keyfield", "quickstart determines the key"),
-        ])
+        ];
+        ConfigDef::new(keys.into_iter().chain(ignored))
     }
 
     fn task_configs(
@@ -83,6 +84,9 @@ impl SourceConnector for Datagen {
     ) -> BoxFuture<'a, Result<Box<dyn SourceTask>, ConnectError>> {
         Box::pin(async move {
             let settings = self.config().parse(config)?;
+            for name in SCHEMA_SETTINGS {
+                warn_if_set(&settings, name, "quickstart determines the schema and the key");
+            }
             let id = config.get("task.id").and_then(|id| id.parse().ok()).unwrap_or(0);
             let partition = Json::object([("task.id", Json::Integer(id))]);
             let next = offsets

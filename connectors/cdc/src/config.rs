@@ -7,11 +7,13 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connect_api::json::Json;
 use ottla_connect_warnings as warnings;
+use ottla_connectors_common::keys::warn_if_set;
 use ottla_connectors_common::tolerance::Tolerance;
 
 use crate::envelope::Operation;
-use crate::filters::{Filter, KeyColumns, NamePatterns};
-use crate::keys::{CONVERTING_FAILURES, KEY_COLUMNS, PROCESSING_FAILURES, SELECTS, mode};
+use crate::filters::{Filter, NamePatterns};
+use crate::key_columns::KeyColumns;
+use crate::keys::{CONVERTING_FAILURES, POST_PROCESSORS, PROCESSING_FAILURES, SELECTS, mode};
 use crate::masks::Masks;
 use crate::metadata;
 use crate::naming::{Adjustment, Naming, topic_name};
@@ -64,6 +66,9 @@ impl CdcConfig {
         let number = |name: &str| settings.number(name).unwrap_or(0).max(0).unsigned_abs();
         let millis = |name: &str| Duration::from_millis(number(name));
         metadata::warn_if_requested(settings);
+        let reason = "Java classes cannot run. On PostgreSQL, REPLICA IDENTITY FULL provides \
+                      unchanged TOAST values without reselecting them";
+        warn_if_set(settings, POST_PROCESSORS, reason);
         Ok(CdcConfig {
             name: settings.string("topic.prefix"),
             naming: Naming {
@@ -77,7 +82,7 @@ impl CdcConfig {
             has_tombstones: settings.flag("tombstones.on.delete"),
             skipped: skipped_operations(settings),
             masks: Masks::new(properties)?,
-            keys: KeyColumns::new(&settings.string(KEY_COLUMNS))?,
+            keys: KeyColumns::new(settings)?,
             tolerance: Tolerance::new(properties, &[CONVERTING_FAILURES, PROCESSING_FAILURES]),
             selects: selects(settings, properties)?,
             snapshot_tables: NamePatterns::new(
@@ -117,6 +122,18 @@ impl CdcConfig {
         self.skipped.iter().any(|letter| letter == operation.code())
     }
 
+    /// Warns about the custom statements that apply to none of the qualified table names that a
+    /// snapshot reads.
+    pub fn check_selects(&self, tables: &[String]) {
+        for name in self.selects.keys().filter(|name| !tables.contains(name)) {
+            let message = format!(
+                "{SELECTS} lists {name}, but the snapshot reads no such table; hint: check the \
+                 name and its case"
+            );
+            warnings::warn(&message, &message);
+        }
+    }
+
     /// Checks the number of captured tables against `guardrail.collections.max`.
     ///
     /// # Errors
@@ -154,13 +171,15 @@ fn selects(
     let tables = settings.list(SELECTS).iter().filter(|table| !table.is_empty());
     let select = |table: &String| {
         let key = format!("{SELECTS}.{table}");
+        let name = table.replace(['"', '`'], "");
         let select = properties
             .get(&key)
+            .or_else(|| properties.get(&format!("{SELECTS}.{name}")))
             .map(|text| text.trim().trim_end_matches(';').to_owned())
             .filter(|text| !text.is_empty());
         let missing =
             || ConnectError::config(format!("{SELECTS} lists {table}, but {key} is missing"));
-        Ok((table.clone(), select.ok_or_else(missing)?))
+        Ok((name, select.ok_or_else(missing)?))
     };
     tables.map(select).collect()
 }

@@ -1,11 +1,9 @@
-//! Filters that select the captured tables and columns, and custom key columns. Performs no I/O.
+//! Filters that select the captured tables and columns. Performs no I/O.
 
 use fancy_regex::Regex;
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Settings, invalid};
 use ottla_connectors_common::regex::anchored_pattern;
-
-use crate::keys::KEY_COLUMNS;
 
 /// Regular expressions that match whole names, ignoring case.
 pub struct NamePatterns {
@@ -22,7 +20,7 @@ impl NamePatterns {
         NamePatterns::from_items(key, split_patterns(list))
     }
 
-    fn from_items(key: &str, items: Vec<String>) -> Result<NamePatterns, ConnectError> {
+    pub(crate) fn from_items(key: &str, items: Vec<String>) -> Result<NamePatterns, ConnectError> {
         let regex = |item: &str| {
             Regex::new(&format!("(?i){}", anchored_pattern(item)))
                 .map_err(|error| ConnectError::config(invalid(key, item, &error.to_string())))
@@ -132,6 +130,11 @@ impl Filter {
         self.has_schema(schema) && self.tables.matches(&format!("{schema}.{table}"))
     }
 
+    /// Returns true if an include list narrows the schemas or the tables.
+    pub fn has_include_list(&self) -> bool {
+        !self.schemas.include.is_empty() || !self.tables.include.is_empty()
+    }
+
     /// Returns true if `table.include.list` consists of plain names. A dot counts as a separator.
     pub fn names_each_table(&self) -> bool {
         let is_plain = |item: &String| {
@@ -151,102 +154,5 @@ impl Filter {
         let names = all.map(|(schema, table)| (schema.to_owned(), format!("{schema}.{table}")));
         let (schemas, tables): (Vec<String>, Vec<String>) = names.unzip();
         [self.schemas.unmatched(&schemas), self.tables.unmatched(&tables)].concat()
-    }
-}
-
-/// Custom key columns that override the tables' primary keys (`message.key.columns`).
-#[derive(Default)]
-pub struct KeyColumns(Vec<KeyColumn>);
-
-/// One column of an entry in `message.key.columns`.
-struct KeyColumn {
-    /// The entry's table expression without escapes, which is a table's name unless it has wildcards.
-    table: String,
-    column: String,
-    /// Matches `SCHEMA.TABLE.COLUMN`.
-    pattern: NamePatterns,
-}
-
-impl KeyColumn {
-    fn matches(&self, schema: &str, table: &str, column: &str) -> bool {
-        self.pattern.matches(&format!("{schema}.{table}.{column}"))
-    }
-}
-
-impl KeyColumns {
-    /// Parses `TABLES:COLUMN,COLUMN;TABLES:COLUMN`, where `TABLES` is a regular expression.
-    ///
-    /// # Errors
-    /// Fails if the value is malformed.
-    pub fn new(text: &str) -> Result<KeyColumns, ConnectError> {
-        let to_error = || {
-            let reason = "expected the form SCHEMA.TABLE:COLUMN,COLUMN;SCHEMA.TABLE:COLUMN";
-            ConnectError::config(invalid(KEY_COLUMNS, text, reason))
-        };
-        let mut names = Vec::new();
-        for part in text.split(';').map(str::trim).filter(|part| !part.is_empty()) {
-            let (tables, columns) = part.rsplit_once(':').ok_or_else(to_error)?;
-            for column in columns.split(',').map(str::trim) {
-                if tables.trim().is_empty() || column.is_empty() {
-                    return Err(to_error());
-                }
-                let tables = tables.trim();
-                names.push(KeyColumn {
-                    table: tables.replace('\\', ""),
-                    column: column.to_owned(),
-                    pattern: NamePatterns::from_items(
-                        KEY_COLUMNS,
-                        vec![format!("(?:{tables})\\.{column}")],
-                    )?,
-                });
-            }
-        }
-        Ok(KeyColumns(names))
-    }
-
-    /// Returns a table's key columns: the custom columns if there are any, and otherwise `primary`.
-    ///
-    /// # Errors
-    /// Fails if the table lacks a column that is listed for it by name, and the remaining columns
-    /// may not identify a row. An entry with wildcards may list columns that only some tables have.
-    pub fn key<'a>(
-        &self,
-        schema: &str,
-        table: &str,
-        columns: impl Iterator<Item = &'a str>,
-        primary: &[String],
-    ) -> Result<Vec<String>, ConnectError> {
-        let key = self.for_table(schema, table, columns).unwrap_or_else(|| primary.to_vec());
-        let name = format!("{schema}.{table}");
-        let subject = format!("{KEY_COLUMNS} of {name}");
-        let missing = self.0.iter().find(|listed| {
-            listed.table.eq_ignore_ascii_case(&name)
-                && !key.iter().any(|column| listed.matches(schema, table, column))
-        });
-        let Some(KeyColumn { column, .. }) = missing else {
-            ottla_connect_warnings::resolve(&subject);
-            return Ok(key);
-        };
-        let message = format!("{KEY_COLUMNS} lists the column {column}, which {name} lacks");
-        let is_unique = !primary.is_empty() && primary.iter().all(|column| key.contains(column));
-        if !key.is_empty() && !is_unique {
-            return Err(ConnectError::config(format!(
-                "{message}, so different rows could get the same key; hint: correct the setting"
-            )));
-        }
-        ottla_connect_warnings::warn(&subject, message);
-        Ok(key)
-    }
-
-    /// Returns a table's custom key columns, or `None` if its key is not overridden.
-    pub fn for_table<'a>(
-        &self,
-        schema: &str,
-        table: &str,
-        columns: impl Iterator<Item = &'a str>,
-    ) -> Option<Vec<String>> {
-        let is_key = |column: &&str| self.0.iter().any(|key| key.matches(schema, table, column));
-        let key: Vec<String> = columns.filter(is_key).map(str::to_owned).collect();
-        (!key.is_empty()).then_some(key)
     }
 }

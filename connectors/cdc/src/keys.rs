@@ -12,8 +12,11 @@ use crate::{masks, metadata, signals};
 
 /// The setting for events that cannot be processed.
 pub const PROCESSING_FAILURES: &str = "event.processing.failure.handling.mode";
-pub(crate) const CONVERTING_FAILURES: &str = "event.converting.failure.handling.mode";
+/// The setting for values that cannot be converted.
+pub const CONVERTING_FAILURES: &str = "event.converting.failure.handling.mode";
 pub(crate) const KEY_COLUMNS: &str = "message.key.columns";
+pub(crate) const KEY_ORDER: &str = "message.key.columns.order";
+pub(crate) const POST_PROCESSORS: &str = "post.processors";
 pub(crate) const SELECTS: &str = "snapshot.select.statement.overrides";
 
 /// Defines a setting of medium importance.
@@ -57,13 +60,12 @@ pub fn mode(settings: &Settings, name: &str) -> String {
     settings.string(name).to_ascii_lowercase()
 }
 
-fn no_post_processors(name: &str, value: &ConfigValue) -> Result<(), String> {
-    no_classes(name, value).map_err(|error| {
-        format!(
-            "{error}; hint: remove the setting. On PostgreSQL, REPLICA IDENTITY FULL provides \
-             unchanged TOAST values without reselecting them"
-        )
-    })
+/// Accepts a single host.
+pub fn one_host(name: &str, value: &ConfigValue) -> Result<(), String> {
+    match value.to_property().filter(|host| host.contains(',') && !host.starts_with('/')) {
+        Some(hosts) => Err(invalid(name, &hosts, "only one host is supported")),
+        None => Ok(()),
+    }
 }
 
 fn adjustments(name: &str, value: &ConfigValue) -> Result<(), String> {
@@ -123,6 +125,13 @@ pub fn common() -> Vec<ConfigKey> {
                 checks::one_of_any_case(name, value, &["bytes", "base64", "base64-url-safe", "hex"])
             }),
         text(KEY_COLUMNS, "Custom key columns: SCHEMA.TABLE:COLUMN,COLUMN;...").or(""),
+        text(
+            KEY_ORDER,
+            "Order of the custom key columns: listed, as in Debezium, or table. If it is not set, \
+             they have the table's order, with a warning where the two differ.",
+        )
+        .or("")
+        .check(|name, value| checks::one_of_any_case(name, value, &["", "listed", "table"])),
         low(
             SELECTS,
             ConfigType::List,
@@ -199,13 +208,8 @@ pub fn common() -> Vec<ConfigKey> {
         low("converters", ConfigType::String, "Java classes that convert columns.")
             .or("")
             .check(no_classes),
-        low(
-            "post.processors",
-            ConfigType::String,
-            "Java classes that modify events. Not supported.",
-        )
-        .or("")
-        .check(no_post_processors),
+        low(POST_PROCESSORS, ConfigType::String, "Has no effect, because Java classes cannot run.")
+            .or(""),
         low(
             CONVERTING_FAILURES,
             ConfigType::String,

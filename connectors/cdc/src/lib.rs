@@ -6,8 +6,8 @@
 //! # Layout
 //! - `keys`, `config` (pure): shared settings with Debezium's names, and their values
 //! - `metadata`: warnings about optional metadata that is requested but not produced
-//! - `filters`, `masks`, `naming` (pure): captured tables and columns, column masking, topic and
-//!   schema names
+//! - `filters`, `key_columns`, `masks`, `naming` (pure): captured tables and columns, custom keys,
+//!   column masking, topic and schema names
 //! - `events`, `envelope` (pure): change events and their common parts
 //! - `representations` (pure): schemas and values for numbers, times, binary data and geometries
 //! - `signals`: requests to a running source
@@ -20,6 +20,7 @@ pub mod envelope;
 pub mod events;
 pub mod filters;
 pub mod incremental;
+pub mod key_columns;
 pub mod keys;
 mod masks;
 mod metadata;

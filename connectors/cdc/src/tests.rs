@@ -98,11 +98,44 @@ fn patterns_may_contain_escaped_commas() {
 }
 
 #[tokio::test]
-async fn unsupported_settings_are_rejected_or_reported() {
-    assert!(config(&[("post.processors", "reselector")]).is_err());
+async fn unsupported_settings_are_reported() {
     let warnings = Warnings::new("task");
-    let pairs = [("provide.transaction.metadata", "true"), ("extended.headers.enabled", "false")];
+    let pairs = [
+        ("post.processors", "reselector"),
+        ("provide.transaction.metadata", "true"),
+        ("extended.headers.enabled", "false"),
+    ];
     assert!(warnings.scope(async { config(&pairs) }).await.is_ok());
+    assert_eq!(warnings.list().len(), 2);
+}
+
+#[tokio::test]
+async fn custom_keys_keep_the_order_of_the_table_unless_it_is_overridden() {
+    for (listed, order, expected, warning_count) in [
+        ("s.t:id,tenant", "", "id tenant", 0),
+        ("s.t:tenant,id", "", "id tenant", 1),
+        ("s.t:tenant,id", "table", "id tenant", 0),
+        ("s.t:tenant,id", "listed", "tenant id", 0),
+        ("s.t:tenant;s.*:id,tenant", "listed", "tenant id", 0),
+    ] {
+        let pairs = [("message.key.columns", listed), ("message.key.columns.order", order)];
+        let keys = config(&pairs).unwrap().keys;
+        let warnings = Warnings::new("task");
+        let key = warnings.scope(async { keys.key("s", "t", ["id", "tenant"].into_iter(), &[]) });
+        assert_eq!(key.await.unwrap().join(" "), expected, "{pairs:?}");
+        assert_eq!(warnings.list().len(), warning_count, "{pairs:?}");
+    }
+}
+
+#[tokio::test]
+async fn snapshot_statements_apply_to_quoted_names_and_are_reported_if_unused() {
+    const KEY: &str = "snapshot.select.statement.overrides";
+    let (user, order) = (format!(r#"{KEY}.s."User""#), format!("{KEY}.s.Order"));
+    let pairs = [(KEY, r#"s."User",`s`.`Order`"#), (&user, "SELECT 1"), (&order, "SELECT 2")];
+    let config = config(&pairs).unwrap();
+    assert!(config.selects.keys().eq(["s.Order", "s.User"]));
+    let warnings = Warnings::new("task");
+    warnings.scope(async { config.check_selects(&["s.User".to_owned()]) }).await;
     assert_eq!(warnings.list().len(), 1);
 }
 

@@ -137,10 +137,12 @@ impl SinkConfig {
             let reason = "With wait_for_async_insert=0 records would be lost unnoticed";
             return Err(invalid_setting("clickhouseSettings", reason));
         }
-        if config.server_settings.get(TOKEN).is_some_and(|token| !token.is_empty()) {
-            let reason =
-                "With a fixed insert_deduplication_token all inserts but one would be lost";
-            return Err(invalid_setting("clickhouseSettings", reason));
+        if config.server_settings.remove(TOKEN).is_some_and(|token| !token.is_empty()) {
+            let message = format!(
+                "{TOKEN} in clickhouseSettings has no effect: the server would keep only one \
+                 insert, so each insert has its own token"
+            );
+            ottla_connect_warnings::warn(TOKEN, message);
         }
         config.read_connection(
             properties.get(CONNECTION_PROPERTIES).map_or("", |text| text.trim()),
@@ -233,7 +235,6 @@ mod tests {
         for (line, reason) in [
             ("exactlyOnce=true", "duplicated"),
             ("clickhouseSettings=async_insert=1,wait_for_async_insert=0", "lost"),
-            ("clickhouseSettings=insert_deduplication_token=a", "lost"),
             ("jdbcConnectionProperties=?password=xyzzy", "sslmode"),
         ] {
             let message = config(line).err().expect(line).message;

@@ -1,6 +1,7 @@
 //! Encodes a record as a row in the `JSONEachRow` format. Performs no I/O.
 
 use std::collections::BTreeSet;
+use std::fmt::Display;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaAndValue, Value, logical, long_decimal};
@@ -26,7 +27,7 @@ pub struct RowEncoder {
     pub allowed: Allowances,
     /// The fields that had a value but no column or tuple element.
     pub dropped_fields: BTreeSet<String>,
-    /// The fields that had a time more precise than their column.
+    /// The fields that had a time or a number more precise than their column.
     pub truncated_fields: BTreeSet<String>,
 }
 
@@ -144,25 +145,26 @@ impl RowEncoder {
             }
             Value::Bytes(bytes) if schema.is_some_and(|schema| schema.is(logical::DECIMAL)) => {
                 let scale = schema.and_then(Schema::scale).ok_or_else(|| error(Mismatch::Scale))?;
-                scalars::decimal(kind, long_decimal::text(bytes, scale), self.allowed)
+                self.decimal(column, kind, &long_decimal::text(bytes, scale))
             }
             Value::Bytes(bytes) => {
                 write_string(out, bytes);
                 return Ok(());
             }
-            Value::String(text) => {
-                write_string(out, text.as_bytes());
-                return scalars::check_string(kind, text, self.allowed).map_err(error);
+            Value::String(text) => match scalars::check_string(kind, text, self.allowed) {
+                Err(Mismatch::Scale) => self.truncate(column, kind, text),
+                checked => {
+                    write_string(out, text.as_bytes());
+                    return checked.map_err(error);
+                }
+            },
+            Value::Decimal(number) => {
+                self.decimal(column, kind, &long_decimal::text(&number.to_bytes(), number.scale))
             }
-            Value::Decimal(number) => scalars::decimal(
-                kind,
-                long_decimal::text(&number.to_bytes(), number.scale),
-                self.allowed,
-            ),
             Value::Null => self.check_null(declared).map(|()| Json::Null),
             Value::Boolean(flag) => Ok(Json::Boolean(*flag)),
-            Value::Float32(number) => scalars::float(kind, *number, self.allowed),
-            Value::Float64(number) => scalars::float(kind, *number, self.allowed),
+            Value::Float32(number) => self.float(column, kind, *number),
+            Value::Float64(number) => self.float(column, kind, *number),
             Value::Int8(number) => self.integer(column, kind, schema, (*number).into()),
             Value::Int16(number) => self.integer(column, kind, schema, (*number).into()),
             Value::Int32(number) => self.integer(column, kind, schema, (*number).into()),
@@ -176,6 +178,37 @@ impl RowEncoder {
         };
         out.extend(scalar.map_err(error)?.to_string().bytes());
         Ok(())
+    }
+
+    fn decimal(&mut self, column: &str, kind: &ColumnType, digits: &str) -> Result<Json, Mismatch> {
+        match scalars::decimal(kind, digits.to_owned(), self.allowed) {
+            Err(Mismatch::Scale) => self.truncate(column, kind, digits),
+            converted => converted,
+        }
+    }
+
+    fn float(
+        &mut self,
+        column: &str,
+        kind: &ColumnType,
+        number: impl Into<f64> + Display + Copy,
+    ) -> Result<Json, Mismatch> {
+        match scalars::float(kind, number, self.allowed) {
+            Err(Mismatch::Scale) => self.truncate(column, kind, &number.to_string()),
+            converted => converted,
+        }
+    }
+
+    /// Converts a number that has more decimal places than its column.
+    pub fn truncate(
+        &mut self,
+        column: &str,
+        kind: &ColumnType,
+        digits: &str,
+    ) -> Result<Json, Mismatch> {
+        let number = scalars::truncated(kind, digits).ok_or(Mismatch::Scale)?;
+        note(&mut self.truncated_fields, column);
+        Ok(number)
     }
 
     fn integer(
@@ -287,6 +320,21 @@ mod tests {
         for (time, count) in [("1000", 0), ("1001", 1)] {
             written(&mut encoder, "DateTime64(3)", micros, time).unwrap();
             assert_eq!(encoder.truncated_fields.len(), count);
+        }
+    }
+
+    #[test]
+    fn excess_decimal_places_are_truncated_and_noted() {
+        let decimal = r#""type":"bytes","name":"org.apache.kafka.connect.data.Decimal","parameters":{"scale":"3"}"#;
+        for (schema, payload, expected) in [
+            ("none", "1.239", "1.23"),
+            ("none", r#""1E-7""#, "0.00"),
+            (decimal, r#""BNc=""#, "1.23"),
+        ] {
+            let mut encoder = RowEncoder::default();
+            let row = written(&mut encoder, "Decimal(5, 2)", schema, payload);
+            assert_eq!(row, Ok(format!(r#"{{"c":{expected}}}"#)));
+            assert_eq!(Vec::from_iter(&encoder.truncated_fields), ["c"]);
         }
     }
 

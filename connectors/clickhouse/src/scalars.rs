@@ -1,8 +1,7 @@
 //! Converts numbers and times for a column, and checks strings that the server parses. Performs no
 //! I/O.
 //!
-//! The server silently wraps integers, truncates decimals and clamps times that do not fit, so each
-//! of them is checked here.
+//! The server silently wraps integers and clamps times that do not fit, so both are checked here.
 
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -11,6 +10,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::calendar::{DAY_MS, DateTime};
 use ottla_connect_api::data::{Schema, logical};
 use ottla_connect_api::json::Json;
+use ottla_connectors_common::decimal::{Decimal, Rounding};
 use ottla_connectors_common::instants::parse_instant;
 
 use crate::columns::ColumnType;
@@ -230,6 +230,14 @@ pub fn check_number(kind: &ColumnType, text: &str, allowed: Allowances) -> Resul
         }
         _ => Ok(()),
     }
+}
+
+/// Discards the decimal places that a column lacks, as ClickHouse documents. Older servers reject
+/// them instead.
+pub fn truncated(kind: &ColumnType, digits: &str) -> Option<Json> {
+    let ColumnType::Decimal(scale) = kind else { return None };
+    let number = Decimal::parse(digits)?.with_scale((*scale).try_into().ok()?, Rounding::Down);
+    Some(Json::Number(number.plain()))
 }
 
 /// Counts a number's decimal places, without trailing zeros.

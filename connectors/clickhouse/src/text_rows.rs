@@ -76,7 +76,11 @@ impl RowEncoder {
                     "\\N" => self.check_null(&column.kind),
                     field => scalars::check_string(column.kind.non_null(), field, self.allowed),
                 };
-                checked.map_err(|mismatch| mismatch.in_column(&column.name))?;
+                match checked {
+                    // The server discards the decimal places itself.
+                    Err(Mismatch::Scale) => note(&mut self.truncated_fields, &column.name),
+                    checked => checked.map_err(|mismatch| mismatch.in_column(&column.name))?,
+                }
             }
         }
         Ok(text.into())
@@ -124,11 +128,32 @@ impl RowEncoder {
         if kind.is_none() && !value.is_null() {
             note(&mut self.dropped_fields, name);
         }
-        kind.map_or(Ok(false), |kind| self.check_value(kind, value))
+        kind.map_or(Ok(false), |kind| self.check_value(name, kind, value))
     }
 
     /// Checks a value, and returns true if it has replaced a number in it.
-    fn check_value(&mut self, declared: &ColumnType, value: &mut Json) -> Result<bool, Mismatch> {
+    fn check_value(
+        &mut self,
+        name: &str,
+        declared: &ColumnType,
+        value: &mut Json,
+    ) -> Result<bool, Mismatch> {
+        let checked = self.check_exactly(name, declared, value);
+        if let (Err(Mismatch::Scale), Json::Number(digits) | Json::String(digits)) =
+            (checked, &*value)
+        {
+            *value = self.truncate(name, declared.non_null(), digits)?;
+            return Ok(true);
+        }
+        checked
+    }
+
+    fn check_exactly(
+        &mut self,
+        name: &str,
+        declared: &ColumnType,
+        value: &mut Json,
+    ) -> Result<bool, Mismatch> {
         let kind = declared.non_null();
         let mut is_changed = false;
         match value {
@@ -142,7 +167,7 @@ impl RowEncoder {
             }
             Json::Array(items) => {
                 for (index, item) in items.iter_mut().enumerate() {
-                    is_changed |= self.check_value(kind.item(index), item)?;
+                    is_changed |= self.check_value(name, kind.item(index), item)?;
                 }
             }
             Json::Object(members) => {
@@ -201,12 +226,6 @@ mod tests {
         for (format, kind, fitting, rejected) in [
             (TextFormat::Json, "UInt8", r#"{"s": {"a": 1.50}, "c": 255}"#, "{}\n{\"c\":256}"),
             (TextFormat::Json, "Array(Int8)", "{c: unknown syntax}", r#"[{"c":[1,"300"]}]"#),
-            (
-                TextFormat::Json,
-                "Decimal(38, 1)",
-                r#"{"c":123456789012345678.1}"#,
-                r#"{"c":123456789012345678.12}"#,
-            ),
             (CSV, "UInt8", "\"a;256\n\";1\nb;", "\"a;\"\"\";\"256\""),
             (CSV, "Int8", "s;c", "a;\\N"),
             (TextFormat::Tsv, "Nullable(Date)", "\"\t\\N", "a\\\t\t2024-02-30"),
@@ -221,6 +240,7 @@ mod tests {
         for (kind, number, expected) in [
             ("DateTime64(3)", "1600000000999", r#""2020-09-13T12:26:40.999Z""#),
             ("Decimal(9, 2)", "0.29999999999999993", "0.30"),
+            ("Decimal(38, 1)", "123456789012345678.19", "123456789012345678.1"),
         ] {
             let row = |value| format!(r#"{{"c":{value}}}"#);
             assert_eq!(sent(TextFormat::Json, kind, &row(number)), Some(row(expected)));

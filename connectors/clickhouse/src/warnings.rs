@@ -25,8 +25,8 @@ impl FieldWarnings {
         });
         let truncated = encoder.truncated_fields.iter().map(|field| {
             format!(
-                "truncated times in the field {field} of {topic} to the precision of their column; \
-                 hint: use a DateTime64 column with more digits"
+                "truncated values in the field {field} of {topic} to the precision of their column; \
+                 hint: use a DateTime64 or Decimal column with more digits"
             )
         });
         for message in dropped.chain(truncated) {

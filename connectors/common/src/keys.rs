@@ -50,6 +50,14 @@ macro_rules! unsupported {
 }
 pub use unsupported;
 
+/// Warns if a setting that this connector cannot apply is neither empty nor false. Ignoring the
+/// setting must not lose or expose data; otherwise, it is [`unsupported!`].
+pub fn warn_if_set(settings: &Settings, name: &str, reason: &str) {
+    if settings.flag(name) || non_empty_text(settings, name).is_some_and(|text| text != "false") {
+        ottla_connect_warnings::warn(name, format_args!("{name} has no effect: {reason}"));
+    }
+}
+
 /// Builds an invalid-value error that hides the value, which may contain a secret.
 pub fn invalid_setting(name: &str, reason: &str) -> ConnectError {
     ConnectError::config(invalid(name, HIDDEN, reason))

@@ -6,11 +6,14 @@ use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
+use ottla_connectors_common::keys::warn_if_set;
 use ottla_connectors_common::placeholders::{self, Placeholders};
 use ottla_http_client::Request;
 
 use crate::keys::Vendor;
 use crate::targets::Targets;
+
+const VERSION_HEADER: &str = "external.version.header";
 
 /// The source of a document's ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,13 +90,18 @@ impl SinkConfig {
             "warn" if !reports => FailureHandling::Warn,
             _ => FailureHandling::Reject,
         };
-        let header = settings.text("external.version.header").filter(|name| !name.is_empty());
+        warn_if_set(&settings, "topic.index.map", "rename topics with the RegexRouter transform");
+        let upserts = lower("write.method") == "upsert" || lower("index.write.method") == "upsert";
+        if upserts {
+            warn_if_set(&settings, VERSION_HEADER, "upserts have no external version");
+        }
+        let header = settings.text(VERSION_HEADER).filter(|name| !name.is_empty() && !upserts);
         let config = SinkConfig {
             vendor,
             connector: properties.get("name").cloned().unwrap_or_default(),
             urls: urls(vendor, &settings)?,
             targets: Targets::new(vendor, &settings)?,
-            upserts: lower("write.method") == "upsert" || lower("index.write.method") == "upsert",
+            upserts,
             on_null: match lower("behavior.on.null.values").as_str() {
                 "ignore" => OnNull::Ignore,
                 "delete" => OnNull::Delete,
@@ -176,9 +184,6 @@ impl SinkConfig {
             _ if self.upserts && strategy.eq_ignore_ascii_case("none") => {
                 "An upsert needs an id: key.ignore.id.strategy can't be none"
             }
-            _ if self.upserts && self.version_header.is_some() => {
-                "Upserts have no external version: remove external.version.header or write.method"
-            }
             Routing::Value(pointer) if !pointer.starts_with('/') => {
                 "routing.type=value needs a routing.type.record.value.path such as /customer/id"
             }
@@ -242,6 +247,15 @@ mod tests {
         assert_eq!(urls(Vendor::Aiven), ["http://a.invalid:1", "https://b.invalid/path"]);
     }
 
+    #[tokio::test]
+    async fn settings_that_an_earlier_release_ignored_are_reported() {
+        let pairs = [("topic.index.map", "t:i"), ("write.method", "upsert"), (VERSION_HEADER, "v")];
+        let warnings = ottla_connect_warnings::Warnings::new("task");
+        let config = warnings.scope(async { config(Vendor::Confluent, &pairs) }).await;
+        assert_eq!(config.expect("valid").version_header, None);
+        assert_eq!(warnings.list().len(), 2);
+    }
+
     #[test]
     fn unsupported_settings_are_rejected_without_exposing_secrets() {
         let stream = ("data.stream.enabled", "true");
@@ -255,12 +269,6 @@ mod tests {
             ),
             (Vendor::Confluent, &[("connection.url", "ftp://a.invalid")][..], "expected a URL"),
             (Vendor::Confluent, &[("connection.url", "http://a b")][..], "expected a URL"),
-            (Vendor::Confluent, &[("topic.index.map", "t:i")][..], "RegexRouter"),
-            (
-                Vendor::Confluent,
-                &[("write.method", "upsert"), ("external.version.header", "v")][..],
-                "no external version",
-            ),
             (Vendor::Aiven, &[("aws.region", "r")][..], "aws.region"),
             (
                 Vendor::Aiven,

@@ -129,10 +129,8 @@ fn documents() -> Vec<ConfigKey> {
         .or("true"),
         flag("replace.null.with.default", "Whether to replace null with the field's default.")
             .or("true"),
-        ottla_connectors_common::unsupported!(
-            "topic.index.map",
-            "rename topics with the RegexRouter transform"
-        ),
+        text("topic.index.map", "Has no effect. Rename topics with the RegexRouter transform.")
+            .or(""),
         flag("drop.invalid.message", "Skip records that cannot be converted to a document."),
         text(
             "unavailable.value.placeholder",

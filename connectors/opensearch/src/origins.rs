@@ -1,18 +1,15 @@
 //! Keeps the offsets of different topics apart in document IDs and versions.
 //!
-//! Offsets repeat when several topics are routed to one index, and when a topic is recreated. If the
-//! configuration always merges topics, IDs contain their original names. For the other cases, the
-//! `_meta` of each index lists the topic IDs that have been written under each name. A topic's
-//! position in that list is its generation. Generation 0 has the same IDs and versions as in the Java
-//! connectors.
+//! If the configuration always merges topics, IDs contain their original names. For the other cases,
+//! the `_meta` of each index stores the lists from which [`Generations`] follow. Generation 0 has the
+//! same IDs and versions as in the Java connectors.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use ottla_connect_api::json::Json;
 use ottla_connect_api::record::ConnectRecord;
 use ottla_connect_api::{ConnectError, RecordPosition};
+use ottla_connectors_common::generations::Generations;
 use ottla_connectors_common::outbound::AttemptError;
 use ottla_connectors_common::routing::{Sharing, TopicRouting};
 use ottla_http_client::Method;
@@ -26,10 +23,6 @@ use crate::indices::{mapping_path, mappings, response_error};
 pub const TOPIC_IDS: &str = "ottla_topic_ids";
 /// The number of bits in a version that hold the offset. The generation is stored above them.
 const OFFSET_BITS: u32 = 48;
-/// The maximum number of cached names per topic. Time-based routing creates names indefinitely.
-const NAMES_MAX: usize = 1000;
-/// The time after which a topic ID that the server rejected is stored again.
-const STORE_BACKOFF: Duration = Duration::from_secs(10);
 
 /// How one topic's offsets are used in one target. The default is right for the only topic that the
 /// target has ever had.
@@ -67,56 +60,28 @@ impl Origin {
 /// The origins that a task has resolved.
 pub struct Origins {
     pub routing: TopicRouting,
-    topics: BTreeMap<Arc<str>, Topic>,
+    pub generations: Generations<Origin>,
     /// The lists that have several IDs, were claimed or could not be stored, by target and name.
     lists: BTreeMap<(String, String), Vec<Json>>,
-    /// The time at which the origins expire, because a list could not be stored.
-    retry_at: Option<Instant>,
-}
-
-#[derive(Default)]
-struct Topic {
-    /// `None` if the cluster has no topic IDs.
-    id: Option<String>,
-    /// Whether the ID has changed while the task was running.
-    is_recreated: bool,
-    /// The origins by the name after transforms.
-    origins: BTreeMap<String, Origin>,
 }
 
 impl Origins {
     pub fn new(routing: TopicRouting) -> Origins {
-        Origins { routing, topics: BTreeMap::new(), lists: BTreeMap::new(), retry_at: None }
-    }
-
-    pub fn topic_identified(&mut self, name: &Arc<str>, id: &str) {
-        let topic = self.topics.entry(Arc::clone(name)).or_default();
-        if topic.id.replace(id.to_owned()).is_some_and(|former| former != id) {
-            topic.is_recreated = true;
-            topic.origins.clear();
-        }
-    }
-
-    /// Discards the origins, because the topics or indices may have changed.
-    pub fn forget(&mut self) {
-        self.topics.values_mut().for_each(|topic| topic.origins.clear());
+        Origins { routing, generations: Generations::default(), lists: BTreeMap::new() }
     }
 
     /// Bounds the size and the age of the cache. It must not be called during a batch.
     pub fn trim(&mut self) {
-        if self.lists.len() > NAMES_MAX * self.topics.len()
-            || self.topics.values().any(|topic| topic.origins.len() > NAMES_MAX)
-        {
-            self.forget();
+        self.generations.trim();
+        if self.lists.len() > self.generations.capacity() {
+            self.generations.forget();
             self.lists.clear();
-        } else if self.retry_at.take_if(|time| *time <= Instant::now()).is_some() {
-            self.forget();
         }
     }
 
     /// Returns a record's origin if it has been resolved.
     pub fn get(&self, record: &ConnectRecord, position: &RecordPosition) -> Option<Origin> {
-        self.topics.get(&position.topic)?.origins.get(&record.topic).copied()
+        self.generations.get(&position.topic, &record.topic).copied()
     }
 
     /// Determines a record's origin. Its target must exist.
@@ -143,7 +108,7 @@ impl Origins {
         let uses_offsets = ids == IdStrategy::TopicPartitionOffset
             || (config.is_versioned(ids) && config.version_header.is_none() && !is_shared);
         let mut origin = Origin { is_shared, ..Origin::default() };
-        let id = self.topics.get(&position.topic).and_then(|topic| topic.id.clone());
+        let id = self.generations.id(&position.topic).map(str::to_owned);
         if let Some(id) = id.filter(|_| uses_offsets) {
             let indices = mappings(cluster, &target).await?.unwrap_or(Json::Null);
             if sharing == Sharing::Possible {
@@ -159,7 +124,8 @@ impl Origins {
             listed.extend(found.is_none().then_some(id));
             let stored = store_ids(cluster, &indices, name, &listed).await;
             let is_stored = stored.is_ok();
-            let is_successor = origin.generation > 0 || self.topics[&position.topic].is_recreated;
+            let is_successor =
+                origin.generation > 0 || self.generations.is_recreated(&position.topic);
             match stored {
                 Err(failure) if found.is_none() && is_successor => {
                     return Err(recreated(name, &target, failure));
@@ -167,16 +133,13 @@ impl Origins {
                 stored => report(name, &target, stored),
             }
             if !is_stored {
-                // The first failure is often transient, so the next batch tries again.
-                let backoff = if found.is_none() { Duration::ZERO } else { STORE_BACKOFF };
-                self.retry_at.get_or_insert_with(|| Instant::now() + backoff);
+                self.generations.store_failed(found.is_some());
             }
             if listed.len() > 1 || !is_stored {
                 self.lists.insert((target, name.to_owned()), listed);
             }
         }
-        let topic = self.topics.entry(Arc::clone(&position.topic)).or_default();
-        topic.origins.insert(record.topic.clone(), origin);
+        self.generations.insert(&position.topic, &record.topic, origin);
         Ok(())
     }
 

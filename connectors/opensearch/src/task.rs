@@ -68,7 +68,7 @@ impl SearchTask {
             self.backoff.succeeded();
         }
         if written.is_err() {
-            self.origins.forget();
+            self.origins.generations.forget();
         }
         written.map_err(|failure| self.backoff.failed(failure))?;
         self.rejected = self.progress.finish(positions);
@@ -297,7 +297,7 @@ impl SinkTask for SearchTask {
     }
 
     fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
-        self.origins.topic_identified(&partition.topic, topic_id);
+        self.origins.generations.topic_identified(&partition.topic, topic_id);
     }
 
     fn assigned<'a>(
@@ -306,7 +306,7 @@ impl SinkTask for SearchTask {
         taken: &'a [SinkPartition],
     ) -> BoxFuture<'a, Result<(), ConnectError>> {
         configured.iter().chain(taken).for_each(|key| self.progress.reassigned(key));
-        self.origins.forget();
+        self.origins.generations.forget();
         self.origins.routing.warn_about_shared_keys(|name| {
             let target = self.config.targets.for_topic(name).ok()?;
             (self.config.ids(name) == IdStrategy::Key).then(|| format!("the index '{target}'"))

@@ -17,7 +17,7 @@ use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
 use crate::encryption::Attempt;
-use crate::error::PgError;
+use crate::error::{PgError, UNDEFINED_OBJECT};
 use crate::settings::Server;
 
 /// Timeout for connecting and authenticating.
@@ -151,7 +151,7 @@ impl Connection {
             .retain(|(name, _)| !server.session.iter().any(|(configured, _)| configured == name));
         parameters.extend(server.session.iter().map(|(name, value)| (*name, value.as_str())));
         if purpose == Purpose::Replication {
-            parameters.push(("replication", "database"));
+            parameters.extend([("replication", "database"), ("client_min_messages", "warning")]);
         }
         frontend::startup_message(parameters, &mut self.output)?;
         self.flush().await?;
@@ -359,6 +359,20 @@ impl Connection {
             match self.message().await? {
                 Message::CopyData(body) => return Ok(Some(body.into_bytes())),
                 Message::CopyDone => return Ok(None),
+                Message::NoticeResponse(body) => {
+                    let mut warning = server_error(body.fields());
+                    // PostgreSQL 18 only warns when it skips the changes that predate a publication,
+                    // where earlier versions fail. The routine's name does not depend on the locale.
+                    let mut fields = body.fields();
+                    if fields.any(|field| {
+                        Ok(field.type_() == b'R' && field.value_bytes() == b"LoadPublications")
+                    })? {
+                        warning.set(b'C', UNDEFINED_OBJECT);
+                        return Err(warning);
+                    }
+                    let subject = format!("server warning {}", warning.code());
+                    ottla_connect_warnings::warn(&subject, format!("the server warns: {warning}"));
+                }
                 Message::ErrorResponse(body) => return Err(server_error(body.fields())),
                 _ => {}
             }

@@ -6,6 +6,10 @@ use std::io;
 use ottla_connect_api::ConnectError;
 use ottla_tls::TlsFailure;
 
+/// The SQLSTATE for an object that does not exist. In a replication stream, the object is a
+/// publication that is newer than the change being decoded.
+pub const UNDEFINED_OBJECT: &str = "42704";
+
 /// A connection or statement error.
 #[derive(Debug)]
 pub enum PgError {

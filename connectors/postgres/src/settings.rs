@@ -102,6 +102,9 @@ impl Server {
         };
         let (credentials, address) = address.rsplit_once('@').unwrap_or(("", address));
         let (login_user, login_password) = credentials.split_once(':').unwrap_or((credentials, ""));
+        if address.contains(',') {
+            return Err(to_error("only one HOST:PORT is supported"));
+        }
         let (host, port) = match address.rsplit_once(':') {
             Some((host, port)) if !port.ends_with(']') => (host, port),
             _ => (address, ""),
@@ -200,6 +203,7 @@ mod tests {
             "jdbc:mysql://h/d?password=secret",
             "jdbc:postgresql://h:x/d?password=secret",
             "jdbc:postgresql://h/d?password=secret",
+            "jdbc:postgresql://a:1,b:1/d?user=u&password=secret",
             "jdbc:postgresql://h/d?user=u&password=secret&sslmode=maybe",
         ] {
             let error = Server::from_url(url, None, None).expect_err(url);

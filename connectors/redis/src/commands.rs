@@ -103,8 +103,12 @@ fn is_integer(value: &Value) -> bool {
 
 fn number(value: &Value) -> Result<Text<'_>, ConnectError> {
     if matches!(value, Value::Int64(whole) if *whole as f64 as i128 != i128::from(*whole)) {
-        Err(type_error("value", "a number that a double can hold, because Redis would round it"))
-    } else if is_integer(value)
+        ottla_connect_warnings::warn(
+            "scores",
+            "Redis stores scores and samples as doubles, so it rounds integers beyond 2^53",
+        );
+    }
+    if is_integer(value)
         || matches!(value, Value::Float32(_) | Value::Float64(_) | Value::Decimal(_))
     {
         Ok(text(value))
@@ -292,7 +296,6 @@ mod tests {
             ("type=HASH", Value::Null, row(), "non-null"),
             ("type=HASH", Value::Array(vec![Value::Bytes("a".into())]), row(), "no string form"),
             ("type=HASH", Value::Date(1500), row(), "would be lost"),
-            ("type=ZSET", text("k"), Value::Int64((1 << 53) + 1), "would round"),
             ("type=STRING", text("k"), row(), "a string or bytes"),
             ("type=TIMESERIES", text("k"), Value::Int64(1), "milliseconds"),
             ("", Value::Null, Value::Map(Vec::new()), "at least one field that is not null"),

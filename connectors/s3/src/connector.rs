@@ -5,6 +5,7 @@ use std::sync::Arc;
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::{BoxFuture, ConnectError, Connector, SinkConnector, SinkTask};
 use ottla_connectors_common::descriptor;
+use ottla_connectors_common::keys::warn_if_set;
 use ottla_object_store::{Environment, ObjectStore};
 
 use crate::access;
@@ -29,6 +30,7 @@ impl S3Sink {
         properties: &Properties,
     ) -> Result<(SinkConfig, Arc<dyn ObjectStore>), ConnectError> {
         let settings = definition().parse(properties)?;
+        warn_if_set(&settings, "format.json.schema.enable", "use AvroFormat to store schemas");
         let store = store_settings(properties, &settings, &self.environment)?.open();
         Ok((
             SinkConfig::new(properties, &settings)?,

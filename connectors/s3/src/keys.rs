@@ -249,9 +249,8 @@ fn rotation_keys() -> Vec<ConfigKey> {
 /// control, proxies and credentials.
 fn unsupported_keys() -> Vec<ConfigKey> {
     let keys = [
-        flag("format.json.schema.enable", "Must be false: JSON objects contain no schemas.")
-            .or("false")
-            .check(|name, value| only(name, value, &["false"], "use AvroFormat to store schemas")),
+        flag("format.json.schema.enable", "Has no effect: JSON objects contain no schemas.")
+            .or("false"),
         text("mode", "Must be GENERIC: backup envelopes are not supported.")
             .or("GENERIC")
             .check(|name, value| checks::one_of_any_case(name, value, &["GENERIC"])),

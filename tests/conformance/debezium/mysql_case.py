@@ -3,7 +3,7 @@
 from typing import ClassVar
 
 import mysql_tables
-from cases import USER, Case, Mode, SourceTable, edge, unreadable
+from cases import USER, Case, Mode, SourceTable, edge
 from databases import Database, MySql
 from tables import Column
 
@@ -42,12 +42,6 @@ class MySqlCase(Case):
         if self.settings["time.precision.mode"] == "connect" and column.type.partition("(")[0] == "time":
             return False
         return not (table.is_partitioned and column.type in mysql_tables.SHAPES)
-
-    def draw_settings(self) -> None:
-        super().draw_settings()
-        # This mode is Debezium's default. Without it, Ottla fails instead of writing 1970 for a zero date.
-        if any(column.kind is unreadable and "date" in column.type and not column.is_nullable for column in self.columns.values()):
-            self.settings["event.converting.failure.handling.mode"] = "warn"
 
     def setup(self) -> list[str]:
         partitions = " PARTITION BY HASH (id) PARTITIONS 2"

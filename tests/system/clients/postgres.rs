@@ -4,6 +4,7 @@ mod checks;
 mod copies;
 mod documented;
 mod exactly_once;
+mod health;
 mod life;
 mod queries;
 mod recovery;
@@ -51,16 +52,28 @@ fn number(program: &str, arguments: &[&str]) -> Option<u32> {
 }
 
 impl Database {
-    /// Starts a server, or returns `None` if PostgreSQL is not installed.
+    /// Starts a server, or returns `None` if PostgreSQL is not installed. `OTTLA_TEST_POSTGRES`
+    /// overrides the directory of its programs.
     fn start() -> Option<Database> {
-        let versions = std::fs::read_dir("/usr/lib/postgresql").ok();
-        let programs = versions
-            .into_iter()
-            .flatten()
-            .filter_map(|version| Some(version.ok()?.path().join("bin")))
-            .find(|directory| directory.join("initdb").exists());
-        let Some(programs) = programs else {
-            eprintln!("skipped: PostgreSQL is not installed (apt-get install postgresql)");
+        let versions = std::fs::read_dir("/usr/lib/postgresql").into_iter().flatten();
+        let installed = versions.filter_map(|version| Some(version.ok()?.path().join("bin")));
+        let chosen = std::env::var_os("OTTLA_TEST_POSTGRES").map(PathBuf::from);
+        Database::start_from(chosen.into_iter().chain(installed), "apt-get install postgresql")
+    }
+
+    /// Starts PostgreSQL 18, whose programs are in `OTTLA_TEST_POSTGRES_18` or in Debian's directory.
+    fn start_version_18() -> Option<Database> {
+        let chosen = std::env::var_os("OTTLA_TEST_POSTGRES_18").map(PathBuf::from);
+        let directories = chosen.into_iter().chain(["/usr/lib/postgresql/18/bin".into()]);
+        Database::start_from(
+            directories,
+            "set OTTLA_TEST_POSTGRES_18 to the programs of version 18",
+        )
+    }
+
+    fn start_from(mut directories: impl Iterator<Item = PathBuf>, hint: &str) -> Option<Database> {
+        let Some(programs) = directories.find(|directory| directory.join("initdb").exists()) else {
+            eprintln!("skipped: PostgreSQL is not installed ({hint})");
             return None;
         };
         let directory = TempDir::new().expect("temp dir is created");

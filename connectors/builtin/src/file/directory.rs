@@ -6,6 +6,7 @@
 //! start. A file that was created and rotated while the task was stopped is recognized by its name
 //! and modification time.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, Metadata};
 use std::io::{Seek as _, SeekFrom};
@@ -54,6 +55,8 @@ struct CommittedFile {
     content: Fingerprint,
     /// The commit time.
     read_at: Option<SystemTime>,
+    /// Whether no file was read later under the same name, so that this one may still have grown.
+    is_current: bool,
 }
 
 /// A directory reader.
@@ -91,10 +94,15 @@ impl Directory {
             }
             _ => (whole.to_owned(), DEFAULT_PATTERN.to_owned()),
         };
-        let committed: Vec<CommittedFile> = offsets
+        let mut committed: Vec<CommittedFile> = offsets
             .iter()
             .filter_map(|(partition, offset)| parse_committed(partition, offset))
             .collect();
+        committed.sort_by_key(|file| Reverse(file.read_at));
+        let mut paths = BTreeSet::new();
+        for file in &mut committed {
+            file.is_current = paths.insert(file.path.clone());
+        }
         Directory {
             directory,
             pattern,
@@ -221,20 +229,35 @@ impl Directory {
                 .into_iter()
                 .partition(|known: &CommittedFile| is_present(known.inode));
             self.committed = kept;
-            ended_partitions.extend(gone.into_iter().map(|known: CommittedFile| known.partition));
+            gone.into_iter().for_each(|known| self.forget(known));
         }
+    }
+
+    /// Ends the partition of a file that disappeared while no task was running. Rotated files are
+    /// deleted routinely, so only a file that may have been written until then is reported.
+    fn forget(&mut self, known: CommittedFile) {
+        if known.is_current && (known.read_at == self.scanned_at || known.path.exists()) {
+            let message = format!(
+                "{} was deleted, compressed or moved away while the task was stopped: any lines \
+                 after byte {} are lost; hint: use logrotate's delaycompress, and no olddir",
+                known.path.display(),
+                known.content.position()
+            );
+            warnings::skipped(&known.path.to_string_lossy(), message);
+        }
+        self.ended_partitions.push(known.partition);
     }
 
     /// Resumes a file at its committed offset, unless its inode has been reused for a new file.
     fn resume_tailing(&mut self, path: &Path, known: CommittedFile) {
         let Some(file) = self.try_open(path) else { return };
-        let is_same = known.path == path
-            || is_rotated_name(&name_of(path), &name_of(&known.path))
-            || known.content.is_in(&file).unwrap_or(true);
+        // Only the current file can have been truncated in the meantime.
+        let has_name = known.path == path || is_rotated_name(&name_of(path), &name_of(&known.path));
+        let is_same = (known.is_current && has_name) || known.content.is_in(&file).unwrap_or(true);
         if is_same {
             self.tailed.push(TailedFile::new(known.path, known.inode, file, known.content));
         } else {
-            self.ended_partitions.push(known.partition);
+            self.forget(known);
         }
     }
 
@@ -378,6 +401,7 @@ fn parse_committed(partition: &Json, offset: &Json) -> Option<CommittedFile> {
         path: partition.get("filename")?.as_str()?.into(),
         inode: number(partition, "inode")? as u64,
         content: Fingerprint::from_offset(offset)?,
+        is_current: true,
     })
 }
 
@@ -530,6 +554,43 @@ mod tests {
         fs::copy(path("access.log"), path("access.log.2")).expect("copied");
         fs::write(path("access.log"), "c1\n").expect("written");
         assert_eq!(read_all(&mut directory, &mut offsets), ["b2", "c1"]);
+    }
+
+    #[tokio::test]
+    async fn only_the_loss_of_the_current_file_is_reported() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = dir.path().join("access.log");
+        fs::write(&path, "new\n").expect("written");
+        let inode = path.metadata().expect("the file exists").ino() as i64;
+        let committed = |inode: i64, position: i64, time: i64| {
+            let name = Json::from(path.display().to_string());
+            let partition = Json::object([("filename", name), ("inode", inode.into())]);
+            let (_, mut offset) = {
+                let mut offsets = BTreeMap::new();
+                read_all(
+                    &mut Directory::new(&dir.path().display().to_string(), Vec::new()),
+                    &mut offsets,
+                );
+                offsets.into_values().next().expect("an offset")
+            };
+            let Json::Object(members) = &mut offset else { panic!("{offset}") };
+            members.retain(|(name, _)| name != "time" && name != "position");
+            members.push(("time".to_owned(), time.into()));
+            members.push(("position".to_owned(), position.into()));
+            (partition, offset)
+        };
+        for (offsets, count) in [
+            (vec![committed(inode + 1, 4, 1), committed(inode, 4, 2)], 0),
+            (vec![committed(inode + 1, 4, 2)], 1),
+            // The new file has the inode of an old one, which is not reported as truncated.
+            (vec![committed(inode, 99, 1), committed(inode + 1, 4, 2)], 1),
+        ] {
+            let warnings = warnings::Warnings::new("task");
+            let mut directory = Directory::new(&dir.path().display().to_string(), offsets);
+            warnings.scope(async { read_all(&mut directory, &mut BTreeMap::new()) }).await;
+            let counts = warnings.list().into_iter().map(|warning| warning.count);
+            assert_eq!(counts.sum::<u64>(), count, "{warnings:?}");
+        }
     }
 
     #[test]

@@ -85,10 +85,14 @@ impl SourceDialect for MySql {
         Ok(columns.into_iter().find(Column::is_auto_increment).map(|column| column.name))
     }
 
-    fn value(column: &SourceColumn<ColumnType>, raw: &[u8]) -> Result<Value, String> {
-        read(column.form, &column.schema, raw).ok_or_else(|| {
+    fn value(
+        column: &SourceColumn<ColumnType>,
+        raw: &[u8],
+        report: impl Fn(&str),
+    ) -> Result<Value, String> {
+        read(column.form, &column.schema, raw, report).ok_or_else(|| {
             let kind = column.schema.name.as_deref().unwrap_or(column.schema.kind.name());
-            format!("the value is not a valid {kind} (`query` can cast the column to CHAR)")
+            format!("the value is not a valid {kind}; hint: cast the column to CHAR in `query`")
         })
     }
 
@@ -243,15 +247,20 @@ fn schema_of(column: &Column) -> Option<Schema> {
     }))
 }
 
-fn read(form: ColumnType, schema: &Schema, raw: &[u8]) -> Option<Value> {
+fn read(form: ColumnType, schema: &Schema, raw: &[u8], report: impl Fn(&str)) -> Option<Value> {
     fn number<T: FromStr>(raw: &[u8]) -> Option<T> {
         std::str::from_utf8(raw).ok()?.parse().ok()
     }
     // The zero date means "no date". A date that is only partly zero has no equivalent.
     let is_zero = || !raw.iter().any(|byte| matches!(byte, b'1'..=b'9'));
-    let date = |ms: Option<i64>| {
-        ms.map(Value::Date).or_else(|| (schema.optional && is_zero()).then_some(Value::Null))
+    let no_date = || {
+        if schema.optional {
+            return Value::Null;
+        }
+        report("zero dates, which are 1970-01-01 in records");
+        Value::Date(0)
     };
+    let date = |ms: Option<i64>| ms.map(Value::Date).or_else(|| is_zero().then(no_date));
     let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));
     Some(match (form, schema.kind) {
         (ColumnType::Decimal, _) => {
@@ -290,13 +299,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn zero_dates_become_null_but_never_another_date() {
+    fn zero_dates_become_null_or_the_epoch() {
         let date = |text: &str, optional| {
             let schema = Schema { optional, ..Schema::logical(logical::DATE, 0) };
-            read(ColumnType::Date, &schema, text.as_bytes())
+            read(ColumnType::Date, &schema, text.as_bytes(), |_| assert!(!optional))
         };
         assert_eq!(date("0000-00-00", true), Some(Value::Null));
-        assert_eq!(date("0000-00-00", false), None);
+        assert_eq!(date("0000-00-00", false), Some(Value::Date(0)));
         assert_eq!(date("2024-00-00", true), None);
     }
 }

@@ -6,7 +6,7 @@ use ottla_connect_api::data::{Schema, SchemaType, Value};
 use ottla_connectors_common::time::{self, DAY_US};
 use ottla_connectors_postgres::connection::Connection;
 use ottla_connectors_postgres::error::PgError;
-use ottla_connectors_postgres::source::catalog;
+use ottla_connectors_postgres::source::catalog::{self, HAS_NO_NULLS};
 use ottla_connectors_postgres::source::types::{
     BinaryMode, ColumnConverter, DecimalMode, Modes, PgTypes, TimeMode, numeric,
 };
@@ -38,7 +38,7 @@ struct Column {
 /// How a column's values are parsed.
 pub struct Form {
     converter: ColumnConverter,
-    /// Whether the values are decimals that are read as doubles, but must not be rounded.
+    /// Whether the values are decimals that are read as doubles, although the user has not asked for it.
     is_exact_double: bool,
 }
 
@@ -93,19 +93,27 @@ impl SourceDialect for Postgres {
         Ok(None)
     }
 
-    fn value(column: &SourceColumn<Form>, raw: &[u8]) -> Result<Value, String> {
+    fn value(
+        column: &SourceColumn<Form>,
+        raw: &[u8],
+        report: impl Fn(&str),
+    ) -> Result<Value, String> {
         let text = String::from_utf8_lossy(raw);
         let Form { converter, is_exact_double } = &column.form;
+        if *is_exact_double && !Precision::Double.holds(&text) {
+            report(
+                "numbers that are rounded to doubles; hint: cast them to a numeric with a scale in \
+                 `query`, or set numeric.mapping=best_fit_eager_double if this is intended",
+            );
+        }
         let reason = if converter.is_non_finite(&text) {
             "NaN or infinity has no decimal form"
-        } else if *is_exact_double && !Precision::Double.holds(&text) {
-            "a double would round the number, which only numeric.mapping=best_fit_eager_double allows"
         } else if let Ok(value) = converter.read(&text) {
             return Ok(value);
         } else {
             "the field's type cannot hold the value"
         };
-        Err(format!("{reason} (`query` can cast the column to text)"))
+        Err(format!("{reason}; hint: cast the column to text in `query`"))
     }
 
     async fn tables(&mut self, types: &[TableType]) -> Result<Vec<TableName>, PgError> {
@@ -200,15 +208,8 @@ async fn tables_where(
     connection: &mut Connection,
     condition: &str,
 ) -> Result<Vec<TableName>, PgError> {
-    let sql = format!(
-        "SELECT nspname, relname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace \
-         WHERE {condition} AND nspname <> 'information_schema' AND nspname !~ '^pg_' ORDER BY 1, 2"
-    );
-    let tables = connection.query(&sql).await?.into_iter().filter_map(|row| {
-        let [schema, name]: [Option<String>; 2] = row.try_into().ok()?;
-        Some(TableName { schema, name: name? })
-    });
-    Ok(tables.collect())
+    let names = catalog::table_names(connection, condition).await?.into_iter();
+    Ok(names.map(|(schema, name)| TableName { schema: Some(schema), name }).collect())
 }
 
 /// Returns a table's columns, including generated ones. Unlike the description of a query, the
@@ -218,7 +219,7 @@ async fn table_columns(
     table: &TableName,
 ) -> Result<Vec<Column>, PgError> {
     let sql = format!(
-        "SELECT attname, atttypid, atttypmod, attnotnull FROM pg_attribute \
+        "SELECT attname, atttypid, atttypmod, {HAS_NO_NULLS} FROM pg_attribute \
          WHERE attrelid = to_regclass({}) AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
         catalog::literal(&QUOTES.table(table))
     );

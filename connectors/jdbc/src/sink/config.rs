@@ -160,10 +160,13 @@ fn common_keys() -> Vec<ConfigKey> {
         .check(|name, value| {
             checks::one_of_any_case(name, value, &["microseconds", "nanoseconds"])
         }),
-        flag(
+        key(
             ROUNDING,
-            "Write numbers and times that their column rounds, instead of rejecting them.",
-        ),
+            ConfigType::Boolean,
+            "Whether to write numbers and times that their column rounds. If it is not set, they are \
+             written with a warning, except in the key of an upsert, update or delete.",
+        )
+        .or_null(),
         flag("auto.create", "Create missing tables."),
         flag("auto.evolve", "Add missing columns."),
         key(
@@ -205,7 +208,8 @@ pub struct SinkConfig {
     pub topics: Vec<String>,
     /// Set for Debezium's sink, which also has its own table names and column types.
     pub debezium: Option<EventReader>,
-    pub allows_rounding: bool,
+    /// `rounding.enabled`, if it is set.
+    pub allows_rounding: Option<bool>,
     pub insert_mode: InsertMode,
     pub batch_max: usize,
     pub deletes: bool,
@@ -255,7 +259,7 @@ impl SinkConfig {
         let config = SinkConfig {
             topics: topics.map(str::to_owned).collect(),
             debezium: None,
-            allows_rounding: settings.flag(ROUNDING),
+            allows_rounding: properties.contains_key(ROUNDING).then(|| settings.flag(ROUNDING)),
             zone: (!zone.is_utc()).then(|| DatabaseZone {
                 zone,
                 applies_to_dates: lower("date.timezone") == "db_timezone",

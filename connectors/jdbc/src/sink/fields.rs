@@ -8,7 +8,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::data::{Schema, SchemaAndValue, SchemaType, Value};
 use ottla_connect_api::record::ConnectRecord;
 
-use super::config::{KeyMode, ROUNDING, SinkConfig};
+use super::config::{InsertMode, KeyMode, ROUNDING, SinkConfig};
 use crate::precision::Precision;
 
 /// Default key columns for `pk.mode=kafka`.
@@ -89,21 +89,32 @@ impl SinkColumn {
         }
     }
 
-    /// Rejects a value that the column would round. `text` is the form that the database receives.
-    pub fn check_precision(&self, value: &Value, text: &str) -> Result<(), ConnectError> {
-        let Some(precision) = self.precision else { return Ok(()) };
+    /// Returns true if the column would round a value. `text` is the form that the database receives.
+    pub fn rounds(&self, value: &Value, text: &str) -> bool {
+        let Some(precision) = self.precision else { return false };
         // The text of a time has only microseconds.
         let loses_nanoseconds = matches!(value, Value::Int64(ns) if ns % 1000 != 0)
             && scale_of(&self.schema) == Some(9)
             && text.contains(':');
-        if precision.holds(text) && !loses_nanoseconds {
-            return Ok(());
+        !precision.holds(text) || loses_nanoseconds
+    }
+
+    /// Warns that the column rounds a value.
+    ///
+    /// # Errors
+    /// Fails if the user forbids rounding, or if a rounded key could select another record's row.
+    pub fn report_rounding(&self, config: &SinkConfig, table: &str) -> Result<(), ConnectError> {
+        let SinkColumn { name, kind, .. } = self;
+        let hint = format_args!("give the column a more precise type, or set {ROUNDING}=true");
+        let selects_rows =
+            self.is_key && (config.insert_mode != InsertMode::Insert || config.deletes);
+        if selects_rows || config.allows_rounding == Some(false) {
+            let message = format!("column {name} of type {kind} would round a value; hint: {hint}");
+            return Err(ConnectError::data(message));
         }
-        Err(ConnectError::data(format!(
-            "column {} of type {} would round a value; hint: give the column a more precise \
-             type, or set {ROUNDING}=true",
-            self.name, self.kind
-        )))
+        let message = format!("column {table}.{name} of type {kind} rounds values; hint: {hint}");
+        ottla_connect_warnings::warn(&message, &message);
+        Ok(())
     }
 
     fn new(name: &str, schema: Arc<Schema>, is_key: bool, origin: Origin) -> SinkColumn {
@@ -423,6 +434,21 @@ mod tests {
             ])
         );
         assert!(names(&[("pk.mode", "record_key"), ("pk.fields", "x")]).is_err());
+    }
+
+    #[test]
+    fn rounding_is_rejected_on_request_and_in_a_key_that_selects_rows() {
+        let upsert = [("insert.mode", "upsert"), ("pk.mode", "record_key")];
+        for (pairs, is_key, is_accepted) in [
+            (&[][..], true, true),
+            (&upsert, false, true),
+            (&upsert, true, false),
+            (&[(ROUNDING, "false")], false, false),
+        ] {
+            let column = SinkColumn::example("a", Schema::new(SchemaType::Float64), is_key);
+            let reported = column.report_rounding(&config(pairs).expect("valid"), "t");
+            assert_eq!(reported.is_ok(), is_accepted, "{pairs:?} {is_key}");
+        }
     }
 
     #[test]

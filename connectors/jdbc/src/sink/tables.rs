@@ -206,9 +206,9 @@ fn adopt(config: &SinkConfig, existing: &Columns, columns: &mut SinkColumns) {
             column.name.clone_from(name);
             column.kind.clone_from(&found.kind);
             column.is_identity = found.is_identity;
-            column.precision = found
-                .precision
-                .filter(|precision| !config.allows_rounding && column.can_exceed(*precision));
+            column.precision = found.precision.filter(|precision| {
+                config.allows_rounding != Some(true) && column.can_exceed(*precision)
+            });
         }
     }
 }

@@ -343,7 +343,10 @@ impl<D: SinkDialect> Writer<D> {
             });
             let text =
                 D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)?;
-            column.check_precision(value, text.as_deref().unwrap_or_default()).map(|()| text)
+            if column.rounds(value, text.as_deref().unwrap_or_default()) {
+                column.report_rounding(config, &table.full_name())?;
+            }
+            Ok::<_, ConnectError>(text)
         };
         let row = columns.iter().map(parameter).collect::<Result<Vec<_>, _>>()?;
         Ok(Some(Run { action, table: table.clone(), columns, rows: vec![row] }))

@@ -198,7 +198,8 @@ pub struct SourceConfig {
     pub epoch_format: Option<EpochFormat>,
     /// Whether the user has explicitly chosen times with only milliseconds.
     pub accepts_milliseconds: bool,
-    pub validates_non_null: bool,
+    /// `validate.non.null`, if it is set.
+    pub validates_non_null: Option<bool>,
     pub zone: Zone,
     pub delay_ms: i64,
     pub start_position: StartPosition,
@@ -272,7 +273,9 @@ impl SourceConfig {
             accepts_milliseconds: epoch_format.is_none() && properties.contains_key(GRANULARITY),
             delay_ms: number("timestamp.delay.interval.ms"),
             start_position,
-            validates_non_null: settings.flag("validate.non.null"),
+            validates_non_null: properties
+                .contains_key("validate.non.null")
+                .then(|| settings.flag("validate.non.null")),
             zone: Zone::from_setting(settings, TIME_ZONE)?,
             tables: TableFilter::new(settings, database)?,
             query: ["query.masked", "query"]
@@ -291,14 +294,14 @@ impl SourceConfig {
     /// auto-incremented column.
     ///
     /// # Errors
-    /// A mapping has no entry for the table.
+    /// The mapping of timestamp columns has no entry for the table.
     pub fn mode_of(&self, table: &str) -> Result<Mode, ConnectError> {
         let mut mode = Mode::default();
         if let Some(choice) = &self.timestamps {
             mode.timestamps = choice.columns(table)?.to_vec();
         }
         if let Some(choice) = &self.incrementing {
-            mode.incrementing = Some(choice.columns(table)?.join(","));
+            mode.incrementing = Some(choice.columns(table).unwrap_or_default().join(","));
         }
         Ok(mode)
     }
@@ -321,7 +324,12 @@ impl ColumnChoice {
             return Ok(ColumnChoice::Fixed(fixed));
         }
         if !fixed.is_empty() {
-            return Err(ConnectError::config(format!("{name} and {mapping} cannot both be set")));
+            // Offsets from before mappings were supported refer to these columns.
+            ottla_connect_warnings::warn(
+                mapping,
+                format!("{mapping} has no effect: {name} is set"),
+            );
+            return Ok(ColumnChoice::Fixed(fixed));
         }
         let mut entries = Vec::new();
         for entry in settings.list(mapping) {

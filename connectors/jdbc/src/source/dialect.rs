@@ -46,8 +46,12 @@ pub trait SourceDialect: Dialect {
     ) -> impl Future<Output = Result<Option<String>, Self::Error>> + Send;
 
     /// Parses a value, or returns the reason why its field cannot hold it. The reason must not
-    /// contain the value.
-    fn value(column: &SourceColumn<Self::Form>, raw: &[u8]) -> Result<Value, String>;
+    /// contain the value. A documented conversion that changes the value is passed to `report`.
+    fn value(
+        column: &SourceColumn<Self::Form>,
+        raw: &[u8],
+        report: impl Fn(&str),
+    ) -> Result<Value, String>;
 
     /// Lists the non-system tables of these types, qualified by schema and sorted by name.
     fn tables(

@@ -135,7 +135,7 @@ pub async fn inspect<D: SourceDialect>(
 /// Reads the current definition of a table or query.
 ///
 /// # Errors
-/// The user cannot read all rows and columns, or the columns do not suit the mode.
+/// The user cannot read all columns, or the columns do not suit the mode.
 async fn describe<D: SourceDialect>(
     connection: &mut D,
     config: &SourceConfig,
@@ -158,10 +158,10 @@ async fn describe<D: SourceDialect>(
     let mut mode = config.mode_of(&name)?;
     if let Origin::Table(table) = &origin {
         if connection.hides_rows(table).await.map_err(failed)? {
-            return Err(ConnectError::connect(format!(
+            conditions.warn(format!(
                 "row-level security may hide rows of {name} from this user; hint: give the user \
                  BYPASSRLS or a policy USING (true), or read the visible rows with `query`"
-            )));
+            ));
         }
         if let Some(column) = mode.incrementing.as_ref().filter(|_| mode.timestamps.is_empty())
             && connection.may_repeat(table, column).await.map_err(failed)?
@@ -184,15 +184,16 @@ async fn describe<D: SourceDialect>(
     Rows::new::<D>(config, &mode, origin, columns)
 }
 
-/// Fails if a table has rows that polling would miss because their timestamp or incrementing column
-/// has no usable value.
+/// Looks for rows that polling would miss because their timestamp or incrementing column has no
+/// usable value. As in Confluent's source, a null in a table fails the task. The other cases fail it
+/// only if `validate.non.null` is explicitly enabled.
 async fn check_nulls<D: SourceDialect>(
     connection: &mut D,
     config: &SourceConfig,
     rows: &Rows<D::Form>,
     is_first_poll: bool,
 ) -> Result<(), ConnectError> {
-    if !config.validates_non_null || (config.query.is_some() && !is_first_poll) {
+    if config.validates_non_null == Some(false) || (config.query.is_some() && !is_first_poll) {
         return Ok(());
     }
     let read_error = |error: D::Error| error.into_task_error(&format!("cannot read {}", rows.name));
@@ -202,11 +203,17 @@ async fn check_nulls<D: SourceDialect>(
         let sql = format!("SELECT 1 FROM {table} WHERE {condition} LIMIT 1");
         connection.select(&sql).await.map_err(read_error)?;
         if !connection.fetch(1).await.map_err(read_error)?.is_empty() {
-            return Err(ConnectError::connect(format!(
-                "Cannot make incremental queries on {}: its rows where {condition} would not be read; \
-                 hint: give these rows a valid value, or set validate.non.null=false to skip them",
+            let message = format!(
+                "{}: its rows where {condition} would not be read; hint: give these rows a valid \
+                 value, or set validate.non.null=false to skip them",
                 rows.name
-            )));
+            );
+            let is_null_in_table = config.query.is_none() && Some(condition) != no_time.as_ref();
+            if is_null_in_table || config.validates_non_null == Some(true) {
+                let message = format!("Cannot make incremental queries on {message}");
+                return Err(ConnectError::connect(message));
+            }
+            ottla_connect_warnings::skipped(&message, &message);
         }
         connection.run("COMMIT").await.map_err(read_error)?;
     }

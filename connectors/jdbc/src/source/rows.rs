@@ -197,7 +197,10 @@ impl<Form> Rows<Form> {
         column: &SourceColumn<Form>,
         raw: &[u8],
     ) -> Result<Value, String> {
-        let value = D::value(column, raw)?;
+        let value = D::value(column, raw, |conversion| {
+            let message = format!("column {}.{} has {conversion}", self.name, column.name);
+            ottla_connect_warnings::warn(&message, &message);
+        })?;
         let value = match (&self.zone, column.role) {
             (None, _) | (_, ColumnRole::Time { kind: TimeKind::Instant, .. }) => value,
             (Some(zone), _) => in_utc(value, &column.schema, zone),

@@ -145,7 +145,7 @@ impl SinkTask for MongoTask {
     }
 
     fn topic_identified(&mut self, partition: &SinkPartition, topic_id: &str) {
-        self.offset_ids.topic_identified(&partition.topic, topic_id);
+        self.offset_ids.generations.topic_identified(&partition.topic, topic_id);
     }
 
     fn assigned<'a>(
@@ -185,7 +185,7 @@ impl MongoTask {
         positions: &[RecordPosition],
     ) -> Result<(), MongoError> {
         self.rejected.clear();
-        self.offset_ids.expire();
+        self.offset_ids.generations.trim();
         let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
         // A partial queue would be taken for the whole batch after a failure.
         let mut queue = VecDeque::new();

@@ -147,7 +147,7 @@ impl RecordBuilder {
         let message = format!("an event for {topic} does not fit the schema: {reason}");
         if !self.tolerates_errors {
             return Err(ConnectError::data(format!(
-                "{message}; hint: change the schema, or set errors.tolerance=all"
+                "{message}; hint: change the schema, or set mongo.errors.tolerance=all"
             )));
         }
         ottla_connect_warnings::skipped(&format!("events for {topic}"), message);

@@ -9,7 +9,7 @@ use ottla_connect_warnings as warnings;
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::Operation;
 
-use super::catalog::SchemaChange;
+use super::catalog::{SchemaChange, to_sql};
 use super::config::SnapshotMode;
 use super::ddl::Statement;
 use super::definition::{Definition, TableName};
@@ -20,7 +20,7 @@ use super::stream::StreamState;
 use super::transaction::{Content, Item, Transaction};
 use super::{server, table_map};
 use crate::binlog::{Change, Header, Rows, TableMap, Value as Cell};
-use crate::client::failed;
+use crate::client::{failed, quoted_name};
 
 /// Each table's latest table map and event builder, by database and name. The builder is `None` if
 /// the table is not captured.
@@ -272,7 +272,7 @@ impl Reader {
         sql: &str,
     ) -> Result<(), ConnectError> {
         if !origin.transaction.is_excluded {
-            self.unlogged_rows(&statement)?;
+            self.unlogged_rows(&statement).await?;
         }
         let changes = match statement {
             Statement::Truncate(name) => return self.truncate(origin, &name),
@@ -304,21 +304,50 @@ impl Reader {
         Ok(())
     }
 
-    /// Handles partition and tablespace operations, whose rows are not logged.
-    fn unlogged_rows(&self, statement: &Statement) -> Result<(), ConnectError> {
-        let tables = statement.tables_with_unlogged_rows().into_iter();
+    /// Handles partition and tablespace operations, whose rows are not logged. They fail the task
+    /// only if a captured table has received rows, because routine maintenance removes rows.
+    async fn unlogged_rows(&self, statement: &Statement) -> Result<(), ConnectError> {
+        let Some((altered, operation)) = statement.unlogged_rows() else { return Ok(()) };
+        let tables = [altered].into_iter().chain(&operation.other_table);
         for name in tables.filter(|name| self.config.has_table(&self.catalog.folded(name))) {
-            let message = format!(
-                "a partition or tablespace operation has added rows to table {name} or removed \
-                 rows from it without logging them, so these changes have no events"
-            );
-            if statement.truncates_partition() && self.config.cdc.skips(Operation::Truncate) {
-                self.report_skipped(&format!("unlogged rows of {name}"), &message);
+            if name == altered
+                && operation.adds_rows
+                && self.may_have_rows(name, operation.partition.as_deref()).await?
+            {
+                self.skip_unreadable(ConnectError::connect(format!(
+                    "a partition or tablespace operation has added rows to table {name} without \
+                     logging them, so they have no events"
+                )))?;
             } else {
-                self.skip_unreadable(ConnectError::connect(message))?;
+                let message = format!(
+                    "a partition or tablespace operation has moved or removed rows of table {name} \
+                     without logging them, so these changes have no events"
+                );
+                self.report_skipped(&format!("unlogged rows of {name}"), &message);
             }
         }
         Ok(())
+    }
+
+    /// Returns false if a table or its partition is now empty, or no longer exists.
+    async fn may_have_rows(
+        &self,
+        name: &TableName,
+        partition: Option<&str>,
+    ) -> Result<bool, ConnectError> {
+        let partition = partition.map(|name| format!(" PARTITION ({})", quoted_name(name)));
+        let sql =
+            format!("SELECT 1 FROM {}{} LIMIT 1", to_sql(name), partition.unwrap_or_default());
+        let mut queries = self.connect().await?;
+        let rows = queries.query(&sql).await;
+        queries.close().await;
+        match rows {
+            Ok(rows) => Ok(!rows.is_empty()),
+            Err(error) if error.is_transient() => {
+                Err(error.into_connect("cannot read a partition"))
+            }
+            Err(error) => Ok(server::is_denied(&error)),
+        }
     }
 
     /// Handles row changes that were logged in statement format, which cannot become events.
@@ -339,10 +368,16 @@ impl Reader {
             self.config.has_table(&self.catalog.folded(name)) && self.catalog.table(name).is_some()
         };
         if let Some(name) = targets.iter().find(is_captured) {
-            return self.skip_unreadable(ConnectError::connect(format!(
+            let error = ConnectError::connect(self.with_position(&format!(
                 "a session without binlog_format=ROW changed table {name}, so the binary log lacks \
                  the rows and the table needs a new snapshot"
             )));
+            // Without an include list, the connector also captures the tables of tools such as
+            // pt-table-checksum, which write statements on purpose.
+            let tolerance = self.config.unreadable;
+            let is_selected = self.config.cdc.filter.has_include_list();
+            let tolerance = if is_selected { tolerance } else { tolerance.lenient() };
+            return tolerance.skip(&format!("a change to {name}"), error);
         }
         // Hosted servers write their own heartbeats to a system table in statement format.
         if targets.is_empty() || targets.iter().any(|name| !self.config.ignores(&name.database)) {

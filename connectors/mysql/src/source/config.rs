@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings};
 use ottla_connectors_cdc::config::CdcConfig;
 use ottla_connectors_cdc::filters::NamePatterns;
-use ottla_connectors_cdc::keys::{PROCESSING_FAILURES, mode};
+use ottla_connectors_cdc::keys::{CONVERTING_FAILURES, PROCESSING_FAILURES, mode};
 use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 use ottla_connectors_common::tolerance::Tolerance;
 
@@ -93,7 +93,6 @@ impl SourceConfig {
         let settings = keys::definition().parse(properties)?;
         let names = |key: &str| NamePatterns::new(key, &settings.list(key).join(","));
         let cdc = CdcConfig::new(&settings, properties, "database")?;
-        let allows_substitutes = cdc.tolerance.is_tolerant();
         Ok(SourceConfig {
             connector,
             server: server(&settings, properties)?,
@@ -121,7 +120,7 @@ impl SourceConfig {
                 _ => Locking::Minimal,
             },
             modes: Modes {
-                allows_substitutes,
+                is_strict: Tolerance::new(properties, &[CONVERTING_FAILURES]).is_strict(),
                 decimal: DecimalMode::from_settings(&settings),
                 time: TimeMode::from_settings(&settings),
                 binary: BinaryMode::from_settings(&settings),

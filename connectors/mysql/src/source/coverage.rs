@@ -1,12 +1,14 @@
 //! Checks whether the server's binlog will contain the changes to the captured tables.
 //!
 //! A table that changes without being logged looks like an idle table, and only a new snapshot
-//! repairs its topic, so the task fails. A table that replication does not reach still matches its
-//! topic and may be written locally, so it only causes a warning.
+//! repairs its topic. The task therefore warns, or fails if no captured database is logged. A table
+//! that replication does not reach still matches its topic and may be written locally, so it only
+//! causes a warning.
 //!
 //! The active side of a primary-primary pair is a replica too, but it loses nothing while its peer
-//! is passive. MariaDB's `gtid_slave_pos` reveals the first transaction that the peer sends. The
-//! offset keeps the earlier value, so that a restart does not hide such a transaction.
+//! is passive. The server's GTIDs reveal the first transaction that the peer sends. The offset keeps
+//! the earlier ones, so that a restart does not hide such a transaction. MySQL without GTIDs reveals
+//! nothing, so the task only warns.
 
 use ottla_connect_api::ConnectError;
 use ottla_connect_warnings as warnings;
@@ -18,7 +20,7 @@ use crate::binlog::GtidSet;
 use crate::client::{Connection, Flavor, MySqlError, failed};
 
 const VARIABLES: &str = "SHOW GLOBAL VARIABLES WHERE Variable_name RLIKE \
-    '^(log_(slave|replica)_updates|replicate_.*|gtid_(slave|binlog)_pos|server_id|read_only|\
+    '^(log_(slave|replica)_updates|replicate_.*|gtid_(slave|binlog)_pos|server_(uu)?id|read_only|\
     wsrep_on|lower_case_table_names)$'";
 /// The settings that select what a replica applies.
 const REPLICATION_FILTERS: [&str; 6] = [
@@ -89,30 +91,48 @@ impl Coverage {
             .iter()
             .any(|channel| !is_running(channel, "io") || !is_running(channel, "sql"));
         applying.retain(|channel| is_running(channel, "sql"));
+        let receiving: Vec<_> =
+            applying.iter().filter(|channel| is_running(channel, "io")).cloned().collect();
         let mut coverage =
             Coverage { variables, log, applying, has_stopped_channel, has_passive_peers: false };
-        if queries.flavor() == Flavor::MariaDb {
-            let has_received = previous.map(|previous| coverage.has_received_since(previous));
-            coverage.has_passive_peers = match has_received {
-                Some(has_received) => !has_received,
-                None => coverage.may_be_the_writer()?,
-            };
-            // MariaDB hides its channels from most users, but shows the filters as variables.
-            if coverage.applying.is_empty()
-                && (has_received == Some(true) || server::is_replica(queries).await?)
-            {
-                coverage.applying.push(coverage.variables.clone());
+        let is_mariadb = queries.flavor() == Flavor::MariaDb;
+        let has_received = previous.map(|previous| coverage.has_received_since(previous));
+        coverage.has_passive_peers = match has_received {
+            Some(has_received) => !has_received,
+            None if is_mariadb => coverage.may_be_the_writer()?,
+            None if coverage.logs_replicated_changes() || coverage.applying.is_empty() => false,
+            None => {
+                let replicas = if_permitted(server::replicas(queries).await)?.unwrap_or_default();
+                coverage.is_writable()
+                    && receiving.iter().all(|channel| is_mutual(channel, &replicas))
             }
+        };
+        // MariaDB hides its channels from most users, but shows the filters as variables.
+        if is_mariadb
+            && coverage.applying.is_empty()
+            && (has_received == Some(true) || server::is_replica(queries).await?)
+        {
+            coverage.applying.push(coverage.variables.clone());
         }
         Ok(coverage)
     }
 
-    /// Returns the last GTID that MariaDB has received in each domain. The server's own
-    /// transactions, which a peer may send back, are left out.
+    /// Returns the GTIDs that the server has received, which for MariaDB is the last of each domain.
+    /// The server's own transactions, which a peer may send back, are left out.
     pub fn replicated(&self) -> String {
-        let own = format!("-{}-", value(&self.variables, "server_id"));
-        let gtids = value(&self.variables, "gtid_slave_pos").split(',');
+        let (gtids, own) = match (&self.log, self.variables.get("server_uuid")) {
+            (Some(log), Some(uuid)) => (value(log, "executed_gtid_set"), uuid.clone()),
+            _ => (
+                value(&self.variables, "gtid_slave_pos"),
+                format!("-{}-", value(&self.variables, "server_id")),
+            ),
+        };
+        let gtids = gtids.split(',').map(str::trim);
         gtids.filter(|gtid| !gtid.contains(&own)).collect::<Vec<_>>().join(",")
+    }
+
+    fn is_writable(&self) -> bool {
+        value(&self.variables, "read_only") == "OFF"
     }
 
     fn has_received_since(&self, previous: &str) -> bool {
@@ -127,7 +147,7 @@ impl Coverage {
         let mut received = GtidSet::parse(&self.replicated())?;
         // Transactions of different domains have no order.
         received.retain(|domain| logged.is_empty() || logged.has_domain(domain));
-        Ok(value(&self.variables, "read_only") == "OFF" && logged.contains_all(&received))
+        Ok(self.is_writable() && logged.contains_all(&received))
     }
 
     /// Returns false if every table would pass the [check](Self::check).
@@ -146,16 +166,22 @@ impl Coverage {
     /// # Errors
     /// The changes to a table are not logged.
     pub fn check(&self, tables: &[TableName]) -> Result<(), ConnectError> {
-        if let Some(log) = &self.log
-            && let Some(table) =
-                tables.iter().find(|table| !self.has_database(log, "binlog", table))
-        {
-            return Err(ConnectError::connect(format!(
+        let is_ignored = |table: &&TableName| {
+            self.log.as_ref().is_some_and(|log| !self.has_database(log, "binlog", table))
+        };
+        let ignored = tables.iter().find(is_ignored).map(|table| {
+            format!(
                 "the server does not log changes to table {table} because of binlog_do_db or \
                  binlog_ignore_db; hint: change that option, or exclude the database from the \
                  connector. {REPAIR}"
-            )));
+            )
+        });
+        if let Some(message) = &ignored
+            && tables.iter().all(|table| is_ignored(&table))
+        {
+            return Err(ConnectError::connect(message));
         }
+        set_warning("ignored databases", ignored);
         let unlogged = tables
             .iter()
             .find(|table| !self.logs_replicated_changes() && self.is_replicated(table));
@@ -169,8 +195,8 @@ impl Coverage {
         set_warning(
             "unlogged replication",
             unlogged.map(|_| {
-                "the server does not log the changes that it replicates, so the task fails when one \
-                 arrives; hint: enable log_slave_updates"
+                "the server does not log the changes that it replicates, so they have no events. If it \
+                 has GTIDs, the task fails when one arrives; hint: enable log_slave_updates"
             }),
         );
         self.update_warnings(tables);
@@ -269,6 +295,12 @@ pub fn set_warning(subject: &str, message: Option<impl std::fmt::Display>) {
     }
 }
 
+/// Returns true if a channel's primary is also among the server's replicas.
+fn is_mutual(channel: &Values, replicas: &[Values]) -> bool {
+    let primary = channel.get("source_server_id").or(channel.get("master_server_id"));
+    replicas.iter().any(|replica| replica.get("server_id") == primary)
+}
+
 fn value<'a>(values: &'a Values, name: &str) -> &'a str {
     values.get(name).map_or("", String::as_str)
 }
@@ -318,6 +350,12 @@ mod tests {
             let coverage = Coverage { log: Some(values(filters)), ..Coverage::default() };
             assert_eq!(coverage.check(&[TableName::new("d", "t")]).is_ok(), is_logged, "{filters}");
         }
+    }
+
+    #[test]
+    fn a_database_that_is_not_logged_does_not_stop_the_others() {
+        let coverage = Coverage { log: Some(values("binlog_ignore_db=a")), ..Coverage::default() };
+        assert!(coverage.check(&[TableName::new("a", "t"), TableName::new("d", "t")]).is_ok());
     }
 
     #[test]

@@ -350,7 +350,7 @@ mod tests {
         for (kind, text) in [
             ("BIGINT UNSIGNED", "9223372036854775808"),
             ("DATE", "2024-02-30"),
-            ("DATETIME", "2024-00-00 00:00:00"),
+            ("DATETIME", "2024-04-31 00:00:00"),
             ("TIME", "-01:00:00"),
         ] {
             let column = format!("a {kind}");
@@ -366,16 +366,19 @@ mod tests {
     }
 
     #[test]
-    fn substitutes_that_look_like_real_values_need_the_tolerance() {
-        for (column, text, substitute) in [
-            ("a DATE NOT NULL", "0000-00-00", "0"),
-            ("a DATETIME NOT NULL", "0000-00-00 00:00:00", "0"),
-            ("a BOOLEAN", "2", "true"),
+    fn debeziums_conversions_apply_unless_they_lose_data_in_strict_mode() {
+        let strict = [("event.converting.failure.handling.mode", "fail")];
+        for (column, text, converted, is_lossy) in [
+            ("a DATE", "0000-00-00", "", false),
+            ("a DATE NOT NULL", "0000-00-00", "a=0", false),
+            ("a DATETIME NOT NULL", "0000-00-00 00:00:00", "a=0", false),
+            ("a DATE", "2024-00-00", "", true),
+            ("a DATETIME NOT NULL", "2024-05-00 00:00:00", "a=0", true),
+            ("a BOOLEAN", "2", "a=true", true),
         ] {
-            assert!(event(&[], column, &[text]).starts_with("cannot convert"), "{column}");
-            let tolerated = event(&[("errors.tolerance", "all")], column, &[text]);
-            assert_eq!(tolerated, format!("null Struct{{a={substitute}}}"));
+            assert_eq!(event(&[], column, &[text]), format!("null Struct{{{converted}}}"));
+            let is_rejected = event(&strict, column, &[text]).starts_with("cannot convert");
+            assert_eq!(is_rejected, is_lossy, "{column} {text}");
         }
-        assert_eq!(event(&[], "a DATE", &["0000-00-00"]), "null Struct{}");
     }
 }

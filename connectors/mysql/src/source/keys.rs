@@ -52,7 +52,7 @@ pub fn definition() -> ConfigDef {
         text(name, documentation).importance(Importance::High).check(checks::non_empty)
     };
     let own = [
-        needed("database.hostname", "Hostname or IP address of the database server."),
+        needed("database.hostname", "Hostname or IP address of the database server.").check(keys::one_host),
         key("database.port", Int, "Database server port.").or("3306"),
         needed("database.user", "Database user, which needs the SELECT, RELOAD, REPLICATION SLAVE and REPLICATION \
              CLIENT privileges."),

@@ -196,6 +196,12 @@ pub async fn channels(queries: &mut Connection) -> Result<Vec<Values>, MySqlErro
     named_rows(queries, sql).await
 }
 
+/// Returns the replicas that are connected to a MySQL server.
+pub async fn replicas(queries: &mut Connection) -> Result<Vec<Values>, MySqlError> {
+    let sql = if queries.version() >= (8, 0, 22) { "SHOW REPLICAS" } else { "SHOW SLAVE HOSTS" };
+    named_rows(queries, sql).await
+}
+
 /// Returns the GTIDs before a position in MariaDB's binlog. The server scans the file up to that
 /// position, so no locks should be held.
 pub async fn gtids_at(

@@ -229,6 +229,10 @@ impl Reader {
     ) -> Result<(), ConnectError> {
         self.config.check_topics(tables.iter())?;
         let copies_rows = takes_snapshot && self.config.snapshot_mode != SnapshotMode::NoData;
+        if copies_rows {
+            let names: Vec<_> = tables.iter().map(ToString::to_string).collect();
+            self.config.cdc.check_selects(&names);
+        }
         for name in tables {
             if copies_rows && self.select(queries, name, " LIMIT 0").await?.is_some() {
                 queries.next_row().await.map_err(failed(&format!("cannot read table {name}")))?;

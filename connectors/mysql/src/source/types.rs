@@ -23,8 +23,9 @@ pub struct Modes {
     pub time: TimeMode,
     pub binary: BinaryMode,
     pub unsigned: UnsignedMode,
-    /// Whether a required zero date may become 1970-01-01, and any nonzero `BOOLEAN` true.
-    pub allows_substitutes: bool,
+    /// Whether the user rejects Debezium's lossy conversions: of a partly zero date like a zero
+    /// date, and of any nonzero `BOOLEAN` to true.
+    pub is_strict: bool,
 }
 
 /// `bigint.unsigned.handling.mode`.
@@ -43,7 +44,7 @@ pub struct ColumnConverter {
     pub schema: Arc<Schema>,
     form: Conversion,
     wraps_unsigned: bool,
-    allows_substitutes: bool,
+    is_strict: bool,
     /// Whether the schema lacks the column's default because it cannot be converted.
     pub lacks_default: bool,
     /// The column's qualified name, and whether a substituted value has been reported. `None` while
@@ -111,7 +112,7 @@ impl ColumnConverter {
             schema,
             form,
             wraps_unsigned,
-            allows_substitutes: true,
+            is_strict: modes.is_strict,
             lacks_default: column.has_encoded_default,
             substitution: None,
         };
@@ -120,7 +121,6 @@ impl ColumnConverter {
             kind.lacks_default = default.is_none();
             Arc::make_mut(&mut kind.schema).default = default.filter(|value| !value.is_null());
         }
-        kind.allows_substitutes = modes.allows_substitutes;
         kind.substitution = Some((format!("{table}.{}", column.name), Once::new()));
         Ok(kind)
     }
@@ -129,19 +129,12 @@ impl ColumnConverter {
     pub fn failure_reason(&self) -> &'static str {
         match self.form {
             Conversion::Integer { is_unsigned: true } if self.schema.kind == SchemaType::Int64 => {
-                "values of 2^63 and above need bigint.unsigned.handling.mode=precise"
+                "the value is 2^63 or more; hint: set bigint.unsigned.handling.mode=precise"
             }
-            Conversion::Boolean => {
-                "a BOOLEAN other than 0 and 1 becomes true only if errors are tolerated"
-            }
-            Conversion::Date(_) | Conversion::DateTime(_)
-                if !self.schema.optional && !self.allows_substitutes =>
-            {
-                "the date does not exist, and a zero date becomes 1970-01-01 only if errors are tolerated"
-            }
+            Conversion::Boolean => "the value is neither 0 nor 1",
             Conversion::Date(_) | Conversion::DateTime(_) => "the date does not exist",
             Conversion::Time(Unit::Connect) => {
-                "times outside a day need a time.precision.mode other than connect"
+                "the time is outside a day; hint: use a time.precision.mode other than connect"
             }
             Conversion::Text(_) => "the value is not valid in the column's character set",
             _ => {

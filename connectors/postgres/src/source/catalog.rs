@@ -1,5 +1,7 @@
 //! Catalog queries for a database's types, tables and replication state.
 
+use std::collections::BTreeSet;
+
 use ottla_connectors_cdc::envelope::Operation;
 
 use super::events::Column;
@@ -8,6 +10,11 @@ use super::publication::{ListedTable, Publication};
 use super::types::{PgType, PgTypes};
 use crate::connection::{Connection, Row, RowColumn};
 use crate::error::PgError;
+
+/// The condition on `pg_attribute` for a column without nulls. Since PostgreSQL 18, a `NOT NULL`
+/// constraint can be `NOT VALID`, so that older rows may violate it.
+pub const HAS_NO_NULLS: &str = "(attnotnull AND NOT EXISTS (SELECT FROM pg_constraint \
+    WHERE conrelid = attrelid AND contype = 'n' AND NOT convalidated AND conkey[1] = attnum))";
 
 /// Quotes a SQL string literal.
 pub fn literal(text: &str) -> String {
@@ -27,6 +34,12 @@ fn text(row: &Row, index: usize) -> String {
 
 fn number<T: std::str::FromStr + Default>(row: &Row, index: usize) -> T {
     text(row, index).parse().unwrap_or_default()
+}
+
+/// Returns the server's version, such as 180001.
+pub(crate) async fn version(connection: &mut Connection) -> Result<u32, PgError> {
+    let version = value(connection, "SHOW server_version_num").await?;
+    version.parse().map_err(|_| PgError::protocol("the server returned an invalid version"))
 }
 
 /// Loads all types.
@@ -98,6 +111,18 @@ async fn relations_with_persistence(
     Ok(rows.iter().map(listed).collect())
 }
 
+/// Returns the schemas and names of the non-system relations that meet a condition on `pg_class c`.
+pub async fn table_names(
+    connection: &mut Connection,
+    condition: &str,
+) -> Result<BTreeSet<(String, String)>, PgError> {
+    let sql = format!(
+        "SELECT nspname, relname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace \
+         WHERE {condition} AND nspname <> 'information_schema' AND nspname !~ '^pg_'"
+    );
+    Ok(connection.query(&sql).await?.iter().map(|row| (text(row, 0), text(row, 1))).collect())
+}
+
 /// Returns the schema and name of the table with this ID, or `None` if it was dropped.
 pub(crate) async fn table_name(
     connection: &mut Connection,
@@ -143,7 +168,7 @@ pub async fn columns_of(connection: &mut Connection, sql: &str) -> Result<Vec<Co
         Vec::new()
     } else {
         let sql = format!(
-            "SELECT attrelid, attnum FROM pg_attribute WHERE attnotnull AND (attrelid, attnum) IN ({})",
+            "SELECT attrelid, attnum FROM pg_attribute WHERE {HAS_NO_NULLS} AND (attrelid, attnum) IN ({})",
             origins.join(", ")
         );
         connection.query(&sql).await?

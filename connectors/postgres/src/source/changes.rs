@@ -13,6 +13,7 @@ use ottla_connectors_cdc::incremental;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use super::catalog::{self, identifier, literal};
+use super::config::SourceConfig;
 use super::events::Source;
 use super::pgoutput::{self, Lsn, Message, Relation, ReplicationMessage, Tuple};
 use super::position::{DuplicateFilter, Position};
@@ -22,7 +23,7 @@ use super::rows::Table;
 use super::streamed::{StreamedTable, fetch_toast_values, is_deleted, is_same_row};
 use super::types::BinaryMode;
 use crate::connection::{Connection, Purpose};
-use crate::error::{PgError, failed};
+use crate::error::{PgError, UNDEFINED_OBJECT, failed};
 
 /// Number of unanswered status updates after which the connection is considered dead.
 const UNACKNOWLEDGED_REPORTS_MAX: u32 = 6;
@@ -65,7 +66,7 @@ impl Reader {
                 }
             }
             if self.is_full() {
-                self.send_batch_with_keepalives(&mut stream).await.map_err(lost())?;
+                self.send_batch_with_keepalives(&mut stream, queries).await?;
             }
             let now = Instant::now();
             if now >= stream.reported + interval {
@@ -85,7 +86,7 @@ impl Reader {
             let payload = match at_once {
                 Some(payload) => payload,
                 None => {
-                    self.send_batch_with_keepalives(&mut stream).await.map_err(lost())?;
+                    self.send_batch_with_keepalives(&mut stream, queries).await?;
                     let report = stream.reported + interval;
                     let wake = next_heartbeat.map_or(report, |beat| beat.min(report));
                     tokio::select! {
@@ -99,6 +100,12 @@ impl Reader {
                     }
                 }
             };
+            if let Err(error) = &payload
+                && error.code() == UNDEFINED_OBJECT
+            {
+                let cause = ConnectError::connect(error.to_string());
+                return Err(self.publication_is_too_new().caused_by(cause));
+            }
             let Some(payload) = payload.map_err(lost())? else {
                 return Err(ConnectError::retriable("the server ended the replication stream"));
             };
@@ -180,12 +187,13 @@ impl Reader {
         queries: &mut Connection,
     ) -> Result<(), ConnectError> {
         let confirmed = self.confirmed();
-        let check = self.monitor.check(queries, &self.config);
-        if stream.keep_alive(confirmed, self.config.status_interval, check).await?.is_err() {
-            // The server may have closed the idle connection, which does not affect the stream.
-            *queries = connect(&self.config).await?;
-        }
-        Ok(())
+        let check = async {
+            if self.monitor.check(queries, &self.config).await.is_err() {
+                *queries = connect(&self.config).await?;
+            }
+            check_server(queries, &self.config).await
+        };
+        stream.keep_alive(confirmed, self.config.status_interval, check).await?
     }
 
     /// Returns the LSN up to which the server may discard its WAL. It never exceeds the committed
@@ -225,7 +233,11 @@ impl Reader {
     }
 
     /// Sends the batch, and keeps sending status updates while the worker is busy.
-    async fn send_batch_with_keepalives(&mut self, stream: &mut Stream) -> Result<(), PgError> {
+    async fn send_batch_with_keepalives(
+        &mut self,
+        stream: &mut Stream,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
         let interval = self.config.status_interval;
         while !self.batch.is_empty() || (self.signals.is_unsaved() && self.position.is_some()) {
             let confirmed = self.confirmed();
@@ -243,7 +255,9 @@ impl Reader {
                     Err(_) => std::future::pending().await,
                 },
                 () = sleep_until(stream.reported + interval) => {
-                    stream.report(confirmed, false).await?;
+                    let reported = stream.report(confirmed, false).await;
+                    reported.map_err(failed("the replication stream was interrupted"))?;
+                    check_server(queries, &self.config).await?;
                     stream.unacknowledged_reports = 0;
                 }
             }
@@ -504,6 +518,16 @@ impl Reader {
         self.add(records, position);
         Ok(())
     }
+}
+
+/// Fails if the server no longer accepts connections, which ends the stream. A server that is shutting
+/// down would otherwise wait until the stream has confirmed everything, which a paused task never does.
+async fn check_server(queries: &mut Connection, config: &SourceConfig) -> Result<(), ConnectError> {
+    if queries.query("SELECT 1").await.is_err() {
+        // The server may only have closed the idle connection, which does not affect the stream.
+        *queries = connect(config).await?;
+    }
+    Ok(())
 }
 
 /// A connection that streams changes.

@@ -23,8 +23,6 @@ const KEY_SETTING: &str = "message.key.columns";
 /// The operation that the connector is about to perform.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stage {
-    /// Starting without an offset.
-    FirstStart,
     /// Taking the initial snapshot, or repeating it.
     Snapshot,
     /// Resuming the stream from an offset.
@@ -69,10 +67,11 @@ pub fn table(
     let table = Table::new(facts, &key, types, config)
         .map_err(|error| Problem::new(TABLES_SETTING, error.message))?;
     check.columns();
+    check.children();
     check.access(&table)?;
     if config.streams() {
         check.changes();
-        check.replica_identity(&table, &key)?;
+        check.replica_identity(&table, &key);
     }
     Ok((table, check.warnings))
 }
@@ -154,15 +153,29 @@ impl TableCheck<'_> {
         self.warnings.extend(warnings);
     }
 
+    /// Warns about rows that queries of the table return, but that belong to uncaptured tables.
+    fn children(&mut self) {
+        let filter = &self.config.cdc.filter;
+        let mut children = self.facts.children.iter();
+        if let Some((schema, name)) =
+            children.find(|(schema, name)| !filter.has_table(schema, name))
+        {
+            self.warnings.push(format!(
+                "the topic of {} lacks the rows of the uncaptured tables that inherit from it, such \
+                 as {schema}.{name}; hint: add them to {TABLES_SETTING}, and merge their topics \
+                 with ByLogicalTableRouter",
+                self.name
+            ));
+        }
+    }
+
     /// Checks that a snapshot can read all rows. The stream is not subject to privileges or policies.
     fn access(&mut self, table: &Table) -> Result<(), Problem> {
         let name = &self.name;
         let is_in_snapshot = self.config.snapshots(name);
         let reads_table = match self.stage {
             // With a custom statement, the user decides which rows are read.
-            Stage::FirstStart | Stage::Snapshot => {
-                is_in_snapshot && !self.config.cdc.selects.contains_key(name)
-            }
+            Stage::Snapshot => is_in_snapshot && !self.config.cdc.selects.contains_key(name),
             Stage::Chunk => true,
             Stage::Restart | Stage::Streaming => false,
         };
@@ -203,15 +216,16 @@ impl TableCheck<'_> {
         }
     }
 
-    /// Checks that the server sends the key of a deleted row.
-    fn replica_identity(&mut self, table: &Table, key: &[String]) -> Result<(), Problem> {
+    /// Warns if the server does not send the key of a deleted row. A table that only receives
+    /// inserts, such as an outbox, is captured correctly, so the task runs until a delete.
+    fn replica_identity(&mut self, table: &Table, key: &[String]) {
         if self.facts.omits_updates && self.facts.omits_deletes {
-            return Ok(());
+            return;
         }
         let config = self.config;
         // `replica.identity.autoset.values` is applied only after the startup checks have passed.
         if self.stage != Stage::Streaming && config.identity_for(&self.name).is_some() {
-            return Ok(());
+            return;
         }
         let leaves = || self.facts.leaves.iter().filter(|leaf| leaf.is_logged);
         let hint =
@@ -228,7 +242,7 @@ impl TableCheck<'_> {
             key.iter().find(|column| leaf.identity.omits(column)).map(|column| (leaf, column))
         });
         let Some((leaf, column)) = omitted.filter(|_| !table.ignores_deletes) else {
-            return Ok(());
+            return;
         };
         let message = format!(
             "the replica identity of {} lacks the key column {column}, so deletes and key changes \
@@ -237,16 +251,7 @@ impl TableCheck<'_> {
             leaf.name,
             hint(leaf)
         );
-        // A table that only receives inserts, such as an outbox with a custom key, is captured
-        // correctly. A connector with an offset or a custom key therefore runs until a delete.
-        if self.stage == Stage::FirstStart
-            && key == self.facts.definition.key
-            && !self.facts.omits_deletes
-        {
-            return Err(Problem::new(KEY_SETTING, message));
-        }
         self.warnings.push(message);
-        Ok(())
     }
 
     /// Returns the names of all columns, including the columns that the definition lacks.

@@ -6,16 +6,16 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
+use ottla_connect_api::ConnectError;
 use tokio::time::{Instant, sleep};
 
 use super::catalog;
 use crate::connection::Connection;
-use crate::error::PgError;
+use crate::error::failed;
 
 /// Number of recent transactions whose visibility is checked.
 const TRANSACTIONS_MAX: usize = 1024;
-/// Maximum time to wait for visibility. The standby that a commit is waiting for may be this
-/// connector.
+/// Maximum time to wait for visibility without reading the stream.
 const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(20);
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
@@ -40,30 +40,31 @@ impl Commits {
     /// Returns true if all recorded transactions are visible in a snapshot given as
     /// `XMIN:XMAX:RUNNING,RUNNING`.
     pub fn are_visible(&self, snapshot: &str) -> bool {
-        // The stream has only the low 32 bits of transaction IDs, which wrap around.
-        let numbers: Vec<u32> = snapshot
-            .split([':', ','])
-            .filter_map(|number| number.parse::<u64>().ok())
-            .map(|number| number as u32)
-            .collect();
-        let [_, next, running @ ..] = numbers.as_slice() else { return true };
-        let is_visible = |id: &u32| (id.wrapping_sub(*next) as i32) < 0 && !running.contains(id);
-        self.transactions.iter().all(is_visible)
+        are_visible(self.transactions.iter(), snapshot)
     }
 
-    /// Waits until the recorded transactions are visible to queries, at most once per transaction.
-    pub async fn wait_until_visible(&mut self, queries: &mut Connection) -> Result<(), PgError> {
+    /// Waits until the latest transaction is visible to queries. It holds its locks until then, so
+    /// every earlier change to the same rows and definitions is visible too.
+    ///
+    /// # Errors
+    /// The error is retriable if the commit is still waiting for a standby.
+    pub async fn wait_until_visible(
+        &mut self,
+        queries: &mut Connection,
+    ) -> Result<(), ConnectError> {
+        if self.is_awaited {
+            return Ok(());
+        }
+        let error = || failed("cannot check whether a commit is visible");
         let deadline = Instant::now() + VISIBILITY_TIMEOUT;
-        while !self.is_awaited
-            && !self.are_visible(&catalog::value(queries, "SELECT txid_current_snapshot()").await?)
-        {
+        loop {
+            let snapshot = catalog::value(queries, "SELECT txid_current_snapshot()").await;
+            if are_visible(self.transactions.back(), &snapshot.map_err(error())?) {
+                break;
+            }
             if Instant::now() >= deadline {
-                ottla_connect_warnings::skipped(
-                    "invisible commit",
-                    "a streamed commit is still not visible to queries, so rows whose key it \
-                     changed lack their large values; hint: check synchronous_standby_names, \
-                     or give the table REPLICA IDENTITY FULL",
-                );
+                let standbys = catalog::value(queries, "SHOW synchronous_standby_names").await;
+                give_up(&standbys.map_err(error())?)?;
                 break;
             }
             sleep(POLL_INTERVAL).await;
@@ -71,6 +72,33 @@ impl Commits {
         self.is_awaited = true;
         Ok(())
     }
+}
+
+fn are_visible<'a>(transactions: impl IntoIterator<Item = &'a u32>, snapshot: &str) -> bool {
+    // The stream has only the low 32 bits of transaction IDs, which wrap around.
+    let numbers: Vec<u32> = snapshot
+        .split([':', ','])
+        .filter_map(|number| number.parse::<u64>().ok())
+        .map(|number| number as u32)
+        .collect();
+    let [_, next, running @ ..] = numbers.as_slice() else { return true };
+    let is_visible = |id: &u32| (id.wrapping_sub(*next) as i32) < 0 && !running.contains(id);
+    transactions.into_iter().all(is_visible)
+}
+
+/// Continues after an invisible commit only if the standby that it waits for may be this connector.
+fn give_up(standbys: &str) -> Result<(), ConnectError> {
+    let mut names = standbys.split([',', '(', ')', '"', ' ']);
+    if !names.any(|name| name == "*" || name.eq_ignore_ascii_case("ottla")) {
+        return Err(ConnectError::retriable("a commit is waiting for a synchronous standby"));
+    }
+    ottla_connect_warnings::skipped(
+        "invisible commit",
+        "a streamed commit is still not visible to queries, so events may lack the constraints and \
+         defaults of its new columns, and the large values of rows whose key it changed; hint: \
+         list the standbys in synchronous_standby_names, so that it excludes the connector",
+    );
+    Ok(())
 }
 
 #[cfg(test)]
@@ -86,5 +114,11 @@ mod tests {
         assert!(commits.are_visible(&format!("{0}:{1}:{0}", later(4), later(6))));
         assert!(!commits.are_visible(&format!("{0}:{1}:{0},{2}", later(4), later(7), later(5))));
         assert!(!commits.are_visible(&format!("{0}:{0}:", later(5))));
+    }
+
+    #[test]
+    fn a_commit_is_awaited_unless_it_may_wait_for_the_connector() {
+        assert!(give_up("FIRST 1 (a, b)").is_err_and(|error| error.is_retriable()));
+        assert!(give_up("ANY 1 (*)").is_ok());
     }
 }

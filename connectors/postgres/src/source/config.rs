@@ -6,7 +6,7 @@ use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::{Properties, Settings, invalid};
 use ottla_connectors_cdc::config::CdcConfig;
 use ottla_connectors_cdc::filters::{NameFilter, NamePatterns};
-use ottla_connectors_cdc::keys::mode;
+use ottla_connectors_cdc::keys::{CONVERTING_FAILURES, mode};
 use ottla_connectors_cdc::representations::{BinaryMode, DecimalMode, TimeMode};
 use ottla_connectors_common::placeholders;
 use ottla_connectors_common::tolerance::Tolerance;
@@ -49,8 +49,6 @@ pub struct SourceConfig {
     pub server: Server,
     pub cdc: CdcConfig,
     pub transforms: Transforms,
-    /// The entries of `table.include.list`, without escapes and anchors.
-    table_names: Vec<String>,
     /// The policy for a decimal NaN or infinity that null can replace.
     pub non_finite_tolerance: Tolerance,
     pub slot: String,
@@ -104,12 +102,8 @@ impl SourceConfig {
             server,
             cdc: CdcConfig::new(&settings, properties, "schema")?,
             transforms: Transforms::new(properties)?,
-            table_names: settings
-                .list("table.include.list")
-                .iter()
-                .map(|pattern| pattern.trim_matches(['^', '$']).replace('\\', ""))
-                .collect(),
-            non_finite_tolerance: non_finite_tolerance(properties),
+            // Debezium also writes null for these values.
+            non_finite_tolerance: Tolerance::new(properties, &[CONVERTING_FAILURES]).lenient(),
             slot: settings.string("slot.name"),
             publication: settings.string("publication.name"),
             publication_mode: match mode(&settings, "publication.autocreate.mode").as_str() {
@@ -135,8 +129,11 @@ impl SourceConfig {
             checks_position: settings.flag("log.position.check.enable")
                 && !["trust_slot", "trust_greater_lsn"]
                     .contains(&mode(&settings, "offset.mismatch.strategy").as_str()),
-            confirms: settings.flag("flush.lsn.source")
-                && mode(&settings, "lsn.flush.mode") != "manual",
+            confirms: if properties.contains_key("lsn.flush.mode") {
+                mode(&settings, "lsn.flush.mode") != "manual"
+            } else {
+                settings.flag("flush.lsn.source")
+            },
             slot_fails_over: settings.flag("slot.failover"),
             stream_options: pairs(&settings, "slot.stream.params", ';', '=')?,
             identities: identities(&settings)?,
@@ -157,12 +154,6 @@ impl SourceConfig {
         self.cdc.filter.has_table(&table.schema, &table.name)
     }
 
-    /// Returns true if `table.include.list` selects the table by name rather than by a wildcard.
-    pub fn names(&self, table: &ListedTable) -> bool {
-        let full_name = table.full_name();
-        self.table_names.iter().any(|name| name.eq_ignore_ascii_case(&full_name))
-    }
-
     /// Returns true if the initial snapshot reads the captured table with this qualified name.
     pub fn snapshots(&self, table: &str) -> bool {
         let only = &self.cdc.snapshot_tables;
@@ -174,13 +165,6 @@ impl SourceConfig {
         let found = self.identities.iter().find(|(names, _)| names.matches(table));
         found.map(|(_, sql)| sql.as_str())
     }
-}
-
-/// Tolerates a decimal NaN or infinity by default, because Debezium also writes null for them.
-fn non_finite_tolerance(properties: &Properties) -> Tolerance {
-    const KEY: &str = "event.converting.failure.handling.mode";
-    let mode = properties.get(KEY).map_or("warn", String::as_str);
-    Tolerance::new(&Properties::from([(KEY.to_owned(), mode.to_owned())]), &[KEY])
 }
 
 /// Parses a setting that holds pairs, such as `NAME=VALUE;NAME=VALUE`.
@@ -300,10 +284,18 @@ mod tests {
     }
 
     #[test]
+    fn the_flush_mode_overrides_its_predecessor() {
+        let former = ("flush.lsn.source", "false");
+        assert!(!config(&[former]).expect("valid").confirms);
+        assert!(config(&[former, ("lsn.flush.mode", "connector")]).expect("valid").confirms);
+    }
+
+    #[test]
     fn unsupported_settings_are_rejected() {
         for (key, value) in [
             ("plugin.name", "decoderbufs"),
             ("slot.name", "Slot"),
+            ("database.hostname", "a,b"),
             ("slot.drop.on.stop", "true"),
             ("snapshot.mode", "custom"),
             ("database.sslmode", "maybe"),

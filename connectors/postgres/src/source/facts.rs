@@ -2,7 +2,7 @@
 
 use ottla_connect_api::json::Json;
 
-use super::catalog::literal;
+use super::catalog::{HAS_NO_NULLS, literal};
 use super::events::{Column, TableDefinition};
 use super::publication::ListedTable;
 use crate::connection::{Connection, Row};
@@ -36,6 +36,8 @@ pub struct TableFacts {
     /// Whether the publication's `publish` option leaves out deletes.
     pub omits_deletes: bool,
     pub leaves: Vec<Leaf>,
+    /// The schemas and names of the tables that inherit from this one. Partitions are leaves instead.
+    pub children: Vec<(String, String)>,
 }
 
 /// A table that stores rows: the captured table itself, or one of its partitions.
@@ -100,7 +102,7 @@ async fn query(
     let sql = format!(
         "WITH requested (position, schema_name, table_name, publication) AS (VALUES {})\n{}",
         requested.collect::<Vec<_>>().join(", "),
-        include_str!("facts.sql")
+        include_str!("facts.sql").replace("{HAS_NO_NULLS}", HAS_NO_NULLS)
     );
     let facts: Option<_> = connection.query(&sql).await?.iter().map(parse_table).collect();
     facts.ok_or_else(|| PgError::protocol("cannot parse the description of a table"))
@@ -135,6 +137,7 @@ fn parse_table(row: &Row) -> Option<TableFacts> {
         omits_updates: flag(table, "omits_updates"),
         omits_deletes: flag(table, "omits_deletes"),
         leaves: leaves.map(parse_leaf).collect::<Option<_>>()?,
+        children: items(table, "children").iter().map(parse_child).collect::<Option<_>>()?,
     })
 }
 
@@ -155,6 +158,10 @@ fn parse_leaf(part: &Json) -> Option<Leaf> {
         None => ReplicaIdentity::Nothing,
     };
     Some(Leaf { name: text(part, "name")?, is_logged: flag(part, "logged"), identity })
+}
+
+fn parse_child(child: &Json) -> Option<(String, String)> {
+    Some((text(child, "schema")?, text(child, "name")?))
 }
 
 fn key_columns(key: &Json) -> Vec<String> {

@@ -1,5 +1,6 @@
 -- One JSON object for each table in `requested`, which `facts.rs` defines. The query locks no
--- table. `to_jsonb` reads catalog columns that older servers lack.
+-- table. `to_jsonb` reads catalog columns that older servers lack. `facts.rs` also replaces the
+-- condition in braces.
 SELECT json_build_object(
   'schema', requested.schema_name,
   'name', requested.table_name,
@@ -12,7 +13,7 @@ SELECT json_build_object(
       'name', a.attname,
       'type', a.atttypid::bigint,
       'modifier', a.atttypmod,
-      'required', a.attnotnull,
+      'required', {HAS_NO_NULLS},
       'default', CASE WHEN generation = '' THEN pg_get_expr(d.adbin, 0) END,
       -- Since PostgreSQL 18, a publication can include stored generated columns.
       'generated', generation <> ''
@@ -29,6 +30,11 @@ SELECT json_build_object(
       OFFSET 0 -- Evaluates the expressions only once.
     ) derived
     WHERE a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped),
+  'children', (
+    SELECT json_agg(json_build_object('schema', nspname, 'name', child.relname) ORDER BY child.oid)
+    FROM pg_inherits JOIN pg_class child ON child.oid = inhrelid
+    JOIN pg_namespace space ON space.oid = child.relnamespace
+    WHERE inhparent = c.oid AND c.relkind = 'r'),
   -- The table itself, followed by its partitions.
   'parts', (
     WITH RECURSIVE tree AS (

@@ -2,7 +2,7 @@
 //! Performs no I/O.
 
 use ottla_connect_api::config::{ConfigDef, ConfigType, ConfigValue, Importance, checks, invalid};
-use ottla_connectors_cdc::keys::{common, key, list, low, no_classes, text};
+use ottla_connectors_cdc::keys::{common, key, list, low, no_classes, one_host, text};
 use ottla_connectors_common::placeholders::PLACEHOLDER;
 
 use crate::encryption::SslMode;
@@ -33,7 +33,8 @@ pub fn definition() -> ConfigDef {
             "Hostname or IP address of the database server, or the directory of its Unix socket.",
         )
         .importance(Importance::High)
-        .check(checks::non_empty),
+        .check(checks::non_empty)
+        .check(one_host),
         key("database.port", ConfigType::Int, "Database server port.").or("5432"),
         text("database.user", "Database user, which needs the REPLICATION privilege.")
             .importance(Importance::High)
@@ -176,7 +177,7 @@ pub fn definition() -> ConfigDef {
         low(
             "flush.lsn.source",
             ConfigType::Boolean,
-            "Legacy setting: false is equivalent to lsn.flush.mode=manual.",
+            "Legacy setting: false is equivalent to lsn.flush.mode=manual, which overrides it.",
         )
         .or("true"),
         low(

@@ -30,6 +30,7 @@ mod survey;
 mod timeline;
 pub mod types;
 pub mod vectors;
+mod writability;
 
 use ottla_connect_api::config::{ConfigDef, Properties};
 use ottla_connect_api::json::Json;

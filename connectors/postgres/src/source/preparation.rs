@@ -17,6 +17,12 @@ use crate::error::failed;
 
 const SURVEY_ACTION: &str = "cannot read the definitions of the tables";
 
+/// `pg_upgrade` keeps a slot only if it has nothing left to read, but moves it to the new server's
+/// WAL. The slot then looks like one that was recreated.
+pub const UPGRADE_HINT: &str = "If the server was upgraded and pg_upgrade has kept the slot, no \
+    change is missing: set offset.mismatch.strategy=trust_slot until the offset's lsn_commit has \
+    advanced";
+
 /// When another client was first seen using the replication slot.
 pub struct SlotInUse {
     since: Instant,
@@ -70,6 +76,24 @@ impl Reader {
                 "the server is a standby that has not been promoted",
             ));
         }
+        let mut survey = self.survey(queries).await?;
+        self.apply_replica_identities(queries).await?;
+        if self.config.streams() {
+            if self.publish(queries, &survey).await? {
+                survey = self.survey(queries).await?;
+            }
+            self.publish_signal_table(queries, &survey).await?;
+            self.check_slot_available(queries).await?;
+            self.unpublish(queries, &survey)
+                .await
+                .map_err(failed("cannot change the publication"))?;
+        }
+        self.types = survey.types;
+        Ok(())
+    }
+
+    /// Reads and checks the database, and adopts its captured tables.
+    async fn survey(&mut self, queries: &mut Connection) -> Result<Survey, ConnectError> {
         let survey = Survey::read(queries, &self.config).await.map_err(failed(SURVEY_ACTION))?;
         let stage = stage(&self.config, self.position.as_ref(), self.has_snapshot);
         let Findings { problems, warnings } = survey.check(&self.config, stage);
@@ -79,16 +103,7 @@ impl Reader {
         }
         self.via_partition_root = survey.via_partition_root;
         self.tables = survey.captured.clone()?;
-        self.apply_replica_identities(queries).await?;
-        self.publish(queries, &survey).await?;
-        if self.config.streams() {
-            self.check_slot_available(queries).await?;
-            self.unpublish(queries, &survey)
-                .await
-                .map_err(failed("cannot change the publication"))?;
-        }
-        self.types = survey.types;
-        Ok(())
+        Ok(survey)
     }
 
     async fn apply_replica_identities(&self, queries: &mut Connection) -> Result<(), ConnectError> {
@@ -149,24 +164,45 @@ impl Reader {
             return Ok(false);
         }
         let Some(reason) = self.find_gap(queries).await? else { return Ok(false) };
-        check_recovery(&reason, &self.config)?;
+        self.abandon_offset(&reason)?;
+        // The stream must resume from the slot, because the old LSN may refer to different WAL.
+        self.position = Some(Position { snapshot: Some(Snapshot::Running), ..Position::default() });
+        Ok(true)
+    }
+
+    /// Handles changes that the server cannot send because they predate the publication. Returns
+    /// the error that fails the task, or that restarts it with a snapshot.
+    pub(super) fn publication_is_too_new(&mut self) -> ConnectError {
+        let reason = format!(
+            "publication {} did not exist when some of the changes after the last offset were made, \
+             so the server cannot send them. If publication.name was changed, restore it until the \
+             connector has caught up",
+            self.config.publication
+        );
+        if let Err(problem) = self.abandon_offset(&reason) {
+            return problem.into();
+        }
+        // Without a position, the stream resumes at the snapshot rather than at the slot.
+        self.position = None;
+        ConnectError::retriable(reason)
+    }
+
+    /// Prepares for a new snapshot after a gap, if the snapshot mode allows it.
+    fn abandon_offset(&mut self, reason: &str) -> Result<(), Problem> {
+        check_recovery(reason, &self.config)?;
         let message = format!(
             "{reason}; taking a new snapshot of all tables. Rows that no longer exist may remain \
              in the topics"
         );
         warnings::warn("gap", message);
-        // The stream must resume from the slot, because the old LSN may refer to different WAL.
         self.abandoned = self.committed.borrow().clone();
-        self.position = Some(Position { snapshot: Some(Snapshot::Running), ..Position::default() });
-        Ok(true)
+        Ok(())
     }
 
     /// Returns the reason why the stream cannot continue from the last position.
     async fn find_gap(&mut self, queries: &mut Connection) -> Result<Option<String>, ConnectError> {
         if let Some(reason) = self.follow_timeline(queries).await? {
-            return Ok(Some(format!(
-                "{reason}, so the topics may have changes that the database has lost"
-            )));
+            return Ok(Some(reason));
         }
         let config = &self.config;
         let Some(position) = &self.position else { return Ok(None) };
@@ -199,7 +235,7 @@ impl Reader {
 /// Returns what a task does first. `has_snapshot` is true once this task has taken a snapshot.
 fn stage(config: &SourceConfig, position: Option<&Position>, has_snapshot: bool) -> Stage {
     match position {
-        None => Stage::FirstStart,
+        None => Stage::Snapshot,
         Some(position) if position.snapshot == Some(Snapshot::Running) => Stage::Snapshot,
         Some(_) if config.snapshot_mode == SnapshotMode::Always && !has_snapshot => Stage::Snapshot,
         Some(_) => Stage::Restart,
@@ -225,12 +261,14 @@ fn slot_without_gap(
     config: &SourceConfig,
 ) -> Result<Slot, String> {
     let is_comparable = config.checks_position && position.slot.is_some();
+    let mut hint = String::new();
     let loss = match slot {
         None => "is gone".to_owned(),
         Some(slot) if slot.is_lost => {
             "has fallen too far behind: the server has removed the log that it needs".to_owned()
         }
         Some(slot) if is_comparable && record_boundary(slot.confirmed) > position.start() => {
+            hint = format!(". {UPGRADE_HINT}");
             format!(
                 "was recreated or advanced: it starts at {}, but the last offset is {}",
                 slot.confirmed,
@@ -240,7 +278,9 @@ fn slot_without_gap(
         Some(slot) => return Ok(slot),
     };
     let name = &config.slot;
-    Err(format!("the replication slot {name} {loss}, so changes since the last start are missing"))
+    Err(format!(
+        "the replication slot {name} {loss}, so changes since the last start are missing{hint}"
+    ))
 }
 
 /// Checks that the connector may recover from a gap with a new snapshot.

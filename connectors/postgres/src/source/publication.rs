@@ -46,6 +46,11 @@ impl ListedTable {
         (&self.schema, &self.name)
     }
 
+    /// Returns a copy of the schema and the name.
+    pub fn owned_names(&self) -> (String, String) {
+        (self.schema.clone(), self.name.clone())
+    }
+
     /// Returns the quoted, qualified name.
     pub fn to_sql(&self) -> String {
         format!("{}.{}", identifier(&self.schema), identifier(&self.name))
@@ -122,7 +127,18 @@ impl Publication {
 
     /// Returns true if changes are published under the table's name.
     pub fn contains(&self, table: &ListedTable) -> bool {
-        self.has_all_tables || self.tables.contains(&(table.schema.clone(), table.name.clone()))
+        self.has_all_tables || self.tables.contains(&table.owned_names())
+    }
+
+    /// Returns true if the table's changes are published, possibly under its root table's name.
+    pub fn covers(&self, table: &ListedTable) -> bool {
+        self.contains(table) || table.root.as_ref().is_some_and(|root| self.tables.contains(root))
+    }
+
+    /// Returns true if updates or deletes are published, for which a table needs a replica identity.
+    pub fn needs_identities(&self) -> bool {
+        let operations = [Operation::Update, Operation::Delete];
+        operations.iter().any(|operation| !self.omitted_operations.contains(operation))
     }
 
     /// Returns the members that no needed table depends on.
@@ -136,7 +152,7 @@ impl Publication {
                 && all.iter().any(|other| other.root == table.root && is_needed(other))
         };
         let is_surplus = |table: &&ListedTable| {
-            self.members.contains(&(table.schema.clone(), table.name.clone()))
+            self.members.contains(&table.owned_names())
                 && !is_needed(table)
                 && !has_needed_partition(table)
         };

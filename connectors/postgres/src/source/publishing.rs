@@ -12,26 +12,35 @@ use crate::connection::Connection;
 use crate::error::{PgError, failed};
 
 impl Reader {
-    /// Creates the publication, or adds missing tables to it if the connector manages it.
+    /// Creates the publication, or adds missing tables to it if the connector manages it. Returns
+    /// true if the survey's publication is outdated.
     pub(super) async fn publish(
+        &mut self,
+        queries: &mut Connection,
+        survey: &Survey,
+    ) -> Result<bool, ConnectError> {
+        match &survey.publication {
+            None => self.create_publication(queries, survey).await.map(|()| true),
+            Some(publication) if self.config.publication_mode == PublicationMode::Filtered => {
+                let missing = publication.missing_tables(&self.tables);
+                self.add_tables(queries, &missing, &survey.all).await?;
+                Ok(!missing.is_empty())
+            }
+            Some(_) => Ok(false),
+        }
+    }
+
+    /// Adds the signaling table to a filtered publication.
+    pub(super) async fn publish_signal_table(
         &mut self,
         queries: &mut Connection,
         survey: &Survey,
     ) -> Result<(), ConnectError> {
         let is_filtered = self.config.publication_mode == PublicationMode::Filtered;
-        match &survey.publication {
-            None => self.create_publication(queries, &survey.all).await?,
-            Some(publication) if is_filtered => {
-                let missing = publication.missing_tables(&self.tables);
-                self.add_tables(queries, &missing, &survey.all).await?;
-            }
-            Some(_) => {}
-        }
         let is_signal_table =
             |table: &&ListedTable| self.config.cdc.signals.is_table(&table.schema, &table.name);
         if is_filtered
             && let Some(table) = survey.all.iter().find(is_signal_table)
-            && !self.tables.contains(table)
             && survey.publication.as_ref().is_none_or(|publication| !publication.contains(table))
             && let Err(error) = queries.query(&survey::add_table(table, &self.config)).await
         {
@@ -47,9 +56,10 @@ impl Reader {
     async fn create_publication(
         &self,
         queries: &mut Connection,
-        all: &[ListedTable],
+        survey: &Survey,
     ) -> Result<(), ConnectError> {
         let name = &self.config.publication;
+        let all = &survey.all;
         let tables = match self.config.publication_mode {
             PublicationMode::AllTables => " FOR ALL TABLES".to_owned(),
             PublicationMode::NoTables => String::new(),
@@ -58,9 +68,25 @@ impl Reader {
             }
             PublicationMode::Disabled => return Ok(()),
         };
-        let by_root =
-            if self.via_partition_root { " WITH (publish_via_partition_root = true)" } else { "" };
-        let sql = format!("CREATE PUBLICATION {}{tables}{by_root}", identifier(name));
+        let mut options = Vec::new();
+        if self.via_partition_root {
+            options.push("publish_via_partition_root = true");
+        }
+        // Events gain the generated columns only if a table would otherwise reject updates.
+        let is_published = |table: &ListedTable| match self.config.publication_mode {
+            PublicationMode::AllTables => true,
+            _ => self
+                .tables
+                .iter()
+                .any(|own| own == table || table.root.as_ref().is_some_and(|root| own.is(root))),
+        };
+        if survey.unwritable.with_stored_column.iter().any(is_published) {
+            options.push("publish_generated_columns = stored");
+        }
+        let mut sql = format!("CREATE PUBLICATION {}{tables}", identifier(name));
+        if !options.is_empty() {
+            sql.push_str(&format!(" WITH ({})", options.join(", ")));
+        }
         let action = format!("cannot create publication {name}{tables}");
         match queries.query(&sql).await {
             Ok(_) => tracing::info!(publication = name, "publication created"),
@@ -106,13 +132,13 @@ impl Reader {
         tables: &[ListedTable],
         all: &[ListedTable],
     ) -> Result<String, ConnectError> {
-        let version = catalog::value(queries, "SHOW server_version_num")
-            .await
-            .map_err(failed("cannot read the server's settings"))?;
-        Ok(to_sql(&match version.parse::<u32>() {
-            Ok(version) if version < 130_000 => tables.to_vec(),
-            _ => publication::tables_to_publish(tables, all, |table| self.config.includes(table)),
-        }))
+        let version = catalog::version(queries).await;
+        if version.map_err(failed("cannot read the server's settings"))? < 130_000 {
+            return Ok(to_sql(tables));
+        }
+        Ok(to_sql(&publication::tables_to_publish(tables, all, |table| {
+            self.config.includes(table)
+        })))
     }
 
     /// Removes the tables that are no longer captured from a filtered publication, unless another

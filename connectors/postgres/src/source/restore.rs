@@ -22,7 +22,7 @@ use super::pgoutput::{self, Lsn, Message};
 use super::position::Position;
 use super::snapshot::NO_TIME_LIMITS;
 use crate::connection::{Connection, Purpose};
-use crate::error::PgError;
+use crate::error::{PgError, UNDEFINED_OBJECT};
 
 const ACTION: &str = "cannot check whether the server was restored from a copy";
 
@@ -76,6 +76,8 @@ pub async fn is_restored(
             warnings::warn(ACTION, format!("{ACTION}: {error}"));
             Ok(false)
         }
+        // The publication is newer than the slot's position. The stream reports it if that matters.
+        Err(error) if error.code() == UNDEFINED_OBJECT => Ok(false),
         Err(error) => Err(error.into_connect(ACTION)),
     }
 }
@@ -98,8 +100,7 @@ pub async fn plugin_options(
         ("proto_version".to_owned(), "1".to_owned()),
         ("publication_names".to_owned(), identifier(&config.publication)),
     ];
-    let version = catalog::value(queries, "SHOW server_version_num").await?;
-    if version.parse::<u32>().is_ok_and(|version| version >= 140_000) {
+    if catalog::version(queries).await? >= 140_000 {
         options.push(("messages".to_owned(), "true".to_owned()));
     }
     options.extend_from_slice(&config.stream_options);

@@ -233,7 +233,7 @@ impl Table {
     fn non_finite_value(&self, index: usize, text: &str) -> Result<Option<Value>, ConnectError> {
         let column = &self.columns[index];
         let error = ConnectError::data(
-            "NaN or infinity has no decimal form: set decimal.handling.mode=string",
+            "NaN or infinity has no decimal form; hint: set decimal.handling.mode=string",
         );
         let is_allowed = |value: &Value| !(column.is_required && *value == Value::Null);
         match column.kind.read(text) {

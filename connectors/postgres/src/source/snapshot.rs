@@ -1,23 +1,27 @@
 //! The initial snapshot: reads all tables as of one point in time, from which streaming then
 //! starts.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use ottla_connect_api::ConnectError;
+use ottla_connect_warnings as warnings;
 use ottla_connectors_cdc::attempts::now_ns;
 use ottla_connectors_cdc::envelope::{Boundary, Operation, snapshot_marker};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::catalog::{self, Slot, identifier, literal};
 use super::checks::Stage;
 use super::config::SnapshotMode;
 use super::events::Source;
+use super::facts::TableFacts;
 use super::pgoutput::{Cell, Lsn};
 use super::position::{Position, Snapshot};
 use super::preparation::check_slot_owner;
+use super::publication::ListedTable;
 use super::reader::Reader;
 use super::rows::Table;
-use super::{facts, survey, timeline};
+use super::{definition, facts, survey, timeline};
 use crate::connection::{Connection, Purpose, Row};
 use crate::error::{PgError, failed};
 
@@ -26,6 +30,8 @@ use crate::error::{PgError, failed};
 const LOCK_ATTEMPT_MS: u64 = 400;
 /// Delay between attempts.
 const LOCK_RETRY_BACKOFF: Duration = Duration::from_millis(100);
+/// How long the creation of a slot may take without a warning.
+const SLOT_CREATION_WARNING_DELAY: Duration = Duration::from_secs(10);
 /// SQLSTATE for a lock held by another transaction.
 const LOCKED: &str = "55P03";
 /// Disables the server's timeouts for the snapshot's transaction. Otherwise every attempt would
@@ -45,7 +51,9 @@ impl Reader {
     pub(super) async fn snapshot(&mut self, queries: &mut Connection) -> Result<(), ConnectError> {
         let action = "cannot begin a consistent snapshot";
         let mode = self.config.snapshot_mode;
-        let transaction = catalog::value(queries, "SELECT txid_current() % 4294967296").await;
+        // A standby cannot assign a transaction ID.
+        let transaction = "SELECT txid_current() % 4294967296 WHERE NOT pg_is_in_recovery()";
+        let transaction = catalog::value(queries, transaction).await;
         let mut position = Position {
             transaction: transaction.map_err(failed(action))?.parse().unwrap_or(0),
             commit_us: now_ns() / 1000,
@@ -56,7 +64,9 @@ impl Reader {
         };
         let mut begin = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY".to_owned();
         if mode == SnapshotMode::InitialOnly {
-            let lsn = catalog::value(queries, "SELECT pg_current_wal_lsn()").await;
+            let lsn = "SELECT CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() \
+                       ELSE pg_current_wal_lsn() END";
+            let lsn = catalog::value(queries, lsn).await;
             position.lsn = Lsn::parse(&lsn.map_err(failed(action))?).unwrap_or_default();
             queries.query(&begin).await.map_err(failed(action))?;
         } else {
@@ -79,7 +89,7 @@ impl Reader {
             };
             let needs_failover = self.config.slot_fails_over
                 && !has_slot
-                && supports_failover(queries).await.map_err(failed(action))?;
+                && catalog::version(queries).await.map_err(failed(action))? >= 170_000;
             let options =
                 if needs_failover { "(SNAPSHOT 'export', FAILOVER)" } else { "EXPORT_SNAPSHOT" };
             let create = format!(
@@ -87,7 +97,7 @@ impl Reader {
                 identifier(&slot)
             );
             let context = format!("cannot create replication slot {slot}");
-            let created = replication.query(&create).await.map_err(failed(&context))?;
+            let created = create_slot(&mut replication, &create).await.map_err(failed(&context))?;
             let column = |index: usize| {
                 let row = created.first();
                 row.and_then(|row| row.get(index).cloned().flatten()).unwrap_or_default()
@@ -116,6 +126,8 @@ impl Reader {
             let all = catalog::relations(queries, &survey::TABLES).await.map_err(failed(action))?;
             self.tables = survey::captured(&all, self.via_partition_root, &self.config)?;
             self.tables.retain(|table| self.config.snapshots(&table.full_name()));
+            let names: Vec<_> = self.tables.iter().map(ListedTable::full_name).collect();
+            self.config.cdc.check_selects(&names);
             self.lock(queries).await?;
             let at = position.snapshot_lsn.unwrap_or(position.lsn);
             tracing::info!(connector = self.config.cdc.name, %at, "initial snapshot: copy of all tables begins");
@@ -222,10 +234,13 @@ impl Reader {
             .await
             .map_err(failed(action))?;
         self.types = catalog::types(queries).await.map_err(failed(action))?;
-        let tables = facts.iter().map(|facts| self.events_of(facts, Stage::Snapshot));
-        let tables = tables.collect::<Result<Vec<_>, _>>()?;
+        let mut tables = Vec::new();
+        for facts in facts {
+            tables.push((self.events_of(&facts, Stage::Snapshot)?, facts));
+        }
         let mut waiting: Option<PendingRow> = None;
-        for (table, (listed, facts)) in listed.iter().zip(&facts).enumerate() {
+        for (table, listed) in listed.iter().enumerate() {
+            let (events, facts) = &tables[table];
             let full = listed.full_name();
             let action = format!("cannot read table {full}");
             let read_error = || failed(&action);
@@ -233,7 +248,7 @@ impl Reader {
                 .definition
                 .columns
                 .iter()
-                .map(|column| selection(&column.name, tables[table].has_column(&column.name)))
+                .map(|column| selection(&column.name, events.has_column(&column.name)))
                 .collect();
             if columns.is_empty() {
                 continue;
@@ -259,7 +274,7 @@ impl Reader {
                     is_first = false;
                     if let Some(ready) = waiting.replace(next) {
                         let is_last = ready.table != table;
-                        self.add_row(&tables, ready, is_last, false, position)?;
+                        self.add_row(&mut tables, ready, is_last, false, position)?;
                     }
                     if self.is_full() {
                         self.send_batch().await;
@@ -269,14 +284,14 @@ impl Reader {
             queries.query("CLOSE ottla_copy").await.map_err(read_error())?;
         }
         match waiting {
-            Some(last) => self.add_row(&tables, last, true, true, position),
+            Some(last) => self.add_row(&mut tables, last, true, true, position),
             None => Ok(()),
         }
     }
 
     fn add_row(
         &mut self,
-        tables: &[Table],
+        tables: &mut [(Table, TableFacts)],
         waiting: PendingRow,
         is_last_of_table: bool,
         is_last: bool,
@@ -288,9 +303,13 @@ impl Reader {
         };
         let last = Boundary { in_table: is_last_of_table, in_snapshot: is_last };
         let marker = snapshot_marker(first, last);
-        let table = &tables[waiting.table];
+        let (table, facts) = &mut tables[waiting.table];
         let cells: Vec<Cell> =
             waiting.row.into_iter().map(|text| text.map_or(Cell::Null, Cell::Text)).collect();
+        // A custom statement can return null for a required column.
+        if definition::allow_nulls(&mut facts.definition, &cells) {
+            *table = self.events_of(facts, Stage::Snapshot)?;
+        }
         let source = Source {
             server: self.config.cdc.name.clone(),
             database: self.config.server.database.clone(),
@@ -307,14 +326,25 @@ impl Reader {
     }
 }
 
+/// Runs the command that creates a slot, and explains a long wait.
+async fn create_slot(replication: &mut Connection, command: &str) -> Result<Vec<Row>, PgError> {
+    const SUBJECT: &str = "slot creation";
+    let mut creation = pin!(replication.query(command));
+    if let Ok(created) = timeout(SLOT_CREATION_WARNING_DELAY, &mut creation).await {
+        return created;
+    }
+    warnings::warn(
+        SUBJECT,
+        "the replication slot is not ready, because the server waits for open transactions to end; \
+         hint: for a standby of an idle primary, run SELECT pg_log_standby_snapshot() on the primary",
+    );
+    let created = creation.await;
+    warnings::resolve(SUBJECT);
+    created
+}
+
 /// Returns the expression for a column's cell. A column that is not needed is not read, so the user
 /// needs no privilege on it.
 pub fn selection(column: &str, is_needed: bool) -> String {
     if is_needed { identifier(column) } else { "NULL".to_owned() }
-}
-
-/// Returns true if the server supports failover slots.
-async fn supports_failover(queries: &mut Connection) -> Result<bool, PgError> {
-    let version = catalog::value(queries, "SHOW server_version_num").await?;
-    Ok(version.parse::<u32>().is_ok_and(|version| version >= 170_000))
 }

@@ -54,6 +54,8 @@ impl Reader {
         if !self.config.cdc.filter.has_table(schema, name) {
             return Ok(streamed);
         }
+        // The transaction may have altered the table.
+        self.chunks.commits.wait_until_visible(queries).await?;
         let read_error = || failed("cannot read a table's definition");
         if columns.iter().any(|column| !self.types.contains_key(&column.type_id)) {
             self.types = catalog::types(queries).await.map_err(read_error())?;
@@ -178,7 +180,7 @@ pub async fn fetch_toast_values(
         return Ok(());
     };
     let read_error = || failed("cannot read the unchanged values of a row");
-    commits.wait_until_visible(queries).await.map_err(read_error())?;
+    commits.wait_until_visible(queries).await?;
     // Query each column separately, because some may have since been dropped.
     for index in missing {
         let sql = format!(

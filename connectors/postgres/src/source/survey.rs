@@ -9,6 +9,7 @@ use super::config::{PublicationMode, SourceConfig};
 use super::facts::{self, TableFacts};
 use super::publication::{self, ListedTable, Publication};
 use super::types::PgTypes;
+use super::writability::Unwritable;
 use crate::connection::Connection;
 use crate::error::PgError;
 
@@ -24,6 +25,7 @@ pub struct Survey {
     pub all: Vec<ListedTable>,
     unlogged: Vec<ListedTable>,
     pub publication: Option<Publication>,
+    pub unwritable: Unwritable,
     /// Whether changes to partitions are, or will be, published under the root table's name.
     pub via_partition_root: bool,
     pub captured: Result<Vec<ListedTable>, Problem>,
@@ -58,6 +60,7 @@ impl Survey {
             unlogged: catalog::unlogged_tables(queries).await?,
             facts: facts::tables(queries, &config.publication, tables).await?,
             types: catalog::types(queries).await?,
+            unwritable: Unwritable::read(queries, &config.publication, &all).await?,
             all,
             publication,
             via_partition_root,
@@ -79,11 +82,12 @@ impl Survey {
         self.check_filters(config, &mut findings);
         match (&self.captured, &self.publication) {
             (Err(problem), _) => findings.problems.push(problem.clone()),
+            _ if !config.streams() => {}
             (Ok(tables), None) => findings.problems.extend(creation_problem(tables, config)),
-            (Ok(tables), Some(publication)) if config.streams() => {
-                check_publication(publication, tables, config, stage, &mut findings);
+            (Ok(tables), Some(publication)) => {
+                findings.warnings.extend(publication_warnings(publication, tables, config, stage));
+                findings.warnings.extend(self.unwritable.warnings(publication, config));
             }
-            (Ok(_), Some(_)) => {}
         }
         findings.warnings.extend(self.signal_table_warning(config, stage));
         for facts in &self.facts {
@@ -109,13 +113,12 @@ impl Survey {
             ));
         }
         for table in self.unlogged.iter().filter(|table| config.includes(table)) {
-            let message = format!(
+            findings.warnings.push(format!(
                 "{} is unlogged, so it is not captured; hint: run ALTER TABLE {} SET LOGGED, or \
                  exclude the table",
                 table.full_name(),
                 table.to_sql()
-            );
-            findings.add_missing_table(config.names(table), message);
+            ));
         }
         if let Err(error) = config.cdc.check_count(self.facts.len()) {
             findings.problems.push(Problem::new("guardrail.collections.max", error.message));
@@ -135,18 +138,6 @@ impl Survey {
                 add_table(table, config)
             )
         })
-    }
-}
-
-impl Findings {
-    /// Reports a selected table whose changes never arrive. Unless the table is required, it may
-    /// have been left out on purpose.
-    fn add_missing_table(&mut self, is_required: bool, message: String) {
-        if is_required {
-            self.problems.push(Problem::new(TABLES_SETTING, message));
-        } else {
-            self.warnings.push(message);
-        }
     }
 }
 
@@ -192,17 +183,19 @@ fn creation_problem(tables: &[ListedTable], config: &SourceConfig) -> Option<Pro
     Some(Problem::new("publication.name", message))
 }
 
-fn check_publication(
+/// Describes the selected changes that the server does not send. Stopping the task would not recover
+/// them, and would delay all other changes.
+fn publication_warnings(
     publication: &Publication,
     tables: &[ListedTable],
     config: &SourceConfig,
     stage: Stage,
-    findings: &mut Findings,
-) {
+) -> Vec<String> {
+    let mut warnings = Vec::new();
     let name = &config.publication;
     let is_wanted = |operation: &&Operation| !config.cdc.skips(**operation);
     for operation in publication.omitted_operations.iter().filter(is_wanted) {
-        findings.warnings.push(format!(
+        warnings.push(format!(
             "publication {name} does not publish {} operations; hint: change its publish option, \
              or add {} to skipped.operations",
             operation.name(),
@@ -210,20 +203,17 @@ fn check_publication(
         ));
     }
     if will_publish(config, stage) {
-        return;
+        return warnings;
     }
     for table in publication.missing_tables(tables) {
-        let message = format!(
+        warnings.push(format!(
             "publication {name} does not include {}, so its changes are not captured; hint: run \
              {} and send an execute-snapshot signal, or exclude the table",
             table.full_name(),
             add_table(&table, config)
-        );
-        // With `no_tables`, the user adds tables after the connector has started.
-        let is_required =
-            config.names(&table) && config.publication_mode != PublicationMode::NoTables;
-        findings.add_missing_table(is_required, message);
+        ));
     }
+    warnings
 }
 
 /// Returns true if the connector is about to add the missing tables to the publication.

@@ -11,11 +11,13 @@ use ottla_connect_api::ConnectError;
 
 use super::catalog;
 use super::pgoutput::Lsn;
+use super::preparation::UPGRADE_HINT;
 use super::reader::Reader;
 use crate::connection::{Connection, Purpose};
 use crate::error::failed;
 
 const ACTION: &str = "cannot read the server's timeline";
+const CONSEQUENCE: &str = "so the topics may have changes that the database has lost";
 
 /// Returns a primary's timeline. A standby has no stable timeline: it can change while the
 /// connector is reading.
@@ -38,10 +40,13 @@ impl Reader {
             position.lsn.max(position.start()).max(position.snapshot_lsn.unwrap_or_default());
         let shared_end = match (position.timeline, timeline) {
             (_, None) => None,
+            // `pg_upgrade` returns to timeline 1, and moves the slot past the old server's WAL.
+            (Some(2..), Some(1)) if self.trusts_slot_after(queries, read).await? => None,
             (Some(earlier), Some(timeline)) if earlier != timeline => {
                 let Some(end) = self.end_of_timeline(earlier, timeline).await? else {
                     return Ok(Some(format!(
-                        "the server's timeline {timeline} does not descend from timeline {earlier} of the last offset"
+                        "the server's timeline {timeline} does not descend from timeline {earlier} \
+                         of the last offset, {CONSEQUENCE}. {UPGRADE_HINT}"
                     )));
                 };
                 Some(end)
@@ -53,13 +58,24 @@ impl Reader {
         };
         if let Some(end) = shared_end.filter(|end| *end < read) {
             return Ok(Some(format!(
-                "the connector has read up to {read}, but after a failover or a restore the server has that WAL only up to {end}"
+                "the connector has read up to {read}, but after a failover or a restore the server \
+                 has that WAL only up to {end}, {CONSEQUENCE}"
             )));
         }
         if let Some(position) = &mut self.position {
             position.timeline = timeline;
         }
         Ok(None)
+    }
+
+    /// Returns true if the user trusts the slot, and the slot starts after `lsn`.
+    async fn trusts_slot_after(
+        &self,
+        queries: &mut Connection,
+        lsn: Lsn,
+    ) -> Result<bool, ConnectError> {
+        let slot = catalog::slot(queries, &self.config.slot).await.map_err(failed(ACTION))?;
+        Ok(!self.config.checks_position && slot.is_some_and(|slot| slot.confirmed >= lsn))
     }
 
     /// Returns the LSN at which the history of `timeline` branches off from the `earlier` timeline.

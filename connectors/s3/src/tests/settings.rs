@@ -7,7 +7,6 @@ fn unsupported_settings_are_rejected_by_name() {
     let by_time = format!("{PARTITIONER}.TimeBasedPartitioner partition.duration.ms=1000");
     for (settings, named) in [
         ("s3.acl.canned=bucket-owner-full-control", "s3.acl.canned"),
-        ("format.json.schema.enable=true", "format.json.schema.enable"),
         ("mode=BACKUP_FULL_RECORD", "mode"),
         ("s3.object.tagging=true", "s3.object.tagging"),
         ("s3.proxy.url=http://ann:xyzzy@proxy", "s3.proxy.url"),

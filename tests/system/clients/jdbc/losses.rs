@@ -24,7 +24,7 @@ impl TestDatabase<'_> {
         };
         platform.write("prices", ["1.25", "2.126"].map(price));
         platform.write("other-prices", ["3.5"].map(price));
-        self.values_are_rounded_only_on_request(platform);
+        self.values_are_rounded_unless_it_is_forbidden(platform);
         self.reused_offsets_do_not_overwrite_rows(platform);
         self.a_replay_replaces_rows_but_a_recreated_topic_does_not(platform, price("5.5"));
         self.a_running_sink_notices_changed_columns(platform, price("4.125"));
@@ -45,8 +45,8 @@ impl TestDatabase<'_> {
         self.expect(platform, "wider", "SELECT price FROM wider", "4.125");
         (self.sql)("DROP TABLE wider; CREATE TABLE wider (price decimal(5,1))");
         platform.write("other-prices", [record]);
-        until(|| status(platform, "wider"), |status| status.contains("would round"));
-        assert_eq!((self.sql)("SELECT count(*) FROM wider"), "0");
+        until(|| status(platform, "wider"), |status| status.contains("rounds values"));
+        self.expect(platform, "wider", "SELECT price FROM wider", "4.1");
     }
 
     fn a_replay_replaces_rows_but_a_recreated_topic_does_not(
@@ -87,11 +87,13 @@ impl TestDatabase<'_> {
             INSERT INTO early VALUES (1, '1969-12-31 23:59:59.999950'), (2, '1970-01-01'), (3, '{no_time}')"
         ));
         let settings = "table.whitelist=early\nmode=timestamp\ntimestamp.column.name=at\npoll.interval.ms=60000";
-        assert_invalid(
-            platform,
-            "timeless",
-            &format!("{SOURCE}\n{connection}\ntopic.prefix=ms-\n{settings}"),
-            "would not be read",
+        let timeless = format!("{SOURCE}\n{connection}\ntopic.prefix=timeless-\n{settings}");
+        let strict = format!("{timeless}\nvalidate.non.null=true");
+        assert_invalid(platform, "strict", &strict, "would not be read");
+        platform.configure("timeless", &timeless);
+        until(
+            || status(platform, "timeless"),
+            |status| status.contains("would not be read") && !status.contains("FAILED"),
         );
         let settings = format!("{settings}\nvalidate.non.null=false");
         self.source(platform, "ms", &settings);
@@ -125,12 +127,15 @@ impl TestDatabase<'_> {
         until(status, |status| !status.contains("hint"));
     }
 
-    fn values_are_rounded_only_on_request(&self, platform: &Platform) {
+    fn values_are_rounded_unless_it_is_forbidden(&self, platform: &Platform) {
         let sink = format!("{SINK}\n{}\ntopics=prices", self.connection);
         assert_invalid(platform, "no-table", &sink, "auto-creation is disabled");
-        for (table, setting, expected) in
-            [("exact", DEAD_LETTERS, "1.25"), ("rounded", "rounding.enabled=true", "1.25, 2.13")]
-        {
+        let strict = format!("{DEAD_LETTERS}\nrounding.enabled=false");
+        for (table, setting, expected) in [
+            ("exact", strict.as_str(), "1.25"),
+            ("rounded", "rounding.enabled=true", "1.25, 2.13"),
+            ("warned", DEAD_LETTERS, "1.25, 2.13"),
+        ] {
             (self.sql)(&format!("CREATE TABLE {table} (price decimal(5,2))"));
             platform.configure(table, &format!("{sink}\ntable.name.format={table}\n{setting}"));
             self.expect(
@@ -142,6 +147,8 @@ impl TestDatabase<'_> {
         }
         let reason = headers(&platform.read("dead", |records| !records.is_empty())[0]);
         assert!(reason.contains("would round"), "{reason}");
+        until(|| status(platform, "warned"), |status| status.contains("rounds values"));
+        assert!(!status(platform, "rounded").contains("rounds values"));
     }
 
     /// To the table, another topic with the same routed name looks like a recreated topic.

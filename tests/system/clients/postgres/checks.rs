@@ -16,13 +16,13 @@ const CASES: [(&str, Option<&str>); 11] = [
     (
         "CREATE TABLE t (a int PRIMARY KEY, b int NOT NULL UNIQUE); \
          ALTER TABLE t REPLICA IDENTITY USING INDEX t_b_key",
-        Some("lacks the key column a"),
+        None,
     ),
     (
         "CREATE TABLE t (a int PRIMARY KEY, b int NOT NULL) PARTITION BY LIST (a); \
          CREATE TABLE p PARTITION OF t DEFAULT; CREATE UNIQUE INDEX i ON p (b); \
          ALTER TABLE p REPLICA IDENTITY USING INDEX i",
-        Some(".p lacks the key column a"),
+        None,
     ),
     ("CREATE TABLE t (a int); ALTER TABLE t ENABLE ROW LEVEL SECURITY", Some("row-level security")),
     (
@@ -36,7 +36,7 @@ const CASES: [(&str, Option<&str>); 11] = [
         Some("row-level security"),
     ),
     ("CREATE TABLE t (a int); REVOKE ALL ON t FROM cdc", Some("permission denied for column")),
-    ("CREATE UNLOGGED TABLE t (a int)", Some("is unlogged")),
+    ("CREATE UNLOGGED TABLE t (a int)", None),
     ("CREATE TABLE t (a int); CREATE UNLOGGED TABLE t_cache (a int)", None),
     (r#"CREATE TABLE "t 1" (a int); CREATE TABLE t_1 (a int)"#, Some("would share the topic")),
 ];
@@ -74,6 +74,19 @@ async fn tables_are_checked_for_a_user_with_few_privileges() {
         assert!(response.contains(error.unwrap_or(r#""error_count":0"#)), "{definition}");
     }
     assert_eq!(sql("SELECT count(*) FROM pg_replication_slots"), "0");
+
+    // These tables are captured until a delete, or not at all, which does not stop the others.
+    put(
+        &worker,
+        &source("table.include.list=s2.t,s3.t,s8.t\nslot.name=warned\ntopic.prefix=warned"),
+    );
+    let warnings =
+        ["s2.t lacks the key column a", "s3.p lacks the key column a", "s8.t is unlogged"];
+    wait_for_status(&worker, |status| {
+        warnings.iter().all(|warning| status.contains(warning)) && !status.contains("FAILED")
+    });
+    // Their tables without a key would cause warnings below.
+    (0..CASES.len()).for_each(|index| drop(sql(&format!("DROP SCHEMA s{index} CASCADE"))));
 
     put(&worker, &source("schema.include.list=public\ncolumn.exclude.list=public.users.secret"));
     let mut consumer = events(&node);

@@ -29,12 +29,12 @@ fn times_keep_their_meaning_and_the_columns_of_the_mode_are_checked() {
 }
 
 #[test]
-fn a_restricted_user_reads_every_row_and_column_or_fails() {
+fn what_a_restricted_user_cannot_read_exactly_is_reported() {
     let Some(database) = Database::start() else { return };
     let sql = |sql| database.query("postgres", sql);
     sql("CREATE USER reader PASSWORD 'reader';
         CREATE UNLOGGED TABLE lines (id serial, total int GENERATED ALWAYS AS (id * 12) STORED, lsn pg_lsn, amount numeric, fee numeric NOT NULL);
-        INSERT INTO lines (lsn, amount, fee) VALUES ('1/2', 0.1, 1), (NULL, 1, 1234567890123456789.01), (NULL, 1234567890123456789.01, 1);
+        INSERT INTO lines (lsn, amount, fee) VALUES ('1/2', 0.1, 1), (NULL, 1234567890123456789.01, 1);
         CREATE TABLE guarded (id serial); INSERT INTO guarded VALUES (1); ALTER TABLE guarded ENABLE ROW LEVEL SECURITY;
         CREATE TABLE partial (id serial, secret text);
         GRANT SELECT ON lines, guarded TO reader; GRANT SELECT (id) ON partial TO reader");
@@ -47,22 +47,24 @@ fn a_restricted_user_reads_every_row_and_column_or_fails() {
         )
     };
     assert_invalid(&platform, "partial", &source("partial"), "SELECT on all columns");
-    assert_invalid(&platform, "guarded", &source("guarded"), "row-level security");
+    platform.configure("guarded", &source("guarded\npoll.interval.ms=100"));
+    until(|| status(&platform, "guarded"), |status| status.contains("row-level security"));
     sql("CREATE POLICY everything ON guarded USING (true)");
-    platform.configure("open", &source("guarded"));
     assert_eq!(numbers(&platform, "guarded", "id", 1), [1]);
+    until(|| status(&platform, "guarded"), |status| !status.contains("warnings"));
 
-    assert_fails(&platform, "strict", &source("lines"), "would round");
-    platform.configure("tolerant", &source("lines\nerrors.tolerance=all"));
+    platform.configure("lines", &source("lines"));
     let records = platform.read("lines", |records| records.len() >= 2);
-    let expected =
-        [r#""total":12,"lsn":"1/2","amount":0.1,"#, r#""total":36,"lsn":null,"amount":null,"#];
+    let expected = [
+        r#""total":12,"lsn":"1/2","amount":0.1,"#,
+        r#""total":24,"lsn":null,"amount":1.2345678901234568E18,"#,
+    ];
     for (record, expected) in records.iter().zip(expected) {
         assert!(record.value_str().is_some_and(|value| value.contains(expected)), "{record:?}");
     }
     let warnings = until(
-        || status(&platform, "tolerant"),
-        |status| status.contains("a row of public.lines") && status.contains("public.lines.amount"),
+        || status(&platform, "lines"),
+        |status| status.contains("public.lines.amount has numbers that are rounded"),
     );
     assert!(!warnings.contains("123456789"), "{warnings}");
 }

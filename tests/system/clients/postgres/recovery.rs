@@ -123,7 +123,7 @@ fn restore_disk(database: &mut Database) {
 }
 
 /// Starts the stopped server as a standby, and promotes it.
-fn promote(database: &mut Database) {
+pub fn promote(database: &mut Database) {
     std::fs::write(database.directory.path().join("data/standby.signal"), "")
         .expect("the write succeeds");
     database.resume();

@@ -23,10 +23,6 @@ use crate::http::text::{StatusCodes, headers, problems, validate_url};
 const TLS: TlsKeys = TlsKeys("https.ssl.");
 const RETRY_ON: &str = "retry.on.status.codes";
 
-/// Confluent's default for `max.retries`. It applies if `retry.on.status.codes` is set, because
-/// that list may include permanent errors.
-const DEFAULT_RETRIES_MAX: u64 = 10;
-
 /// Confluent's `HttpSinkConnector`: sends a request for each record or batch, to a URL that may
 /// depend on the record.
 pub struct ConfluentHttpSink;
@@ -194,12 +190,11 @@ fn sink_config(settings: &Settings, properties: &Properties) -> Result<SinkConfi
         .map(StatusCodes::parse)
         .transpose()
         .map_err(|reason| invalid_setting(RETRY_ON, &reason))?;
-    let retries_max = settings.number("max.retries").map(i64::unsigned_abs);
     Ok(SinkConfig {
         api: api(settings)?,
         format: format(settings, properties),
         retry_backoff: keys::duration(settings, "retry.backoff.ms"),
-        retries_max: retries_max.or(retry_on.is_some().then_some(DEFAULT_RETRIES_MAX)),
+        retries_max: settings.number("max.retries").map(i64::unsigned_abs),
         retry_on,
         on_error: match settings.string("behavior.on.error").to_ascii_lowercase().as_str() {
             "log" => OnError::Log,

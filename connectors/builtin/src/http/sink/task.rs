@@ -208,9 +208,7 @@ impl HttpTask {
         }
         let AttemptError { error, retry_after } =
             AttemptError::from_response(server(url), &response);
-        let retry_on = self.config.retry_on.as_ref();
-        let error = if retry_on.map_or(is_transient_status(status), |codes| codes.contains(status))
-        {
+        let error = if self.retries(status) {
             ConnectError::retriable(error.message)
         } else {
             ConnectError::connect(error.message)
@@ -221,6 +219,19 @@ impl HttpTask {
         }
         self.backoff.succeeded();
         Ok(RequestOutcome::Rejected(Some(response), ConnectError::data(error.message)))
+    }
+
+    /// Returns true if a response with this status is retried, within the limit of `max.retries`.
+    fn retries(&self, status: StatusCode) -> bool {
+        /// Confluent's default for `max.retries`, which applies to a permanent error that is listed
+        /// in `retry.on.status.codes`.
+        const PERMANENT_RETRIES_MAX: u64 = 10;
+        let is_transient = is_transient_status(status);
+        let Some(codes) = &self.config.retry_on else { return is_transient };
+        codes.contains(status)
+            && (is_transient
+                || self.config.retries_max.is_some()
+                || self.backoff.failures() < PERMANENT_RETRIES_MAX)
     }
 
     async fn reject(

@@ -1,6 +1,6 @@
 //! Classifies statements and extracts the tables they refer to. Performs no I/O.
 
-use super::table::{self, Clause};
+use super::table::{self, Clause, UnloggedRows};
 use super::tokens::{Cursor, Dialect, Token, tokens};
 use crate::source::definition::{TableName, is_same};
 
@@ -95,23 +95,11 @@ impl Statement {
         }
     }
 
-    /// Returns true if the statement discards all rows of a partition or tablespace.
-    pub fn truncates_partition(&self) -> bool {
-        let Statement::AlterTable { clauses: Ok(clauses), .. } = self else { return false };
-        matches!(clauses.first(), Some(Clause::UnloggedRows { is_truncation: true, .. }))
-    }
-
-    /// Returns the tables whose rows the statement changes without logging row events.
-    pub fn tables_with_unlogged_rows(&self) -> Vec<&TableName> {
-        let Statement::AlterTable { name, clauses: Ok(clauses), .. } = self else {
-            return Vec::new();
-        };
-        match clauses.first() {
-            Some(Clause::UnloggedRows { other_table, .. }) => {
-                [name].into_iter().chain(other_table).collect()
-            }
-            _ => Vec::new(),
-        }
+    /// Returns the table and the operation if the statement changes rows without logging them.
+    pub fn unlogged_rows(&self) -> Option<(&TableName, &UnloggedRows)> {
+        let Statement::AlterTable { name, clauses: Ok(clauses), .. } = self else { return None };
+        let Clause::UnloggedRows(operation) = clauses.first()? else { return None };
+        Some((name, operation))
     }
 }
 
@@ -290,9 +278,11 @@ impl Parser<'_> {
         cursor.eat("IF EXISTS");
         let name = self.table()?;
         if self.cursor.is_at(&UNLOGGED_ROWS) {
-            let is_truncation = self.cursor.is_at(&["TRUNCATE", "DROP", "DISCARD"]);
-            let other_table = self.other_table();
-            let clauses = Ok(vec![Clause::UnloggedRows { other_table, is_truncation }]);
+            let adds_rows = self.cursor.is_at(&["EXCHANGE", "IMPORT", "CONVERT TABLE"]);
+            let partition = self.cursor.eat("EXCHANGE PARTITION").then(|| self.cursor.name());
+            let partition = partition.flatten().map(str::to_owned);
+            let operation = UnloggedRows { other_table: self.other_table(), adds_rows, partition };
+            let clauses = Ok(vec![Clause::UnloggedRows(operation)]);
             return Some(Statement::AlterTable { name, to: None, clauses });
         }
         let mut to = None;
@@ -413,15 +403,21 @@ mod tests {
             assert_eq!(tables.join(" "), expected, "{sql}");
         }
         for (sql, expected) in [
-            ("ALTER TABLE t TRUNCATE PARTITION p0, p1", "d.t"),
-            ("ALTER TABLE t DROP PARTITION p0", "d.t"),
-            ("ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE e.u", "d.t e.u"),
-            ("ALTER TABLE t IMPORT TABLESPACE", "d.t"),
-            ("ALTER TABLE t ADD PARTITION (PARTITION p2 VALUES LESS THAN (9))", ""),
+            ("ALTER TABLE t TRUNCATE PARTITION p0, p1", Some((false, None, None))),
+            ("ALTER TABLE t DROP PARTITION p0", Some((false, None, None))),
+            (
+                "ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE e.u",
+                Some((true, Some("p0"), Some("u"))),
+            ),
+            ("ALTER TABLE t IMPORT TABLESPACE", Some((true, None, None))),
+            ("ALTER TABLE t ADD PARTITION (PARTITION p2 VALUES LESS THAN (9))", None),
         ] {
-            let tables: Vec<String> =
-                parse(sql).tables_with_unlogged_rows().iter().map(ToString::to_string).collect();
-            assert_eq!(tables.join(" "), expected, "{sql}");
+            let statement = parse(sql);
+            let found = statement.unlogged_rows().map(|(_, operation)| {
+                let other = operation.other_table.as_ref().map(|name| name.table.as_str());
+                (operation.adds_rows, operation.partition.as_deref(), other)
+            });
+            assert_eq!(found, expected, "{sql}");
         }
     }
 }

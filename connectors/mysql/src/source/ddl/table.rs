@@ -54,11 +54,17 @@ pub enum Clause {
         converts: bool,
     },
     /// An operation on partitions or tablespaces that adds or removes rows, possibly also in a second table.
-    UnloggedRows {
-        other_table: Option<TableName>,
-        /// Whether the operation only discards rows.
-        is_truncation: bool,
-    },
+    UnloggedRows(UnloggedRows),
+}
+
+/// An operation on partitions or tablespaces.
+#[derive(Clone, Debug)]
+pub struct UnloggedRows {
+    pub other_table: Option<TableName>,
+    /// Whether the altered table can gain rows.
+    pub adds_rows: bool,
+    /// The first partition that the operation names.
+    pub partition: Option<String>,
 }
 
 /// A unique index as declared in a statement.

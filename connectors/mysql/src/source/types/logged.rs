@@ -43,7 +43,9 @@ impl ColumnConverter {
             (Conversion::Bits(len), Cell::Bits(bits)) => {
                 Some(Value::Bytes(Bytes::copy_from_slice(bits.to_le_bytes().get(..*len)?)))
             }
-            (Conversion::Date(unit), Cell::Date(Date::ZERO)) => self.zero_date(unit.date(0)?),
+            (Conversion::Date(unit), Cell::Date(date)) if self.is_zero(date) => {
+                Some(self.zero_date(unit.date(0)?))
+            }
             (Conversion::Date(unit), Cell::Date(date)) if date.exists() => {
                 unit.date(date.days()?.into())
             }
@@ -56,11 +58,11 @@ impl ColumnConverter {
             (Conversion::DateTime(unit), Cell::DateTime(time)) if time.date.exists() => {
                 Some(unit.timestamp(time.epoch_us()?))
             }
-            (Conversion::DateTime(unit), Cell::DateTime(time)) if time.date == Date::ZERO => {
-                self.zero_date(unit.timestamp(0))
+            (Conversion::DateTime(unit), Cell::DateTime(time)) if self.is_zero(time.date) => {
+                Some(self.zero_date(unit.timestamp(0)))
             }
             (Conversion::Timestamp(_), Cell::Timestamp(0)) => {
-                self.zero_date(Value::String(zoned(0, 0)))
+                Some(self.zero_date(Value::String(zoned(0, 0))))
             }
             (Conversion::Timestamp(digits), Cell::Timestamp(us)) => string(zoned(us, *digits)),
             (Conversion::Enum(_), Cell::Enum(0)) => string(String::new()),
@@ -114,22 +116,24 @@ impl ColumnConverter {
         Some(Value::String(text))
     }
 
-    fn zero_date(&self, epoch: Value) -> Option<Value> {
+    /// Returns true for a date that stands for no date. Debezium also counts a partly zero date.
+    fn is_zero(&self, date: Date) -> bool {
+        let has_zero_part = date.year == 0 || date.month == 0 || date.day == 0;
+        date == Date::ZERO || (has_zero_part && !self.is_strict)
+    }
+
+    fn zero_date(&self, epoch: Value) -> Value {
         if self.schema.optional {
-            self.report_substitution("zero dates, which are null in events");
-            return Some(Value::Null);
+            self.report_substitution("zero dates or date parts, which are null in events");
+            return Value::Null;
         }
-        // The server itself stores a zero `TIMESTAMP` as the epoch, which is not otherwise valid.
-        if !self.allows_substitutes && !matches!(self.form, Conversion::Timestamp(_)) {
-            return None;
-        }
-        self.report_substitution("zero dates, which are 1970-01-01 in events");
-        Some(epoch)
+        self.report_substitution("zero dates or date parts, which are 1970-01-01 in events");
+        epoch
     }
 
     pub(super) fn boolean(&self, number: i64) -> Option<Value> {
         if !matches!(number, 0 | 1) {
-            if !self.allows_substitutes {
+            if self.is_strict {
                 return None;
             }
             self.report_substitution("BOOLEAN values other than 0 and 1, which are true in events");

@@ -26,11 +26,10 @@ fn a_partial_key_is_rejected_unless_it_is_unique() {
 }
 
 #[test]
-fn a_key_outside_the_replica_identity_rejects_only_a_new_connector() {
+fn a_key_outside_the_replica_identity_is_reported_if_deletes_need_it() {
     let mut facts = facts("id:int4 code:text note:text", "id");
     facts.leaves[0].identity = ReplicaIdentity::Columns(names("code"));
-    assert_eq!(warnings(&facts, &[], Stage::FirstStart), None);
-    assert_eq!(warnings(&facts, &[], Stage::Restart), Some(1));
+    assert_eq!(warnings(&facts, &[], Stage::Snapshot), Some(1));
     for (setting, count) in [
         ((KEY_SETTING, "public.t:code"), 0),
         ((KEY_SETTING, "public.t:note"), 1),
@@ -38,12 +37,12 @@ fn a_key_outside_the_replica_identity_rejects_only_a_new_connector() {
         (("snapshot.mode", "INITIAL_ONLY"), 0),
         (("replica.identity.autoset.values", "public.t:FULL"), 0),
     ] {
-        assert_eq!(warnings(&facts, &[setting], Stage::FirstStart), Some(count), "{setting:?}");
+        assert_eq!(warnings(&facts, &[setting], Stage::Snapshot), Some(count), "{setting:?}");
     }
     facts.omits_deletes = true;
-    assert_eq!(warnings(&facts, &[], Stage::FirstStart), Some(1));
+    assert_eq!(warnings(&facts, &[], Stage::Snapshot), Some(1));
     facts.omits_updates = true;
-    assert_eq!(warnings(&facts, &[], Stage::FirstStart), Some(0));
+    assert_eq!(warnings(&facts, &[], Stage::Snapshot), Some(0));
 }
 
 #[test]
@@ -55,7 +54,7 @@ fn missing_access_rejects_only_snapshots() {
     ] {
         assert_eq!(warnings(&facts, &[], Stage::Snapshot), None);
         assert_eq!(warnings(&facts, &no_data, Stage::Chunk), None);
-        assert_eq!(warnings(&facts, &no_data, Stage::FirstStart), Some(0));
+        assert_eq!(warnings(&facts, &no_data, Stage::Snapshot), Some(0));
         assert!(warnings(&facts, &[], Stage::Restart).is_some());
     }
 }
@@ -63,7 +62,15 @@ fn missing_access_rejects_only_snapshots() {
 #[test]
 fn rounded_and_nullable_keys_are_reported() {
     let double = [("decimal.handling.mode", "double")];
-    assert_eq!(warnings(&facts("id:numeric", "id"), &[], Stage::FirstStart), Some(0));
-    assert_eq!(warnings(&facts("id:numeric", "id"), &double, Stage::FirstStart), Some(1));
-    assert_eq!(warnings(&facts("id:int4?", "id"), &[], Stage::FirstStart), Some(1));
+    assert_eq!(warnings(&facts("id:numeric", "id"), &[], Stage::Snapshot), Some(0));
+    assert_eq!(warnings(&facts("id:numeric", "id"), &double, Stage::Snapshot), Some(1));
+    assert_eq!(warnings(&facts("id:int4?", "id"), &[], Stage::Snapshot), Some(1));
+}
+
+#[test]
+fn uncaptured_children_are_reported() {
+    let children = vec![("public".to_owned(), "t_2026".to_owned())];
+    let facts = TableFacts { children, ..facts("id:int4", "id") };
+    assert_eq!(warnings(&facts, &[], Stage::Snapshot), Some(0));
+    assert_eq!(warnings(&facts, &[(TABLES_SETTING, "public.t")], Stage::Snapshot), Some(1));
 }

@@ -75,6 +75,7 @@ impl Pipeline {
         );
         self.assert_invalid(&[("database.include.list", "unlogged")], "binlog_ignore_db");
         self.assert_invalid(&[("database.include.list", "twins")], "would share the topic");
+        self.database.sql("DROP DATABASE twins");
         self.assert_invalid(&RESTRICTED, "REPLICATION SLAVE");
         self.assert_invalid(&RESTRICTED, "grant SHOW VIEW");
         self.database.sql(
@@ -98,8 +99,8 @@ impl Pipeline {
         self.wait_for_warning("including inventory.child");
 
         database.sql(
-            "SET sql_mode = ''; INSERT INTO child VALUES (1, ~0, '0000-00-00');
-             UPDATE child SET day = '2024-00-00'; UPDATE child SET big = 1, day = '1970-01-03'",
+            "SET sql_mode = ALLOW_INVALID_DATES; INSERT INTO child VALUES (1, ~0, '0000-00-00');
+             UPDATE child SET day = '2024-02-30'; UPDATE child SET big = 1, day = '1970-01-03'",
         );
         assert_fails(worker, "srv", &["inventory.child.big", "handling.mode=precise"]);
         self.configure(&[("event.converting.failure.handling.mode", "warn")]);
@@ -116,6 +117,14 @@ impl Pipeline {
         assert_fails(worker, "srv", &["without binlog_format=ROW changed table inventory.t"]);
         self.configure(&[("errors.tolerance", "all")]);
         self.wait_for_warning("skipped a change");
+
+        // Without a filter, the table may belong to a tool.
+        self.configure(&[("database.include.list", ""), ("topic.prefix", "all")]);
+        Events::new(node, "all.inventory.t").ids_until(worker, 2).await;
+        self.wait_for_warning("does not log changes to table unlogged.t");
+        database.sql("SET binlog_format = STATEMENT; INSERT INTO t VALUES (3, 0)");
+        self.wait_for_warning("skipped a change to inventory.t");
+        self.configure(&[("errors.tolerance", "all")]);
     }
 }
 
@@ -155,7 +164,7 @@ async fn undeliverable_changes_are_reported_on_mysql() {
 
     database.sql(&format!(
         "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {};
-         START REPLICA SQL_THREAD",
+         START REPLICA SQL_THREAD; SET GLOBAL read_only = ON",
         database.port()
     ));
     pipeline.assert_invalid(&[], "log_replica_updates");
@@ -185,14 +194,23 @@ async fn lost_defaults_and_truncations_are_warnings_but_unlogged_rows_fail_the_t
     pipeline.configure(&[]);
     Events::new(node, "srv.").ids_until(worker, 1).await;
     database.sql(
-        "ALTER TABLE t ADD day DATE DEFAULT '2024-00-00', ADD zero DATE DEFAULT '0000-00-00',
+        "SET sql_mode = ALLOW_INVALID_DATES; ALTER TABLE t ADD day DATE DEFAULT '2024-02-30', ADD zero DATE DEFAULT '0000-00-00',
            ADD code BINARY(1) DEFAULT 0xff;
          CREATE TABLE staged LIKE t; INSERT INTO staged VALUES (2, 0, NULL, NULL, NULL);
          ALTER TABLE t PARTITION BY HASH (id); ALTER TABLE t TRUNCATE PARTITION p0",
     );
     pipeline.wait_for_warning("no default for day, code, because");
     pipeline.wait_for_warning("without logging them");
-    database.sql("ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE staged");
+    // An exchange with an empty table archives the partition.
+    pipeline.configure(&[("skipped.operations", "d")]);
+    database.sql(
+        "SET sql_mode = ALLOW_INVALID_DATES; CREATE TABLE archive LIKE staged;
+         ALTER TABLE t TRUNCATE PARTITION p0; ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE archive",
+    );
+    pipeline.wait_for_warning("rows of table inventory.archive");
+    database.sql(
+        "SET sql_mode = ALLOW_INVALID_DATES; ALTER TABLE t EXCHANGE PARTITION p0 WITH TABLE staged",
+    );
     assert_fails(worker, "srv", &["added rows to table inventory.t"]);
 }
 
@@ -224,4 +242,35 @@ async fn a_replica_that_does_not_log_is_captured_until_its_peer_writes() {
     // Only the offset shows the gap once the server has written again.
     database.sql("INSERT INTO t VALUES (4, 0)");
     wait(|| pipeline.validate(&[]).contains("log_slave_updates").then_some(()));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_active_side_of_a_mysql_pair_is_captured_until_its_peer_writes() {
+    let options = ["--log-replica-updates=OFF", "--gtid-mode=ON", "--enforce-gtid-consistency"];
+    let Some(database) = Database::mysql(&options) else { return };
+    let Some(peer) = Database::mysql(&[&options[..], &["--server-id=2"]].concat()) else { return };
+    let replicate = |replica: &Database, primary: &Database| {
+        replica.sql(&format!(
+            "CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {},
+               SOURCE_USER = 'debezium', SOURCE_PASSWORD = 'dbz', GET_SOURCE_PUBLIC_KEY = 1;
+             START REPLICA",
+            primary.port()
+        ));
+        wait(|| (!primary.sql("SHOW REPLICAS").is_empty()).then_some(()));
+    };
+    for server in [&database, &peer] {
+        server.sql("RESET BINARY LOGS AND GTIDS");
+    }
+    replicate(&database, &peer);
+    let pipeline = Pipeline::start(database);
+    let Pipeline { worker, node, database, .. } = &pipeline;
+    pipeline.assert_invalid(&[], "log_replica_updates");
+
+    replicate(&peer, database);
+    pipeline.configure(&[]);
+    Events::new(node, "srv.").ids_until(worker, 1).await;
+    pipeline.wait_for_warning("fails when one arrives");
+    wait(|| peer.try_sql("SELECT COUNT(*) FROM t").ok().filter(|count| count == "1"));
+    peer.sql("INSERT INTO t VALUES (2, 0)");
+    assert_fails(worker, "srv", &["log_replica_updates"]);
 }

@@ -126,9 +126,7 @@ fn on_this_server(offset: &Json, database: &Database) -> Json {
 /// Runs the golden statements, and compares all events.
 async fn compare(database: &Database, node: &Node, worker: &Worker, golden: &[Json]) {
     database.sql(&file("tables.sql"));
-    // Debezium's default mode allows it to write 1970 for the zero dates.
-    let extra =
-        [("skipped.operations", "none"), ("event.converting.failure.handling.mode", "warn")];
+    let extra = [("skipped.operations", "none")];
     put(worker, "golden", &config(database, node, "golden", &extra));
     let mut events = Events::new(node, "golden");
     events.expect(worker, &[r#"uniques r {"note":"a","code":1}"#]).await;
