@@ -77,6 +77,8 @@ fn split_exponent(text: &str) -> (&str, i32) {
 /// Returns the smallest scale that stores a value. It is negative for a multiple of ten.
 fn scale_of(text: &str) -> i32 {
     let (mantissa, exponent) = split_exponent(text);
+    // A date can be written with dots, so a time's fraction is looked for after its first colon.
+    let mantissa = mantissa.split_once(':').map_or(mantissa, |(_, time)| time);
     let (whole, rest) = mantissa.split_once('.').unwrap_or((mantissa, ""));
     let fraction = rest.split(|character: char| !character.is_ascii_digit()).next();
     let scale = match fraction.unwrap_or_default().trim_end_matches('0') {
@@ -98,6 +100,7 @@ mod tests {
             (Scale(-2), "1200.0", "1230"),
             (Scale(0), "0E-10", r#"{"1","2.5"}"#),
             (Scale(0), "'2024-02-29 12:34:56.000'", "'2024-02-29 12:34:56.001'"),
+            (Scale(0), "2024.01.15 10:00:00", "2024.01.15 10:00:00.5"),
             (Scale(3), "12:34:56.789+02", "CONVERT_TZ('2024-02-29 12:34:56.7891','+00:00',@@a)"),
             (Day, "0044-03-15 BC", "2024-02-29T10:00:00Z"),
             (Day, "2024-02-29 00:00:00.000", "2024-02-29 00:00:00.001"),

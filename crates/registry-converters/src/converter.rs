@@ -13,6 +13,7 @@ use ottla_connect_api::{BoxFuture, ConnectError};
 use ottla_connect_warnings as warnings;
 use ottla_registry::rules::FAILED_RULE_HEADER;
 use ottla_registry::schema::{ParsedSchema, SchemaType};
+use ottla_registry_client::ClientError;
 use ottla_serializers::framing::Framed;
 use ottla_serializers::{
     Error, Field, ReaderSchema, ReaderSettings, RegistryClient, RegistryClientConfig,
@@ -214,7 +215,16 @@ impl<F: Format> RegistryConverter<F> {
     }
 
     async fn find_reader(&self, topic: &str, id: SchemaId) -> Result<(), ConnectError> {
-        let failed = |error: Error| self.failed("deserialize", topic, &error);
+        let failed = |error: Error| {
+            let failed = self.failed("deserialize", topic, &error);
+            // Only some subjects may be denied, and older registries have no route for GUIDs.
+            match (error_code(&error), id) {
+                (Some(403 | 40300..=40399), _) | (Some(404), SchemaId::Guid(_)) => {
+                    ConnectError { cause: failed.cause, ..ConnectError::data(failed.message) }
+                }
+                _ => failed,
+            }
+        };
         let schema = self.reading.find(&self.registry, topic, id).await.map_err(failed)?;
         let version = schema.version(&self.registry).await.map_err(failed)?;
         let reader = Reader {
@@ -248,6 +258,8 @@ impl<F: Format> RegistryConverter<F> {
         );
         if error.is_outage() {
             ConnectError::retriable(message).caused_by(cause)
+        } else if rejects_client(error) {
+            ConnectError::config(message).caused_by(cause)
         } else {
             ConnectError::data(message).caused_by(cause)
         }
@@ -271,6 +283,20 @@ impl<F: Format> RegistryConverter<F> {
         headers.retain(|header| *header.key != *name);
         let key = Bytes::from_static(name);
         headers.extend(id.map(|id| TopicHeader { key, value: Some(id) }));
+    }
+}
+
+/// Returns true if the registry has refused the client rather than the schema: it rejects the
+/// credentials, is read-only, or the URL leads to another server.
+fn rejects_client(error: &Error) -> bool {
+    matches!(error, Error::Registry(ClientError::Response(_)))
+        || matches!(error_code(error), Some(300..=399 | 401 | 403..=405 | 40100..=40399 | 42205))
+}
+
+fn error_code(error: &Error) -> Option<u32> {
+    match error {
+        Error::Registry(ClientError::Refused { code, .. }) => Some(*code),
+        _ => None,
     }
 }
 

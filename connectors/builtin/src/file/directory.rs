@@ -234,9 +234,10 @@ impl Directory {
     }
 
     /// Ends the partition of a file that disappeared while no task was running. Rotated files are
-    /// deleted routinely, so only a file that may have been written until then is reported.
+    /// deleted routinely, so only a file that may have been written since is reported.
     fn forget(&mut self, known: CommittedFile) {
-        if known.is_current && (known.read_at == self.scanned_at || known.path.exists()) {
+        let was_active = known.read_at == self.scanned_at || known.path.exists();
+        if known.is_current && (was_active || self.has_newer_archive(&known)) {
             let message = format!(
                 "{} was deleted, compressed or moved away while the task was stopped: any lines \
                  after byte {} are lost; hint: use logrotate's delaycompress, and no olddir",
@@ -246,6 +247,15 @@ impl Directory {
             warnings::skipped(&known.path.to_string_lossy(), message);
         }
         self.ended_partitions.push(known.partition);
+    }
+
+    /// Returns true if a file such as `NAME.gz` was modified after `NAME` was last read.
+    fn has_newer_archive(&self, known: &CommittedFile) -> bool {
+        let prefix = format!("{}.", name_of(&known.path));
+        let entries = std::fs::read_dir(&self.directory).into_iter().flatten().flatten();
+        entries
+            .filter(|entry| entry.file_name().to_string_lossy().starts_with(&prefix))
+            .any(|entry| entry.metadata().and_then(|file| file.modified()).ok() > known.read_at)
     }
 
     /// Resumes a file at its committed offset, unless its inode has been reused for a new file.
@@ -590,6 +600,30 @@ mod tests {
             warnings.scope(async { read_all(&mut directory, &mut BTreeMap::new()) }).await;
             let counts = warnings.list().into_iter().map(|warning| warning.count);
             assert_eq!(counts.sum::<u64>(), count, "{warnings:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_quiet_file_is_reported_if_it_was_written_before_it_was_compressed() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let directory = Directory::new(&dir.path().display().to_string(), Vec::new());
+        let now = SystemTime::now();
+        let archive = File::create(dir.path().join("api-0103.log.gz")).expect("created");
+        archive.set_modified(now).expect("set");
+        let mut directory = Directory { scanned_at: Some(now + 2 * CLOCK_SLACK), ..directory };
+        for (read_at, count) in [(now + CLOCK_SLACK, 0), (now - CLOCK_SLACK, 1)] {
+            let offset = Json::object(["position", "head", "hash"].map(|name| (name, 4.into())));
+            let known = CommittedFile {
+                partition: Json::Null,
+                path: dir.path().join("api-0103.log"),
+                inode: 1,
+                content: Fingerprint::from_offset(&offset).expect("an offset"),
+                read_at: Some(read_at),
+                is_current: true,
+            };
+            let warnings = warnings::Warnings::new("task");
+            warnings.scope(async { directory.forget(known) }).await;
+            assert_eq!(warnings.list().len(), count);
         }
     }
 

@@ -87,11 +87,6 @@ impl Backoff {
         error
     }
 
-    /// Returns the number of failures since the last success.
-    pub fn failures(&self) -> u64 {
-        self.failures
-    }
-
     /// Resets the backoff.
     pub fn succeeded(&mut self) {
         self.failures = 0;

@@ -251,14 +251,18 @@ fn read(form: ColumnType, schema: &Schema, raw: &[u8], report: impl Fn(&str)) ->
     fn number<T: FromStr>(raw: &[u8]) -> Option<T> {
         std::str::from_utf8(raw).ok()?.parse().ok()
     }
-    // The zero date means "no date". A date that is only partly zero has no equivalent.
-    let is_zero = || !raw.iter().any(|byte| matches!(byte, b'1'..=b'9'));
+    // The zero date means "no date". A date with a zero month or day has no equivalent either.
+    let is_all_zero = || !raw.iter().any(|byte| matches!(byte, b'1'..=b'9'));
+    let is_zero = || is_all_zero() || raw.windows(3).any(|part| part == b"-00");
     let no_date = || {
-        if schema.optional {
-            return Value::Null;
+        if !schema.optional {
+            report("zero dates or date parts, which are 1970-01-01 in records");
+            return Value::Date(0);
         }
-        report("zero dates, which are 1970-01-01 in records");
-        Value::Date(0)
+        if !is_all_zero() {
+            report("dates with a zero month or day, which are null in records");
+        }
+        Value::Null
     };
     let date = |ms: Option<i64>| ms.map(Value::Date).or_else(|| is_zero().then(no_date));
     let day = |day: Date| date(day.days().map(|days| i64::from(days) * DAY_MS));
@@ -302,10 +306,12 @@ mod tests {
     fn zero_dates_become_null_or_the_epoch() {
         let date = |text: &str, optional| {
             let schema = Schema { optional, ..Schema::logical(logical::DATE, 0) };
-            read(ColumnType::Date, &schema, text.as_bytes(), |_| assert!(!optional))
+            read(ColumnType::Date, &schema, text.as_bytes(), |_| {
+                assert!(!optional || text != "0000-00-00");
+            })
         };
         assert_eq!(date("0000-00-00", true), Some(Value::Null));
         assert_eq!(date("0000-00-00", false), Some(Value::Date(0)));
-        assert_eq!(date("2024-00-00", true), None);
+        assert_eq!(date("2024-00-00", true), Some(Value::Null));
     }
 }

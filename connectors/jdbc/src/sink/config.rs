@@ -164,7 +164,7 @@ fn common_keys() -> Vec<ConfigKey> {
             ROUNDING,
             ConfigType::Boolean,
             "Whether to write numbers and times that their column rounds. If it is not set, they are \
-             written with a warning, except in the key of an upsert, update or delete.",
+             written with a warning, except in the key of an update or delete.",
         )
         .or_null(),
         flag("auto.create", "Create missing tables."),

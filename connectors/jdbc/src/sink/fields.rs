@@ -102,17 +102,24 @@ impl SinkColumn {
     /// Warns that the column rounds a value.
     ///
     /// # Errors
-    /// Fails if the user forbids rounding, or if a rounded key could select another record's row.
-    pub fn report_rounding(&self, config: &SinkConfig, table: &str) -> Result<(), ConnectError> {
+    /// Fails if the user forbids rounding, or if an update or delete would not find the row, whose
+    /// key has been rounded.
+    pub fn report_rounding(
+        &self,
+        config: &SinkConfig,
+        table: &str,
+        is_deletion: bool,
+    ) -> Result<(), ConnectError> {
         let SinkColumn { name, kind, .. } = self;
         let hint = format_args!("give the column a more precise type, or set {ROUNDING}=true");
-        let selects_rows =
-            self.is_key && (config.insert_mode != InsertMode::Insert || config.deletes);
+        let selects_rows = self.is_key && (config.insert_mode == InsertMode::Update || is_deletion);
         if selects_rows || config.allows_rounding == Some(false) {
             let message = format!("column {name} of type {kind} would round a value; hint: {hint}");
             return Err(ConnectError::data(message));
         }
-        let message = format!("column {table}.{name} of type {kind} rounds values; hint: {hint}");
+        let risk = if self.is_key { ", so different keys can share a row" } else { "" };
+        let message =
+            format!("column {table}.{name} of type {kind} rounds values{risk}; hint: {hint}");
         ottla_connect_warnings::warn(&message, &message);
         Ok(())
     }
@@ -439,14 +446,15 @@ mod tests {
     #[test]
     fn rounding_is_rejected_on_request_and_in_a_key_that_selects_rows() {
         let upsert = [("insert.mode", "upsert"), ("pk.mode", "record_key")];
-        for (pairs, is_key, is_accepted) in [
-            (&[][..], true, true),
-            (&upsert, false, true),
-            (&upsert, true, false),
-            (&[(ROUNDING, "false")], false, false),
+        for (pairs, is_key, is_deletion, is_accepted) in [
+            (&[][..], true, false, true),
+            (&upsert, true, false, true),
+            (&upsert, true, true, false),
+            (&[("insert.mode", "update"), upsert[1]], true, false, false),
+            (&[(ROUNDING, "false")], false, false, false),
         ] {
             let column = SinkColumn::example("a", Schema::new(SchemaType::Float64), is_key);
-            let reported = column.report_rounding(&config(pairs).expect("valid"), "t");
+            let reported = column.report_rounding(&config(pairs).expect("valid"), "t", is_deletion);
             assert_eq!(reported.is_ok(), is_accepted, "{pairs:?} {is_key}");
         }
     }

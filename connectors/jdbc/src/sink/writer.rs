@@ -344,7 +344,7 @@ impl<D: SinkDialect> Writer<D> {
             let text =
                 D::parameter(converted.as_ref().unwrap_or(value), &column.schema, &column.kind)?;
             if column.rounds(value, text.as_deref().unwrap_or_default()) {
-                column.report_rounding(config, &table.full_name())?;
+                column.report_rounding(config, &table.full_name(), is_deletion)?;
             }
             Ok::<_, ConnectError>(text)
         };

@@ -83,6 +83,13 @@ impl Catalog {
                 return vec![self.change("CREATE", &name, None, definition, ddl.to_owned())];
             }
             Statement::AlterTable { name, to, clauses } => {
+                if let Ok([Clause::UnloggedRows(operation)]) = clauses.as_deref()
+                    && let Some(other) = operation.other_table.as_ref()
+                    && operation.creates_other_table
+                {
+                    let definition = self.table(&name).cloned();
+                    return vec![self.change("CREATE", other, None, definition, ddl.to_owned())];
+                }
                 let known = self.table(&name);
                 let definition = known.and_then(|known| self.alter(&name, known, clauses));
                 let (current, previous) = to.as_ref().map_or((&name, None), |to| (to, Some(&name)));

@@ -305,7 +305,8 @@ impl Reader {
     }
 
     /// Handles partition and tablespace operations, whose rows are not logged. They fail the task
-    /// only if a captured table has received rows, because routine maintenance removes rows.
+    /// by default only if the altered table has received rows, because routine maintenance removes
+    /// or archives rows.
     async fn unlogged_rows(&self, statement: &Statement) -> Result<(), ConnectError> {
         let Some((altered, operation)) = statement.unlogged_rows() else { return Ok(()) };
         let tables = [altered].into_iter().chain(&operation.other_table);
@@ -323,6 +324,11 @@ impl Reader {
                     "a partition or tablespace operation has moved or removed rows of table {name} \
                      without logging them, so these changes have no events"
                 );
+                let is_skipped =
+                    operation.is_truncation && self.config.cdc.skips(Operation::Truncate);
+                if self.config.unreadable.is_strict() && !is_skipped {
+                    self.skip_unreadable(ConnectError::connect(&message))?;
+                }
                 self.report_skipped(&format!("unlogged rows of {name}"), &message);
             }
         }

@@ -79,6 +79,8 @@ pub struct SourceConfig {
     pub skips_inconsistent: bool,
     /// The policy for changes whose rows cannot be read from the binlog.
     pub unreadable: Tolerance,
+    /// Whether a writable server may replicate changes without logging them.
+    pub tolerates_peers: bool,
 }
 
 impl SourceConfig {
@@ -133,6 +135,7 @@ impl SourceConfig {
             sources: (names("gtid.source.includes")?, names("gtid.source.excludes")?),
             filters_rows_by_source: settings.flag("gtid.source.filter.dml.events"),
             skips_inconsistent: mode(&settings, keys::INCONSISTENT) != "fail",
+            tolerates_peers: matches!(&*mode(&settings, PROCESSING_FAILURES), "warn" | "skip"),
             unreadable: Tolerance::new(properties, &[PROCESSING_FAILURES]),
         })
     }

@@ -60,7 +60,7 @@ pub async fn check(
         return Ok(None);
     }
     let action = "cannot check what the server logs";
-    let coverage = Coverage::read(queries, previous).await.map_err(failed(action))?;
+    let coverage = Coverage::read(queries, config, previous).await.map_err(failed(action))?;
     let mut tables = Vec::new();
     if coverage.depends_on_tables() {
         tables = server::tables(queries).await.map_err(failed(action))?;
@@ -77,6 +77,7 @@ impl Coverage {
     /// Queries the server. `previous` is what it had [replicated](Self::replicated) at the last check.
     pub async fn read(
         queries: &mut Connection,
+        config: &SourceConfig,
         previous: Option<&str>,
     ) -> Result<Coverage, MySqlError> {
         let variables = server::by_name(queries, VARIABLES).await?;
@@ -107,6 +108,7 @@ impl Coverage {
                     && receiving.iter().all(|channel| is_mutual(channel, &replicas))
             }
         };
+        coverage.has_passive_peers |= config.tolerates_peers && coverage.is_writable();
         // MariaDB hides its channels from most users, but shows the filters as variables.
         if is_mariadb
             && coverage.applying.is_empty()
@@ -189,14 +191,15 @@ impl Coverage {
             return Err(ConnectError::connect(format!(
                 "the server is a replica that does not log the changes it applies to table \
                  {table}; hint: enable log_slave_updates (log_replica_updates on MySQL), or \
-                 connect to the primary. {REPAIR}"
+                 connect to the primary. {REPAIR}. If its peer changes no captured table, set \
+                 event.processing.failure.handling.mode=warn instead"
             )));
         }
         set_warning(
             "unlogged replication",
             unlogged.map(|_| {
-                "the server does not log the changes that it replicates, so they have no events. If it \
-                 has GTIDs, the task fails when one arrives; hint: enable log_slave_updates"
+                "the server does not log the changes that it replicates, so they have no events. With \
+                 GTIDs and the default settings, the task fails when one arrives; hint: enable log_slave_updates"
             }),
         );
         self.update_warnings(tables);

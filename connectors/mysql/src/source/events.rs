@@ -134,7 +134,7 @@ impl Table {
         let mut described = Vec::new();
         for (index, column) in shown.into_iter().chain(in_key) {
             let collation = map.and_then(|map| map.columns.get(index)?.collation);
-            let kind =
+            let mut kind =
                 ColumnConverter::new(name, column, collation, config.modes).map_err(|reason| {
                     let hint = "convert it to utf8mb4, or add it to column.exclude.list";
                     ConnectError::with_class(
@@ -142,6 +142,7 @@ impl Table {
                         format!("column {name}.{}: {reason}; hint: {hint}", column.name),
                     )
                 })?;
+            kind.is_in_key = key.contains(&column.name);
             let has_length = matches!(column.data_type, DataType::Char | DataType::VarChar);
             described.push(EventColumn {
                 name: column.name.clone(),
@@ -363,6 +364,13 @@ mod tests {
             event(&wrapping, "a BIGINT UNSIGNED", &["18446744073709551615"]),
             "null Struct{a=-1}"
         );
+    }
+
+    #[tokio::test]
+    async fn a_converted_key_is_reported_as_such() {
+        let warnings = ottla_connect_warnings::Warnings::new("task");
+        warnings.scope(async { event(&[], "a DATE PRIMARY KEY", &["1990-00-00"]) }).await;
+        assert!(warnings.list()[0].message.contains("can share a key"), "{warnings:?}");
     }
 
     #[test]

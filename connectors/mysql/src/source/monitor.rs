@@ -115,7 +115,7 @@ impl Checker {
             self.inspect_tables(&mut queries).await.map_err(failed("cannot read the tables"))?;
             self.listed_at = Some(Instant::now());
         }
-        let coverage = Coverage::read(&mut queries, self.replicated.as_deref())
+        let coverage = Coverage::read(&mut queries, &self.config, self.replicated.as_deref())
             .await
             .map_err(failed("cannot read the replication status"))?;
         self.queries = Some(queries);

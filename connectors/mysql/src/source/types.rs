@@ -45,6 +45,8 @@ pub struct ColumnConverter {
     form: Conversion,
     wraps_unsigned: bool,
     is_strict: bool,
+    /// Whether the column is part of the record key.
+    pub is_in_key: bool,
     /// Whether the schema lacks the column's default because it cannot be converted.
     pub lacks_default: bool,
     /// The column's qualified name, and whether a substituted value has been reported. `None` while
@@ -113,6 +115,7 @@ impl ColumnConverter {
             form,
             wraps_unsigned,
             is_strict: modes.is_strict,
+            is_in_key: false,
             lacks_default: column.has_encoded_default,
             substitution: None,
         };
@@ -148,7 +151,8 @@ impl ColumnConverter {
     fn report_substitution(&self, description: &str) {
         let Some((column, reported)) = &self.substitution else { return };
         reported.call_once(|| {
-            let message = format!("column {column} has {description}");
+            let risk = if self.is_in_key { ", so different rows can share a key" } else { "" };
+            let message = format!("column {column} has {description}{risk}");
             ottla_connect_warnings::warn(&format!("values of {column}"), message);
         });
     }

@@ -86,10 +86,15 @@ fn are_visible<'a>(transactions: impl IntoIterator<Item = &'a u32>, snapshot: &s
     transactions.into_iter().all(is_visible)
 }
 
+/// Returns true if a value of `synchronous_standby_names` matches the connector's application name.
+pub fn may_wait_for_connector(standbys: &str) -> bool {
+    let mut names = standbys.split([',', '(', ')', '"', ' ']);
+    names.any(|name| name == "*" || name.eq_ignore_ascii_case("ottla"))
+}
+
 /// Continues after an invisible commit only if the standby that it waits for may be this connector.
 fn give_up(standbys: &str) -> Result<(), ConnectError> {
-    let mut names = standbys.split([',', '(', ')', '"', ' ']);
-    if !names.any(|name| name == "*" || name.eq_ignore_ascii_case("ottla")) {
+    if !may_wait_for_connector(standbys) {
         return Err(ConnectError::retriable("a commit is waiting for a synchronous standby"));
     }
     ottla_connect_warnings::skipped(

@@ -77,7 +77,9 @@ impl Reader {
             ));
         }
         let mut survey = self.survey(queries).await?;
-        self.apply_replica_identities(queries).await?;
+        if self.apply_replica_identities(queries).await? {
+            survey = self.survey(queries).await?;
+        }
         if self.config.streams() {
             if self.publish(queries, &survey).await? {
                 survey = self.survey(queries).await?;
@@ -106,7 +108,12 @@ impl Reader {
         Ok(survey)
     }
 
-    async fn apply_replica_identities(&self, queries: &mut Connection) -> Result<(), ConnectError> {
+    /// Returns true if it has altered a table.
+    async fn apply_replica_identities(
+        &self,
+        queries: &mut Connection,
+    ) -> Result<bool, ConnectError> {
+        let mut is_altered = false;
         for table in &self.tables {
             let full = table.full_name();
             let Some(identity) = self.config.identity_for(&full) else { continue };
@@ -116,9 +123,10 @@ impl Reader {
                 let sql = format!("ALTER TABLE {part} REPLICA IDENTITY {identity}");
                 queries.query(&sql).await.map_err(failed(&action))?;
                 tracing::info!(table = part, identity, "replica identity set");
+                is_altered = true;
             }
         }
-        Ok(())
+        Ok(is_altered)
     }
 
     /// Fails while another client is using the slot. The error is retriable at first, because a
@@ -265,6 +273,7 @@ fn slot_without_gap(
     let loss = match slot {
         None => "is gone".to_owned(),
         Some(slot) if slot.is_lost => {
+            hint = ". On a standby, this also happens without hot_standby_feedback=on".to_owned();
             "has fallen too far behind: the server has removed the log that it needs".to_owned()
         }
         Some(slot) if is_comparable && record_boundary(slot.confirmed) > position.start() => {

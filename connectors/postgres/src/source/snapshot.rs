@@ -30,8 +30,8 @@ use crate::error::{PgError, failed};
 const LOCK_ATTEMPT_MS: u64 = 400;
 /// Delay between attempts.
 const LOCK_RETRY_BACKOFF: Duration = Duration::from_millis(100);
-/// How long the creation of a slot may take without a warning.
-const SLOT_CREATION_WARNING_DELAY: Duration = Duration::from_secs(10);
+/// How long a snapshot may wait for its slot or for the worker without a warning.
+const WARNING_DELAY: Duration = Duration::from_secs(10);
 /// SQLSTATE for a lock held by another transaction.
 const LOCKED: &str = "55P03";
 /// Disables the server's timeouts for the snapshot's transaction. Otherwise every attempt would
@@ -97,7 +97,11 @@ impl Reader {
                 identifier(&slot)
             );
             let context = format!("cannot create replication slot {slot}");
-            let created = create_slot(&mut replication, &create).await.map_err(failed(&context))?;
+            let warning = "the replication slot is not ready, because the server waits for open \
+                transactions to end; hint: for a standby of an idle primary, run SELECT \
+                pg_log_standby_snapshot() on the primary";
+            let created = explain_delay(warning, replication.query(&create)).await;
+            let created = created.map_err(failed(&context))?;
             let column = |index: usize| {
                 let row = created.first();
                 row.and_then(|row| row.get(index).cloned().flatten()).unwrap_or_default()
@@ -277,7 +281,9 @@ impl Reader {
                         self.add_row(&mut tables, ready, is_last, false, position)?;
                     }
                     if self.is_full() {
-                        self.send_batch().await;
+                        let warning = "the snapshot is paused or delayed, and its locks block ALTER \
+                            TABLE and the queries behind it; hint: resume or stop the connector";
+                        explain_delay(warning, self.send_batch()).await;
                     }
                 }
             }
@@ -326,21 +332,16 @@ impl Reader {
     }
 }
 
-/// Runs the command that creates a slot, and explains a long wait.
-async fn create_slot(replication: &mut Connection, command: &str) -> Result<Vec<Row>, PgError> {
-    const SUBJECT: &str = "slot creation";
-    let mut creation = pin!(replication.query(command));
-    if let Ok(created) = timeout(SLOT_CREATION_WARNING_DELAY, &mut creation).await {
-        return created;
+/// Waits for `work`, with a warning while it takes long.
+async fn explain_delay<T>(warning: &str, work: impl Future<Output = T>) -> T {
+    let mut work = pin!(work);
+    if let Ok(done) = timeout(WARNING_DELAY, &mut work).await {
+        return done;
     }
-    warnings::warn(
-        SUBJECT,
-        "the replication slot is not ready, because the server waits for open transactions to end; \
-         hint: for a standby of an idle primary, run SELECT pg_log_standby_snapshot() on the primary",
-    );
-    let created = creation.await;
-    warnings::resolve(SUBJECT);
-    created
+    warnings::warn(warning, warning);
+    let done = work.await;
+    warnings::resolve(warning);
+    done
 }
 
 /// Returns the expression for a column's cell. A column that is not needed is not read, so the user

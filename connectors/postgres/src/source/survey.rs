@@ -5,6 +5,7 @@ use ottla_connectors_cdc::envelope::Operation;
 
 use super::catalog::{self, identifier};
 use super::checks::{self, Problem, Stage, TABLES_SETTING};
+use super::commits::may_wait_for_connector;
 use super::config::{PublicationMode, SourceConfig};
 use super::facts::{self, TableFacts};
 use super::publication::{self, ListedTable, Publication};
@@ -21,6 +22,8 @@ const SHOWN_MAX: usize = 10;
 /// The tables and the publication of a database.
 pub struct Survey {
     wal_level: String,
+    /// The server's settings under which streaming can harm the server or the slot.
+    hazards: Vec<String>,
     /// All logged tables.
     pub all: Vec<ListedTable>,
     unlogged: Vec<ListedTable>,
@@ -57,6 +60,7 @@ impl Survey {
         let tables = captured.as_deref().unwrap_or_default();
         Ok(Survey {
             wal_level: catalog::value(queries, "SHOW wal_level").await?,
+            hazards: if config.streams() { hazards(queries).await? } else { Vec::new() },
             unlogged: catalog::unlogged_tables(queries).await?,
             facts: facts::tables(queries, &config.publication, tables).await?,
             types: catalog::types(queries).await?,
@@ -79,6 +83,7 @@ impl Survey {
             );
             findings.problems.push(Problem::new("database.hostname", message));
         }
+        findings.warnings.extend_from_slice(&self.hazards);
         self.check_filters(config, &mut findings);
         match (&self.captured, &self.publication) {
             (Err(problem), _) => findings.problems.push(problem.clone()),
@@ -139,6 +144,28 @@ impl Survey {
             )
         })
     }
+}
+
+/// Returns warnings about the server's replication settings.
+async fn hazards(queries: &mut Connection) -> Result<Vec<String>, PgError> {
+    let mut warnings = Vec::new();
+    if catalog::value(queries, "SELECT pg_is_in_recovery()").await? == "t" {
+        if catalog::value(queries, "SHOW hot_standby_feedback").await? == "off" {
+            warnings.push(
+                "a vacuum on the primary can invalidate the standby's replication slot, which then \
+                 needs a new snapshot; hint: set hot_standby_feedback=on and primary_slot_name on \
+                 the standby",
+            );
+        }
+    } else if may_wait_for_connector(
+        &catalog::value(queries, "SHOW synchronous_standby_names").await?,
+    ) {
+        warnings.push(
+            "synchronous_standby_names matches the connector, so commits can wait until it has \
+             stored its offset; hint: list the standbys by name",
+        );
+    }
+    Ok(warnings.into_iter().map(str::to_owned).collect())
 }
 
 /// Returns the tables that match the filters, using the names under which their changes are

@@ -245,7 +245,8 @@ impl ErrorPolicy {
     /// returns `None` if there is nothing to fetch.
     ///
     /// # Errors
-    /// The same as for `attempt`.
+    /// The same as for `attempt`. A configuration error, such as rejected credentials, is never
+    /// tolerated, because every record would be skipped.
     pub async fn prepare<'a>(
         &self,
         stage: Stage,
@@ -257,6 +258,9 @@ impl ErrorPolicy {
         let mut retry_budget = RetryBudget::new(self);
         loop {
             let Err(error) = pending.await else { return Ok(Some(())) };
+            if error.class == ConnectError::config("").class {
+                return Err(error);
+            }
             if !retry_budget.back_off(&error).await {
                 return self.give_up(stage, class, error, report);
             }
@@ -282,14 +286,13 @@ impl<'a> RetryBudget<'a> {
 
     /// Sleeps before the next attempt. Returns `false` if there should be no further attempt.
     async fn back_off(&mut self, error: &ConnectError) -> bool {
-        let delay = self.backoff.next_delay();
-        let timeout = self.policy.retry_timeout;
-        let is_over = timeout.is_some_and(|timeout| self.started_at.elapsed() + delay > timeout);
-        if !error.is_retriable() || is_over || self.policy.defers_retries {
+        let timeout = self.policy.retry_timeout.unwrap_or(Duration::MAX);
+        let remaining = timeout.saturating_sub(self.started_at.elapsed());
+        if !error.is_retriable() || remaining.is_zero() || self.policy.defers_retries {
             return false;
         }
         report_retry(error);
-        sleep(delay).await;
+        sleep(self.backoff.next_delay().min(remaining)).await;
         true
     }
 }
@@ -346,6 +349,23 @@ mod tests {
                 policy.prepare(Stage::KeyConverter, "C", fetch, &mut |_| ()).await,
                 expected
             );
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_whole_timeout_is_used_and_a_configuration_error_is_never_skipped() {
+        let policy = policy(&[("errors.tolerance", "all"), ("errors.retry.timeout", "18000")]);
+        let rejected = ConnectError::config("wrong password");
+        for (error, expected) in
+            [(ConnectError::retriable("down"), Ok(Some(()))), (rejected.clone(), Err(rejected))]
+        {
+            let end = Instant::now() + Duration::from_millis(17_999);
+            let fetch = || {
+                let failure = std::future::ready(Err(error.clone()));
+                (Instant::now() < end).then(|| Box::pin(failure) as BoxFuture<'_, _>)
+            };
+            let prepared = policy.prepare(Stage::KeyConverter, "C", fetch, &mut |_| ()).await;
+            assert_eq!(prepared, expected);
         }
     }
 

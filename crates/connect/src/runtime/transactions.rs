@@ -205,7 +205,7 @@ impl Transactions {
                  support. Options for this include: tune the connector's producer configuration for higher throughput, \
                  increase the transaction timeout for the connector's producers, decrease the offset commit interval \
                  (if using interval-based transaction boundaries), or use the 'poll' transaction boundary (if the \
-                 connector is not already configured to use it).",
+                 connector is not already configured to use it). If the task was waiting for a schema registry, restart it.",
                 self.id
             ),
             _ => format!("Failed to flush offsets and/or records for task {}", self.id),

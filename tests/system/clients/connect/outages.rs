@@ -9,6 +9,24 @@ use crate::clients::stores::{Platform, until};
 use crate::harness::address::free_address;
 
 #[test]
+fn a_url_that_leads_to_no_registry_fails_a_tolerant_task() {
+    let platform = Platform::start(&["lines"]);
+    let directory = TempDir::new().unwrap();
+    let input = directory.path().join("in.txt");
+    fs::write(&input, "a\n").unwrap();
+    let address = free_address();
+    let _node = Node::start_with(&[&format!("ottla.registry.listener={address}")]);
+    let settings = format!(
+        "connector.class=FileStreamSource\ntopic=lines\nfile={}\nerrors.tolerance=all
+        value.converter=io.confluent.connect.avro.AvroConverter
+        value.converter.schema.registry.url=http://{address}/wrong",
+        input.display()
+    );
+    platform.configure("in", &settings);
+    platform.worker().wait_for_states("in", "RUNNING,FAILED");
+}
+
+#[test]
 fn no_record_is_skipped_while_the_registry_is_down() {
     let address = free_address();
     let mut registry = Node::start_with(&[&format!("ottla.registry.listener={address}")]);

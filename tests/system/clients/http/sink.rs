@@ -176,6 +176,21 @@ fn rejected_batches_are_sent_record_by_record_in_order() {
 }
 
 #[test]
+fn an_outage_does_not_use_up_the_retries_of_a_listed_status() {
+    let server = HttpServer::start(|_, before| match before.len() {
+        0..11 => (503, String::new()),
+        11 => (404, String::new()),
+        _ => (200, String::new()),
+    });
+    let platform = Platform::start(&["t"]);
+    platform.write("t", &[("", "first"), ("", "second")]);
+    let extra =
+        json!({"retry.on.status.codes": "400-", "retry.backoff.ms": 1, "errors.tolerance": "all"});
+    platform.create("sink", &with(&confluent("t", &server.url("/t")), extra));
+    assert_eq!(bodies(&server.wait_for_requests("/t", 13))[12], "first");
+}
+
+#[test]
 fn tokens_are_renewed_and_rejected_logins_make_no_dead_letters() {
     let server = HttpServer::start(|request, before| {
         let login = request.header("authorization");

@@ -124,6 +124,17 @@ fn a_migration_is_described_once_its_commit_is_visible() {
     assert!(event.contains(r#""optional":false,"default":true,"field":"flag""#), "{event}");
 }
 
+#[test]
+fn a_source_that_can_become_the_synchronous_standby_warns() {
+    let Some(mut database) = Database::start() else { return };
+    database.crash();
+    let settings = ["synchronous_standby_names=*", "synchronous_commit=local"];
+    database.settings.extend(settings.map(str::to_owned));
+    database.resume();
+    let pipeline = Pipeline::start(database, TABLE, "");
+    pipeline.wait_for_status(|status| status.contains("list the standbys by name"));
+}
+
 fn changes_before_a_new_publication_are_a_gap(database: Database) {
     let pipeline = Pipeline::start(database, TABLE, "");
     pipeline.stop();
@@ -156,9 +167,9 @@ fn generated_columns_do_not_block_updates_and_unvalidated_constraints_keep_nulls
     let Some(database) = Database::start_version_18() else { return };
     let tables =
         "CREATE TABLE t (id int PRIMARY KEY, n int, twice int GENERATED ALWAYS AS (n * 2) STORED);
-        ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1);
-        ALTER TABLE t ADD CONSTRAINT has_n NOT NULL n NOT VALID";
-    let pipeline = Pipeline::start(database, tables, "");
+        INSERT INTO t VALUES (1); ALTER TABLE t ADD CONSTRAINT has_n NOT NULL n NOT VALID";
+    let pipeline =
+        Pipeline::start(database, tables, "replica.identity.autoset.values=public.t:FULL");
     pipeline.event_with(r#""after":{"id":1,"n":null,"twice":null}"#);
     pipeline.sql("UPDATE t SET n = 2");
     let event = pipeline.event_with(r#""after":{"id":1,"n":2,"twice":4}"#);
@@ -198,6 +209,7 @@ fn a_standby_is_captured() {
     database.query("postgres", "INSERT INTO t VALUES (2)");
     pipeline.event_with(r#""after":{"id":1}"#);
     pipeline.event_with(r#""after":{"id":2}"#);
+    pipeline.wait_for_status(|status| status.contains("set hot_standby_feedback=on"));
     database.crash();
 }
 

@@ -32,6 +32,8 @@ pub struct HttpTask {
     config: SinkConfig,
     reporter: Option<Reporter>,
     backoff: Backoff,
+    /// How often the current request has had a permanent error that is listed for retries.
+    permanent_failures: u64,
     /// The offsets up to which the current batch's records have been sent, skipped or rejected.
     done: SinkOffsets,
     /// The number of upcoming records to send individually, because the server rejected them as a
@@ -109,6 +111,7 @@ impl HttpTask {
             config,
             reporter,
             done: SinkOffsets::new(),
+            permanent_failures: 0,
             unbatched_count: 0,
             rejected: Vec::new(),
             rejected_by_index: Vec::new(),
@@ -158,7 +161,9 @@ impl HttpTask {
                 _ => break,
             }
         }
-        match self.request(&parts).await? {
+        let outcome = self.request(&parts).await?;
+        self.permanent_failures = 0;
+        match outcome {
             RequestOutcome::Accepted(response) => {
                 let Some(reporter) = &mut self.reporter else { return Ok(parts.len()) };
                 for &(record, position) in &pending[..parts.len()] {
@@ -222,16 +227,17 @@ impl HttpTask {
     }
 
     /// Returns true if a response with this status is retried, within the limit of `max.retries`.
-    fn retries(&self, status: StatusCode) -> bool {
+    fn retries(&mut self, status: StatusCode) -> bool {
         /// Confluent's default for `max.retries`, which applies to a permanent error that is listed
         /// in `retry.on.status.codes`.
         const PERMANENT_RETRIES_MAX: u64 = 10;
         let is_transient = is_transient_status(status);
         let Some(codes) = &self.config.retry_on else { return is_transient };
+        self.permanent_failures += u64::from(!is_transient);
         codes.contains(status)
             && (is_transient
                 || self.config.retries_max.is_some()
-                || self.backoff.failures() < PERMANENT_RETRIES_MAX)
+                || self.permanent_failures <= PERMANENT_RETRIES_MAX)
     }
 
     async fn reject(

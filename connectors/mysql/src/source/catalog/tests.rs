@@ -23,6 +23,13 @@ fn after(statements: &[&str], dialect: Dialect) -> String {
 }
 
 #[test]
+fn a_converted_partition_has_the_definition_of_its_table() {
+    let statements =
+        ["CREATE TABLE u (a INT PRIMARY KEY)", "ALTER TABLE u CONVERT PARTITION p0 TO TABLE t"];
+    assert_eq!(after(&statements, Dialect::default()), "a INT! [a]");
+}
+
+#[test]
 fn created_tables_have_their_columns_and_keys() {
     for (sql, expected) in [
         (

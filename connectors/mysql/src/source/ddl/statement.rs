@@ -279,9 +279,17 @@ impl Parser<'_> {
         let name = self.table()?;
         if self.cursor.is_at(&UNLOGGED_ROWS) {
             let adds_rows = self.cursor.is_at(&["EXCHANGE", "IMPORT", "CONVERT TABLE"]);
+            let creates_other_table = self.cursor.is_at(&["CONVERT PARTITION"]);
+            let is_truncation = self.cursor.is_at(&["TRUNCATE", "DROP", "DISCARD"]);
             let partition = self.cursor.eat("EXCHANGE PARTITION").then(|| self.cursor.name());
             let partition = partition.flatten().map(str::to_owned);
-            let operation = UnloggedRows { other_table: self.other_table(), adds_rows, partition };
+            let operation = UnloggedRows {
+                other_table: self.other_table(),
+                adds_rows,
+                creates_other_table,
+                is_truncation,
+                partition,
+            };
             let clauses = Ok(vec![Clause::UnloggedRows(operation)]);
             return Some(Statement::AlterTable { name, to: None, clauses });
         }

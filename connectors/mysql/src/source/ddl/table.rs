@@ -63,6 +63,10 @@ pub struct UnloggedRows {
     pub other_table: Option<TableName>,
     /// Whether the altered table can gain rows.
     pub adds_rows: bool,
+    /// Whether the other table is created with the altered table's definition.
+    pub creates_other_table: bool,
+    /// Whether the operation only discards rows.
+    pub is_truncation: bool,
     /// The first partition that the operation names.
     pub partition: Option<String>,
 }

@@ -242,6 +242,8 @@ async fn a_replica_that_does_not_log_is_captured_until_its_peer_writes() {
     // Only the offset shows the gap once the server has written again.
     database.sql("INSERT INTO t VALUES (4, 0)");
     wait(|| pipeline.validate(&[]).contains("log_slave_updates").then_some(()));
+    pipeline.configure(&[("event.processing.failure.handling.mode", "warn")]);
+    events.ids_until(worker, 4).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
