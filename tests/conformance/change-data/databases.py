@@ -137,15 +137,22 @@ class Postgres(Database):
         options = ["-D", data, "-k", "", "-h", "127.0.0.1", "-p", str(port), *(f"--{line}" for line in settings)]
         super().__init__(folder, port, [*self.tool("postgres"), *options])
 
-    @staticmethod
-    def tool(name: str) -> list[str]:
+    def directories(self) -> list[str]:
+        return sorted(glob.glob("/usr/lib/postgresql/*/bin"), reverse=True)
+
+    def tool(self, name: str) -> list[str]:
         """PostgreSQL does not run as root."""
         unprivileged = ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups"] if os.geteuid() == 0 else []
-        return [*unprivileged, program(name, *sorted(glob.glob("/usr/lib/postgresql/*/bin"), reverse=True))]
+        return [*unprivileged, program(name, *self.directories())]
 
     def wait(self) -> None:
         super().wait()
         eventually(lambda: self.connect("postgres").close())
+
+    def stop(self, seconds: float = 60) -> int:
+        """Requests a fast shutdown, as service managers do. It ends ordinary sessions, but waits for replication."""
+        self.process.send_signal(signal.SIGINT)
+        return self.process.wait(seconds)
 
     def kill(self) -> None:
         # An immediate shutdown is a crash that also ends the server's child processes.
@@ -165,6 +172,20 @@ class Postgres(Database):
             session.execute(f"CREATE DATABASE {name}")
         with self.session(name) as session:
             session.execute(*postgres_tables.TYPES)
+
+    def drop_database(self, name: str) -> None:
+        with self.session("postgres") as session:
+            # The database cannot be dropped until the server has noticed that its slots are no longer in use.
+            eventually(lambda: session.execute(f"DROP DATABASE {name} WITH (FORCE)"))
+
+    def synchronize_with(self, standby: Database) -> None:
+        """Makes each commit wait until the standby has applied it. Until then, it is in the WAL but invisible."""
+        with standby.session("postgres") as session:
+            session.execute("ALTER SYSTEM SET wal_retrieve_retry_interval = 100", "SELECT pg_reload_conf()")
+        with self.session("postgres") as session:
+            settings = ["synchronous_standby_names = walreceiver", "synchronous_commit = remote_apply"]
+            session.execute(*(f"ALTER SYSTEM SET {setting}" for setting in settings), "SELECT pg_reload_conf()")
+            eventually(lambda: session.values("SELECT sync_state FROM pg_stat_replication") == ["sync"])
 
     def session(self, database: str = "shop") -> Session:
         return Session(self.connect(database))
@@ -201,6 +222,13 @@ class Postgres(Database):
 
     def sink_config(self, database: str) -> dict[str, str]:
         return {"connection.url": f"jdbc:postgresql://127.0.0.1:{self.port}/{database}", "connection.user": "postgres"}
+
+
+class Postgres18(Postgres):
+    def directories(self) -> list[str]:
+        directory = os.environ.get("OTTLA_TEST_POSTGRES_18")
+        assert directory, "OTTLA_TEST_POSTGRES_18 must name the directory with PostgreSQL 18's programs"
+        return [directory]
 
 
 class MySqlFamily(Database):

@@ -10,6 +10,7 @@ from typing import ClassVar
 import kinds
 import literals
 from databases import Database, Session
+from spellings import respell
 from tables import Column, Table
 
 # A row in this table shows that a connector has read all earlier changes.
@@ -207,7 +208,7 @@ class Case(ABC):
             "topic.prefix": self.name,
             "table.include.list": ",".join(map(self.qualified, [MARKERS, *(table.name for table in captured)])),
         }
-        return database.source_config(bootstrap) | own | self.reader_config(side) | self.settings
+        return database.source_config(bootstrap) | own | self.reader_config(side) | respell(self.settings, self.name)
 
     def required_failures(self) -> set[str]:
         """Returns the reasons for which Ottla's task must fail, as names of rules in `intended`."""

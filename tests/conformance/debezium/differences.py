@@ -13,7 +13,8 @@ ABSENT = "<absent>"
 
 @dataclass
 class Difference:
-    case: Case
+    # None if the tables are not generated.
+    case: Case | None
     topic: str
     path: tuple[str, ...]
     debezium: Any
@@ -27,7 +28,7 @@ class Difference:
 
     @property
     def column(self) -> str | None:
-        return next((part for part in self.path if part in self.case.columns), None)
+        return next((part for part in self.path if self.case and part in self.case.columns), None)
 
     @property
     def type(self) -> str:
@@ -40,7 +41,7 @@ class Difference:
     @property
     def field(self) -> str:
         """Returns the path, with `COLUMN` in place of a generated name."""
-        return "/".join("COLUMN" if part in self.case.columns else part for part in self.path)
+        return "/".join("COLUMN" if self.case and part in self.case.columns else part for part in self.path)
 
     def agree(self, convert: Callable[[Any], Any]) -> bool:
         """Returns true if the two values, or the elements of two arrays, are equal after a conversion."""
@@ -54,7 +55,7 @@ class Difference:
         if self.field == "event" and self.event and self.event.value:
             rows = {part: self.event.value["payload"].get(part) for part in ("before", "after")}
             return f"{place}: only {'Ottla' if self.debezium == ABSENT else 'Debezium'} has {self.event.identity}: {rows!r:.2000}"
-        default = f" DEFAULT {self.case.defaults[self.column]!r}" if self.column in self.case.defaults else ""
+        default = f" DEFAULT {self.case.defaults[self.column]!r}" if self.column and self.column in self.case.defaults else ""
         return f"{place}: Debezium has {self.debezium!r:.160}, Ottla has {self.ottla!r:.160}{default}"
 
 

@@ -9,6 +9,7 @@ import kinds
 import literals
 import mysql_tables
 from cases import MARKERS
+from databases import Postgres18
 from differences import ABSENT, Difference
 from replay import is_placeholder
 from rules import Rule, rule
@@ -21,6 +22,7 @@ SHAPES = "|".join([*mysql_tables.SHAPES, "box", "circle", "line", "lseg", "path"
 SOURCES: list[Rule] = []
 POSTGRES_SOURCE: list[Rule] = []
 MYSQL_SOURCE: list[Rule] = []
+TRANSFORMS: list[Rule] = []
 SINKS: list[Rule] = []
 POSTGRES_SINK: list[Rule] = []
 MYSQL_SINK: list[Rule] = []
@@ -134,6 +136,12 @@ def key_outside_identity(d: Difference) -> bool:
 def unconvertible_value(d: Difference) -> bool:
     """Debezium replaces a multidimensional array of numbers with null. Ottla does so only if a setting allows it."""
     return must_fail(d, "unconvertible_value", "cannot convert a value of column")
+
+
+@rule(POSTGRES_SOURCE, "published")
+def publication_of_a_standby(d: Difference) -> bool:
+    """Ottla removes no table from a publication that a standby's slot may use. The task has a warning with the statement."""
+    return d.case.server is Postgres18 and set(d.debezium) < set(d.ottla)
 
 
 @rule(POSTGRES_SOURCE, "value/source/(lsn|sequence|txId)")
@@ -364,6 +372,21 @@ def hexadecimal_defaults(d: Difference) -> bool:
     text = decode_binary(d, d.debezium).decode() if d.type == "binary(4)" else d.debezium
     is_hexadecimal = d.type == "binary(4)" or "👍" in d.case.defaults[d.column]
     return d.ottla == ABSENT and is_hexadecimal and bool(re.fullmatch(r"[0-9A-Fa-f]*\x00*", text))
+
+
+# Transforms
+
+
+@rule(TRANSFORMS, "value/schema/@optional")
+def optional_rows(d: Difference) -> bool:
+    """Debezium makes a row's schema required when it adds fields. Ottla keeps the optional schema of its earlier releases."""
+    return d.ottla and not d.debezium
+
+
+@rule(TRANSFORMS, "tombstone/headers/.*(origin|source_db)")
+def tombstone_headers(d: Difference) -> bool:
+    """Debezium's tombstone shares the headers of its delete event. Ottla's has only the operation, because it has no source."""
+    return d.ottla == ABSENT
 
 
 # The JDBC sink

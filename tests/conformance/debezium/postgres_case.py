@@ -4,8 +4,7 @@ from typing import ClassVar
 
 import postgres_tables
 from cases import MARKERS, USER, Case, Mode, SourceTable, edge, unreadable
-from databases import Database, Postgres, Session
-from harness import eventually
+from databases import Database, Postgres, Postgres18, Session
 from tables import Column
 
 MATRIX = "integer[][]"
@@ -37,6 +36,8 @@ class PostgresCase(Case):
     }
     options: ClassVar = Case.options | {"publish.via.partition.root": ["true"], "message.prefix.exclude.list": ["audit"]}
     logs_definitions = False
+    # Tables that are not captured, and that reject updates if they are published.
+    bystanders: ClassVar = ["CREATE TABLE keyless (id INT)"]
 
     def allows(self, table: SourceTable, column: Column) -> bool:
         # Where null cannot replace a value that has no representation, Debezium fails or invents a value.
@@ -66,6 +67,9 @@ class PostgresCase(Case):
         is_filtered = self.settings["publication.autocreate.mode"] == "filtered"
         if (self.skips("u") or self.skips("d")) and (is_filtered or self.required_failures()):
             del self.settings["skipped.operations"]
+        # With this setting, Ottla would skip the deletes for which Debezium invents a key.
+        if "key_outside_identity" in self.required_failures():
+            self.settings.pop("event.processing.failure.handling.mode", None)
 
     @property
     def is_reader(self) -> bool:
@@ -74,7 +78,7 @@ class PostgresCase(Case):
 
     def setup(self) -> list[str]:
         role = "SUPERUSER" if self.settings["publication.autocreate.mode"] == "all_tables" else "REPLICATION"
-        statements = [f"CREATE USER {USER} {role}", self.grant(MARKERS, "SELECT")]
+        statements = [f"CREATE USER {USER} {role}", self.grant(MARKERS, "SELECT"), *self.bystanders]
         for table in self.tables:
             statements += self.table_setup(table)
         if not self.is_reader:
@@ -101,13 +105,14 @@ class PostgresCase(Case):
         return f"GRANT {privilege} ON {table} TO {USER}" if self.is_reader else f"ALTER TABLE {table} OWNER TO {USER}"
 
     def teardown(self, database: Database) -> None:
+        database.drop_database("shop")
         with database.session("postgres") as session:
-            # The database cannot be dropped until the server has noticed that its slots are no longer in use.
-            eventually(lambda: session.execute("DROP DATABASE shop WITH (FORCE)"))
             session.execute(f"DROP USER IF EXISTS {USER}")
 
     def reader_config(self, side: int) -> dict[str, str]:
-        return {"plugin.name": "pgoutput", "slot.name": f"side_{side}", "publication.name": f"side_{side}"}
+        names = {"slot.name": f"side_{side}", "publication.name": f"side_{side}"}
+        # A paused connector notices a shutdown at its next status update.
+        return names | {"plugin.name": "pgoutput", "status.update.interval.ms": "2000"}
 
     def server_state(self, session: Session, side: int) -> dict:
         return {"published": session.values(f"SELECT tablename FROM pg_publication_tables WHERE pubname = 'side_{side}' ORDER BY 1")}
@@ -139,3 +144,20 @@ class PostgresCase(Case):
     def log_entry(self) -> str:
         prefix = self.random.choice(["audit", "outbox"])
         return f"SELECT pg_logical_emit_message({self.chance(0.3)}, '{prefix}', 'é {next(self.numbers)}')"
+
+
+class Postgres18Case(PostgresCase):
+    """A case for PostgreSQL 18, which the test gives a synchronous standby."""
+
+    server = Postgres18
+    bystanders: ClassVar = [
+        *PostgresCase.bystanders,
+        "CREATE TABLE computed (id INT, derived INT GENERATED ALWAYS AS (id * 2) VIRTUAL)",
+        "ALTER TABLE computed REPLICA IDENTITY FULL",
+    ]
+
+    def draw_table(self, name: str) -> SourceTable:
+        # With a generated column in the replica identity, Debezium's publication makes the server reject the workload.
+        while (table := super().draw_table(name)).generated and (table.replica_identity == "FULL" or "derived" in table.key):
+            pass
+        return table

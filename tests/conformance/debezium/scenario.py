@@ -42,6 +42,7 @@ class Scenario:
         self.long_session = cleanup.enter_context(database.session())
         self.captures = [Capture(worker, case.name, f"{case.name}.{database.namespace}.{MARKERS}") for worker in workers]
         self.ottla = self.captures[0]
+        self.log_start = len(self.ottla.worker.log())
         for capture in self.captures:
             cleanup.callback(capture.close)
         cleanup.callback(self.recover)
@@ -52,6 +53,9 @@ class Scenario:
             self.configure(side)
             capture.wait_for_marker(0)
         self.catch_up()
+        # Some tables fail the task only at their first delete.
+        key = self.workload.insert_everywhere(self.session)
+        self.session.execute(*(f"DELETE FROM {table.name} WHERE id = {key}" for table in self.case.tables))
         steps = {
             self.change: 6,
             self.transaction: 3,
@@ -77,10 +81,17 @@ class Scenario:
 
     def catch_up(self) -> None:
         self.recover()
+        self.wait_for_marker(self.captures)
+
+    def wait_for_marker(self, captures: list[Capture]) -> None:
         marker = next(self.markers)
         self.session.execute(f"INSERT INTO {MARKERS} VALUES ({marker})")
-        for capture in self.captures:
+        for capture in captures:
             capture.wait_for_marker(marker)
+
+    def ottla_log(self) -> str:
+        """Returns what Ottla's worker has logged during this scenario."""
+        return self.ottla.worker.log()[self.log_start :]
 
     def change(self) -> None:
         for table in self.case.tables:

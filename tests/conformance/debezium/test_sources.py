@@ -3,24 +3,31 @@
 from contextlib import ExitStack
 from random import Random
 
+import health
 import intended
 import pytest
 import replay
 from connect import JSON, Worker
 from differences import Difference, compare_events, compare_trees, first_deliveries
 from mysql_case import MySqlCase
-from postgres_case import PostgresCase
+from postgres_case import Postgres18Case, PostgresCase
 from report import Report
 from scenario import Scenario
 from servers import Node
 from workers import DebeziumWorker, TaskFailed
 
-DATABASES = {"source-postgres": (PostgresCase, intended.POSTGRES_SOURCE), "source-mysql": (MySqlCase, intended.MYSQL_SOURCE)}
+DATABASES = {
+    "source-postgres": (PostgresCase, intended.POSTGRES_SOURCE),
+    "source-standby": (Postgres18Case, intended.POSTGRES_SOURCE),
+    "source-mysql": (MySqlCase, intended.MYSQL_SOURCE),
+}
 
 
 @pytest.mark.parametrize(("case_type", "rules"), DATABASES.values(), ids=DATABASES)
 def test_events_are_equal(case_type, rules, seed, seconds, start):
     database = start(case_type.server)
+    if case_type is Postgres18Case:
+        database.synchronize_with(start(case_type.server, database))
     # With a node each, the connectors can use the same names for topics and schemas.
     workers = [start(kind, start(Node, None, "store", {}), JSON) for kind in (Worker, DebeziumWorker)]
     report = Report(intended.SOURCES + rules, seed, seconds)
@@ -33,8 +40,17 @@ def test_events_are_equal(case_type, rules, seed, seconds, start):
                 report.add([failure.difference(scenario.case, "source")])
             else:
                 check_events(scenario, report)
+            check_health(scenario, report)
             report.explain(scenario.history)
     report.finish()
+
+
+def check_health(scenario: Scenario, report: Report) -> None:
+    scenario.end_long_transaction()
+    scenario.recover()
+    health.restart_database(scenario)
+    for table in health.unreported_tables(scenario):
+        report.fail(f"{table} rejects updates or deletes, and no warning names it")
 
 
 def check_events(scenario: Scenario, report: Report) -> None:

@@ -2,7 +2,8 @@
 
 import json
 import os
-from typing import ClassVar
+from collections.abc import Callable
+from typing import Any, ClassVar
 
 from cases import Case
 from confluent_kafka import Consumer, TopicPartition
@@ -58,11 +59,12 @@ class Capture:
         self.admin.create_topics([NewTopic(marker_topic, 1, 1)])[marker_topic].result(PATIENCE)
         self.markers = Consumer(worker.node.client | {"group.id": "none", "enable.auto.commit": False})
         self.markers.assign([TopicPartition(marker_topic, 0, 0)])
+        self.decode: Callable[[bytes], Any] = lambda data: json.loads(data)["payload"]
 
     def wait_for_marker(self, marker: int) -> None:
         def has_ended() -> bool:
             while record := self.markers.poll(0.5):
-                if not record.error() and json.loads(record.value())["payload"]["after"]["id"] == marker:
+                if not record.error() and self.decode(record.value())["after"]["id"] == marker:
                     return True
             return bool(self.worker.failure(self.name))
 
