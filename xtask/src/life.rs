@@ -1,19 +1,14 @@
 //! `cargo xtask life`: runs a small company's workload on three nodes for a given time, while
 //! components fail, move and are reconfigured. The test itself is in `tests/system/life`.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 
 use anyhow::{Context as _, Result, bail};
-use harness::{cargo, target_directory};
+use harness::cargo;
 
-use crate::commands;
+use crate::releases;
 
 const TEST: &str = "life::results";
-
-/// Commit of the last release.
-const PREVIOUS_RELEASE: &str = "338b6f6d3";
 
 /// Runs of at least this length always start with an upgrade.
 const LONG_MINUTES: f64 = 30.0;
@@ -51,36 +46,10 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         command.env("OTTLA_TEST_EVENT", only);
     }
     if options.upgrade || options.minutes >= LONG_MINUTES {
-        command.env("OTTLA_TEST_BEFORE", previous_release(root)?);
+        command.env("OTTLA_TEST_BEFORE", releases::previous_binary(root)?);
     }
     if !command.status().context("cannot run cargo")?.success() {
         bail!("the lifecycle test failed");
     }
     Ok(())
-}
-
-/// Returns the last release's binary, building it on first use.
-fn previous_release(root: &Path) -> Result<PathBuf> {
-    let directory = target_directory(root).join("releases");
-    let binary = directory.join(format!("ottla-{PREVIOUS_RELEASE}"));
-    if binary.exists() {
-        return Ok(binary);
-    }
-    println!("== building the last release, {PREVIOUS_RELEASE}");
-    let source = directory.join("source");
-    let build = directory.join("build");
-    fs::create_dir_all(&source)?;
-    let archive = directory.join("source.tar");
-    let mut git = Command::new("git");
-    git.current_dir(root).args(["archive", "--output"]).arg(&archive).arg(PREVIOUS_RELEASE);
-    commands::run(&mut git)?;
-    commands::run(Command::new("tar").arg("-xf").arg(&archive).arg("-C").arg(&source))?;
-    let mut cargo = Command::new("cargo");
-    cargo.args(["build", "--quiet", "--package", "ottla-cli", "--bin", "ottla"]);
-    commands::run(cargo.current_dir(&source).env("CARGO_TARGET_DIR", &build))?;
-    fs::copy(build.join("debug/ottla"), &binary)?;
-    fs::remove_dir_all(source)?;
-    fs::remove_dir_all(build)?;
-    fs::remove_file(archive)?;
-    Ok(binary)
 }

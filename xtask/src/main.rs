@@ -32,9 +32,13 @@ mod package;
 mod platforms;
 mod portable;
 #[cfg(unix)]
+mod previous_release;
+#[cfg(unix)]
 mod programs;
 #[cfg(unix)]
 mod release_check;
+#[cfg(unix)]
+mod releases;
 #[cfg(unix)]
 mod sim;
 #[cfg(unix)]
@@ -95,7 +99,7 @@ enum UnixTask {
     Package(package::Options),
     /// Compile for macOS, Windows and ARM64, and run what this machine can emulate
     Platforms(platforms::Options),
-    /// Check licenses, workflows, and the packaging, documentation and features of the public crates
+    /// Check licenses, workflows, and the packaging, documentation, features and interfaces of the public crates
     ReleaseCheck(release_check::Options),
 
     // `lint` and the suites of `clients` run these subcommands.
@@ -116,6 +120,9 @@ enum UnixTask {
     /// after each event
     #[command(hide = true)]
     Life(life::Options),
+    /// Run an earlier release's client suites, manual and connector configurations against this build
+    #[command(hide = true)]
+    PreviousRelease(previous_release::Options),
     /// Run nodes against Azure Blob Storage and Google Cloud Storage emulators
     #[command(hide = true)]
     Clouds,
@@ -170,6 +177,7 @@ fn run_unix_task(
         UnixTask::Gen(options) => generate::run(root, &options),
         UnixTask::Faults(options) => faults::run(root, &options),
         UnixTask::Life(options) => life::run(root, &options),
+        UnixTask::PreviousRelease(options) => previous_release::run(root, &options),
         UnixTask::Clouds => clouds::run(root),
         UnixTask::Docs => docs::run(root),
         UnixTask::Lint => lint::run(root),

@@ -5,9 +5,9 @@
 //! `cargo xtask clients`. With `--changed`, only the targets that the changed files can affect are
 //! built and run.
 
-mod binaries;
+pub mod binaries;
 mod changed;
-mod process;
+pub mod process;
 mod runner;
 mod skips;
 

@@ -70,7 +70,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
 }
 
 /// Returns the absolute path of `binary`, or else builds the node's test binary.
-fn binary_or_build(root: &Path, binary: Option<&Path>) -> Result<PathBuf> {
+pub fn binary_or_build(root: &Path, binary: Option<&Path>) -> Result<PathBuf> {
     match binary {
         Some(binary) => binary.canonicalize().with_context(|| binary.display().to_string()),
         None => build(root),

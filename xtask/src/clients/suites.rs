@@ -81,6 +81,7 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         ),
         TestSuite::xtask("life", 4.5, &["life", "--minutes", "3"]),
         TestSuite::xtask("life-upgrade", 20.0, &["life", "--minutes", "3", "--upgrade"]),
+        TestSuite::xtask("previous-release", 25.0, &["previous-release"]),
         TestSuite::new("mixed-cluster", 5.0, &["conformance", "cluster"]),
         TestSuite::new("streams", 5.0, &["streams", "--records", "20000"]),
         TestSuite::new("pipeline", 1.0, &["pipeline", "--lines", "10000"]),
@@ -103,7 +104,9 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         let converters = ["avro", "protobuf", "json_schema", "json_with_schemas"];
         suites.extend(converters.map(|converter| change_data(&format!("{database}-{converter}"))));
     }
+    suites.push(change_data("applications"));
     suites.extend(["source-postgres", "source-mysql", "sink-postgres", "sink-mysql"].map(debezium));
+    suites.extend(["source-standby", "transforms"].map(debezium));
     suites.extend(["mongodb", "clickhouse", "opensearch"].map(connector_tests));
     suites.extend(kafka_tests(root, "kafka-tests", "KafkaTests.java")?);
     suites.extend(kafka_tests(root, "kafka-requests", "requests/KafkaRequests.java")?);

@@ -42,7 +42,8 @@ impl Binary {
         Ok(tests)
     }
 
-    fn command(&self) -> Command {
+    /// Returns the command that runs all of its tests.
+    pub fn command(&self) -> Command {
         let mut command = Command::new(&self.path);
         command.current_dir(&self.directory).env("CARGO_MANIFEST_DIR", &self.directory);
         command.stdin(Stdio::null());
