@@ -1,4 +1,4 @@
-//! What a sink task knows about the identity of its topics. Performs no I/O.
+//! Tracks the identity of the topics of a sink task. Performs no I/O.
 //!
 //! Offsets repeat when several topics are routed to one name, and when a topic is recreated. A sink
 //! that derives IDs from offsets therefore lists, in its destination, the topic IDs that it has
