@@ -130,7 +130,8 @@ async fn custom_keys_keep_the_order_of_the_table_unless_it_is_overridden() {
 #[tokio::test]
 async fn snapshot_statements_apply_to_quoted_names_and_are_reported_if_unused() {
     const KEY: &str = "snapshot.select.statement.overrides";
-    let (user, order) = (format!(r#"{KEY}.s."User""#), format!("{KEY}.s.Order"));
+    let user = format!(r#"{KEY}.s."User""#);
+    let order = format!("{KEY}.s.Order");
     let pairs = [(KEY, r#"s."User",`s`.`Order`"#), (&user, "SELECT 1"), (&order, "SELECT 2")];
     let config = config(&pairs).unwrap();
     assert!(config.selects.keys().eq(["s.Order", "s.User"]));

@@ -98,7 +98,8 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
         if failed > 0 {
             println!("see {}", log.display());
         }
-        let (name, elapsed) = (name.to_owned(), finished.elapsed);
+        let name = name.to_owned();
+        let elapsed = finished.elapsed;
         report.add(ReportEntry { name, passed, failed, skipped: None, elapsed });
     }
     report.finish(true, started_at.elapsed())
