@@ -10,12 +10,13 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use ottla_cluster_view::records::Record;
-use ottla_sql::datum::Datum;
-use ottla_sql::expression::{Compiler, Scope, Settings, TypedExpr};
-use ottla_sql::functions::{FunctionContext, FunctionRegistry};
-use ottla_sql::parser::syntax::{Comparison, Expr, Query, Statement};
-use ottla_sql::parser::{CustomTypes, parse};
-use ottla_sql::types::SqlType;
+use ottla_sql_language::budget::MemoryBudget;
+use ottla_sql_language::datum::{Datum, heap_bytes};
+use ottla_sql_language::expression::{Compiler, Scope, Settings, TypedExpr};
+use ottla_sql_language::functions::{FunctionContext, FunctionRegistry};
+use ottla_sql_language::parser::syntax::{Comparison, Expr, Query, Statement};
+use ottla_sql_language::parser::{CustomTypes, parse};
+use ottla_sql_language::types::SqlType;
 
 use crate::path::{self, Path};
 
@@ -26,6 +27,9 @@ const COMPILED_MAX: usize = 256;
 const NESTING_MAX: usize = 64;
 /// Maximum number of field references. Each can copy the whole value, as in `CONCAT`.
 const REFERENCES_MAX: usize = 64;
+/// The size up to which a record's values are not reserved, so that a query which exhausts the budget
+/// does not fail ordinary searches. A thread tests only one record at a time.
+const UNRESERVED_BYTES_MAX: usize = 1 << 20;
 /// Functions that a filter may call. Anyone who can read a topic can run a filter, so this list
 /// excludes functions that can produce a large output from a small input.
 const FUNCTIONS: [&str; 22] = [
@@ -57,6 +61,9 @@ const FUNCTIONS: [&str; 22] = [
 pub(crate) struct Condition {
     expression: Expr,
     paths: Vec<Path>,
+    /// The number of references to the paths.
+    references: usize,
+    pub(crate) budget: Arc<MemoryBudget>,
     /// For each path, whether any record contained it.
     found: Vec<bool>,
     functions: FunctionRegistry,
@@ -95,10 +102,19 @@ impl Condition {
             ..FunctionContext::default()
         });
         let found = vec![false; paths.len()];
-        Ok(Self { expression, paths, found, functions, compiled: HashMap::new(), error: None })
+        Ok(Self {
+            expression,
+            paths,
+            references,
+            budget: MemoryBudget::unlimited(),
+            found,
+            functions,
+            compiled: HashMap::new(),
+            error: None,
+        })
     }
 
-    pub(crate) fn matches(&mut self, record: &Record) -> bool {
+    pub(crate) fn matches(&mut self, record: &Record) -> Result<bool, String> {
         let mut row = Vec::with_capacity(2 * self.paths.len());
         for (path, was_found) in self.paths.iter().zip(&mut self.found) {
             let value = path.find(record);
@@ -106,6 +122,11 @@ impl Condition {
             let value = value.unwrap_or_default();
             let converted = path::converted(&value);
             row.extend([value, converted]);
+        }
+        let copied_bytes = self.references * row.iter().map(heap_bytes).max().unwrap_or(0);
+        let reservation = self.budget.reserve();
+        if copied_bytes > UNRESERVED_BYTES_MAX {
+            reservation.resize(copied_bytes)?;
         }
         let types: Vec<_> = row.iter().map(path::type_of).collect();
         if !self.compiled.contains_key(&types) {
@@ -115,23 +136,18 @@ impl Condition {
             let compiled = self.compile(&types);
             self.compiled.insert(types.clone(), compiled);
         }
-        let Some(Some(compiled)) = self.compiled.get(&types) else { return false };
+        let Some(Some(compiled)) = self.compiled.get(&types) else { return Ok(false) };
         let problem = OnceCell::new();
         let note = |text: &str| {
             problem.get_or_init(|| text.to_owned());
         };
-        let scope = Scope {
-            row: row[..].into(),
-            variables: &[],
-            locator: None,
-            held_bytes: &Cell::new(0),
-            on_error: Some(&note),
-        };
+        let held_bytes = Cell::new(0);
+        let scope = Scope { on_error: Some(&note), ..Scope::new(row[..].into(), &held_bytes) };
         let matches = matches!((compiled.eval)(scope), Ok(Datum::Boolean(true)));
         if self.error.is_none() && types.iter().all(Option::is_some) {
             self.error = problem.into_inner();
         }
-        matches
+        Ok(matches)
     }
 
     /// Returns the paths that no record contained.

@@ -3,8 +3,11 @@
 //! Input that looks like a condition is parsed as a condition, so that syntax errors are reported.
 //! Double quotes force a text search.
 
+use std::sync::Arc;
+
 use ottla_cluster_view::format::{count, pluralize};
 use ottla_cluster_view::records::{Content, Record, RecordFilter};
+use ottla_sql_language::budget::MemoryBudget;
 
 use crate::condition::Condition;
 use crate::path::{self, Path};
@@ -41,6 +44,15 @@ impl Filter {
             .map_err(|reason| format!("invalid condition: {reason}"))?;
         Ok(Self { words: Vec::new(), condition: Some(condition) })
     }
+
+    /// Makes a condition reserve the memory for its large values from a budget.
+    #[must_use]
+    pub fn with_budget(mut self, budget: &Arc<MemoryBudget>) -> Self {
+        if let Some(condition) = &mut self.condition {
+            condition.budget = Arc::clone(budget);
+        }
+        self
+    }
 }
 
 impl RecordFilter for Filter {
@@ -48,13 +60,13 @@ impl RecordFilter for Filter {
         self.words.is_empty() && self.condition.is_none()
     }
 
-    fn matches(&mut self, record: &Record) -> bool {
+    fn matches(&mut self, record: &Record) -> Result<bool, String> {
         match &mut self.condition {
             Some(condition) => condition.matches(record),
-            None if self.words.is_empty() => true,
+            None if self.words.is_empty() => Ok(true),
             None => {
                 let text = searched_text(record);
-                self.words.iter().all(|word| text.contains(word))
+                Ok(self.words.iter().all(|word| text.contains(word)))
             }
         }
     }
@@ -164,8 +176,27 @@ mod tests {
 
     fn run(text: &str) -> Result<(bool, String), String> {
         let mut filter = Filter::parse(text, 2000)?;
-        let matches = filter.matches(&order());
+        let matches = filter.matches(&order())?;
         Ok((matches, filter.warnings(1).join(" ")))
+    }
+
+    #[test]
+    fn copies_of_a_large_value_are_reserved_from_the_budget() {
+        let budget = MemoryBudget::new(5 << 20, "full".to_owned(), None);
+        let mut large = order();
+        large.key.content = Content::Text("a".repeat(1 << 20));
+        let matches = |copies: usize, record: &Record| {
+            let text = format!("LEN(CONCAT({})) > 0", vec!["key"; copies].join(", "));
+            Filter::parse(&text, 0).unwrap().with_budget(&budget).matches(record)
+        };
+        assert_eq!(matches(2, &large), Ok(true));
+        assert_eq!(matches(8, &large), Err("full".to_owned()));
+        assert_eq!(budget.used(), 0);
+
+        // A query that has exhausted the budget does not stop the search of small records.
+        let query = budget.reserve();
+        query.resize(6 << 20).unwrap_err();
+        assert_eq!(matches(8, &order()), Ok(true));
     }
 
     #[test]

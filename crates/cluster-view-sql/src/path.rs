@@ -3,8 +3,8 @@
 use ottla_cluster_view::records::{Content, Record};
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
-use ottla_sql::datum::Datum;
-use ottla_sql::types::SqlType;
+use ottla_sql_language::datum::Datum;
+use ottla_sql_language::types::SqlType;
 
 /// The single type used for all fractional numbers, which keeps the number of type combinations
 /// small.

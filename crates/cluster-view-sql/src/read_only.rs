@@ -4,9 +4,9 @@
 
 use std::collections::HashMap;
 
-use ottla_sql::parser::request::{Command, Request};
-use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{parse_script, statement_ranges};
+use ottla_sql_language::parser::request::{Command, Request};
+use ottla_sql_language::parser::syntax::Statement;
+use ottla_sql_language::parser::{parse_script, statement_ranges};
 
 use crate::statements::{STATEMENTS_MAX, terminated};
 

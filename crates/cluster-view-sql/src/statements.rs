@@ -11,11 +11,11 @@ use ottla_cluster_view::format::{bytes, duration};
 use ottla_cluster_view::services::{Service, ServiceError};
 use ottla_http_client::{OpenBody, StatusCode};
 use ottla_java::json::Json;
-use ottla_sql::parser::request::{Command, Request};
-pub use ottla_sql::parser::statement_heads;
-use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{parse_script, quoted, statement_ranges};
-use ottla_sql::types::column_names;
+use ottla_sql_language::parser::request::{Command, Request};
+pub use ottla_sql_language::parser::statement_heads;
+use ottla_sql_language::parser::syntax::Statement;
+use ottla_sql_language::parser::{parse_script, quoted, statement_ranges};
+use ottla_sql_language::types::column_names;
 use serde_json::json;
 use tokio::time::{Instant, timeout_at};
 
@@ -145,7 +145,7 @@ impl Session<'_> {
             }
             // The server may support syntax that this parser does not, and it reports better
             // errors.
-            None if ottla_sql::parser::is_query(&text) => {
+            None if ottla_sql_language::parser::is_query(&text) => {
                 return self.select(&text, self.options.push_duration, outcome).await;
             }
             _ => return self.send(&text, outcome).await,

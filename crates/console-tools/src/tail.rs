@@ -111,7 +111,8 @@ impl Printer {
         {
             return Ok(());
         }
-        let Some(record) = self.selector.select(consumed).await else { return Ok(()) };
+        let selected = self.selector.select(consumed).await.map_err(failed)?;
+        let Some(record) = selected else { return Ok(()) };
         let line = if self.args.is_json { json_line(&record) } else { line(&record) };
         let written = io::stdout().write_all(line.as_bytes());
         match written {

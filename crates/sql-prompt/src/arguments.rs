@@ -4,10 +4,9 @@ use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
 
 use ottla_http_client::header::HeaderValue;
+use ottla_rows::Format;
 use ottla_tool_options::files;
 use ottla_tool_options::options::EarlyExit;
-
-use crate::output::Format;
 
 const USAGE: &str = "Opens an interactive SQL prompt for streams and tables.
 
@@ -16,14 +15,14 @@ Usage: ottla sql [URL] [OPTION]...
   URL                   Server address (default: http://localhost:8088).
   -e, --execute TEXT    Runs these statements and exits.
   -f, --file FILE       Runs the statements in a file and exits.
-  -o, --output FORMAT   table (default), json or csv.
+  -o, --output FORMAT   table (default), json, csv, or spreadsheet (CSV with formulas escaped).
   -d, --define NAME=TEXT  Sets a variable for ${NAME}. May be repeated.
       --property KEY=VALUE  Sets a property, as SET does. May be repeated.
   -u, --user NAME       Username. The password comes from --password or the OTTLA_SQL_PASSWORD variable.
   -p, --password TEXT
       --config-file FILE  Properties file. ssl.… settings configure HTTPS; the others act like --property.
 
-Without a terminal, statements are read from standard input.
+Without a terminal, statements are read from standard input. The last semicolon is optional.
 
 Example: ottla sql -e \"SHOW STREAMS;\"";
 
@@ -108,9 +107,8 @@ impl Arguments {
                 "-f" | "--file" => parsed.source = InputSource::File(value()?),
                 "-o" | "--output" => {
                     let format = value()?;
-                    parsed.format = Format::from_name(&format).ok_or_else(|| {
-                        usage_error(format!("{format} is not table, json or csv"))
-                    })?;
+                    parsed.format = Format::from_name(&format)
+                        .ok_or_else(|| usage_error(format!("{format} is not {}", Format::NAMES)))?;
                 }
                 "-d" | "--define" => parsed.variables.push(pair(value()?)?),
                 "--property" => parsed.properties.push(pair(value()?)?),

@@ -8,22 +8,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_http_client::header::{AUTHORIZATION, CONTENT_TYPE, HeaderValue};
 use ottla_http_client::{HttpClient, Method, OpenBody, Request};
-use ottla_sql::json::Json;
+use ottla_sql_language::json::Json;
 use ottla_tls::ClientTls;
 
-/// An error response or a connection failure.
-#[derive(Debug)]
-pub(crate) struct RequestError(pub String);
-
-impl fmt::Display for RequestError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
+use crate::error::ShellError;
 
 /// A response that is read line by line. Dropping it closes the connection, which stops the query.
 pub(crate) struct ResponseLines {
-    pub status: u16,
+    status: u16,
     body: OpenBody,
     buffer: Vec<u8>,
     has_ended: bool,
@@ -31,7 +23,7 @@ pub(crate) struct ResponseLines {
 
 impl ResponseLines {
     /// Returns the next line without its newline, or `None` at the end of the response.
-    pub async fn next(&mut self) -> Result<Option<String>, RequestError> {
+    pub async fn next(&mut self) -> Result<Option<String>, ShellError> {
         loop {
             if let Some(end) = self.buffer.iter().position(|byte| *byte == b'\n') {
                 let rest = self.buffer.split_off(end + 1);
@@ -44,18 +36,22 @@ impl ResponseLines {
                 let rest = String::from_utf8_lossy(&rest).into_owned();
                 return Ok(Some(rest).filter(|rest| !rest.is_empty()));
             }
-            let bytes = self.body.next().await;
-            match bytes
-                .map_err(|error| RequestError(format!("error: the connection was lost: {error}")))?
-            {
+            match self.next_chunk().await? {
                 Some(bytes) => self.buffer.extend_from_slice(&bytes),
                 None => self.has_ended = true,
             }
         }
     }
 
+    /// Returns the next chunk, or `None` at the end of the response. Do not mix it with
+    /// [`Self::next`], which reads ahead.
+    pub async fn next_chunk(&mut self) -> Result<Option<Bytes>, ShellError> {
+        let chunk = self.body.next().await;
+        chunk.map_err(|error| ShellError::Request(format!("the connection was lost: {error}")))
+    }
+
     /// Returns the rest of the response as one string.
-    pub async fn text(&mut self) -> Result<String, RequestError> {
+    async fn text(&mut self) -> Result<String, ShellError> {
         let mut text = String::new();
         while let Some(line) = self.next().await? {
             text += &line;
@@ -87,7 +83,7 @@ impl Server {
     }
 
     /// Returns the TLS configuration if the URL uses HTTPS. Certificates are loaded only once.
-    fn tls(&self) -> Result<Option<&ClientTls>, RequestError> {
+    fn tls(&self) -> Result<Option<&ClientTls>, ShellError> {
         if !self.url.starts_with("https://") {
             return Ok(None);
         }
@@ -95,25 +91,25 @@ impl Server {
             return Ok(Some(tls));
         }
         let tls = ClientTls::load(&|key| self.ssl.get(key).cloned()).map_err(|error| {
-            RequestError(format!(
-                "error: certificates cannot be read\n  {error}\n  hint: see --config-file"
+            ShellError::Request(format!(
+                "certificates cannot be read\n  {error}\n  hint: see --config-file"
             ))
         })?;
         Ok(Some(self.tls.get_or_init(|| tls)))
     }
 }
 
-/// Sends a request; its response is read line by line.
+/// Sends a request, and returns its response for reading. Errors include the server's message.
 pub(crate) async fn open(
     server: &Server,
     method: Method,
     path: &str,
     body: Option<&Json>,
-) -> Result<ResponseLines, RequestError> {
+) -> Result<ResponseLines, ShellError> {
     let url = &server.url;
     let unreachable = |error: &dyn fmt::Display| {
-        RequestError(format!(
-            "error: cannot reach the server at {url}\n  {error}\n  hint: start one with \
+        ShellError::Request(format!(
+            "cannot reach the server at {url}\n  {error}\n  hint: start one with \
              `ottla`, or pass another URL to `ottla sql`; a node with a configuration file \
              serves SQL with ottla.sql.listener=localhost:8088, and schemas with \
              ottla.registry.listener=localhost:8081"
@@ -136,32 +132,32 @@ pub(crate) async fn open(
     // No timeout, because a statement may take a long time.
     let response = HttpClient::new(server.tls()?.cloned()).open(request, Duration::MAX).await;
     let (head, body) = response.map_err(|error| unreachable(&error))?.into_parts();
-    Ok(ResponseLines { status: head.status.as_u16(), body, buffer: Vec::new(), has_ended: false })
+    let status = head.status.as_u16();
+    let mut lines = ResponseLines { status, body, buffer: Vec::new(), has_ended: false };
+    if !head.status.is_success() {
+        return Err(error_from_response(status, &lines.text().await?));
+    }
+    Ok(lines)
 }
 
-/// Sends a request and reads the whole response. Errors include the server's message.
+/// Sends a request and reads the whole response.
 pub(crate) async fn request_json(
     server: &Server,
     method: Method,
     path: &str,
     body: Option<&Json>,
-) -> Result<Json, RequestError> {
+) -> Result<Json, ShellError> {
     let mut lines = open(server, method, path, body).await?;
     let text = lines.text().await?;
-    let json = Json::parse_exact(&text);
-    match json {
-        Ok(json) if lines.status < 300 => Ok(json),
-        Ok(json) => Err(error_from_response(&json)),
-        Err(_) => Err(RequestError(format!(
-            "error: the server answered {}: {}",
-            lines.status,
-            text.trim()
-        ))),
-    }
+    Json::parse_exact(&text).map_err(|_| error_from_response(lines.status, &text))
 }
 
 /// Extracts the message from an error response.
-pub(crate) fn error_from_response(json: &Json) -> RequestError {
-    let message = json.get("message").and_then(Json::as_str);
-    RequestError(format!("error: {}", message.map_or_else(|| json.to_string(), str::to_owned)))
+fn error_from_response(status: u16, body: &str) -> ShellError {
+    let json = Json::parse_exact(body).ok();
+    let message = json.as_ref().and_then(|json| json.get("message")?.as_str());
+    ShellError::Request(match message {
+        Some(message) => message.to_owned(),
+        None => format!("the server answered {status}: {}", body.trim()),
+    })
 }

@@ -1,12 +1,13 @@
 //! Formats the server's response entities as human-readable text.
 
-use ottla_sql::json::Json;
+use ottla_rows::table::Table;
+use ottla_rows::text::value_text;
+use ottla_sql_language::json::Json;
 
-use crate::output::cell;
-use crate::table::{table, terminal_width};
+use crate::output::line_width;
 
 /// Entities displayed as tables: the entity type, the field that holds the items, and the columns.
-const LISTS: [(&str, &str, &[(&str, &str)]); 14] = [
+const LISTS: [(&str, &str, &[(&str, &str)]); 12] = [
     ("streams", "streams", SOURCES),
     ("tables", "tables", SOURCES),
     (
@@ -64,8 +65,6 @@ const LISTS: [(&str, &str, &[(&str, &str)]); 14] = [
             ("Statement", "statementText"),
         ],
     ),
-    ("warning_entity", "", &[]),
-    ("type_list", "", &[]),
 ];
 
 const SOURCES: &[(&str, &str)] = &[
@@ -79,18 +78,38 @@ const SOURCES: &[(&str, &str)] = &[
 fn member(json: &Json, name: &str) -> String {
     match json.get(name) {
         None | Some(Json::Null) => String::new(),
-        Some(Json::Array(items)) => items.iter().map(cell).collect::<Vec<_>>().join(", "),
-        Some(value) => cell(value),
+        Some(Json::Array(items)) => items.iter().map(value_text).collect::<Vec<_>>().join(", "),
+        Some(value) => value_text(value).into_owned(),
     }
+}
+
+fn table(header: &[&str], rows: &[Vec<String>]) -> String {
+    let header = header.iter().map(|name| (*name).to_owned()).collect();
+    Table::new(header, line_width()).format_rows(rows)
+}
+
+/// Returns the message of an entity that only reports a statement's outcome.
+pub(crate) fn status(entity: &Json) -> Option<String> {
+    Some(match entity.get("@type")?.as_str()? {
+        "currentStatus" => member(entity.get("commandStatus")?, "message"),
+        "terminate_query" => "Query terminated.".to_owned(),
+        "warning_entity" => member(entity, "message"),
+        "assert_topic" | "assert_schema" => "Assertion holds.".to_owned(),
+        "drop_connector" => format!("Dropped connector {}", member(entity, "connectorName")),
+        "connector_info" => format!("Created connector {}", member(entity.get("info")?, "name")),
+        _ => return None,
+    })
 }
 
 /// Returns the header and rows of a list entity.
 pub(crate) fn rows(entity: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
     let kind = entity.get("@type")?.as_str()?;
-    let (_, items, columns) = LISTS.iter().find(|(name, ..)| *name == kind)?;
-    if columns.is_empty() {
-        return None;
+    if kind == "type_list" {
+        let types = entity.get("types")?.members().iter();
+        let rows = types.map(|(name, kind)| vec![name.clone(), type_name(kind)]);
+        return Some((vec!["Type", "Definition"], rows.collect()));
     }
+    let (_, items, columns) = LISTS.iter().find(|(name, ..)| *name == kind)?;
     let row = |item: &Json| columns.iter().map(|(_, name)| member(item, name)).collect();
     let rows = entity.get(items)?.elements().iter().map(row).collect();
     Some((columns.iter().map(|(title, _)| *title).collect(), rows))
@@ -136,7 +155,7 @@ fn fields(description: &Json) -> String {
     };
     let rows: Vec<_> =
         description.get("fields").map_or(&[][..], Json::elements).iter().map(row).collect();
-    table(&["Field", "Type"], &rows, terminal_width())
+    table(&["Field", "Type"], &rows)
 }
 
 /// Formats the offsets and lag of the queries that write to a source.
@@ -164,7 +183,7 @@ fn offsets(source: &Json) -> String {
         String::new()
     } else {
         let header = ["Consumer group", "Topic", "Partition", "Offset", "End offset", "Lag"];
-        table(&header, &rows, terminal_width())
+        table(&header, &rows)
     }
 }
 
@@ -187,21 +206,17 @@ fn listed_statistics(entity: &Json) -> String {
     text
 }
 
-/// Formats a response entity.
+/// Formats a response entity that is not a [`status`].
 pub(crate) fn format_entity(entity: &Json) -> String {
     if let Some((header, rows)) = rows(entity) {
         return if rows.is_empty() {
             "No results.\n".to_owned()
         } else {
-            table(&header, &rows, terminal_width()) + &listed_statistics(entity)
+            table(&header, &rows) + &listed_statistics(entity)
         };
     }
     let kind = entity.get("@type").and_then(Json::as_str).unwrap_or_default();
     match kind {
-        "currentStatus" => {
-            let status = entity.get("commandStatus").cloned().unwrap_or(Json::Null);
-            format!("{}\n", member(&status, "message"))
-        }
         "sourceDescription" => {
             let source = entity.get("sourceDescription").cloned().unwrap_or(Json::Null);
             let mut text = format!("{} {}\n", member(&source, "type"), member(&source, "name"));
@@ -262,20 +277,6 @@ pub(crate) fn format_entity(entity: &Json) -> String {
                 );
             }
             text
-        }
-        "type_list" => {
-            let types = entity.get("types").map_or(&[][..], Json::members).iter();
-            let rows: Vec<_> =
-                types.map(|(name, kind)| vec![name.clone(), type_name(kind)]).collect();
-            table(&["Type", "Definition"], &rows, terminal_width())
-        }
-        "terminate_query" => "Query terminated.\n".to_owned(),
-        "warning_entity" => format!("{}\n", member(entity, "message")),
-        "assert_topic" | "assert_schema" => "Assertion holds.\n".to_owned(),
-        "drop_connector" => format!("Dropped connector {}\n", member(entity, "connectorName")),
-        "connector_info" => {
-            let info = entity.get("info").cloned().unwrap_or(Json::Null);
-            format!("Created connector {}\n", member(&info, "name"))
         }
         _ => format!("{entity}\n"),
     }

@@ -5,20 +5,29 @@
 //! - `arguments`: command-line parsing
 //! - `shell`: the interactive prompt and its built-in commands
 //! - `completion`: tab completion
+//! - `script`: splitting a script into statements, and locating their errors
 //! - `session`: sending statements to the server
 //! - `client`: HTTP requests and streaming responses
+//! - `query`: printing a query's result as it arrives
+//! - `headings`: column headings for a terminal
+//! - `warnings`: a query's notices and processing errors
+//! - `progress`: the progress of a one-time query
 //! - `entities`: formatting response entities
-//! - `table`: fitting tables to the terminal
-//! - `output`: output formats for rows
+//! - `output`: what goes to standard output and to standard error
+//! - `error`: the reasons why a statement fails
 mod arguments;
 mod client;
 mod completion;
 mod entities;
+mod error;
+mod headings;
 mod output;
 mod progress;
+mod query;
+mod script;
 mod session;
 mod shell;
-mod table;
+mod warnings;
 
 use std::process::ExitCode;
 
@@ -26,6 +35,7 @@ use ottla_tool_options::options::{EarlyExit, finish};
 
 pub use arguments::OPTIONS;
 use arguments::{Arguments, InputSource};
+use script::Script;
 use session::Session;
 
 /// Runs the subcommand.
@@ -40,18 +50,18 @@ pub fn run(arguments: &[String]) -> ExitCode {
         Err(error) => return finish(Err(EarlyExit::error(format_args!("error: {error}")))),
     };
     let mut session = Session::new(&arguments);
-    let text = match &arguments.source {
+    let script = match &arguments.source {
         InputSource::Prompt => return shell::run(&runtime, session),
-        InputSource::Text(text) => text.clone(),
+        InputSource::Text(text) => Script::new(text, None),
         InputSource::File(path) => match ottla_tool_options::files::text(path) {
-            Ok(text) => text,
+            Ok(text) => Script::new(&text, Some(path)),
             Err(error) => return finish(Err(EarlyExit::error(format_args!("error: {error}")))),
         },
     };
-    match runtime.block_on(session.run(&text, false)) {
+    match runtime.block_on(session.run(&script)) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("{error}");
+            output::report(error);
             ExitCode::from(1)
         }
     }

@@ -2,7 +2,7 @@
 
 use std::io::{IsTerminal as _, Write as _, stderr};
 
-use crate::table::terminal_width;
+use terminal_size::terminal_size_of;
 
 /// A line on standard error that is overwritten in place, and erased on drop.
 #[derive(Default)]
@@ -20,7 +20,8 @@ impl ProgressLine {
     pub fn show(&mut self, message: &str) {
         let line = format!("{message}. Press Ctrl-C to cancel.");
         // A line that wraps cannot be overwritten.
-        self.width = self.width.max(line.chars().count()).min(terminal_width().saturating_sub(3));
+        let line_width = terminal_size_of(stderr()).map_or(usize::MAX, |(width, _)| width.0.into());
+        self.width = self.width.max(line.chars().count()).min(line_width.saturating_sub(3));
         // Standard error may be closed.
         let _ = write!(stderr(), "\r{line:0$.0$}", self.width);
     }

@@ -1,45 +1,36 @@
 //! Sends statements to the server with the session's settings and variables.
 
 use std::collections::BTreeMap;
-use std::io::Write as _;
-use std::time::Duration;
+use std::io::{IsTerminal as _, stderr};
 
 use ottla_http_client::Method;
-use ottla_sql::json::Json;
-use ottla_sql::parser::request::{Command, Request};
-use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{is_query, statement_ranges};
-use ottla_sql::types::column_names;
+use ottla_sql_language::json::{Json, map};
+use ottla_sql_language::parser::request::{Command, Request};
+use ottla_sql_language::parser::syntax::{Query, Statement};
+use ottla_sql_language::parser::{is_query, parse_script};
 
 use crate::arguments::Arguments;
-use crate::client::{RequestError, ResponseLines, Server, error_from_response, open, request_json};
-use crate::entities;
-use crate::output::{Format, RowPrinter, print};
+use crate::client::{ResponseLines, Server, open, request_json};
+use crate::error::ShellError;
+use crate::output::{Output, report};
 use crate::progress::ProgressLine;
+use crate::query::QueryPrinter;
+use crate::script::{Script, script_file};
+use crate::warnings::QueryWarnings;
 
-/// How long to wait for each of the initial rows that determine the column widths.
-const FIRST_ROWS_TIMEOUT: Duration = Duration::from_millis(150);
-const FIRST_ROWS_MAX: usize = 200;
 /// Maximum nesting depth of scripts.
 const SCRIPT_DEPTH_MAX: usize = 20;
 
 /// State for an interactive session or a script run.
 pub(crate) struct Session {
     pub server: Server,
-    pub format: Format,
-    pub variables: BTreeMap<String, String>,
-    pub properties: BTreeMap<String, String>,
+    pub output: Output,
+    variables: BTreeMap<String, String>,
+    properties: BTreeMap<String, String>,
     /// Offset of the last command. Later statements wait for it, whichever server handles them.
     command_offset: Option<i64>,
-    /// Current nesting depth of scripts.
-    script_depth: usize,
-    /// The running query's latest warning, printed after its rows.
-    warning: Option<String>,
-}
-
-fn members(members: &BTreeMap<String, String>) -> Json {
-    let member = |(key, value): (&String, &String)| (key.clone(), Json::String(value.clone()));
-    Json::Object(members.iter().map(member).collect())
+    /// The running query's warnings, which are still printed after Ctrl-C has canceled it.
+    warnings: QueryWarnings,
 }
 
 impl Session {
@@ -49,12 +40,11 @@ impl Session {
         let url = arguments.url.clone();
         Self {
             server: Server::new(url, authorization, ssl),
-            format: arguments.format,
+            output: Output::new(arguments.format),
             variables: arguments.variables.iter().cloned().collect(),
             properties: arguments.properties.iter().cloned().collect(),
             command_offset: None,
-            script_depth: 0,
-            warning: None,
+            warnings: QueryWarnings::default(),
         }
     }
 
@@ -67,8 +57,8 @@ impl Session {
     fn body(&self, statement: &str) -> Json {
         let mut members = vec![
             ("ksql".to_owned(), Json::String(statement.to_owned())),
-            ("streamsProperties".to_owned(), members(&self.properties)),
-            ("sessionVariables".to_owned(), members(&self.variables)),
+            ("streamsProperties".to_owned(), map(&self.properties)),
+            ("sessionVariables".to_owned(), map(&self.variables)),
         ];
         if let Some(command) = self.command_offset {
             members.push(("commandSequenceNumber".to_owned(), Json::Number(command.to_string())));
@@ -77,279 +67,123 @@ impl Session {
     }
 
     /// Sends a GET request and returns the JSON response.
-    pub async fn get(&self, path: &str) -> Result<Json, RequestError> {
+    pub async fn get(&self, path: &str) -> Result<Json, ShellError> {
         request_json(&self.server, Method::GET, path, None).await
     }
 
     /// Executes statements and returns the raw response entities.
-    pub async fn execute(&self, statements: &str) -> Result<Json, RequestError> {
+    pub async fn execute(&self, statements: &str) -> Result<Json, ShellError> {
         request_json(&self.server, Method::POST, "/ksql", Some(&self.body(statements))).await
     }
 
-    /// Runs statements in order. Ctrl-C interrupts them, which is an error unless `is_interactive` is set.
-    pub async fn run(&mut self, text: &str, is_interactive: bool) -> Result<(), RequestError> {
-        // Reset the depth, because Ctrl-C can interrupt a script before the depth is decremented.
-        self.script_depth = 0;
-        for (start, end) in statement_ranges(text) {
-            let statement = text[start..end].trim();
-            tokio::select! {
-                outcome = self.run_statement(statement) => outcome?,
-                _ = tokio::signal::ctrl_c() => {
-                    print("\n");
-                    self.print_warning();
-                    if is_interactive {
-                        return Ok(());
-                    }
-                    return Err(RequestError("interrupted".to_owned()));
+    /// Runs statements in order, until one fails or Ctrl-C interrupts them.
+    pub async fn run(&mut self, script: &Script) -> Result<(), ShellError> {
+        tokio::select! {
+            outcome = self.run_script(script, 0) => outcome,
+            _ = tokio::signal::ctrl_c() => {
+                if stderr().is_terminal() {
+                    // End the line on which the terminal echoed `^C`.
+                    report("");
                 }
+                self.warnings.print();
+                Err(ShellError::Interrupted)
+            }
+        }
+    }
+
+    /// Runs a script that is nested in `depth` others. Its settings and variables remain in the
+    /// session.
+    async fn run_script(&mut self, script: &Script, depth: usize) -> Result<(), ShellError> {
+        for statement in script.statements() {
+            let outcome = match script_file(&statement.text) {
+                Some(file) => Box::pin(self.run_file(file, depth + 1)).await,
+                None => self.run_statement(&statement.text).await,
+            };
+            match outcome {
+                Err(error) if !error.is_broken_pipe() => {
+                    return Err(script.locate(statement, error));
+                }
+                _ => {}
             }
         }
         Ok(())
     }
 
-    /// Runs the statements in a file. Their settings and variables remain in the session.
-    async fn run_script(&mut self, file: &str) -> Result<(), RequestError> {
-        let script_error = |error: &str| RequestError(format!("error: cannot run {file}: {error}"));
-        if self.script_depth == SCRIPT_DEPTH_MAX {
-            return Err(script_error("scripts are nested too deeply"));
+    async fn run_file(&mut self, file: &str, depth: usize) -> Result<(), ShellError> {
+        let script_error = |reason| ShellError::Script { file: file.to_owned(), reason };
+        if depth > SCRIPT_DEPTH_MAX {
+            return Err(script_error("scripts are nested too deeply".to_owned()));
         }
         let text = ottla_tool_options::files::text(file)
-            .map_err(|error| script_error(&error.to_string()))?;
-        self.script_depth += 1;
-        let mut outcome = Ok(());
-        for (start, end) in statement_ranges(&text) {
-            outcome = Box::pin(self.run_statement(text[start..end].trim())).await;
-            if outcome.is_err() {
-                break;
-            }
-        }
-        self.script_depth -= 1;
-        outcome
+            .map_err(|error| script_error(error.to_string()))?;
+        self.run_script(&Script::new(&text, Some(file)), depth).await
     }
 
-    async fn run_statement(&mut self, statement: &str) -> Result<(), RequestError> {
-        if let Some(file) = script_file(statement) {
-            return self.run_script(file).await;
-        }
+    async fn run_statement(&mut self, text: &str) -> Result<(), ShellError> {
         let variables = self.variables.clone().into_iter().collect();
         // If parsing fails here, send the statement anyway, because the server reports a better
         // error.
-        let parsed =
-            ottla_sql::parser::parse_script(statement, &variables, &mut Default::default());
-        match parsed.ok().and_then(|mut parsed| parsed.pop()) {
-            Some(Command::Request(Request::Print(_), _)) => self.print_topic(statement).await,
-            Some(Command::Request(..)) | None if !is_query(statement) => self.send(statement).await,
-            Some(Command::Statement(parsed)) => match parsed.statement {
-                Statement::Select(query) => self.query(statement, query.emit.is_some()).await,
-                Statement::Set(key, value) => {
-                    request_json(
-                        &self.server,
-                        Method::GET,
-                        &format!("/is_valid_property/{key}"),
-                        None,
-                    )
-                    .await?;
-                    print(&format!("{key} is now set to {value}.\n"));
-                    self.properties.insert(key, value);
-                    Ok(())
-                }
-                Statement::Unset(key) => {
-                    self.properties.remove(&key);
-                    Ok(())
-                }
-                Statement::Define(name, value) => {
-                    self.variables.insert(name, value);
-                    Ok(())
-                }
-                Statement::Undefine(name) => {
-                    self.variables.remove(&name);
-                    Ok(())
-                }
-                _ => self.send(statement).await,
-            },
-            _ => self.query(statement, true).await,
-        }
-    }
-
-    async fn send(&mut self, statement: &str) -> Result<(), RequestError> {
-        let responses = self.execute(statement).await?;
-        for response in responses.elements() {
-            if let Some(command) = response.get("commandSequenceNumber").and_then(Json::as_i64) {
-                self.command_offset = Some(command);
-            }
-            match self.format {
-                Format::Table => print(&entities::format_entity(response)),
-                Format::Json => print(&format!("{response:#}\n")),
-                Format::Csv => match entities::rows(response) {
-                    Some((header, rows)) => {
-                        let columns = header.iter().map(|name| (*name).to_owned()).collect();
-                        let rows: Vec<Vec<Json>> = rows
-                            .into_iter()
-                            .map(|row| row.into_iter().map(Json::String).collect())
-                            .collect();
-                        RowPrinter::new(Format::Csv, columns).print(&rows)
-                    }
-                    None => print(&entities::format_entity(response)),
-                },
-            };
-            let warnings = response.get("warnings").map_or(&[][..], Json::elements);
-            warnings.iter().filter_map(|warning| warning.get("message")?.as_str()).for_each(warn);
+        let commands = parse_script(text, &variables, &mut Default::default());
+        let statement = match commands.ok().and_then(|mut commands| commands.pop()) {
+            Some(Command::Statement(parsed)) => parsed.statement,
+            Some(Command::Request(Request::Print(_), _)) => return self.print_topic(text).await,
+            _ if is_query(text) => return self.query(text, None).await,
+            _ => return self.send(text).await,
+        };
+        match statement {
+            Statement::Select(query) => self.query(text, Some(&query)).await?,
+            Statement::Set(key, value) => self.set(key, value).await?,
+            Statement::Unset(key) => drop(self.properties.remove(&key)),
+            Statement::Define(name, value) => drop(self.variables.insert(name, value)),
+            Statement::Undefine(name) => drop(self.variables.remove(&name)),
+            _ => self.send(text).await?,
         }
         Ok(())
     }
 
-    /// Starts a query and returns its streaming response.
-    async fn open(&self, statement: &str) -> Result<ResponseLines, RequestError> {
-        let body = self.body(statement);
-        let path = format!("/query?warnings=true&progress={}", ProgressLine::is_available());
-        let mut lines = open(&self.server, Method::POST, &path, Some(&body)).await?;
-        if lines.status < 300 {
-            return Ok(lines);
-        }
-        let text = lines.text().await?;
-        Err(Json::parse_exact(&text)
-            .map_or_else(|_| RequestError(text), |json| error_from_response(&json)))
+    async fn set(&mut self, key: String, value: String) -> Result<(), ShellError> {
+        self.get(&format!("/is_valid_property/{key}")).await?;
+        let status = format!("{key} is now set to {value}.");
+        self.properties.insert(key, value);
+        self.output.write_status(&status)
     }
 
-    async fn print_topic(&mut self, statement: &str) -> Result<(), RequestError> {
+    async fn send(&mut self, statement: &str) -> Result<(), ShellError> {
+        let response = self.execute(statement).await?;
+        let entities = response.elements();
+        let offset = |entity: &Json| entity.get("commandSequenceNumber")?.as_i64();
+        self.command_offset = entities.iter().rev().find_map(offset).or(self.command_offset);
+        entities.iter().try_for_each(|entity| self.output.write_entity(entity))
+    }
+
+    async fn print_topic(&mut self, statement: &str) -> Result<(), ShellError> {
         let mut lines = self.open(statement).await?;
         while let Some(line) = lines.next().await? {
-            if !print(&(line + "\n")) {
-                break;
-            }
+            self.output.write_text(&(line + "\n"))?;
         }
         Ok(())
     }
 
-    async fn query(&mut self, statement: &str, is_push: bool) -> Result<(), RequestError> {
-        let outcome = self.print_rows(statement, is_push).await;
-        self.print_warning();
+    /// Runs a query and prints its result. `query` is `None` if the shell cannot parse the text.
+    async fn query(&mut self, text: &str, query: Option<&Query>) -> Result<(), ShellError> {
+        self.warnings = QueryWarnings::default();
+        let response = self.open(text).await?;
+        let printer = QueryPrinter::new(query, &mut self.output, &mut self.warnings);
+        let outcome = printer.print(response).await;
+        self.warnings.print();
         outcome
     }
 
-    fn print_warning(&mut self) {
-        if let Some(warning) = self.warning.take() {
-            warn(&warning);
-        }
-    }
-
-    async fn print_rows(&mut self, statement: &str, is_push: bool) -> Result<(), RequestError> {
-        let mut lines = self.open(statement).await?;
-        let mut printer: Option<RowPrinter> = None;
-        let mut first: Option<Vec<Vec<Json>>> = Some(Vec::new());
-        let mut progress = ProgressLine::default();
-        let mut has_late_rows = false;
-        loop {
-            let line = match &first {
-                // The header of a finite result waits for the rows that determine the column widths.
-                Some(rows) if rows.is_empty() && !is_push => lines.next().await?,
-                Some(rows) if printer.is_some() && rows.len() < FIRST_ROWS_MAX => {
-                    match tokio::time::timeout(FIRST_ROWS_TIMEOUT, lines.next()).await {
-                        Ok(line) => line?,
-                        Err(_) => {
-                            progress.clear();
-                            flush(&mut printer, &mut first);
-                            continue;
-                        }
-                    }
-                }
-                Some(_) if printer.is_some() => {
-                    flush(&mut printer, &mut first);
-                    continue;
-                }
-                _ => lines.next().await?,
-            };
-            let Some(line) = line else { break };
-            let Some(object) = object(&line) else { continue };
-            let Ok(json) = Json::parse_exact(object) else {
-                return Err(RequestError(format!(
-                    "error: cannot decode the server's response: {line}"
-                )));
-            };
-            if json.get("progress").or(json.get("warning")).is_none() {
-                progress.clear();
-            }
-            if let Some(header) = json.get("header") {
-                let schema = header.get("schema").and_then(Json::as_str).unwrap_or_default();
-                printer = Some(RowPrinter::new(self.format, column_names(schema)));
-            } else if let Some(row) = json.get("row") {
-                let columns = row.get("columns").map_or(&[][..], Json::elements).to_vec();
-                match &mut first {
-                    Some(rows) => rows.push(columns),
-                    None => {
-                        if !printer.as_mut().is_some_and(|printer| printer.print(&[columns])) {
-                            return Ok(());
-                        }
-                    }
-                }
-            } else if let Some(report) = json.get("progress") {
-                progress.show(report.get("message").and_then(Json::as_str).unwrap_or_default());
-            } else if let Some(warning) = json.get("warning") {
-                self.warning = warning.get("message").and_then(Json::as_str).map(str::to_owned);
-                // A push query whose rows are all late would otherwise look idle.
-                if !has_late_rows && warning.get("lateRows").and_then(Json::as_i64) > Some(0) {
-                    has_late_rows = true;
-                    self.print_warning();
-                }
-            } else if let Some(error) = json.get("errorMessage") {
-                finish(&mut printer, &mut first);
-                return Err(error_from_response(error));
-            } else if let Some(message) = json.get("finalMessage").and_then(Json::as_str) {
-                finish(&mut printer, &mut first);
-                if self.format == Format::Table {
-                    print(&format!("{message}\n"));
-                }
-            }
-        }
-        finish(&mut printer, &mut first);
-        Ok(())
-    }
-}
-
-fn warn(message: &str) {
-    // Standard error may be closed.
-    let _ = writeln!(std::io::stderr(), "warning: {message}");
-}
-
-/// Returns the file name in `RUN SCRIPT 'file';`, skipping leading comments. This statement is
-/// handled only by the client.
-fn script_file(statement: &str) -> Option<&str> {
-    let mut rest = statement.trim();
-    while let Some(comment) = rest.strip_prefix("--") {
-        rest = comment.split_once('\n')?.1.trim_start();
-    }
-    for word in ["run", "script"] {
-        let (first, remainder) = rest.split_once(char::is_whitespace)?;
-        rest = Some(remainder.trim_start()).filter(|_| first.eq_ignore_ascii_case(word))?;
-    }
-    Some(rest.trim_end_matches(';').trim_end().trim_matches('\''))
-}
-
-/// Extracts the object from a result line. The result is an array with at most one object per line,
-/// so only the array's punctuation surrounds the object.
-fn object(line: &str) -> Option<&str> {
-    let object = line.trim_matches(['[', ']', ',', ' ', '\r']);
-    Some(object).filter(|object| !object.is_empty())
-}
-
-/// Marks the result as complete and calls [`flush`].
-fn finish(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) {
-    if let Some(printer) = printer.as_mut() {
-        printer.is_complete = true;
-    }
-    flush(printer, first);
-}
-
-/// Prints the rows that were buffered to determine the column widths.
-fn flush(printer: &mut Option<RowPrinter>, first: &mut Option<Vec<Vec<Json>>>) {
-    if let (Some(printer), Some(rows)) = (printer, first.take()) {
-        printer.print(&rows);
+    /// Starts a query and returns its streaming response.
+    async fn open(&self, statement: &str) -> Result<ResponseLines, ShellError> {
+        let path = format!("/query?warnings=true&progress={}", ProgressLine::is_available());
+        open(&self.server, Method::POST, &path, Some(&self.body(statement))).await
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::io::{BufRead as _, BufReader, Read as _};
+    use std::io::{BufRead as _, BufReader, Read as _, Write as _};
     use std::net::TcpListener;
 
     use super::*;
@@ -395,17 +229,6 @@ mod tests {
         (url, bodies)
     }
 
-    #[test]
-    fn lines_of_results_hold_an_object_or_nothing() {
-        let row = r#"{"row":{"columns":["]",[1]]}}"#;
-        for line in [format!("[{row},"), format!("{row},"), format!("{row}]"), format!("[{row}]")] {
-            assert_eq!(object(&line), Some(row), "{line}");
-        }
-        for line in ["", "[", "]", "\r"] {
-            assert_eq!(object(line), None, "{line}");
-        }
-    }
-
     #[tokio::test]
     async fn scripts_run_within_scripts_and_another_server_has_its_own_commands() {
         let directory = tempfile::tempdir().expect("a temporary directory");
@@ -418,11 +241,11 @@ mod tests {
             .expect("written");
 
         let (url, bodies) = server(7);
-        let arguments =
-            Arguments::parse(&[url]).unwrap_or_else(|_| panic!("expected valid arguments"));
+        let arguments = Arguments::parse(&[url, "--execute=".to_owned()])
+            .unwrap_or_else(|_| panic!("expected valid arguments"));
         let mut session = Session::new(&arguments);
         let run = format!("RUN SCRIPT '{}'; DROP STREAM c;", file("outer.sql"));
-        session.run(&run, false).await.expect("accepted");
+        session.run(&Script::new(&run, None)).await.expect("accepted");
         let text = |body: &Json| body.get("ksql").and_then(Json::as_str).map(str::to_owned);
         let sent: Vec<_> = bodies.try_iter().collect();
         let statements: Vec<_> = sent.iter().filter_map(text).collect();
@@ -430,7 +253,8 @@ mod tests {
         let last = sent.last().expect("a statement");
         assert!(last.get("streamsProperties").expect("settings").to_string().contains("earliest"));
         assert_eq!(last.get("commandSequenceNumber").and_then(Json::as_i64), Some(9));
-        let endless = session.run(&format!("RUN SCRIPT '{}';", file("endless.sql")), false).await;
+        let run = format!("RUN SCRIPT '{}';", file("endless.sql"));
+        let endless = session.run(&Script::new(&run, None)).await;
         assert!(
             endless
                 .expect_err("unbounded recursion")
@@ -440,7 +264,7 @@ mod tests {
 
         let (url, bodies) = server(0);
         session.switch_server(&format!("{url}/"));
-        session.run("DROP STREAM d;", false).await.expect("accepted");
+        session.run(&Script::new("DROP STREAM d;", None)).await.expect("accepted");
         let first = bodies.recv().expect("a statement");
         assert_eq!(first.get("commandSequenceNumber"), None);
     }

@@ -3,14 +3,17 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use ottla_sql::json::Json;
+use ottla_rows::Format;
+use ottla_sql_language::json::Json;
 use rustyline::error::ReadlineError;
 use rustyline::history::FileHistory;
 use rustyline::{Config, Editor};
 use tokio::runtime::Runtime;
 
 use crate::completion::WordCompleter;
-use crate::output::{Format, print};
+use crate::error::ShellError;
+use crate::output::{self, report};
+use crate::script::Script;
 use crate::session::Session;
 
 const HELP: &str = "Statements end with a semicolon and may span several lines. Ctrl-C stops a query, and Ctrl-D exits.
@@ -20,7 +23,7 @@ const HELP: &str = "Statements end with a semicolon and may span several lines. 
   SELECT item, COUNT(*) FROM name GROUP BY item ORDER BY 2 DESC LIMIT 10;
 
   help                    shows this help
-  output table|json|csv   sets the output format
+  output FORMAT           sets the output format: table, json, csv or spreadsheet
   run script FILE         runs the statements in a file
   server [URL]            shows or changes the server
   history, clear, version, exit
@@ -62,7 +65,7 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
                 session.server.url
             ));
         }
-        Err(error) => eprintln!("{error}"),
+        Err(error) => report(error),
     }
     editor.set_helper(Some(WordCompleter { names: runtime.block_on(names(&session)) }));
     let mut text = String::new();
@@ -98,9 +101,7 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
         // The history is best effort. When it is full, the oldest entry is dropped.
         let _ = editor.add_history_entry(entered.replace('\n', " "));
         if builtin_result.is_none() {
-            if let Err(error) = runtime.block_on(session.run(entered, true)) {
-                eprintln!("{error}");
-            }
+            run_statements(runtime, &mut session, entered);
             if let Some(words) = editor.helper_mut() {
                 words.names = runtime.block_on(names(&session));
             }
@@ -118,9 +119,21 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
     ExitCode::SUCCESS
 }
 
+/// Runs the statements that the user has entered. Ctrl-C only returns to the prompt.
+fn run_statements(runtime: &Runtime, session: &mut Session, text: &str) {
+    match runtime.block_on(session.run(&Script::new(text, None))) {
+        Ok(()) | Err(ShellError::Interrupted) => {}
+        Err(error) => report(error),
+    }
+}
+
+fn print(text: &str) {
+    output::print(text).unwrap_or_else(report);
+}
+
 /// Returns true if the last statement ends with a semicolon.
 fn is_complete(text: &str) -> bool {
-    let parts = ottla_sql::parser::statement_ranges(text);
+    let parts = ottla_sql_language::parser::statement_ranges(text);
     parts.last().is_none_or(|(start, end)| text[*start..*end].ends_with(';'))
 }
 
@@ -136,14 +149,14 @@ fn command(
     let first = words.first()?.to_ascii_lowercase();
     match (first.as_str(), &words[1..]) {
         ("exit" | "quit", []) => return Some(false),
-        ("help", _) => drop(print(HELP)),
-        ("clear", []) => drop(print("\x1b[2J\x1b[H")),
-        ("version", []) => drop(print(&format!("ottla {}\n", env!("CARGO_PKG_VERSION")))),
+        ("help", _) => print(HELP),
+        ("clear", []) => print("\x1b[2J\x1b[H"),
+        ("version", []) => print(&format!("ottla {}\n", env!("CARGO_PKG_VERSION"))),
         ("output", [name]) => match Format::from_name(name) {
-            Some(format) => session.format = format,
-            None => eprintln!("error: {name} is not table, json or csv"),
+            Some(format) => session.output.format = format,
+            None => eprintln!("error: {name} is not {}", Format::NAMES),
         },
-        ("server", []) => drop(print(&format!("{}\n", session.server.url))),
+        ("server", []) => print(&format!("{}\n", session.server.url)),
         ("server", [url]) => session.switch_server(url),
         ("history", []) => {
             for entry in editor.history() {
@@ -151,9 +164,7 @@ fn command(
             }
         }
         ("run", [script, _, ..]) if script.eq_ignore_ascii_case("script") => {
-            if let Err(error) = runtime.block_on(session.run(&format!("{line};"), true)) {
-                eprintln!("{error}");
-            }
+            run_statements(runtime, session, line);
         }
         _ => return None,
     }

@@ -296,7 +296,9 @@ mod tests {
         arguments: &[Datum],
     ) -> Result<Datum, String> {
         let kinds = vec![Some(kind); arguments.len()];
-        (functions.resolve(name, &kinds).expect("a function").body)(arguments)
+        (functions.resolve(name, &kinds, ottla_sql::rules::Rules::Ksqldb).expect("a function").body)(
+            arguments,
+        )
     }
 
     #[test]

@@ -19,9 +19,11 @@ pub(crate) fn datum(value: &Datum) -> Json {
         Datum::Boolean(value) => Json::Boolean(*value),
         Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => number(value),
         Datum::Double(value) => Json::Double(*value),
-        Datum::String(_) | Datum::Date(_) | Datum::Time(_) | Datum::Timestamp(_) => {
-            text(value.to_string())
-        }
+        Datum::String(_)
+        | Datum::Date(_)
+        | Datum::Time(_)
+        | Datum::Timestamp(_)
+        | Datum::Interval(_) => text(value.to_string()),
         Datum::Bytes(bytes) => text(STANDARD.encode(bytes)),
         Datum::Array(elements) => Json::Array(elements.iter().map(datum).collect()),
         Datum::Map(entries) => {

@@ -9,7 +9,6 @@ use ottla_sql::executor::{MEMORY_LIMIT, WATERMARK_DELAY, WATERMARK_IDLE};
 use ottla_sql::expression::Settings;
 use ottla_sql::formats::AVRO_LEGACY_BYTES;
 use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
-use ottla_sql::standard;
 
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it configures Java metrics";
@@ -224,7 +223,7 @@ pub static SERVER_KEYS: &[Key] = &[
 /// Settings that requests may override.
 pub static QUERY_KEYS: &[Key] = &[
     Key::new(
-        standard::ENABLED,
+        ottla_sql::rules::STANDARD_SETTING,
         Boolean,
         "Run queries that ksqlDB rejects as standard SQL. Existing queries are not affected.",
     )

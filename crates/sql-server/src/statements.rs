@@ -16,6 +16,7 @@ mod session;
 mod show;
 mod statistics;
 mod topics;
+mod undeclared;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -35,6 +36,7 @@ use crate::error::{
 use crate::json::{object, text};
 use crate::keys;
 use crate::server::Server;
+pub(crate) use access::check_readable;
 use audit::Change;
 pub(crate) use session::{PARTITIONS, SKIPS_FORWARDING, Session};
 
@@ -147,7 +149,16 @@ async fn validate(
     topics: BTreeMap<String, TopicSize>,
     session: &Session,
 ) -> Result<(Engine, Vec<Parsed>), ApiError> {
-    let (dry_run_engine, parsed) = dry_run(server, parsed, topics, session).await?;
+    let inputs = undeclared::persistent_inputs(parsed.iter().filter_map(|command| match command {
+        Parsed::Statement(parsed) => Some(&parsed.statement),
+        _ => None,
+    }));
+    let (dry_run_engine, parsed) = match dry_run(server, parsed, topics, session).await {
+        Ok(checked) => checked,
+        Err(error) => {
+            return Err(undeclared::with_declaration_hint(server, session, &inputs, error).await);
+        }
+    };
     access::check_authorization(server, &dry_run_engine, &parsed).await?;
     Ok((dry_run_engine, parsed))
 }

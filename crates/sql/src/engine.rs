@@ -3,11 +3,14 @@
 //! The engine updates the catalog and returns the work that the caller must do, such as running a
 //! query or producing a record.
 
+mod context;
 mod create;
 mod dialect;
 mod environment;
 mod explain;
 mod local;
+mod notices;
+mod omissions;
 mod partitions;
 mod planning;
 mod properties;
@@ -18,6 +21,7 @@ mod select;
 mod sink;
 mod standard;
 mod statement_plan;
+mod stream_pull;
 mod time_order;
 mod topic_filter;
 mod values;
@@ -29,6 +33,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_streams_core::{StreamsConfig, Topology};
 
+use crate::budget::MemoryBudget;
 use crate::catalog::Catalog;
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
@@ -37,14 +42,18 @@ use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::limits::{CompressedSize, LimitsLookup};
 use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
-pub use crate::plan::PlanVersion;
 use crate::plan::QueryShape;
 use crate::processing_errors::{ErrorReporter, HANDLER};
+pub use crate::row::{ResultRow, RowOutput};
+use crate::rules::Rules;
 use crate::schemas::Schemas;
 use crate::time::{UTC, parse_server_zone, server_zone};
-pub use crate::topology::{Materialization, ResultRow, RowReceiver};
+pub use crate::topology::{Materialization, RowReceiver};
+pub use crate::version::PlanVersion;
+use context::PlanningContext;
 pub use explain::{Explanation, KSQLDB_HEADING, STANDARD_HEADING};
-pub use local::{RowOutput, StandardClientQuery};
+pub use local::StandardClientQuery;
+pub use notices::replacement_warning;
 pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
@@ -111,8 +120,8 @@ pub enum StatementOutcome {
     Done,
     /// Run a query.
     Query(Box<PersistentQuery>),
-    /// Write a record.
-    Insert(InsertedRecord),
+    /// Write these records.
+    Insert(Vec<InsertedRecord>),
     /// Terminate the queries with these IDs.
     Terminate(Vec<String>),
     /// Display the output of `EXPLAIN`.
@@ -138,6 +147,8 @@ pub struct RunningQuery {
     definition: String,
     /// Whether the query drops rows that are too far behind its watermark.
     uses_watermark: bool,
+    /// The rules for the query's expressions.
+    rules: Rules,
 }
 
 /// A session's streams, tables and queries.
@@ -165,6 +176,8 @@ pub struct Engine {
     pub compressed_size: Option<CompressedSize>,
     /// The `RETENTION_MS` in the statement that last created or replaced each stream or table.
     pub declared_retention_ms: BTreeMap<String, i64>,
+    /// The memory that all push queries and one-time queries share.
+    pub memory_budget: Arc<MemoryBudget>,
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
@@ -172,19 +185,12 @@ pub struct Engine {
     next_query_number: usize,
     /// Position of the next statement in the command topic, if statements are stored.
     command_offset: Option<usize>,
-    /// The application ID that the stored plan assigns to the next query.
-    planned_application_id: Option<String>,
-    /// Numbers that the stored plan assigns to the next query's state stores and internal topics.
-    node_numbers: BTreeMap<String, u32>,
     /// State layout of each ksqlDB query that was built, by query ID.
     layouts: BTreeMap<String, QueryLayout>,
-    /// Whether a previously accepted statement is being replayed. Checks added by later releases
-    /// must not reject it.
-    is_replaying: bool,
     /// Whether plans are not stored, so that only the topics show how a query has run before.
     is_headless: bool,
-    /// The planning rules for the next statement, unless it replaces a running query.
-    version: PlanVersion,
+    /// The context for the next statement.
+    context: PlanningContext,
 }
 
 /// State layout of a running query, which a replacement inherits.
@@ -216,16 +222,14 @@ impl Engine {
             limits: None,
             compressed_size: None,
             declared_retention_ms: BTreeMap::new(),
+            memory_budget: MemoryBudget::unlimited(),
             zone: UTC.to_owned(),
             variables: HashMap::new(),
             next_query_number: 0,
             command_offset: None,
-            planned_application_id: None,
-            node_numbers: BTreeMap::new(),
             layouts: BTreeMap::new(),
-            is_replaying: false,
             is_headless: false,
-            version: PlanVersion::LATEST,
+            context: PlanningContext::default(),
         };
         // Fall back to UTC if the rules of the server's time zone are unavailable.
         let _ = engine.set_zone(server_zone());
@@ -280,9 +284,12 @@ impl Engine {
             Statement::InsertSelect { target, location, properties, query } => {
                 self.insert_select(target, *location, properties, query)
             }
-            Statement::InsertValues { target, columns, values } => self
-                .build_insert_record(target, columns, values, &self.settings)
-                .map(StatementOutcome::Insert),
+            Statement::InsertValues { target, columns, rows } => {
+                let records = rows.iter().map(|values| {
+                    self.build_insert_record(target, columns, values, &self.settings)
+                });
+                records.collect::<Result<_>>().map(StatementOutcome::Insert)
+            }
             Statement::Drop { kind, name, if_exists, deletes_topic } => {
                 self.drop(*kind, name, *if_exists, *deletes_topic)
             }

@@ -9,40 +9,21 @@ use ottla_streams_core::record::RecordMetadata;
 
 use crate::catalog::ROW_COLUMNS;
 use crate::datum::Datum;
+pub use crate::expression::{RecordLocation, UNKNOWN};
 use crate::expression::{Scope, TypedExpr};
-use crate::plan::Columns;
 use crate::row::RowRef;
+use crate::types::Columns;
 
-/// Placeholder for an unknown partition.
-pub const UNKNOWN: i32 = -1;
-
-/// Location of the record that caused an error.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct RecordLocation {
-    /// Topic, if known.
-    pub topic: Option<String>,
-    /// Partition, or [`UNKNOWN`] if only the offset is known.
-    pub partition: i32,
-    /// Offset in the partition.
-    pub offset: i64,
+/// Returns the location of a record in a Streams task.
+pub(crate) fn location_of(metadata: &RecordMetadata) -> RecordLocation {
+    let RecordMetadata { topic, partition, offset } = metadata;
+    let topic = topic.as_deref().map(str::to_owned);
+    RecordLocation { topic, partition: *partition, offset: *offset }
 }
 
-impl RecordLocation {
-    pub(crate) fn from_metadata(metadata: &RecordMetadata) -> Self {
-        let RecordMetadata { topic, partition, offset } = metadata;
-        Self { topic: topic.as_deref().map(str::to_owned), partition: *partition, offset: *offset }
-    }
-
-    /// Returns a location without a topic, like a location read from a row's pseudocolumns.
-    pub(crate) fn without_topic(metadata: &RecordMetadata) -> Self {
-        Self { topic: None, partition: metadata.partition, offset: metadata.offset }
-    }
-
-    /// Formats the location for use in a message. Returns an empty string if the topic is unknown.
-    pub(crate) fn describe(&self) -> String {
-        let at = |topic: &String| format!(" at offset {} of {topic}", self.offset);
-        self.topic.as_ref().map(at).unwrap_or_default()
-    }
+/// Returns a location without a topic, like a location read from a row's pseudocolumns.
+pub(crate) fn location_without_topic(metadata: &RecordMetadata) -> RecordLocation {
+    RecordLocation { topic: None, partition: metadata.partition, offset: metadata.offset }
 }
 
 /// A record that cannot be deserialized, or an expression that failed for a record.
@@ -79,7 +60,7 @@ impl ErrorHandler for ReportingHandler {
         (self.reporter)(ProcessingError {
             query: self.query.clone(),
             message: failure.error.message().to_owned(),
-            location: Some(RecordLocation::from_metadata(&failure.source)),
+            location: Some(location_of(&failure.source)),
             raw_value: Some(failure.raw_value.clone().unwrap_or_default()),
         });
         HandlerResponse::resume()

@@ -1,4 +1,4 @@
-//! Row representations for record keys and values and for expression evaluation.
+//! Row representations for record keys and values, and for results.
 
 use std::ops::{Deref, DerefMut};
 
@@ -6,6 +6,7 @@ use ottla_streams_core::functions::Nullable;
 use ottla_streams_core::value::Value;
 
 use crate::datum::{Datum, Row};
+pub use crate::expression::RowRef;
 
 /// The columns of a key or value inside a topology. A single column, which is typical for keys,
 /// needs no vector.
@@ -83,35 +84,17 @@ impl FromIterator<Datum> for RowValue {
     }
 }
 
-/// A borrowed row for expression evaluation. A joined row consists of two slices.
-#[derive(Clone, Copy, Debug)]
-pub struct RowRef<'a> {
-    left: &'a [Datum],
-    /// Index of the first column in `right`.
-    width: usize,
-    right: &'a [Datum],
+/// A row of the result that a client receives.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ResultRow {
+    /// Column values.
+    pub columns: Row,
+    /// Whether the row was deleted. A tombstone has values only in its key columns.
+    pub is_tombstone: bool,
 }
 
-impl<'a> RowRef<'a> {
-    /// Combines two rows. The left row occupies the first `width` columns.
-    pub fn joined(left: &'a [Datum], width: usize, right: &'a [Datum]) -> Self {
-        Self { left, width, right }
-    }
-
-    /// Returns the column at an index, or `None` if the index is out of range.
-    pub fn get(self, index: usize) -> Option<&'a Datum> {
-        match index.checked_sub(self.width) {
-            None => self.left.get(index),
-            Some(index) => self.right.get(index),
-        }
-    }
-}
-
-impl<'a> From<&'a [Datum]> for RowRef<'a> {
-    fn from(row: &'a [Datum]) -> Self {
-        Self { left: row, width: usize::MAX, right: &[] }
-    }
-}
+/// Receives result rows in groups of bounded size. An error stops the query.
+pub type RowOutput<'a> = dyn FnMut(Vec<ResultRow>) -> ottla_streams_core::Result<()> + 'a;
 
 #[cfg(test)]
 mod tests {
@@ -126,14 +109,5 @@ mod tests {
         one.to_mut().push(Datum::Null);
         assert_eq!(one, [column, Datum::Null].into_iter().collect());
         assert_eq!(RowValue::from(Row::new()), std::iter::empty().collect());
-    }
-
-    #[test]
-    fn right_indexes_are_unaffected_by_a_short_left_side() {
-        let [one, two] = [1, 2].map(Datum::Bigint);
-        let left = [one.clone()];
-        let right = [two.clone()];
-        let row = RowRef::joined(&left, 3, &right);
-        assert_eq!([0, 2, 3, 4].map(|place| row.get(place)), [Some(&one), None, Some(&two), None]);
     }
 }

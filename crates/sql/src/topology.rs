@@ -30,12 +30,14 @@ use crate::environment::QueryEnvironment;
 use crate::environment::serdes::split_key;
 use crate::expression::TypedExpr;
 use crate::parser::syntax::SourceKind;
-use crate::plan::{Columns, Relation, Step, TableFunctionCall, evaluate_or_null};
+use crate::plan::{Relation, Step, evaluate_or_null};
+use crate::planner::TableFunctionCall;
 use crate::processing_errors::{LocationColumns, with_error_reporting};
 use crate::row::RowValue;
 use crate::stored::RowSerde;
+use crate::types::Columns;
 
-pub use client::{ResultRow, RowReceiver};
+pub use client::RowReceiver;
 use flow::Flow;
 pub use materialized::Materialization;
 pub(crate) use sink::Sink;

@@ -6,9 +6,9 @@ use ottla_registry::schema::SchemaType;
 use ottla_sql::datum::{Datum, Row};
 use ottla_sql::formats::codec::{CodecRef, Layout, add_framing};
 use ottla_sql::formats::{Format, FormatKind, codec, registered};
-use ottla_sql::plan::PlanVersion;
 use ottla_sql::schemas::{MemorySchemas, Schemas};
 use ottla_sql::types::SqlType;
+use ottla_sql::version::PlanVersion;
 
 const SUBJECT: &str = "t-value";
 const CARD: &str = r#"{"type":"record","name":"Card","fields":[{"name":"no","type":"string"}]}"#;

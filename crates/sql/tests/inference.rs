@@ -15,9 +15,9 @@ use ottla_sql::engine::TopicSize;
 use ottla_sql::formats::codec::{CodecRef, Layout, add_framing};
 use ottla_sql::formats::{Format, FormatKind, codec, registered};
 use ottla_sql::functions::FunctionContext;
-use ottla_sql::plan::PlanVersion;
 use ottla_sql::schemas::{MemorySchemas, Schemas};
 use ottla_sql::types::SqlType;
+use ottla_sql::version::PlanVersion;
 
 const SUBJECT: &str = "t-value";
 

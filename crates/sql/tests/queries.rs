@@ -293,8 +293,9 @@ fn inserted_values_are_widened_and_never_truncated() {
     let mut insert = |values: &str| {
         let statement = format!("INSERT INTO numbers VALUES ('k', {values});");
         match engine.execute(&engine.parse(&statement).expect("a statement")[0]) {
-            Ok(StatementOutcome::Insert(record)) => {
-                String::from_utf8_lossy(&record.value.unwrap_or_default()).into_owned()
+            Ok(StatementOutcome::Insert(records)) => {
+                String::from_utf8_lossy(records[0].value.as_deref().unwrap_or_default())
+                    .into_owned()
             }
             Ok(_) => panic!("no record: {values}"),
             Err(error) => error.message,
@@ -411,8 +412,7 @@ fn integer_overflow_fails_the_expression() {
         values(&query.expect("a query"), &[(r#"{"v":-2147483648}"#, 1)]),
         [r#"{"A":null,"B":null,"C":null,"D":-2147483647}"#]
     );
-    // A failed function call is null without a report.
-    assert_eq!(reported.lock().expect("not poisoned").len(), 2);
+    assert_eq!(reported.lock().expect("not poisoned").len(), 3);
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Console configuration: the `ottla.console.*` settings and the Kafka client settings.
 
+use std::sync::Arc;
+
 use ottla_audit::Auditor;
 use ottla_client::ClientConfig;
 use ottla_cluster_view::Properties;
@@ -7,6 +9,7 @@ use ottla_cluster_view::logins::{BEARER, Mechanism, bearer_settings};
 use ottla_cluster_view::records::Masks;
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
 use ottla_http_server::{Address, Https, StartError, TrustedProxies, is_loopback, tls_settings};
+use ottla_sql_language::budget::MemoryBudget;
 
 use crate::origin_policy::PublicUrl;
 use crate::provider::{Issuer, Provider};
@@ -56,6 +59,8 @@ pub struct ConsoleConfig {
     legacy_avro_bytes_topics: Vec<String>,
     /// The cluster's audit log. A console that is embedded in a node replaces it with the node's.
     pub audit: Auditor,
+    /// The memory from which filters reserve their values. It is unlimited unless it is replaced.
+    pub filter_budget: Arc<MemoryBudget>,
 }
 
 impl ConsoleConfig {
@@ -136,6 +141,7 @@ impl ConsoleConfig {
                 })?
                 .unwrap_or_default(),
             audit,
+            filter_budget: MemoryBudget::unlimited(),
             client,
             mechanisms,
             accepts_tokens,

@@ -5,7 +5,7 @@ use std::{fmt, iter};
 use ottla_sim_support::SimRng;
 
 use crate::construct::Construct;
-use crate::dialect::{Dialect, list, render};
+use crate::dialect::{Dialect, Rules, list, render};
 use crate::oracle::Expected;
 use crate::query::Query;
 use crate::random::Choices;
@@ -135,7 +135,8 @@ impl fmt::Display for Case {
         }
         writeln!(f, "{}", self.persistent_statement())?;
         writeln!(f, "one-time clauses:{}", self.query.order_by)?;
-        writeln!(f, "in SQLite: {}", render(&self.query.template, Dialect::Sqlite))?;
+        let imitation = render(&self.query.template, Dialect::Sqlite(Rules::Ksqldb));
+        writeln!(f, "in SQLite, with ksqlDB's rules: {imitation}")?;
         self.records.iter().try_for_each(|record| writeln!(f, "{record:?}"))
     }
 }

@@ -3,6 +3,9 @@
 //! A query is generated once, as a template. Where the dialects differ, the template contains
 //! `{text for Ottla|text for SQLite}`. Alternatives can be nested. Flink gets Ottla's text, unless
 //! there is a third alternative.
+//!
+//! Alternatives only translate syntax and streaming. `[text]` gives an expression the rules of a
+//! ksqlDB statement. It is left out for Ottla, and wherever standard SQL applies.
 
 use std::mem;
 use std::str::Chars;
@@ -10,9 +13,34 @@ use std::str::Chars;
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Dialect {
     Ottla,
-    Sqlite,
+    Sqlite(Rules),
+    /// Flink, with ksqlDB's rules.
     #[cfg(all(test, unix))]
     Flink,
+}
+
+/// The meaning of a statement's expressions.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Rules {
+    /// The rules of a `SELECT` without `EMIT`.
+    Standard,
+    /// The rules of persistent queries and push queries.
+    Ksqldb,
+}
+
+impl Dialect {
+    fn alternative(self) -> usize {
+        match self {
+            Self::Ottla => 0,
+            Self::Sqlite(_) => 1,
+            #[cfg(all(test, unix))]
+            Self::Flink => 2,
+        }
+    }
+
+    fn imitates_ksqldb(self) -> bool {
+        !matches!(self, Self::Ottla | Self::Sqlite(Rules::Standard))
+    }
 }
 
 /// Returns a template with a different text for SQLite.
@@ -30,25 +58,37 @@ pub fn wrap_for_flink(before: &str, text: &str, after: &str) -> String {
     format!("{}{text}{}", each("", "", before), each("", "", after))
 }
 
+/// Returns a template that has `before` and `after` around the text where another engine must
+/// imitate ksqlDB's rules.
+pub fn wrap_for_ksqldb_rules(before: &str, text: &str, after: &str) -> String {
+    format!("[{before}]{text}[{after}]")
+}
+
 /// Returns a template's text in one dialect.
 pub fn render(template: &str, dialect: Dialect) -> String {
     choose_alternative(&mut template.chars(), dialect)
 }
 
-/// Reads alternatives up to their closing brace or the end of the template.
+/// Reads alternatives up to their closing brace or bracket, or the end of the template.
 fn choose_alternative(characters: &mut Chars<'_>, dialect: Dialect) -> String {
     let mut alternatives = Vec::new();
     let mut text = String::new();
     loop {
         match characters.next() {
             Some('{') => text += &choose_alternative(characters, dialect),
+            Some('[') => {
+                let imitation = choose_alternative(characters, dialect);
+                if dialect.imitates_ksqldb() {
+                    text += &imitation;
+                }
+            }
             Some('|') => alternatives.push(mem::take(&mut text)),
-            Some('}') | None => break,
+            Some('}' | ']') | None => break,
             Some(character) => text.push(character),
         }
     }
     alternatives.push(text);
-    let index = dialect as usize;
+    let index = dialect.alternative();
     alternatives.swap_remove(if index < alternatives.len() { index } else { 0 })
 }
 

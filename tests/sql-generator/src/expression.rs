@@ -1,12 +1,14 @@
 //! Scalar expressions.
 //!
-//! Expressions have ksqlDB's semantics, which the other dialects spell out. A comparison with
-//! NULL is false. Arithmetic or `LIKE` on NULL and division by zero fail the whole expression, which
-//! is then NULL. `AND`, `OR` and `CASE` do not fail because of an operand that they skip.
+//! In a `SELECT` without `EMIT`, an expression means what it means in SQLite.
+//!
+//! In a ksqlDB statement, it has ksqlDB's rules, which the other dialects spell out. A comparison
+//! with NULL is false. Arithmetic or `LIKE` on NULL and division by zero fail the whole expression,
+//! which is then NULL. `AND`, `OR` and `CASE` do not fail because of an operand that they skip.
 
 use ottla_sim_support::SimRng;
 
-use crate::dialect::{each, either, wrap_for_flink};
+use crate::dialect::{each, wrap_for_flink, wrap_for_ksqldb_rules};
 use crate::random::Choices;
 use crate::source::COMMON_VALUES;
 use crate::value::Type;
@@ -17,6 +19,8 @@ pub struct Column {
     pub text: String,
     pub kind: Type,
     pub is_nullable: bool,
+    /// Whether the value may come from a sum of integers, which can be a `DECIMAL` in standard SQL.
+    pub is_widened: bool,
     /// Only set in a query with event time.
     pub time: Option<Time>,
 }
@@ -34,7 +38,7 @@ pub enum Time {
 
 impl Column {
     pub fn new(text: impl Into<String>, kind: Type) -> Self {
-        Self { text: text.into(), kind, is_nullable: true, time: None }
+        Self { text: text.into(), kind, is_nullable: true, is_widened: false, time: None }
     }
 
     pub fn is_event_time(&self) -> bool {
@@ -50,7 +54,7 @@ impl Column {
 /// A part of an expression.
 struct Term {
     text: String,
-    /// Conditions for SQLite and Flink. The term fails if any of them is true.
+    /// Under ksqlDB's rules, the term fails if any of these conditions is true.
     failures: Vec<String>,
 }
 
@@ -69,7 +73,7 @@ impl Term {
             return self.text;
         }
         let guard = format!("CASE WHEN {} THEN NULL ELSE ", self.failures.join(" OR "));
-        format!("{}{}{}", each("", &guard, &guard), self.text, each("", " END", " END"))
+        wrap_for_ksqldb_rules(&guard, &self.text, " END")
     }
 }
 
@@ -100,7 +104,7 @@ impl<'a> Expressions<'a> {
             return Column::new(self.predicate(1).finish(), Type::Boolean);
         }
         let column = self.column();
-        Column::new(self.operation(column, 1).finish(), column.kind)
+        self.derived(self.operation(column, 1).finish(), column.kind)
     }
 
     /// Returns a column, or sometimes a computed value.
@@ -109,7 +113,16 @@ impl<'a> Expressions<'a> {
     }
 
     pub fn with_type(&self, kind: Type) -> Column {
-        Column::new(self.operand(kind, 1).finish(), kind)
+        self.derived(self.operand(kind, 1).finish(), kind)
+    }
+
+    /// Returns a column whose value may come from any of the columns of its type.
+    pub fn derived(&self, text: String, kind: Type) -> Column {
+        Column { is_widened: self.has_widened(kind), ..Column::new(text, kind) }
+    }
+
+    fn has_widened(&self, kind: Type) -> bool {
+        self.columns.iter().any(|column| column.kind == kind && column.is_widened)
     }
 
     fn column(&self) -> &'a Column {
@@ -170,7 +183,11 @@ impl<'a> Expressions<'a> {
     fn arithmetic(&self, column: &Column, depth: u32) -> Term {
         let operators: &[&str] =
             if column.kind.is_integer() { &["+", "-", "*", "/", "%"] } else { &["+", "-", "*"] };
-        let operator = self.rng.pick(operators);
+        let operator = match self.rng.pick(operators) {
+            // SQLite would truncate a quotient that has a fraction in PostgreSQL.
+            "/" if self.has_widened(column.kind) => "-",
+            operator => operator,
+        };
         let left = self.term(column, depth);
         // A product of columns could overflow.
         let mut right = match operator {
@@ -226,7 +243,9 @@ impl<'a> Expressions<'a> {
                 format!("{operator} {}", right.text)
             }
         };
-        let text = format!("{}({left} {test}{})", either("", "IFNULL"), either("", ", 0"));
-        Term { text: wrap_for_flink("(", &text, " IS TRUE)"), failures }
+        Term {
+            text: wrap_for_ksqldb_rules("(", &format!("({left} {test})"), " IS TRUE)"),
+            failures,
+        }
     }
 }

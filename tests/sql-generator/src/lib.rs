@@ -3,7 +3,8 @@
 //! The grammar and the rules for a result's kind and key follow the SQL reference. This crate must
 //! not depend on the SQL engine, so that it cannot share the planner's mistakes.
 //!
-//! Every generated query is valid, is not valid in ksqlDB, and has exactly one correct result.
+//! Every generated query is valid, is not valid in ksqlDB, and has exactly one correct result in
+//! each form. The results can differ, because only the one-time form has the rules of standard SQL.
 
 mod case;
 mod compare;

@@ -3,6 +3,9 @@
 //! Each source has two relations. `NAME_VERSIONS` holds every row with the first and last timestamp
 //! at which it was current, and the view `NAME` holds the rows that are current at `CLOCK.NOW`. A
 //! subquery that a stream is joined with also has a relation with its versions.
+//!
+//! For a one-time query, SQLite gets the same text as Ottla. Only a query with syntax that SQLite
+//! lacks, such as a window or an interval, is translated, and its expressions keep their meaning.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +13,7 @@ use rusqlite::Connection;
 use rusqlite::types::ValueRef;
 
 use crate::construct::Construct;
-use crate::dialect::{Dialect, list, render};
+use crate::dialect::{Dialect, Rules, list, render};
 use crate::query::Query;
 use crate::source::{Kind, Record, Source};
 use crate::timeline::END_MS;
@@ -43,7 +46,8 @@ impl Expected {
                 return None;
             }
         }
-        Some(Self { continuous, one_time: oracle.one_time() })
+        let one_time = Oracle::with_rules(query, records, Rules::Standard)?.one_time();
+        Some(Self { continuous, one_time })
     }
 }
 
@@ -51,12 +55,17 @@ impl Expected {
 pub struct Oracle<'q> {
     query: &'q Query,
     database: Connection,
+    rules: Rules,
 }
 
 impl<'q> Oracle<'q> {
-    /// Returns `None` if an aggregate without `GROUP BY` may never have had input. Unlike in
-    /// SQLite, it then has no row.
+    /// Creates the oracle for a ksqlDB statement. Returns `None` if an aggregate without `GROUP BY`
+    /// may never have had input. Unlike in SQLite, it then has no row.
     pub fn new(query: &'q Query, records: &[Record]) -> Option<Self> {
+        Self::with_rules(query, records, Rules::Ksqldb)
+    }
+
+    fn with_rules(query: &'q Query, records: &[Record], rules: Rules) -> Option<Self> {
         let database = Connection::open_in_memory().expect("SQLite opens a database in memory");
         let execute = |statements: &str| database.execute_batch(statements).expect(statements);
         execute("PRAGMA case_sensitive_like = ON");
@@ -65,7 +74,7 @@ impl<'q> Oracle<'q> {
             execute(&load(source, records.iter().filter(|record| record.source == index)));
         }
         for (name, template) in &query.looked_up {
-            let text = render(template, Dialect::Sqlite);
+            let text = render(template, Dialect::Sqlite(rules));
             record_versions(&database, name, &text, &periods(query, records)).expect(&text);
         }
         let has_no_rows = |source: &Source| {
@@ -77,7 +86,7 @@ impl<'q> Oracle<'q> {
         {
             return None;
         }
-        Some(Self { query, database })
+        Some(Self { query, database, rules })
     }
 
     /// Returns the rows of a continuous query whose operators all have this watermark.
@@ -89,7 +98,21 @@ impl<'q> Oracle<'q> {
 
     fn one_time(self) -> Vec<Row> {
         let query = self.query;
-        // In a one-time query, a stream is joined with a table's latest rows.
+        let text = render(&format!("{}{}", query.template, query.order_by), Dialect::Ottla);
+        let may_have_time_syntax = query.window.is_some() || query.timing.is_some();
+        // Standard SQL does not say which of several tied rows comes first.
+        if query.uses(&[Construct::RankWithTies])
+            || may_have_time_syntax && self.database.prepare(&text).is_err()
+        {
+            return self.final_rows();
+        }
+        select(&self.database, &text, query.columns.len())
+    }
+
+    /// Returns the rows of the translated query when all windows are closed, and streams are joined
+    /// with the latest rows of tables.
+    pub fn final_rows(self) -> Vec<Row> {
+        let query = self.query;
         let sources = query.sources.iter().map(|source| &source.name);
         for name in sources.chain(query.looked_up.iter().map(|(name, _)| name)) {
             let update =
@@ -101,7 +124,8 @@ impl<'q> Oracle<'q> {
 
     fn rows_at(&self, template: &str, watermark: i64) -> Vec<Row> {
         self.database.execute("UPDATE CLOCK SET WATERMARK = ?", [watermark]).expect("CLOCK exists");
-        select(&self.database, template, self.query.columns.len())
+        let text = render(template, Dialect::Sqlite(self.rules));
+        select(&self.database, &text, self.query.columns.len())
     }
 }
 
@@ -166,12 +190,11 @@ fn record_versions(
 }
 
 /// Returns the first `width` columns of a query's rows.
-fn select(database: &Connection, template: &str, width: usize) -> Vec<Row> {
-    let text = render(template, Dialect::Sqlite);
-    let mut statement = database.prepare(&text).expect(&text);
+fn select(database: &Connection, text: &str, width: usize) -> Vec<Row> {
+    let mut statement = database.prepare(text).expect(text);
     let rows = statement
         .query_map((), |row| (0..width).map(|index| row.get_ref(index).map(value)).collect());
-    rows.and_then(Iterator::collect).expect(&text)
+    rows.and_then(Iterator::collect).expect(text)
 }
 
 fn value(value: ValueRef<'_>) -> Value {

@@ -187,6 +187,11 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
     let mut run = |statement: &str| browser.post("/queries", "run", &[("statement", statement)]);
 
     assert_rejected(&run("SELEC 1 FROM <b>")).assert_contains("SELEC 1 FROM <b>");
+    run("SELECT id FROM orders;")
+        .assert_contains("ID 9007199254740993")
+        .assert_contains("is read as a stream with inferred columns")
+        .assert_contains("1 record could not be read");
+    run("DESCRIBE orders;").assert_contains("CREATE STREAM ORDERS (ROWKEY STRING KEY, ID BIGINT,");
     let script = "CREATE STREAM orders (id BIGINT, total DECIMAL(4, 2)) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON');\r\n\
                   SET 'auto.offset.reset' = 'earliest';\r\n\
                   CREATE TABLE sums AS SELECT id, SUM(total) AS total FROM orders GROUP BY id; DESCRIBE nothing;";
@@ -232,6 +237,44 @@ fn statements_run_and_their_query_shows_the_record_that_it_skipped() {
         .post(&page, "terminate", &[("confirmation", id)])
         .assert_contains("Terminated")
         .assert_not_contains("PAUSED");
+}
+
+#[test]
+fn an_export_has_all_rows_of_a_result_and_runs_nothing_but_its_query() {
+    let setup = with_address("ottla.console.sql.url", 8088);
+    let _node = setup.start();
+    let mut values: Vec<&[u8]> = vec![br#"{"n":1,"s":"=1+1"}"#, br#"{"n":2}"#];
+    values.resize(600, br#"{"n":3,"s":"null"}"#);
+    topic_with(&setup, "cells", &values);
+    let settings = format!("bootstrap.servers={}\nksql.streams.state.dir=state\n", setup.address());
+    let mut server =
+        Service::sql(&setup.directory().join("sql"), service_address(&setup, 8088), &settings);
+    server.start();
+    let mut browser = Browser::new(address(&setup));
+
+    let script = "DEFINE source = 'cells';
+        CREATE STREAM cells (n INT, s STRING) WITH (KAFKA_TOPIC='cells', VALUE_FORMAT='JSON');
+        SELECT n, s FROM ${source} ORDER BY n";
+    let page = browser.post("/queries", "run", &[("statement", script)]);
+    page.assert_contains("500 rows").assert_contains("save all rows");
+    let exported = "DEFINE source = 'cells';\nSELECT n, s FROM ${source} ORDER BY n";
+    assert!(page.html.contains(&format!("value=\"{exported}\"")), "{}", page.html);
+
+    let mut export = |statement: &str, format: &str| {
+        browser.post("/queries", "export", &[("statement", statement), ("as", format)])
+    };
+    let expected = "\u{feff}\"N\",\"S\"\r\n1,\"'=1+1\"\r\n2,\r\n".to_owned();
+    assert_eq!(export(exported, "csv").html, expected + &"3,\"null\"\r\n".repeat(598));
+    let json = export("SELECT n, s FROM cells WHERE n < 3 ORDER BY n;", "json").html;
+    assert_eq!(json, "{\"N\":1,\"S\":\"=1+1\"}\n{\"N\":2,\"S\":null}\n");
+    assert_rejected(&export("SELECT missing FROM cells;", "csv")).assert_contains("MISSING");
+    for statement in [
+        "DROP STREAM cells;",
+        "DROP STREAM cells; SELECT n FROM cells;",
+        "SELECT n FROM cells EMIT CHANGES;",
+    ] {
+        assert_rejected(&export(statement, "csv")).assert_contains("Only a single SELECT");
+    }
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 mod backlogs;
 mod generated;
+mod notices;
 mod one_time;
 mod output;
 mod pull;
@@ -10,4 +11,5 @@ mod restarts;
 mod server;
 mod shared_topics;
 mod standard;
+mod undeclared;
 mod watermarks;

@@ -11,6 +11,7 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("time", &[]),
     ("wire", &["java"]),
     ("re2", &[]),
+    ("rows", &["java"]),
     ("settings", &["java"]),
     ("text-files", &[]),
     ("config-providers", &["text-files"]),
@@ -278,6 +279,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "client",
             "registry",
             "registry-client",
+            "rows",
             "serializers",
             "settings",
             "tls",
@@ -297,6 +299,8 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-client",
             "http-server",
             "cluster-view-sql",
+            "rows",
+            "sql-language",
         ],
     ),
     (
@@ -349,7 +353,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-server",
         ],
     ),
-    ("sql-prompt", &["tool-options", "http-client", "sql", "tls"]),
+    ("sql-prompt", &["tool-options", "http-client", "rows", "sql", "tls"]),
     ("connect-api", &["java", "settings"]),
     ("connect-warnings", &[]),
     (

@@ -3,7 +3,7 @@
 use super::Finding;
 use super::source::{File, Tree};
 
-const PURE: [&str; 26] = [
+const PURE: [&str; 27] = [
     "mirror",
     "file-formats",
     "iceberg",
@@ -11,6 +11,7 @@ const PURE: [&str; 26] = [
     "wire",
     "java",
     "re2",
+    "rows",
     "settings",
     "text-files",
     "ids",

@@ -169,7 +169,8 @@ fn embedded_service(node: HostNode<'_>, kind: ServiceKind, url: &str) -> Result<
 }
 
 pub(super) fn read(values: &Values) -> Result<ConsoleConfig> {
-    let (config, warnings) = ConsoleConfig::from_properties(values)?;
+    let (mut config, warnings) = ConsoleConfig::from_properties(values)?;
+    config.filter_budget = ottla_sql_server::query_budget();
     warnings.iter().for_each(|warning| tracing::warn!("{warning}"));
     Ok(config)
 }

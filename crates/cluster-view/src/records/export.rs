@@ -1,10 +1,10 @@
 //! Exports records as JSON Lines or CSV. Performs no I/O.
 
 use ottla_java::json::Json;
+use ottla_rows::csv::untyped_field;
 
 use super::record::{Content, Payload, Record};
 use crate::format::format_timestamp;
-use crate::text::visible;
 
 /// The header row for [`csv_line`].
 pub const CSV_HEADER: &str = "partition,offset,time,key,value,headers\r\n";
@@ -23,15 +23,7 @@ pub fn json_line(record: &Record) -> String {
     add_part("key", &record.key, &mut members);
     add_part("value", &record.value, &mut members);
     members.push(("headers".to_owned(), headers(record)));
-    let line = format!("{:#}", Json::Object(members));
-    if visible(&line) == line {
-        return line + "\n";
-    }
-    let escaped = line.chars().map(|character| match character.to_string() {
-        text if visible(&text) == text => text,
-        _ => format!("\\u{:04X}", u32::from(character)),
-    });
-    escaped.collect::<String>() + "\n"
+    ottla_rows::json::line(&Json::Object(members))
 }
 
 /// Formats a record as a CSV row (RFC 4180).
@@ -41,9 +33,9 @@ pub fn csv_line(record: &Record) -> String {
         format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
     let [key, value] = [&record.key, &record.value].map(|part| match part.content {
         Content::Null => String::new(),
-        _ => cell(&part.content.text()),
+        _ => untyped_field(&part.content.text()),
     });
-    let headers = cell(&format!("{:#}", headers(record)));
+    let headers = untyped_field(&format!("{:#}", headers(record)));
     format!("{},{},{time},{key},{value},{headers}\r\n", record.partition, record.offset)
 }
 
@@ -70,14 +62,6 @@ fn json(content: &Content) -> Json {
         Content::Json(json) => json.clone(),
         other => Json::String(other.text().into_owned()),
     }
-}
-
-/// Quotes a CSV field. Text that a spreadsheet would evaluate as a formula is prefixed with an
-/// apostrophe.
-fn cell(text: &str) -> String {
-    let is_formula =
-        text.starts_with(['=', '+', '-', '@', '\t', '\r']) && text.parse::<f64>().is_err();
-    format!("\"{}{}\"", if is_formula { "'" } else { "" }, text.replace('"', "\"\""))
 }
 
 #[cfg(test)]

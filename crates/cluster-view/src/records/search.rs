@@ -137,7 +137,7 @@ impl Search {
     /// Reads until `count_max` records have matched or roughly `max_wait` has elapsed.
     ///
     /// # Errors
-    /// Fails if a broker rejects a request.
+    /// Fails if a broker rejects a request, or the filter cannot test a record.
     pub async fn step(
         &mut self,
         selector: &mut Selector,
@@ -153,7 +153,7 @@ impl Search {
             && started_at.elapsed() < max_wait
         {
             if let Some(consumed) = self.take().await?
-                && let Some(record) = selector.select(&consumed).await
+                && let Some(record) = selector.select(&consumed).await?
             {
                 bytes += record.size();
                 records.push(record);

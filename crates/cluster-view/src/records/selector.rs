@@ -1,6 +1,6 @@
 //! Decodes, masks, filters and counts a topic's records.
 
-use ottla_client::ConsumerRecord;
+use ottla_client::{ConsumerRecord, Error};
 use ottla_serializers::avro::TopLevelBytes;
 use ottla_serializers::{Field, RegistryClientConfig};
 
@@ -24,7 +24,10 @@ pub trait RecordFilter: Send + Sync {
     fn is_empty(&self) -> bool;
 
     /// Tests a record, which is already masked.
-    fn matches(&mut self, record: &Record) -> bool;
+    ///
+    /// # Errors
+    /// Fails if there is not enough memory for the test.
+    fn matches(&mut self, record: &Record) -> Result<bool, String>;
 
     /// Returns warnings about parts of the filter that could not be evaluated for the `tested`
     /// records so far.
@@ -79,7 +82,10 @@ impl Selector {
     }
 
     /// Returns the record in display form if it matches the filter.
-    pub async fn select(&mut self, consumed: &ConsumerRecord) -> Option<Record> {
+    ///
+    /// # Errors
+    /// Fails if the filter cannot test the record.
+    pub async fn select(&mut self, consumed: &ConsumerRecord) -> Result<Option<Record>, Error> {
         // Decoding is CPU-bound, so yield to the other tasks on this thread.
         tokio::task::coop::consume_budget().await;
         let ConsumerRecord { partition, offset, timestamp, key, value, headers, .. } = consumed;
@@ -108,11 +114,11 @@ impl Selector {
             self.counts.undecoded += 1;
             self.error = Some(problem.to_owned());
         }
-        let matches = self.filter.matches(&record);
+        let matches = self.filter.matches(&record).map_err(|detail| Error::Misuse { detail })?;
         self.tested += 1;
         self.counts.read += 1;
         self.counts.matched += u64::from(matches);
-        matches.then_some(record)
+        Ok(matches.then_some(record))
     }
 
     /// Returns whether a filter is set.

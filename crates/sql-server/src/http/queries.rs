@@ -15,6 +15,7 @@ use futures_util::stream::unfold;
 
 use super::respond;
 use crate::error::ApiError;
+use crate::select::notices::Notices;
 use crate::select::output::{Encoder, Extras, ResponseFormat};
 use crate::select::{self, QueryOutput, QueryResult, ResultItem, RowStream};
 use crate::server::Server;
@@ -36,8 +37,8 @@ pub(super) async fn run(
     extras: Extras,
 ) -> Result<Response, ApiError> {
     match select::run(server, statement, session).await? {
-        QueryOutput::RowStream(result) => {
-            Ok(respond(200, format.content_type(), rows(format, result, extras).await))
+        QueryOutput::RowStream(result, notices) => {
+            Ok(respond(200, format.content_type(), rows(format, result, notices, extras).await))
         }
         QueryOutput::Printed(printed) => {
             let lines = unfold(printed.lines, |mut lines| async move {
@@ -50,8 +51,14 @@ pub(super) async fn run(
 }
 
 /// Streams a result as its rows arrive. A short result from a table is sent at once.
-async fn rows(format: ResponseFormat, result: QueryResult, extras: Extras) -> Body {
-    let (encoder, begin) = Encoder::begin(format, &result, extras);
+async fn rows(
+    format: ResponseFormat,
+    result: QueryResult,
+    notices: Notices,
+    extras: Extras,
+) -> Body {
+    let (mut encoder, begin) = Encoder::begin(format, &result, extras);
+    let notices = encoder.encode_notices(notices);
     let is_table = matches!(result.rows, RowStream::Table(_)) && format != ResponseFormat::Internal;
     let mut buffer = ResponseBuffer {
         encoder,
@@ -62,6 +69,7 @@ async fn rows(format: ResponseFormat, result: QueryResult, extras: Extras) -> Bo
         failure: None,
     };
     buffer.push(begin);
+    buffer.push(notices);
     if is_table {
         let buffering = async {
             while !buffer.has_ended && buffer.encoded_bytes < BUFFERED_BYTES_MAX {
@@ -168,7 +176,8 @@ mod tests {
         };
         let columns = vec![Column::key("K", SqlType::String)];
         let result = QueryResult { id: "q".to_owned(), columns, rows: stream };
-        let body = rows(format, result, Extras::default()).await.into_data_stream().skip(1);
+        let body = rows(format, result, Notices::default(), Extras::default()).await;
+        let body = body.into_data_stream().skip(1);
         body.map(|piece| String::from_utf8_lossy(&piece.expect("a piece")).into()).collect().await
     }
 

@@ -118,7 +118,7 @@ async fn send(
                 writer.write_all(&frame(TEXT, line.as_bytes())).await.map_err(disconnected)?;
             }
         }
-        QueryOutput::RowStream(result) => {
+        QueryOutput::RowStream(result, _) => {
             let schema = Json::Array(result.columns.iter().map(field).collect());
             writer
                 .write_all(&frame(TEXT, schema.to_string().as_bytes()))

@@ -2,6 +2,7 @@
 
 mod backlog;
 mod forward;
+pub(crate) mod notices;
 pub(crate) mod output;
 mod print;
 mod pull;
@@ -9,6 +10,7 @@ mod push;
 mod running;
 mod standard;
 mod table;
+mod undeclared;
 mod warnings;
 
 use std::sync::Arc;
@@ -27,10 +29,12 @@ use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT};
 use crate::keys;
 use crate::server::Server;
 use crate::statements::Session;
+use notices::Notices;
 pub(crate) use print::PrintedTopic;
 use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
 use standard::ScanProgress;
+pub(crate) use undeclared::infer_sources;
 use warnings::Warning;
 
 /// Maximum number of rows queued for a client.
@@ -98,7 +102,7 @@ pub(crate) struct QueryResult {
 
 /// The streaming output of `SELECT` or `PRINT`.
 pub(crate) enum QueryOutput {
-    RowStream(QueryResult),
+    RowStream(QueryResult, Notices),
     Printed(PrintedTopic),
 }
 
@@ -135,10 +139,12 @@ pub(crate) async fn run(
                     }
                     _ => error,
                 };
-                select(server, query, &parsed.text, &session)
-                    .await
-                    .map(QueryOutput::RowStream)
-                    .map_err(with_statement)
+                let prepared = notices::prepare(server, query, &mut session).await;
+                let notices = prepared.map_err(with_statement)?;
+                match select(server, query, &parsed.text, &session).await {
+                    Ok(result) => Ok(QueryOutput::RowStream(result, notices)),
+                    Err(error) => Err(with_statement(notices.explain(error))),
+                }
             }
             _ => Err(not_a_query(&parsed.text)),
         },
@@ -162,10 +168,16 @@ async fn select(
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
     // ksqlDB's paths come first, so that a key lookup is planned only once.
-    let started = if query.emit.is_none() && server.metastore().engine.reads_table(query) {
+    let started = if query.emit.is_some() {
+        push::run(server, query.clone(), text, session.clone()).await
+    } else if server.metastore().engine.reads_table(query) {
         pull::run(server, query.clone(), text, session.clone()).await
     } else {
-        push::run(server, query.clone(), text, session.clone()).await
+        // If the name has become a table in the meantime, this is a lookup after all.
+        match standard::run(server, query.clone(), text, session).await? {
+            Some(result) => return Ok(result),
+            None => pull::run(server, query.clone(), text, session.clone()).await,
+        }
     };
     match started {
         // A forwarded pull query must return only the rows of its partitions.

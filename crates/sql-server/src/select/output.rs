@@ -13,6 +13,8 @@ use ottla_sql::schemas::MemorySchemas;
 use ottla_sql::stored::write_row;
 use ottla_sql::types::{Column, SqlType, column_list};
 
+use super::notices::Notices;
+use super::warnings::Warning;
 use super::{QueryResult, ResultItem, RowStream};
 use crate::error::{ApiError, SERVER_ERROR};
 use crate::json::{datum, number, object, strings, text};
@@ -65,6 +67,7 @@ pub(crate) struct Encoder {
     /// not wait for the next item.
     is_live: bool,
     extras: Extras,
+    notices: Notices,
     protobuf: Option<CodecRef>,
     has_ended: bool,
 }
@@ -77,8 +80,9 @@ impl Encoder {
         extras: Extras,
     ) -> (Self, String) {
         let is_live = matches!(result.rows, RowStream::Live(_) | RowStream::LiveGroups(_));
+        let notices = Notices::default();
         let mut encoder =
-            Self { response_format, is_live, extras, protobuf: None, has_ended: false };
+            Self { response_format, is_live, extras, notices, protobuf: None, has_ended: false };
         let id = text(&result.id);
         let head = match response_format {
             ResponseFormat::Objects => {
@@ -114,6 +118,15 @@ impl Encoder {
             _ => format!("[{head}"),
         };
         (encoder, begin)
+    }
+
+    /// Encodes the query's notices, which precede its items.
+    pub fn encode_notices(&mut self, notices: Notices) -> String {
+        if notices.is_empty() || self.response_format == ResponseFormat::Internal {
+            return String::new();
+        }
+        self.notices = notices;
+        self.encode_item(&ResultItem::Warning(Warning::default()))
     }
 
     pub fn response_format(&self) -> ResponseFormat {
@@ -158,7 +171,7 @@ impl Encoder {
                 return self.encode_final(&object([("finalMessage", text(*message))]));
             }
             (ResultItem::Warning(warning), _) if self.extras.warnings => {
-                object([("warning", warning.to_json())])
+                object([("warning", self.notices.with_problems(warning))])
             }
             (ResultItem::Progress(progress), _) if self.extras.progress => {
                 object([("progress", progress.to_json())])

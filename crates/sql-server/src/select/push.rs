@@ -1,4 +1,4 @@
-//! Push queries, and pull queries on streams.
+//! ksqlDB's push queries.
 //!
 //! A push query runs the same tasks as a persistent query, with its state in memory. It has no
 //! consumer group, internal topics or files, so nothing needs to be cleaned up when the client
@@ -10,7 +10,9 @@ mod tasks;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ottla_sql::budget::Reservation;
 use ottla_sql::engine::{ResultRow, RowReceiver};
+use ottla_sql::expression::{Interrupt, interruptible};
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use parking_lot::Mutex;
@@ -35,10 +37,13 @@ struct PushExecution {
     server: Arc<Server>,
     inputs: Inputs,
     tasks: Tasks,
+    /// The memory of the tasks' state.
+    reservation: Reservation,
     output: Output,
     warnings: WarningCollector,
     reporter: ErrorReporter,
     backlog: Backlog,
+    interrupt: Interrupt,
     /// Number of rows left before the `LIMIT` is reached.
     rows_left: Option<usize>,
 }
@@ -51,7 +56,6 @@ pub(super) async fn run(
     statement: &str,
     session: Session,
 ) -> Result<QueryResult, ApiError> {
-    let is_bounded = query.emit.is_none();
     let mut engine = server.metastore().engine.clone();
     session.apply_to(&mut engine);
     let id = engine.client_query_id(&query, server.next_query_number());
@@ -73,7 +77,7 @@ pub(super) async fn run(
         topology: query.topology.describe().to_string(),
         ..ClientQueryDescription::new(id.clone(), statement)
     };
-    let mut inputs = Inputs::open(server, &query.topics, &query.config, is_bounded).await?;
+    let mut inputs = Inputs::open(server, &query.topics, &query.config).await?;
     inputs.skips_nulls = query.is_scalable && query.has_key;
     let counts = inputs.partition_counts();
     let now = server.admin.cluster().now_ms();
@@ -83,17 +87,21 @@ pub(super) async fn run(
     })
     .await?;
     let registration = server.client_queries.register(description, push_queries_max(server))?;
+    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
+    let client = sender.clone();
+    let canceled = registration.cancelled.clone();
     let push = PushExecution {
+        interrupt: Arc::new(move || client.is_closed() || canceled.has_changed().unwrap_or(true)),
         server: Arc::clone(server),
         inputs,
         tasks,
+        reservation: crate::memory::query_budget().reserve(),
         output,
         warnings,
         reporter,
         backlog: Backlog::default(),
         rows_left: query.limit,
     };
-    let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     tokio::spawn(push.run(sender, registration));
     Ok(QueryResult { id, columns: query.columns, rows: RowStream::Live(receiver) })
 }
@@ -132,9 +140,6 @@ impl PushExecution {
         let mut has_more = false;
         while self.rows_left != Some(0) {
             if !has_more {
-                if self.inputs.is_complete() {
-                    return Ok("Query Completed");
-                }
                 self.backlog.wait_for_client(sender).await;
                 self.fetch().await?;
             }
@@ -143,8 +148,10 @@ impl PushExecution {
             let output = &self.output;
             let is_full = || output.lock().len() >= QUEUE_CAPACITY;
             // Functions may take a long time, and schemas may have to be fetched.
-            has_more = tokio::task::block_in_place(|| self.tasks.process(now, &awaited, &is_full))
+            let process = || self.tasks.process(now, &awaited, &is_full);
+            has_more = tokio::task::block_in_place(|| interruptible(&self.interrupt, process))
                 .map_err(|error| format!("{error:?}"))?;
+            self.reservation.resize(self.tasks.state_bytes())?;
             self.send_output(sender).await?;
             tokio::task::yield_now().await;
         }
@@ -163,7 +170,7 @@ impl PushExecution {
             .update_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
         let records = self.inputs.poll(POLL_TIMEOUT).await.map_err(|error| error.to_string())?;
-        self.inputs.report_gaps(&self.reporter)?;
+        self.inputs.report_gaps(&self.reporter);
         self.backlog.add(&records);
         tokio::task::block_in_place(|| self.tasks.add_records(records))
             .map_err(|error| format!("{error:?}"))

@@ -56,7 +56,7 @@ enum Reader {
     OneTime(Scan),
 }
 
-/// Starts a query, or returns `None` if ksqlDB accepts the statement. The query's start offsets,
+/// Starts a query, or returns `None` if it does not run on the batch executor. The query's start offsets,
 /// and a one-time query's end offsets, are fixed when this returns.
 pub(super) async fn run(
     server: &Arc<Server>,
@@ -71,13 +71,14 @@ pub(super) async fn run(
     let warnings = WarningCollector::default();
     let reporter = warnings.reporter(&id, engine.reporter.take());
     engine.reporter = Some(Arc::clone(&reporter));
+    engine.memory_budget = crate::memory::query_budget();
     let sources = query.sources().map(str::to_owned).collect();
     let plan = move || engine.standard_query(&query).map_err(|error| error.message);
     let Some(mut query) = run_blocking(plan).await? else { return Ok(None) };
     let reader = if is_push {
-        Reader::Push(Inputs::open(server, &query.topics, &query.config, false).await?)
+        Reader::Push(Inputs::open(server, &query.topics, &query.config).await?)
     } else {
-        Reader::OneTime(Scan::open(server, &query.topics, &query.config).await?)
+        Reader::OneTime(Scan::open(server, &query.topics, &query.ranges, &query.config).await?)
     };
     let columns = query.columns.clone();
     let description = ClientQueryDescription {
@@ -91,7 +92,7 @@ pub(super) async fn run(
     let (items, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let client = Client { items, canceled: registration.cancelled.clone(), warnings };
     let watched = client.clone();
-    query.set_interrupt(Box::new(move || watched.is_canceled() || watched.items.is_closed()));
+    query.set_interrupt(Arc::new(move || watched.is_canceled() || watched.items.is_closed()));
     let execution = execute(Arc::clone(server), query, reader, reporter, client.clone());
     tokio::spawn(async move {
         // The query has its own task, so that a panic cannot look like the end of the result.
@@ -134,7 +135,7 @@ async fn push(
         inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
         let timeout = if has_more { Duration::ZERO } else { TICK_INTERVAL };
         let mut records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
-        inputs.report_gaps(reporter)?;
+        inputs.report_gaps(reporter);
         let now = server.admin.cluster().now_ms();
         high_watermarks.refresh(&server.admin, inputs.cluster(), now);
         // The partition counts must be at least as recent as the high watermarks.

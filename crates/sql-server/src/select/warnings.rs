@@ -1,9 +1,11 @@
 //! Counts the records that a client's query skips and the values that it cannot compute.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
 use ottla_sql::executor::reported_late_rows;
+use ottla_sql::formats::json_text::reported_unknown_field;
 use ottla_sql::json::Json;
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
 use parking_lot::Mutex;
@@ -19,6 +21,8 @@ pub(crate) struct Warning {
     /// Number of servers that a pull query could not search for keys written with a different
     /// partitioner.
     skipped_servers: i64,
+    /// Fields of undeclared topics that have no inferred column.
+    unknown_fields: BTreeSet<String>,
     /// The position and cause of the first problem.
     first: String,
 }
@@ -56,6 +60,7 @@ impl WarningCollector {
         total.failed_values = total.failed_values.saturating_add(more.failed_values);
         total.late_rows = total.late_rows.saturating_add(more.late_rows);
         total.skipped_servers = total.skipped_servers.saturating_add(more.skipped_servers);
+        total.unknown_fields.extend(more.unknown_fields);
         if total.first.is_empty() {
             total.first = more.first;
         }
@@ -99,6 +104,7 @@ impl Warning {
             // Only pull queries are forwarded.
             late_rows: 0,
             skipped_servers: 0,
+            unknown_fields: BTreeSet::new(),
             first: json.get("first")?.as_str()?.to_owned(),
         })
     }
@@ -106,6 +112,9 @@ impl Warning {
 
 impl From<&ProcessingError> for Warning {
     fn from(error: &ProcessingError) -> Self {
+        if let Some(field) = reported_unknown_field(&error.message) {
+            return Self { unknown_fields: [field.to_owned()].into(), ..Self::default() };
+        }
         let first = match &error.location {
             Some(location) => format!("{}: {}", position(location), error.message),
             None => error.message.clone(),
@@ -116,6 +125,7 @@ impl From<&ProcessingError> for Warning {
             failed_values: i64::from(error.raw_value.is_none() && late_rows.is_none()),
             late_rows: late_rows.unwrap_or(0),
             skipped_servers: 0,
+            unknown_fields: BTreeSet::new(),
             first,
         }
     }
@@ -140,7 +150,20 @@ impl fmt::Display for Warning {
                 format!("{count} {noun}{} {failure}", if count == 1 { "" } else { "s" })
             })
             .collect();
-        write!(f, "{}; first: {}", counts.join(" and "), self.first)
+        let mut lines = Vec::new();
+        if !self.unknown_fields.is_empty() {
+            let fields: Vec<_> = self.unknown_fields.iter().map(String::as_str).collect();
+            lines.push(format!(
+                "The inferred columns lack the field{} {}. To read all fields, declare the topic's \
+                 columns.",
+                if fields.len() == 1 { "" } else { "s" },
+                fields.join(", ")
+            ));
+        }
+        if !counts.is_empty() {
+            lines.push(format!("{}; first: {}", counts.join(" and "), self.first));
+        }
+        f.write_str(&lines.join("\n"))
     }
 }
 

@@ -45,10 +45,21 @@ pub(super) async fn check_authorization(
     engine: &Engine,
     statements: &[Parsed],
 ) -> Result<(), ApiError> {
+    check_operations(server, required_operations(engine, statements)).await
+}
+
+/// Rejects a topic that the server is not authorized to read.
+pub(crate) async fn check_readable(server: &Server, topic: &str) -> Result<(), ApiError> {
+    check_operations(server, [(topic.to_owned(), AclOperation::Read)].into()).await
+}
+
+async fn check_operations(
+    server: &Server,
+    needed: BTreeSet<(String, AclOperation)>,
+) -> Result<(), ApiError> {
     if server.config.setting("ksql.access.validator.enable").eq_ignore_ascii_case("off") {
         return Ok(());
     }
-    let needed = required_operations(engine, statements);
     if needed.is_empty() {
         return Ok(());
     }

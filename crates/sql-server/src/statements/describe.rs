@@ -12,13 +12,14 @@ use ottla_sql::functions::description as description_of;
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Parsed, SourceKind, Statement};
 
-use super::Session;
 use super::queries::{self, ListedQuery};
 use super::show::query_entry;
 use super::statistics::Statistics;
+use super::{Session, undeclared};
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
 use crate::json::{field, map, number, object, strings, text};
 use crate::persistent::{QueryError, QueryHandle};
+use crate::select::notices::{self, Notices};
 use crate::server::Server;
 
 pub(super) async fn source(
@@ -32,6 +33,9 @@ pub(super) async fn source(
         if let Some(wait) = metastore.waiting.get(name) {
             let message = format!("'{name}' is not known yet: {}", wait.cause);
             return Err(ApiError::new(BAD_REQUEST, message));
+        }
+        if let Some(topic) = undeclared::describe(server, session, name).await? {
+            return Ok(topic);
         }
         let names = metastore.engine.catalog.sources.keys().map(String::as_str);
         let hint = ottla_java::similar::nearest(name, names)
@@ -300,7 +304,12 @@ pub(super) async fn explain(
     };
     let metastore = server.metastore();
     let explained = explained.clone();
-    let owned_session = session.clone();
+    let inputs = undeclared::persistent_inputs([&explained.statement]);
+    let mut owned_session = session.clone();
+    let notices = match &explained.statement {
+        Statement::Select(query) => notices::prepare(server, query, &mut owned_session).await?,
+        _ => Notices::default(),
+    };
     let topics = server.topics().await?;
     let stores_plans = server.log.is_some();
     let work = move || {
@@ -316,8 +325,13 @@ pub(super) async fn explain(
     let result = tokio::task::spawn_blocking(work)
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while explaining: {error}")))?;
-    let (explained, explanation) =
-        result.map_err(|message| ApiError::for_statement(message, &parsed.text))?;
+    let (explained, explanation) = match result {
+        Ok(explained) => explained,
+        Err(message) => {
+            let error = notices.explain(ApiError::for_statement(message, &parsed.text));
+            return Err(undeclared::with_declaration_hint(server, session, &inputs, error).await);
+        }
+    };
     let Explanation { columns, sources, topology, plan } = explanation;
     Ok(object([
         ("@type", text("queryDescription")),
@@ -340,6 +354,7 @@ pub(super) async fn explain(
                 ("state", Json::Null),
             ]),
         ),
+        ("warnings", notices.to_json()),
     ]))
 }
 

@@ -23,6 +23,7 @@ use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
 use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::keys;
+use crate::select::notices::{self, Notices};
 use crate::server::{Server, VOID};
 
 const QUEUED: &str = "QUEUED";
@@ -202,8 +203,12 @@ pub(super) async fn run(
         }
         None => (QUEUED, "Statement written to command topic".to_owned(), None),
     };
-    let warnings = query.iter().flat_map(|id| server.metastore().engine.query_warnings(id));
-    let warnings = warnings.map(|message| object([("message", text(message))])).collect();
+    let warnings = match (&query, command) {
+        (Some(id), Parsed::Statement(parsed)) => {
+            notices::for_persistent_query(server, session, id, &parsed.statement).await
+        }
+        _ => Notices::default(),
+    };
     let status = object([
         ("status", text(status)),
         ("message", text(message)),
@@ -214,7 +219,7 @@ pub(super) async fn run(
         ("commandId", text(written.id)),
         ("commandStatus", status),
         ("commandSequenceNumber", number(offset)),
-        ("warnings", Json::Array(warnings)),
+        ("warnings", warnings.to_json()),
     ]))
 }
 

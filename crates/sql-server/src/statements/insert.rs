@@ -89,14 +89,19 @@ pub(super) async fn run(
         let mut is_disabled = None;
         for command in &parsed {
             let Parsed::Statement(parsed) = command else { continue };
-            let Statement::InsertValues { target, columns, values } = &parsed.statement else {
+            let Statement::InsertValues { target, columns, rows } = &parsed.statement else {
                 session.apply(&parsed.statement)?;
                 settings = effective_settings(&metastore, &session);
                 continue;
             };
             let rejection = |message: &str| ApiError::for_statement(message, &parsed.text);
-            let record = metastore.engine.build_insert_record(target, columns, values, &settings);
-            records.push((record.map_err(|error| rejection(&error.message))?, parsed.text.clone()));
+            let text: Arc<str> = parsed.text.as_str().into();
+            for values in rows {
+                let record =
+                    metastore.engine.build_insert_record(target, columns, values, &settings);
+                records
+                    .push((record.map_err(|error| rejection(&error.message))?, Arc::clone(&text)));
+            }
             if !session.is_enabled(&owned_server, "ksql.insert.into.values.enabled") {
                 is_disabled = is_disabled.or_else(|| Some(rejection(DISABLED)));
             }

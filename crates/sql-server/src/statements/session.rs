@@ -1,6 +1,7 @@
 //! A request's settings and variables.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
@@ -11,6 +12,8 @@ use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
 use ottla_sql::parser::{check_size, parse_script, parse_script_verbatim};
+use ottla_sql::rules::STANDARD_SETTING;
+use ottla_sql::undeclared::InferredSource;
 
 use crate::config::{SqlConfig, strip_streams_prefix};
 use crate::error::{ApiError, BAD_REQUEST, BAD_STATEMENT};
@@ -41,6 +44,8 @@ pub(crate) struct Session {
     pub caller: Caller,
     /// The effects of the statement that is running, for the audit log.
     pub effects: Effects,
+    /// The topics that the running `SELECT` reads without a declaration.
+    pub inferred: Vec<InferredSource>,
 }
 
 /// Rejects a setting that requests may not override.
@@ -107,11 +112,24 @@ impl Session {
         Ok(())
     }
 
-    /// Applies the session's settings to an engine and returns the engine's previous settings.
+    /// Applies the session's settings and inferred sources to an engine, and returns the engine's
+    /// previous settings.
     pub fn apply_to(&self, engine: &mut Engine) -> Settings {
         let request_property = engine.settings.clone();
         engine.settings.extend(self.properties.clone());
+        for InferredSource { source, .. } in &self.inferred {
+            engine.catalog.sources.insert(source.name.clone(), Arc::clone(source));
+        }
         request_property
+    }
+
+    /// Returns true if standard SQL is enabled for the session's statements.
+    pub fn allows_standard(&self, server: &Server) -> bool {
+        if self.properties.contains_key(STANDARD_SETTING) {
+            is_enabled(&self.properties, STANDARD_SETTING)
+        } else {
+            is_enabled(&server.metastore().engine.settings, STANDARD_SETTING)
+        }
     }
 
     /// Returns true unless the session or the server sets the setting to `false`. Requests cannot

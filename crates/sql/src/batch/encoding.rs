@@ -2,10 +2,11 @@
 //!
 //! Keys are stored, so their canonical form must never change. At any depth, `-0.0` becomes `0.0`,
 //! every NaN becomes [`CANONICAL_NAN`], and a decimal gets the lowest scale that holds it exactly
-//! and is at least the scale of its type.
+//! and is at least the scale of its type. An interval becomes its length in milliseconds.
 
 use super::{IntegerKind, ValueRef, Vector};
 use crate::datum::Datum;
+use crate::interval::Interval;
 use crate::stored::{self, tag};
 use crate::types::SqlType;
 
@@ -60,6 +61,7 @@ fn canonical(value: &Datum, kind: &SqlType) -> Datum {
             let exact = (lowest..).find_map(|scale| number.with_exact_scale(scale));
             Datum::Decimal(exact.expect("a number is exact at its own scale and above"))
         }
+        (Datum::Interval(length), _) => Datum::Interval(Interval::from_ms(length.length_ms())),
         (Datum::Array(elements), SqlType::Array(kind)) => {
             Datum::array(elements.iter().map(|element| canonical(element, kind)))
         }

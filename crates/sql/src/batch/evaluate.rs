@@ -10,13 +10,14 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::{Batch, IntegerKind, ValueRef, Vector, gather, kernels};
-use crate::datum::{Datum, Row};
-use crate::expression::cast::convert;
-use crate::expression::memory::{MemoryLimit, heap_bytes};
+use crate::datum::{Datum, Row, heap_bytes};
+use crate::expression::cast::convert_by;
+use crate::expression::memory::MemoryLimit;
 use crate::expression::operators::{calculate, satisfies};
-use crate::expression::{Call, Form, Scope, TypedExpr};
+use crate::expression::{Call, Form, Pattern, Scope, TypedExpr};
 use crate::functions::CallResult;
 use crate::parser::syntax::{Arithmetic, Comparison};
+use crate::rules::Rules;
 use crate::types::SqlType;
 
 /// Limits the intermediate values of a batch.
@@ -140,12 +141,18 @@ impl Evaluator<'_> {
             Form::Arithmetic(operator, left, right) => {
                 self.arithmetic(*operator, left, right, kind, rows)
             }
-            Form::Compare(operator, left, right) => self.compare(*operator, left, right, rows),
-            Form::In(value, items) => self.in_list(value, items, rows),
+            Form::Compare(operator, left, right, rules) => {
+                self.compare(*operator, left, right, *rules, rows)
+            }
+            Form::In(value, items, rules) => self.in_list(value, items, *rules, rows),
+            Form::Like(value, pattern) => self.like(value, pattern, rows),
+            Form::Required(inner, _) => return self.required(inner, rows),
+            Form::IsTrue(inner) => Vector::from_booleans(self.holds(inner, rows)),
             Form::And(left, right) => self.short_circuit(left, right, false, rows),
             Form::Or(left, right) => self.short_circuit(left, right, true, rows),
             Form::Not(inner) => {
-                Vector::from_booleans(self.condition(inner, rows).into_iter().map(|holds| !holds))
+                let truths = self.truths(inner, rows);
+                Vector::from_truths(truths.into_iter().map(|truth| truth.map(|holds| !holds)))
             }
             Form::IsNull { inner, expected } => {
                 let inner = self.evaluate(inner, rows);
@@ -153,7 +160,7 @@ impl Evaluator<'_> {
                 Vector::from_booleans((0..rows.len()).map(holds))
             }
             Form::Case(branches, otherwise) => return self.case(branches, otherwise, kind, rows),
-            Form::Cast(inner) => return self.cast(inner, kind, rows),
+            Form::Cast(inner, rules) => return self.cast(inner, kind, *rules, rows),
             Form::Call(call) => self.call(call, kind, rows),
             Form::Other => self.row_by_row(expression, rows),
         };
@@ -189,6 +196,7 @@ impl Evaluator<'_> {
         operator: Comparison,
         left: &TypedExpr,
         right: &TypedExpr,
+        rules: Rules,
         rows: &[usize],
     ) -> Vector {
         let left = self.evaluate(left, rows);
@@ -203,26 +211,62 @@ impl Evaluator<'_> {
             let holds = |number: &i64| results[(number.cmp(&bound) as isize + 1) as usize];
             return Vector::from_booleans(numbers.iter().map(holds));
         }
-        let holds =
-            |position| kernels::compare(operator, left.value(position), right.value(position));
-        Vector::from_booleans((0..rows.len()).map(holds))
+        let truth = |position| {
+            kernels::compare(operator, left.value(position), right.value(position), rules)
+        };
+        Vector::from_truths((0..rows.len()).map(truth))
     }
 
-    fn in_list(&mut self, value: &TypedExpr, items: &[TypedExpr], rows: &[usize]) -> Vector {
+    fn in_list(
+        &mut self,
+        value: &TypedExpr,
+        items: &[TypedExpr],
+        rules: Rules,
+        rows: &[usize],
+    ) -> Vector {
         let value = self.evaluate(value, rows);
-        let mut found = vec![false; rows.len()];
+        let mut results = vec![Some(false); rows.len()];
         for item in items {
             let item = self.evaluate(item, rows);
-            for (position, is_found) in found.iter_mut().enumerate() {
-                *is_found = *is_found
-                    || kernels::compare(
-                        Comparison::Equal,
-                        value.value(position),
-                        item.value(position),
-                    );
+            for (position, result) in results.iter_mut().enumerate() {
+                if *result == Some(true) {
+                    continue;
+                }
+                let is_equal = kernels::compare(
+                    Comparison::Equal,
+                    value.value(position),
+                    item.value(position),
+                    rules,
+                );
+                if is_equal != Some(false) {
+                    *result = is_equal;
+                }
             }
         }
-        Vector::from_booleans(found)
+        Vector::from_truths(results)
+    }
+
+    fn like(&mut self, value: &TypedExpr, pattern: &Pattern, rows: &[usize]) -> Vector {
+        let value = self.evaluate(value, rows);
+        let truth = |(position, row): (usize, &usize)| match value.value(position) {
+            ValueRef::String(text) => Some(pattern.matches(text)),
+            other => {
+                self.has_failed[*row] |= !matches!(other, ValueRef::Null);
+                None
+            }
+        };
+        Vector::from_truths(rows.iter().enumerate().map(truth))
+    }
+
+    /// Evaluates an operand that fails where it is null.
+    fn required(&mut self, operand: &TypedExpr, rows: &[usize]) -> Evaluated {
+        let values = self.evaluate(operand, rows);
+        if values.vector.has_nulls() {
+            for (position, row) in rows.iter().enumerate() {
+                self.has_failed[*row] |= matches!(values.value(position), ValueRef::Null);
+            }
+        }
+        values
     }
 
     /// Evaluates `AND` or `OR`. The right side is skipped where the left side equals `decisive`.
@@ -233,29 +277,37 @@ impl Evaluator<'_> {
         decisive: bool,
         rows: &[usize],
     ) -> Vector {
-        let mut results = self.condition(left, rows);
-        let undecided = positions(&results, !decisive);
-        let right = self.condition(right, &gather(rows, &undecided));
-        for (position, holds) in undecided.into_iter().zip(right) {
-            results[position] = holds;
+        let mut results = self.truths(left, rows);
+        let is_decided: Vec<_> = results.iter().map(|truth| *truth == Some(decisive)).collect();
+        let undecided = positions(&is_decided, false);
+        let right = self.truths(right, &gather(rows, &undecided));
+        for (position, truth) in undecided.into_iter().zip(right) {
+            if truth != Some(!decisive) {
+                results[position] = truth;
+            }
         }
-        Vector::from_booleans(results)
+        Vector::from_truths(results)
     }
 
-    /// Evaluates a condition, which fails where it is null.
-    fn condition(&mut self, condition: &TypedExpr, rows: &[usize]) -> Vec<bool> {
+    /// Evaluates a condition, which is `None` where it is null.
+    fn truths(&mut self, condition: &TypedExpr, rows: &[usize]) -> Vec<Option<bool>> {
         let values = self.evaluate(condition, rows);
         if let Some(numbers) = values.integers_without_nulls().filter(|_| !values.is_constant) {
-            return numbers.iter().map(|number| *number != 0).collect();
+            return numbers.iter().map(|number| Some(*number != 0)).collect();
         }
-        let holds = |(position, row): (usize, &usize)| match values.value(position) {
-            ValueRef::Integer(IntegerKind::Boolean, number) => number != 0,
-            _ => {
-                self.has_failed[*row] = true;
-                false
+        let truth = |(position, row): (usize, &usize)| match values.value(position) {
+            ValueRef::Integer(IntegerKind::Boolean, number) => Some(number != 0),
+            other => {
+                self.has_failed[*row] |= !matches!(other, ValueRef::Null);
+                None
             }
         };
-        rows.iter().enumerate().map(holds).collect()
+        rows.iter().enumerate().map(truth).collect()
+    }
+
+    /// Returns whether a condition is true for each row.
+    fn holds(&mut self, condition: &TypedExpr, rows: &[usize]) -> Vec<bool> {
+        self.truths(condition, rows).into_iter().map(|truth| truth == Some(true)).collect()
     }
 
     fn case(
@@ -269,7 +321,7 @@ impl Evaluator<'_> {
         let mut choices = vec![branches.len(); rows.len()];
         let mut results = Vec::new();
         for (branch, (condition, then)) in branches.iter().enumerate() {
-            let holds = self.condition(condition, &gather(rows, &undecided));
+            let holds = self.holds(condition, &gather(rows, &undecided));
             if undecided.len() == rows.len() && !holds.contains(&false) && then.kind.is_some() {
                 return self.evaluate(then, rows);
             }
@@ -294,17 +346,28 @@ impl Evaluator<'_> {
         merged.into()
     }
 
-    fn cast(&mut self, inner: &TypedExpr, kind: &SqlType, rows: &[usize]) -> Evaluated {
+    fn cast(
+        &mut self,
+        inner: &TypedExpr,
+        kind: &SqlType,
+        rules: Rules,
+        rows: &[usize],
+    ) -> Evaluated {
         let inner = self.evaluate(inner, rows);
         if inner.is_constant
-            && let Ok(value) = convert(&inner.get(0), kind)
+            && let Ok(value) = convert_by(&inner.get(0), kind, rules)
         {
             self.hold(heap_bytes(&value));
             return Evaluated::constant(&value, kind);
         }
         let mut result = Vector::with_capacity(kind, rows.len());
         for (position, row) in rows.iter().enumerate() {
-            result.push(self.check(*row, || convert(&inner.get(position), kind)));
+            match kernels::convert(inner.value(position), kind) {
+                Some(value) => result.push_value(value),
+                None => {
+                    result.push(self.check(*row, || convert_by(&inner.get(position), kind, rules)))
+                }
+            }
         }
         result.into()
     }
@@ -320,11 +383,14 @@ impl Evaluator<'_> {
                     *argument = operand.get(position);
                 }
             }
-            result.push(if self.has_failed[*row] {
-                Datum::Null
-            } else {
-                self.check(*row, || call.apply(&arguments))
-            });
+            if self.has_failed[*row] {
+                result.push(Datum::Null);
+                continue;
+            }
+            let has_failed = Cell::new(false);
+            result
+                .push(self.check(*row, || call.apply(&arguments, Some(&|_| has_failed.set(true)))));
+            self.has_failed[*row] |= has_failed.get();
         }
         result
     }
@@ -350,13 +416,7 @@ impl Evaluator<'_> {
             self.scratch[*column] = self.batch.columns[*column].get(row);
         }
         let row = self.scratch[..].into();
-        let scope = Scope {
-            row,
-            variables: &[],
-            locator: None,
-            on_error: Some(report),
-            held_bytes: &self.held_bytes,
-        };
+        let scope = Scope { on_error: Some(report), ..Scope::new(row, &self.held_bytes) };
         (expression.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default()
     }
 

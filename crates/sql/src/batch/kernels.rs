@@ -2,9 +2,10 @@
 //! that rows use.
 
 use super::{IntegerKind, SmallDecimal, ValueRef};
-use crate::datum::compare_utf16;
 use crate::expression::operators::{calculate_double, evaluate_comparison, satisfies};
 use crate::parser::syntax::{Arithmetic, Comparison};
+use crate::rules::Rules;
+use crate::time::DAY;
 use crate::types::SqlType;
 
 /// Computes a result of type `kind`. Returns `None` for errors, and for results that need rounding
@@ -35,12 +36,39 @@ pub(super) fn calculate(
     })
 }
 
-/// Returns the result of a comparison.
+/// Converts a value to a wider type. Returns `None` for any other conversion.
 #[inline]
-pub(super) fn compare(operator: Comparison, left: ValueRef<'_>, right: ValueRef<'_>) -> bool {
+pub(super) fn convert(value: ValueRef<'_>, kind: &SqlType) -> Option<ValueRef<'static>> {
+    use IntegerKind::{Bigint, Date, Integer, Timestamp};
+    let is_exact_number =
+        matches!(value, ValueRef::Integer(Integer | Bigint, _) | ValueRef::Decimal(_));
+    Some(match (value, kind) {
+        (ValueRef::Null, _) => ValueRef::Null,
+        (ValueRef::Integer(Integer, number), SqlType::Bigint) => ValueRef::Integer(Bigint, number),
+        (ValueRef::Integer(Date, days), SqlType::Timestamp) => {
+            ValueRef::Integer(Timestamp, days * DAY)
+        }
+        (_, SqlType::Double) if is_exact_number => ValueRef::Double(as_double(value)?),
+        (_, SqlType::Decimal(precision, scale)) if is_exact_number => {
+            ValueRef::Decimal(as_decimal(value)?.fit(*precision, *scale)?)
+        }
+        _ => return None,
+    })
+}
+
+/// Returns the result of a comparison, or `None` if it is unknown.
+#[inline]
+pub(super) fn compare(
+    operator: Comparison,
+    left: ValueRef<'_>,
+    right: ValueRef<'_>,
+    rules: Rules,
+) -> Option<bool> {
     let ordering = match (left, right) {
         (ValueRef::Integer(_, left), ValueRef::Integer(_, right)) => Some(left.cmp(&right)),
-        (ValueRef::String(left), ValueRef::String(right)) => Some(compare_utf16(left, right)),
+        (ValueRef::String(left), ValueRef::String(right)) => {
+            Some(rules.collation().compare_strings(left, right))
+        }
         (ValueRef::Double(_), _) | (_, ValueRef::Double(_)) => {
             as_double(left).zip(as_double(right)).and_then(|(left, right)| left.partial_cmp(&right))
         }
@@ -49,8 +77,8 @@ pub(super) fn compare(operator: Comparison, left: ValueRef<'_>, right: ValueRef<
             .and_then(|(left, right)| left.checked_cmp(right)),
     };
     match ordering {
-        Some(ordering) => satisfies(operator, ordering),
-        None => evaluate_comparison(operator, &left.to_datum(), &right.to_datum()),
+        Some(ordering) => Some(satisfies(operator, ordering)),
+        None => evaluate_comparison(operator, &left.to_datum(), &right.to_datum(), rules),
     }
 }
 

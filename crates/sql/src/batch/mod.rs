@@ -16,7 +16,7 @@ mod vector;
 use std::sync::Arc;
 
 use crate::datum::Row;
-use crate::standard::plan::SortKey;
+use crate::rules::Collation;
 
 pub use builder::BatchBuilder;
 pub use evaluate::evaluate;
@@ -26,6 +26,14 @@ pub use vector::Vector;
 
 /// The number of rows at which a batch is full.
 pub const ROWS_MAX: usize = 4096;
+
+/// A column to sort by. NULL is the lowest value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SortKey {
+    pub column: usize,
+    pub is_descending: bool,
+    pub collation: Collation,
+}
 
 /// Rows with their weights and times. A batch can have rows but no columns.
 #[derive(Clone, Debug, Default)]
@@ -119,7 +127,7 @@ impl Batch {
                 ValueRef::Double(number) => ValueRef::Double(encoding::canonical_double(number)),
                 value => value,
             };
-            sort_key::write(value, key.is_descending, out);
+            sort_key::write(value, key.is_descending, key.collation, out);
         }
     }
 }

@@ -1,12 +1,12 @@
 //! An encoding whose byte order is the order of the values. It is stored, so it must never change.
 //!
 //! NULL is the byte 1. Any other value is the byte 2, followed by:
-//! - integers, booleans and times: 8 big-endian bytes with the sign bit inverted
+//! - integers, booleans, times and lengths of intervals: 8 big-endian bytes with the sign bit inverted
 //! - doubles: the bits with the sign bit inverted, or with all bits inverted if the sign is negative
 //! - decimals: 0, 1 or 2 for negative, zero or positive. Unless the number is zero, the position of
 //!   the decimal point as an integer and the digits without trailing zeros as a string follow, both
 //!   inverted if the number is negative
-//! - strings: each UTF-8 byte plus 1 (plus 8 for `EE` and `EF`), and then 0
+//! - strings: each UTF-8 byte plus 1 (plus 8 for `EE` and `EF` in UTF-16 order), and then 0
 //! - bytes: each byte, with `00` written as `00 FF`, and then `00 00`
 //! - nested values: the elements, the keys and values, or the fields, and then 0
 //!
@@ -16,6 +16,7 @@ use ottla_java::decimal::Decimal;
 
 use super::ValueRef;
 use crate::datum::Datum;
+use crate::rules::Collation;
 
 const END: u8 = 0;
 const NULL: u8 = 1;
@@ -23,10 +24,15 @@ const PRESENT: u8 = 2;
 
 /// Appends bytes that sort as the value does among the values of its type. NULL is the lowest value.
 pub fn write_sort_value(value: &Datum, is_descending: bool, out: &mut Vec<u8>) {
-    write(value.into(), is_descending, out);
+    write(value.into(), is_descending, Collation::Utf16, out);
 }
 
-pub(super) fn write(value: ValueRef<'_>, is_descending: bool, out: &mut Vec<u8>) {
+pub(super) fn write(
+    value: ValueRef<'_>,
+    is_descending: bool,
+    collation: Collation,
+    out: &mut Vec<u8>,
+) {
     let start = out.len();
     out.push(if matches!(value, ValueRef::Null) { NULL } else { PRESENT });
     match value {
@@ -39,16 +45,17 @@ pub(super) fn write(value: ValueRef<'_>, is_descending: bool, out: &mut Vec<u8>)
         ValueRef::Decimal(number) => {
             write_decimal(itoa::Buffer::new().format(number.unscaled), number.scale.into(), out);
         }
-        ValueRef::String(text) => write_string(text, out),
-        ValueRef::Other(value) => write_other(value, out),
+        ValueRef::String(text) => write_string(text, collation, out),
+        ValueRef::Other(value) => write_other(value, collation, out),
     }
     if is_descending {
         invert(&mut out[start..]);
     }
 }
 
-fn write_other(value: &Datum, out: &mut Vec<u8>) {
+fn write_other(value: &Datum, collation: Collation, out: &mut Vec<u8>) {
     match value {
+        Datum::Interval(length) => write_integer(length.length_ms(), out),
         Datum::Decimal(Decimal { unscaled, scale }) => {
             write_decimal(&unscaled.to_string(), *scale, out);
         }
@@ -61,18 +68,22 @@ fn write_other(value: &Datum, out: &mut Vec<u8>) {
             }
             out.extend([END, END]);
         }
-        Datum::Array(elements) => write_list(elements.iter(), out),
+        Datum::Array(elements) => write_list(elements.iter(), collation, out),
         Datum::Map(entries) => {
-            write_list(entries.iter().flat_map(|(key, value)| [key, value]), out)
+            write_list(entries.iter().flat_map(|(key, value)| [key, value]), collation, out)
         }
-        Datum::Struct(fields) => write_list(fields.iter().map(|(_, value)| value), out),
+        Datum::Struct(fields) => write_list(fields.iter().map(|(_, value)| value), collation, out),
         _ => unreachable!("`ValueRef` has a variant for every other type"),
     }
 }
 
-fn write_list<'a>(values: impl Iterator<Item = &'a Datum>, out: &mut Vec<u8>) {
+fn write_list<'a>(
+    values: impl Iterator<Item = &'a Datum>,
+    collation: Collation,
+    out: &mut Vec<u8>,
+) {
     for value in values {
-        write(value.into(), false, out);
+        write(value.into(), false, collation, out);
     }
     out.push(END);
 }
@@ -81,9 +92,10 @@ fn write_integer(number: i64, out: &mut Vec<u8>) {
     out.extend_from_slice(&(number ^ i64::MIN).to_be_bytes());
 }
 
-fn write_string(text: &str, out: &mut Vec<u8>) {
-    // Strings sort by UTF-16 code units, so U+E000 to U+FFFF follow the characters above U+FFFF.
-    out.extend(text.bytes().map(|byte| byte + if matches!(byte, 0xee | 0xef) { 8 } else { 1 }));
+fn write_string(text: &str, collation: Collation, out: &mut Vec<u8>) {
+    // In UTF-16 order, U+E000 to U+FFFF follow the characters above U+FFFF.
+    let shift = if collation == Collation::Utf16 { 8 } else { 1 };
+    out.extend(text.bytes().map(|byte| byte + if matches!(byte, 0xee | 0xef) { shift } else { 1 }));
     out.push(END);
 }
 
@@ -96,7 +108,7 @@ fn write_decimal(unscaled: &str, scale: i32, out: &mut Vec<u8>) {
     let start = out.len();
     let digits = unscaled.trim_start_matches('-');
     write_integer(digits.len() as i64 - i64::from(scale), out);
-    write_string(digits.trim_end_matches('0'), out);
+    write_string(digits.trim_end_matches('0'), Collation::CodePoint, out);
     if is_negative {
         invert(&mut out[start..]);
     }

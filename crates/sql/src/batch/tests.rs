@@ -11,9 +11,9 @@ use crate::expression::{Compiler, Scope, Settings};
 use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::parser::parse;
 use crate::parser::syntax::Statement;
-use crate::plan::Columns;
+use crate::rules::Rules;
 use crate::stored;
-use crate::types::SqlType;
+use crate::types::{Columns, SqlType};
 
 /// Productions for numbers (`#`), conditions (`?`) and strings (`$`): leaves, and then the others.
 const GRAMMAR: [(char, &str, &str); 3] = [
@@ -130,11 +130,12 @@ fn kernels_give_the_values_and_errors_of_the_closures() {
             let text = random_expression(&rng, rng.pick(&['#', '?', '$']), 4);
             let statement = format!("INSERT INTO x VALUES ({text});");
             let Ok(parsed) = parse(&statement, &mut Default::default()) else { continue };
-            let Statement::InsertValues { values, .. } = &parsed[0].statement else {
+            let Statement::InsertValues { rows: values, .. } = &parsed[0].statement else {
                 panic!("{text}")
             };
-            let Ok(typed) = Compiler::new(&columns, &functions, &settings).compile(&values[0])
-            else {
+            let mut compiler = Compiler::new(&columns, &functions, &settings);
+            compiler.rules = rng.pick(&[Rules::Ksqldb, Rules::Standard]);
+            let Ok(typed) = compiler.compile(&values[0][0]) else {
                 continue;
             };
             compiled += 1;
@@ -148,13 +149,9 @@ fn kernels_give_the_values_and_errors_of_the_closures() {
             for (index, row) in rows.iter().enumerate() {
                 let reported = RefCell::new(Vec::new());
                 let report = |message: &str| reported.borrow_mut().push(message.to_owned());
-                let scope = Scope {
-                    row: row[..].into(),
-                    variables: &[],
-                    locator: None,
-                    on_error: Some(&report),
-                    held_bytes: &Cell::new(0),
-                };
+                let held_bytes = Cell::new(0);
+                let scope =
+                    Scope { on_error: Some(&report), ..Scope::new(row[..].into(), &held_bytes) };
                 let expected =
                     (typed.eval)(scope).inspect_err(|message| report(message)).unwrap_or_default();
                 assert_eq!(

@@ -16,7 +16,7 @@ pub enum ValueRef<'a> {
     Double(f64),
     Decimal(SmallDecimal),
     String(&'a str),
-    /// Bytes, a large decimal or a nested value.
+    /// Bytes, an interval, a large decimal or a nested value.
     Other(&'a Datum),
 }
 
@@ -61,9 +61,11 @@ impl<'a> From<&'a Datum> for ValueRef<'a> {
                 SmallDecimal::from_decimal(number).map_or(Self::Other(value), Self::Decimal)
             }
             Datum::String(text) => Self::String(text),
-            Datum::Bytes(_) | Datum::Array(_) | Datum::Map(_) | Datum::Struct(_) => {
-                Self::Other(value)
-            }
+            Datum::Bytes(_)
+            | Datum::Interval(_)
+            | Datum::Array(_)
+            | Datum::Map(_)
+            | Datum::Struct(_) => Self::Other(value),
         }
     }
 }

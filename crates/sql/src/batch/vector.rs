@@ -75,6 +75,17 @@ impl Vector {
         }
     }
 
+    /// Creates a `BOOLEAN` vector that is null where a value is `None`.
+    pub fn from_truths(truths: impl IntoIterator<Item = Option<bool>>) -> Self {
+        let entry = |truth: Option<bool>| (truth.is_none(), i64::from(truth == Some(true)));
+        let (nulls, numbers) = truths.into_iter().map(entry).unzip();
+        Self {
+            kind: SqlType::Boolean,
+            nulls,
+            values: Values::Integers(IntegerKind::Boolean, numbers),
+        }
+    }
+
     /// Returns the column's type.
     pub fn kind(&self) -> &SqlType {
         &self.kind
@@ -219,6 +230,16 @@ impl Vector {
             taken.push_value(self.value(*row));
         }
         taken
+    }
+
+    /// Returns the most memory that [`take`](Self::take) allocates for the content of one value.
+    pub fn copied_bytes_max(&self) -> usize {
+        match &self.values {
+            Values::Strings { offsets, .. } => {
+                offsets.windows(2).map(|bounds| bounds[1] - bounds[0]).max().unwrap_or(0)
+            }
+            _ => 0,
+        }
     }
 
     /// Estimates the heap memory of the values, in constant time.

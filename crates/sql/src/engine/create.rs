@@ -36,7 +36,7 @@ impl Engine {
         if_not_exists: bool,
     ) -> Result<bool> {
         let Some(existing) = self.catalog.sources.get(name) else {
-            let mut queries = self.running.iter().filter(|_| !self.is_replaying);
+            let mut queries = self.running.iter().filter(|_| !self.is_replay());
             if let Some((id, _)) = queries.find(|(_, query)| query.writes == name) {
                 refuse!(
                     "Cannot add {} '{name}': the query {id} is waiting to create it. Drop it \
@@ -85,7 +85,7 @@ impl Engine {
             return Ok(StatementOutcome::Done);
         }
         let mut source = self.declared_source(create)?;
-        if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replaying)
+        if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replay())
             && let Err(error) = check_replacement(existing, &source)
         {
             // A source whose columns were inferred by the earlier rules keeps those columns.
@@ -97,7 +97,7 @@ impl Engine {
         match self.register_schemas(&source) {
             // A replayed statement does not need the registry, because its schemas are already
             // registered.
-            Err(error) if self.is_replaying && error.message.starts_with(OUTAGE) => {}
+            Err(error) if self.is_replay() && error.message.starts_with(OUTAGE) => {}
             registered => registered?,
         }
         self.evolve_value_schema(&source)?;
@@ -107,7 +107,7 @@ impl Engine {
 
     /// Returns the stream or table that a statement declares.
     pub fn declared_source(&self, create: &CreateSource) -> Result<Source> {
-        self.declared_source_for_version(create, self.version)
+        self.declared_source_for_version(create, self.context.version)
     }
 
     fn declared_source_for_version(
@@ -397,7 +397,7 @@ impl Engine {
 
     /// Makes the value schema follow the columns of a source that replaces another.
     fn evolve_value_schema(&self, source: &Source) -> Result<()> {
-        let Some(replaced) = self.catalog.sources.get(&source.name).filter(|_| !self.is_replaying)
+        let Some(replaced) = self.catalog.sources.get(&source.name).filter(|_| !self.is_replay())
         else {
             return Ok(());
         };
@@ -414,7 +414,7 @@ impl Engine {
 
     /// Rejects a new query's sink if its value schema lacks one of its columns.
     pub(super) fn check_value_fields(&self, sink: &Source) -> Result<()> {
-        if self.is_replaying || !sink.format.value.kind.uses_registry() {
+        if self.is_replay() || !sink.format.value.kind.uses_registry() {
             return Ok(());
         }
         let subject = format!("{}-value", sink.format.topic);
@@ -496,7 +496,7 @@ impl Engine {
                 column.name
             );
         }
-        let pattern = timestamp.format.as_deref().filter(|_| !self.is_replaying);
+        let pattern = timestamp.format.as_deref().filter(|_| !self.is_replay());
         if let Some(Err(reason)) = pattern.map(Pattern::new) {
             refuse!("Invalid datetime format for config:TIMESTAMP_FORMAT, reason:{reason}");
         }

@@ -13,6 +13,7 @@ use crate::error::{Error, Result};
 use crate::expression::is_enabled;
 use crate::parser::syntax::Query;
 use crate::plan::PlannedQuery;
+use crate::rules::STANDARD_SETTING;
 use crate::schemas::DryRunSchemas;
 use crate::standard::{self, Plan, QueryMode};
 
@@ -34,8 +35,8 @@ impl Engine {
         let plan_standard =
             || plan_standard().map(|(plan, sink)| (DialectPlan::Standard(plan), sink));
         // A statement from an earlier release was either a ksqlDB query or rejected.
-        let allows_standard =
-            self.version == PlanVersion::LATEST && is_enabled(&self.settings, standard::ENABLED);
+        let allows_standard = self.context.version == PlanVersion::LATEST
+            && is_enabled(&self.settings, STANDARD_SETTING);
         if allows_standard && (query.has_standard_syntax() || self.has_run_as_standard(id)) {
             return plan_standard();
         }
@@ -65,7 +66,7 @@ impl Engine {
         let sources = self.query_sources(query);
         let counts: BTreeSet<_> =
             sources.iter().map(|source| self.partition_count(source)).collect();
-        if counts.len() < 2 || self.is_replaying {
+        if counts.len() < 2 || self.is_replay() {
             return Ok(None);
         }
         let schemas = Arc::new(DryRunSchemas::new(self.schemas.clone()));

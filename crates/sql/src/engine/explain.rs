@@ -49,9 +49,19 @@ impl Engine {
     fn explain_select(&self, query: &Query) -> Result<Explanation> {
         let sources = query.sources().map(str::to_owned).collect();
         if let Some(standard) = self.standard_query(query)? {
-            let plan = format!("{STANDARD_HEADING}\n{query}\n\n{}", standard.explanation);
+            let plan = format!("{STANDARD_HEADING}\n{query:#}\n\n{}", standard.explanation);
             return Ok(Explanation {
                 columns: standard.columns,
+                sources,
+                topology: String::new(),
+                plan,
+            });
+        }
+        if query.emit.is_none() {
+            let planned = self.finite_planner().plan_for_client(query)?;
+            let plan = format!("{KSQLDB_HEADING}\n{query:#}\n\n{}", planned.rows);
+            return Ok(Explanation {
+                columns: planned.columns,
                 sources,
                 topology: String::new(),
                 plan,

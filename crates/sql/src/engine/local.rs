@@ -2,26 +2,29 @@
 //!
 //! The caller reads the topics and passes their records in. This module performs no I/O.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
 
 use super::environment::read_committed;
 use super::select::unsupported_pull_clause;
-use super::{Engine, InputTopic, ResultRow};
+use super::stream_pull::one_time_plan;
+use super::{Engine, InputTopic, RowOutput};
 use crate::batch::{Batch, ROWS_MAX};
 use crate::environment::ResetPolicies;
 use crate::error::{Error, Result, refuse};
 use crate::executor::collect::Collector;
-use crate::executor::{LocalQuery, PhysicalPlan};
-use crate::expression::is_enabled;
+use crate::executor::{LocalQuery, PhysicalPlan, ScanRange, query_budget};
+use crate::expression::{Interrupt, interruptible, is_enabled};
 use crate::parser::syntax::{Query, SourceKind};
+use crate::processing_errors::ErrorReporter;
+use crate::rules::STANDARD_SETTING;
 use crate::standard::{self, Plan, QueryMode};
 use crate::types::Column;
 
 type RunResult<T> = ottla_streams_core::Result<T>;
-
-/// Receives result rows in groups of bounded size. An error stops the query.
-pub type RowOutput<'a> = dyn FnMut(Vec<ResultRow>) -> RunResult<()> + 'a;
 
 /// A standard push query or a one-time query.
 ///
@@ -33,6 +36,8 @@ pub struct StandardClientQuery {
     pub columns: Vec<Column>,
     /// Input topics, each listed once. Those that are read first precede the others.
     pub topics: Vec<InputTopic>,
+    /// The part of each topic that a one-time query must read.
+    pub ranges: BTreeMap<String, ScanRange>,
     /// The settings for the consumer.
     pub config: StreamsConfig,
     /// The plan as `EXPLAIN` shows it.
@@ -42,45 +47,69 @@ pub struct StandardClientQuery {
 }
 
 impl Engine {
-    /// Plans a `SELECT` statement that ksqlDB refuses. Returns `None` if ksqlDB accepts it, in which
-    /// case [`pull_query`](Self::pull_query) or [`client_query`](Self::client_query) answers it.
+    /// Plans a `SELECT` statement for the batch executor. Returns `None` for a lookup in a table's
+    /// state store, and for ksqlDB's push queries. See [`pull_query`](Self::pull_query) and
+    /// [`client_query`](Self::client_query).
     ///
     /// The query reports processing errors without a query ID.
     pub fn standard_query(&self, query: &Query) -> Result<Option<StandardClientQuery>> {
-        let Err(refusal) = self.check_ksqldb_query(query) else { return Ok(None) };
-        if !is_enabled(&self.settings, standard::ENABLED) {
-            return Err(refusal);
-        }
-        let planner = self.planner();
-        let plan = if query.emit.is_none() {
-            self.plan_one_time(query, refusal)?
-        } else if standard::uses_standard_construct(query, &planner, QueryMode::Push) {
-            standard::plan_query(query, &planner, QueryMode::Push)?
-        } else {
-            return Err(refusal);
-        };
-        let local = LocalQuery::new(&plan, &self.environment("")?, &self.settings)?;
+        let is_standard = is_enabled(&self.settings, STANDARD_SETTING);
+        let Some(plan) = self.plan_select(query, is_standard)? else { return Ok(None) };
+        let budget = query_budget(&self.settings, &self.memory_budget)?;
+        let local = LocalQuery::new(&plan, &self.environment("")?, &self.settings, &budget)?;
+        let topics = self.input_topics(&plan)?;
+        let range =
+            |topic: &InputTopic| (topic.name.clone(), ScanRange::of_topic(&plan, &topic.name));
+        let config = self.client_config();
         let selected = &plan.result().columns[..plan.selected];
         Ok(Some(StandardClientQuery {
             columns: selected
                 .iter()
                 .map(|(name, kind)| Column::value(name, kind.clone()))
                 .collect(),
-            topics: self.input_topics(&plan)?,
-            config: read_committed(self.client_config()),
+            ranges: topics.iter().map(range).collect(),
+            topics,
+            config: if is_standard { read_committed(config) } else { config },
             explanation: PhysicalPlan::new(&plan, 1, &self.settings)?.to_string(),
-            collector: Collector::new(&plan, local.may_retract(), local.memory_limit()),
+            collector: Collector::new(&plan, budget.reserve()),
             local,
         }))
+    }
+
+    /// Plans a query as ksqlDB does if possible, so that its columns stay the same.
+    fn plan_select(&self, query: &Query, is_standard: bool) -> Result<Option<Plan>> {
+        let ksqldb_plan = if query.emit.is_some() {
+            self.client_query(query, Arc::new(|_| {})).map(|_| None)
+        } else if self.reads_table(query) {
+            let discard: ErrorReporter = Arc::new(|_| {});
+            self.pull_query(query, &discard).map(|_| None)
+        } else {
+            self.plan_stream_pull(query).map(Some)
+        };
+        let refusal = match ksqldb_plan {
+            Err(refusal) if is_standard => refusal,
+            outcome => return outcome,
+        };
+        if query.emit.is_none() {
+            return self.plan_one_time(query, refusal).map(Some);
+        }
+        let planner = self.planner();
+        if !standard::uses_standard_construct(query, &planner, QueryMode::Push) {
+            return Err(refusal);
+        }
+        standard::plan_query(query, &planner, QueryMode::Push).map(Some)
+    }
+
+    fn plan_stream_pull(&self, query: &Query) -> Result<Plan> {
+        self.check_pull_clauses(query)?;
+        self.check_stream_pull_enabled()?;
+        Ok(one_time_plan(query, &self.finite_planner().plan_for_client(query)?))
     }
 
     /// Plans a one-time query. If that fails, the error includes the pull query's `refusal` wherever
     /// the user may have intended a pull query.
     fn plan_one_time(&self, query: &Query, refusal: Error) -> Result<Plan> {
-        let planner = self.planner();
-        if !standard::uses_standard_construct(query, &planner, QueryMode::OneTime) {
-            return Err(refusal);
-        }
+        let planner = self.finite_planner();
         let is_ksqldb_syntax = !query.has_standard_syntax();
         let clause = unsupported_pull_clause(query);
         if is_ksqldb_syntax && clause.is_none() {
@@ -94,6 +123,12 @@ impl Engine {
             return Err(error);
         }
         standard::plan_query(query, &planner, QueryMode::OneTime).map_err(|error| match clause {
+            // ksqlDB's wording is kept for a statement that needs nothing else.
+            None if is_ksqldb_syntax
+                && !standard::uses_standard_construct(query, &planner, QueryMode::OneTime) =>
+            {
+                refusal
+            }
             Some(clause) if is_ksqldb_syntax && self.reads_table(query) => Error::new(format!(
                 "{error}\nPull queries don't support {clause} The statement was therefore \
                  treated as a one-time query."
@@ -141,9 +176,9 @@ impl StandardClientQuery {
         self.local.set_partitions(topic, count);
     }
 
-    /// Makes the running call fail as soon as `is_interrupted` returns true.
-    pub fn set_interrupt(&mut self, is_interrupted: Box<dyn Fn() -> bool + Send>) {
-        self.local.set_interrupt(is_interrupted);
+    /// Makes the running call fail as soon as `interrupt` returns true.
+    pub fn set_interrupt(&mut self, interrupt: Interrupt) {
+        self.local.set_interrupt(interrupt);
     }
 
     /// Returns true if a push query waits for its other topics, so that this topic should be paused.
@@ -218,9 +253,9 @@ impl StandardClientQuery {
         if self.has_reached_limit() {
             return Ok(T::default());
         }
-        let state_bytes = self.local.memory_bytes();
+        let interrupt = Arc::clone(self.local.interrupt());
         let mut is_stopped = false;
-        let outcome = call(&mut self.local, &mut |batch| {
+        let mut collect = |batch| {
             self.collector.add(&batch, output)?;
             is_stopped = self.collector.has_reached_limit();
             if is_stopped {
@@ -230,13 +265,9 @@ impl StandardClientQuery {
                     "the limit was reached",
                 ));
             }
-            self.collector.check_memory(state_bytes)
-        });
-        if is_stopped {
-            return Ok(T::default());
-        }
-        let value = outcome?;
-        self.collector.check_memory(self.local.memory_bytes())?;
-        Ok(value)
+            Ok(())
+        };
+        let outcome = interruptible(&interrupt, || call(&mut self.local, &mut collect));
+        if is_stopped { Ok(T::default()) } else { outcome }
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use ottla_streams_core::{StreamsConfig, Topology};
 
+use super::context::{PlanningContext, Replay};
 use super::sink::{fit_to_sink, schema_mismatch};
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
 use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome};
@@ -15,6 +16,7 @@ use crate::expression::is_enabled;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
 use crate::plan::{PlannedQuery, TABLE_FIRST};
+use crate::rules::{Rules, STANDARD_SETTING};
 use crate::time::UTC;
 use crate::types::ColumnRole;
 
@@ -80,7 +82,8 @@ impl Engine {
         self.schemas = inner;
         let outcome = outcome.map_err(|error| PlanError { error, outage: recording.outage() })?;
         let mut plan = StatementPlan {
-            version: self.version,
+            version: self.context.version,
+            rules: self.context.rules,
             zone: self.zone.clone(),
             ..StatementPlan::with_settings(&self.settings)
         };
@@ -97,9 +100,10 @@ impl Engine {
             let numbers = layout.map(|layout| layout.node_numbers.clone()).unwrap_or_default();
             let standard = running.and_then(|running| running.standard.clone());
             plan.version = match standard {
-                Some(_) => PlanVersion::Standard,
-                None => layout.map_or(self.version, |layout| layout.version),
+                Some(_) => self.context.version,
+                None => layout.map_or(self.context.version, |layout| layout.version),
             };
+            plan.rules = running.map_or(plan.rules, |running| running.rules);
             plan.query = Some(QueryPlan {
                 application_id: Some(query.config.application_id().to_owned()),
                 id: query.id,
@@ -123,11 +127,13 @@ impl Engine {
         &mut self,
         parsed: &Parsed,
     ) -> std::result::Result<StatementPlan, PlanError> {
-        self.is_replaying = true;
-        self.version = PlanVersion::V1;
-        let plan = self.in_zone(UTC, |engine| engine.plan(parsed));
-        self.version = PlanVersion::LATEST;
-        self.is_replaying = false;
+        let context = PlanningContext {
+            version: PlanVersion::V1,
+            rules: Rules::Legacy,
+            replay: Some(Replay::default()),
+        };
+        let plan =
+            self.in_context(context, |engine| engine.in_zone(UTC, |engine| engine.plan(parsed)));
         let mut plan = plan.unwrap_or_else(|error| Err(PlanError { error, outage: None }))?;
         plan.keep_legacy_bytes();
         Ok(plan)
@@ -183,17 +189,18 @@ impl Engine {
         self.schemas = Arc::new(planned);
         let settings = self.settings.clone();
         plan.apply_settings(&mut self.settings);
-        self.node_numbers =
-            plan.query.as_ref().map(|query| query.node_numbers.clone()).unwrap_or_default();
-        self.planned_application_id =
-            plan.query.as_ref().and_then(|query| query.application_id.clone());
-        self.is_replaying = true;
-        self.version = plan.version;
-        let executed = self.execute_planned(parsed, plan);
-        self.version = PlanVersion::LATEST;
-        self.is_replaying = false;
-        self.node_numbers.clear();
-        self.planned_application_id = None;
+        // The statement was accepted, whether or not it uses extensions of ksqlDB's dialect.
+        self.settings.remove(STANDARD_SETTING);
+        let replay = plan.query.as_ref().map(|query| Replay {
+            application_id: query.application_id.clone(),
+            node_numbers: query.node_numbers.clone(),
+        });
+        let context = PlanningContext {
+            version: plan.version,
+            rules: plan.rules,
+            replay: Some(replay.unwrap_or_default()),
+        };
+        let executed = self.in_context(context, |engine| engine.execute_planned(parsed, plan));
         self.schemas = inner;
         self.settings = settings;
         executed
@@ -304,7 +311,7 @@ impl Engine {
             _ => refuse!("The columns of the result are not known yet."),
         };
         if let Some(layout) = &plan.standard {
-            let planned = fit_to_sink(self.plan_standard(query, sink.kind)?, query, &sink)?;
+            let planned = fit_to_sink(self.plan_standard(&id, query, sink.kind)?, query, &sink)?;
             let restored = self.restore_standard(&id, query, planned, layout)?;
             return self.build_standard(id, query, restored, &sink);
         }
@@ -313,7 +320,7 @@ impl Engine {
         let mut planned = self.plan_query(&id, query, &sink.name, time)?;
         convert_to_sink_types(&mut planned, &sink)?;
         let mut query = self.build_query(id, query, &planned, &sink)?;
-        if self.version > PlanVersion::V1
+        if self.context.version > PlanVersion::V1
             && planned.rows.looks_up_repartitioned_table()
             // Every record from a priority table would restart the wait, and none would end it.
             && !self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"))
@@ -342,6 +349,7 @@ impl Engine {
             standard: plan.standard.clone(),
             definition: String::new(),
             uses_watermark: false,
+            rules: self.context.rules,
         };
         self.running.insert(plan.id.clone(), running);
         self.next_query_number += 1;
@@ -370,7 +378,7 @@ impl Engine {
         let known = self.catalog.sources.get(&create.name).and_then(|known| known.query.clone());
         // Do not reuse the ID of a terminated query. It may still be shutting down, on any server,
         // and will then delete its state.
-        let known = known.filter(|id| self.is_replaying || self.running.contains_key(id));
+        let known = known.filter(|id| self.is_replay() || self.running.contains_key(id));
         // Until the columns are known, the query exists without its stream or table.
         let waiting = || {
             let mut running = self.running.iter();
@@ -404,12 +412,9 @@ pub(super) fn convert_to_sink_types(planned: &mut PlannedQuery, sink: &Source) -
     }
     let sink_types = sink.value().map(|column| column.kind.clone());
     let values = std::mem::take(&mut planned.values).into_iter().zip(sink_types);
-    let converted =
-        values.map(
-            |(value, kind)| {
-                if value.kind.as_ref() == Some(&kind) { value } else { value.cast_to(kind) }
-            },
-        );
+    let converted = values.map(|(value, kind)| {
+        if value.kind.as_ref() == Some(&kind) { value } else { value.cast_to(kind, Rules::Ksqldb) }
+    });
     planned.values = converted.collect();
     Ok(())
 }

@@ -62,8 +62,10 @@ impl Engine {
         if let Some(source) = self.catalog.sources.get(&query.from.name) {
             self.check_predicates(source, query.filter.as_ref())?;
         }
-        let planned =
-            self.planner().plan_for_client(query).map_err(|error| with_statement(error, query))?;
+        let planned = self
+            .finite_planner()
+            .plan_for_client(query)
+            .map_err(|error| with_statement(error, query))?;
         let source = planned.first.clone();
         let running = source.query.as_ref().and_then(|id| self.running.get_key_value(id));
         let materialized =
@@ -157,6 +159,7 @@ impl Engine {
             standard: None,
             definition: String::new(),
             uses_watermark: false,
+            rules: self.context.rules,
         };
         self.running.insert(id.clone(), running);
         self.next_query_number += 1;
@@ -213,8 +216,9 @@ impl Engine {
         if has_column(expression) {
             return Ok(None);
         }
-        let mut compiler = Compiler::new(&[], &self.functions, &self.settings);
-        Ok(compiler
+        Ok(self
+            .finite_planner()
+            .compiler(&[])
             .compile_as(expression, &column.kind)
             .ok()
             .and_then(|typed| typed.evaluate(&[]).ok()))

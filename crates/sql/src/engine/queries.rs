@@ -16,18 +16,37 @@ use super::{Engine, PersistentQuery, QueryLayout, RunningQuery, StatementOutcome
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::{LoweredQuery, QueryMonitor};
+use crate::expression::is_enabled;
 use crate::formats::registered;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Location, Properties, Query, SourceKind};
-use crate::plan::{PlannedQuery, Planner, QueryShape, Step, Target};
+use crate::plan::{PlannedQuery, QueryShape, Step, Target};
+use crate::planner::Planner;
+use crate::planner::syntax_refusal;
 use crate::processing_errors::{HANDLER, ReportingHandler};
-use crate::standard::syntax_refusal;
+use crate::rules::{Rules, STANDARD_SETTING};
 use crate::topology::{Materialization, Sink};
 use crate::types::column_list;
 
 impl Engine {
     pub(super) fn planner(&self) -> Planner<'_> {
-        Planner { catalog: &self.catalog, functions: &self.functions, settings: &self.settings }
+        Planner {
+            catalog: &self.catalog,
+            functions: &self.functions,
+            settings: &self.settings,
+            rules: self.context.rules,
+            statement_time: None,
+        }
+    }
+
+    /// Returns the planner for a `SELECT` without `EMIT`.
+    pub(super) fn finite_planner(&self) -> Planner<'_> {
+        let is_standard = is_enabled(&self.settings, STANDARD_SETTING);
+        Planner {
+            rules: if is_standard { Rules::Standard } else { Rules::Ksqldb },
+            statement_time: Some((self.function_context.now)()),
+            ..self.planner()
+        }
     }
 
     /// Plans a ksqlDB query that writes to `sink`. `time` is the sink's timestamp column, if any.
@@ -44,7 +63,7 @@ impl Engine {
         let version = self.plan_version(id);
         self.planner().plan(
             query,
-            Target { name: sink, timestamp_column: time, version, is_stored: self.is_replaying },
+            Target { name: sink, timestamp_column: time, version, is_stored: self.is_replay() },
         )
     }
 
@@ -67,11 +86,11 @@ impl Engine {
             self.ksqldb_sink(create, &planned, &id).map(|sink| (planned, sink))
         };
         let plan_standard = || {
-            let plan = self.plan_standard(&create.query, kind)?;
+            let plan = self.plan_standard(&id, &create.query, kind)?;
             self.standard_sink(create, &plan, &id).map(|sink| (plan, sink))
         };
         let (plan, sink) = self.plan_in_dialect(&id, &create.query, plan_ksqldb, plan_standard)?;
-        if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replaying) {
+        if let Some(existing) = self.catalog.sources.get(name).filter(|_| !self.is_replay()) {
             check_replacement(existing, &sink)?;
         }
         let query = match plan {
@@ -96,7 +115,7 @@ impl Engine {
     /// Rejects a query that would inherit incompatible state from a running query with the same ID.
     fn check_state(&self, id: &str, planned: &PlannedQuery) -> Result<()> {
         // A terminated query leaves no state.
-        let is_running = self.running.contains_key(id) && !self.is_replaying;
+        let is_running = self.running.contains_key(id) && !self.is_replay();
         if is_running && self.running[id].standard.is_some() {
             return self.check_stateless_replacement(id, has_no_state(planned));
         }
@@ -114,8 +133,8 @@ impl Engine {
     pub fn application_id(&self, id: &str) -> String {
         let service = self.setting("ksql.service.id").unwrap_or("default_");
         let derived = format!("_confluent-ksql-{service}query_{id}");
-        if self.is_replaying {
-            return self.planned_application_id.clone().unwrap_or(derived);
+        if let Some(replay) = &self.context.replay {
+            return replay.application_id.clone().unwrap_or(derived);
         }
         if let Some(replaced) = self.running.get(id) {
             return replaced.application_id.clone();
@@ -213,6 +232,7 @@ impl Engine {
             standard: None,
             definition: String::new(),
             uses_watermark: false,
+            rules: self.context.rules,
         };
         let version = self.plan_version(&id);
         self.running.insert(id.clone(), running);
@@ -272,7 +292,7 @@ impl Engine {
             Ok((planned, Source::clone(&sink)))
         };
         let plan_standard = || {
-            let plan = self.plan_standard(query, sink.kind)?;
+            let plan = self.plan_standard(&id, query, sink.kind)?;
             check_insertable(plan.result().kind).map_err(|error| explain_kind(&plan, error))?;
             Ok((fit_to_sink(plan, query, &sink)?, Source::clone(&sink)))
         };

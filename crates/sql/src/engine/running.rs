@@ -51,7 +51,7 @@ impl Engine {
             refuse!("Cannot delete topic for read-only source: {name}");
         }
         self.check_unused(name, source.query.as_deref())?;
-        if deletes_topic && !self.is_replaying {
+        if deletes_topic && !self.is_replay() {
             self.check_topic_unshared(&source)?;
         }
         self.catalog.sources.remove(name);

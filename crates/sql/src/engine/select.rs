@@ -1,4 +1,4 @@
-//! Queries that stream rows to a client: push queries, and pull queries on streams.
+//! Queries that stream rows to a client: ksqlDB's push queries, and the checks for pull queries.
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use crate::error::{Error, Result, refuse};
 use crate::expression::is_enabled;
 use crate::parser::syntax::{Emit, Expr, Query, SelectItem, SourceKind};
 use crate::plan::{Relation, Step, TABLE_FIRST};
-use crate::processing_errors::{ErrorReporter, HANDLER, ReportingHandler};
-use crate::standard;
+use crate::planner::syntax_refusal;
+use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::topology::{NodeNumbers, RowReceiver, TopologyBuilder};
 use crate::types::Column;
 
@@ -55,7 +55,7 @@ pub struct ClientQuery {
 }
 
 impl Engine {
-    /// Returns the ID for a push query or a pull query on a stream. `number` must be unique.
+    /// Returns the ID for a push query. `number` must be unique.
     pub fn client_query_id(&self, query: &Query, number: u64) -> String {
         let source = self.catalog.sources.get(&query.from.name);
         let resets = ResetPolicies::new(&self.settings).ok();
@@ -79,25 +79,9 @@ impl Engine {
         format!("{prefix}_{}_{number}", topic.replace(['.', '-'], "_"))
     }
 
-    /// Returns ksqlDB's refusal of a push query or a pull query, if there is one.
-    pub(super) fn check_ksqldb_query(&self, query: &Query) -> Result<()> {
-        if query.emit.is_none() && self.reads_table(query) {
-            let discard: ErrorReporter = Arc::new(|_| {});
-            self.pull_query(query, &discard).map(drop)
-        } else {
-            self.client_query(query, Arc::new(|_| {})).map(drop)
-        }
-    }
-
-    /// Builds a push query or a pull query on a stream. The query reports processing errors without
-    /// a query ID.
+    /// Builds a push query. The query reports processing errors without a query ID.
     pub fn client_query(&self, query: &Query, receiver: RowReceiver) -> Result<ClientQuery> {
-        check_ksqldb_syntax(query)?;
-        let is_push = query.emit.is_some();
-        if !is_push {
-            self.check_pull_clauses(query)?;
-            self.check_stream_pull_enabled()?;
-        }
+        assert!(query.emit.is_some(), "only a push query runs as a topology");
         let planned = self.planner().plan_for_client(query)?;
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let mut config = self.client_config();
@@ -120,7 +104,7 @@ impl Engine {
             self.setting(TABLE_FIRST).is_some_and(|on| on.eq_ignore_ascii_case("true"));
         let topics = sources.iter().map(|source| InputTopic {
             name: source.format.topic.clone(),
-            is_from_beginning: !is_push || resets.is_earliest(source.kind),
+            is_from_beginning: resets.is_earliest(source.kind),
             is_table: source.kind == SourceKind::Table,
             is_read_first: source.kind == SourceKind::Table && has_newer_stream
                 || reads_tables_first && is_repartitioned_for_lookups(&planned.rows, source),
@@ -132,7 +116,7 @@ impl Engine {
             topology,
             config,
             limit: query.limit.map(|limit| usize::try_from(limit).unwrap_or(0)),
-            is_scalable: is_push && self.is_scalable(query, &planned.first, resets),
+            is_scalable: self.is_scalable(query, &planned.first, resets),
         })
     }
 
@@ -209,7 +193,7 @@ impl Engine {
         Ok(())
     }
 
-    fn check_stream_pull_enabled(&self) -> Result<()> {
+    pub(super) fn check_stream_pull_enabled(&self) -> Result<()> {
         if !is_enabled(&self.settings, "ksql.query.pull.stream.enabled") {
             refuse!(
                 "Pull queries on streams are disabled. To create a push query on the stream, add EMIT CHANGES to the end. \
@@ -237,18 +221,19 @@ impl Engine {
         id: &str,
         sources: Vec<Arc<Source>>,
     ) -> Result<TopologyBuilder<'b>> {
+        let numbers = self.context.replay.as_ref().map(|replay| replay.node_numbers.clone());
         Ok(TopologyBuilder {
             streams,
             application_id: self.application_id(id),
             sources,
             environment: self.environment(id)?,
-            numbers: RefCell::new(NodeNumbers::new(self.node_numbers.clone())),
+            numbers: RefCell::new(NodeNumbers::new(numbers.unwrap_or_default())),
         })
     }
 }
 
 fn check_ksqldb_syntax(query: &Query) -> Result<()> {
-    if query.has_standard_syntax() { Err(standard::syntax_refusal(query)) } else { Ok(()) }
+    if query.has_standard_syntax() { Err(syntax_refusal(query)) } else { Ok(()) }
 }
 
 /// Names the first clause that only push queries and one-time queries can have.

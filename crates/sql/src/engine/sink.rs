@@ -11,6 +11,7 @@ use crate::formats::{Format, FormatKind, NULLABLE, SCHEMA_ID, support};
 use crate::functions::signature::widens;
 use crate::parser::syntax::{CreateAs, Query, SourceKind, WindowKind};
 use crate::plan::PlannedQuery;
+use crate::rules::Rules;
 use crate::standard::{Node, Operation, Plan, Scalar};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
@@ -119,7 +120,7 @@ impl Engine {
         // Only a request's validation can tell whether the topic is older than the statement. The
         // server plans the command with its topic in place, and a queries file runs at every startup.
         let is_validating = self.command_offset.is_none()
-            && !self.is_replaying
+            && !self.is_replay()
             && self.setting("ksql.queries.file").is_none_or(str::is_empty);
         let may_have_records = is_validating && self.topics.contains_key(topic);
         for (part, format, has_nulls) in [("KEY", key, key_has_nulls), ("VALUE", value, true)] {
@@ -263,6 +264,7 @@ fn key_can_be_empty(plan: &Plan) -> bool {
             | Operation::WindowRank(..)
             | Operation::FirstRow(..)
             | Operation::Over(_)
+            | Operation::Analytic(_)
             | Operation::Rank(_) => input_column(index),
         };
         let can_be_empty = node.columns.iter().enumerate().map(|(index, (_, kind))| {
@@ -333,7 +335,11 @@ pub(super) fn fit_to_sink(mut plan: Plan, query: &Query, sink: &Source) -> Resul
         let index = index.expect("the result has all of the sink's columns");
         let kind = &result.columns[index].1;
         let column = TypedExpr::column(kind.clone(), index);
-        let typed = if *kind == target.kind { column } else { column.cast_to(target.kind.clone()) };
+        let typed = if *kind == target.kind {
+            column
+        } else {
+            column.cast_to(target.kind.clone(), Rules::Ksqldb)
+        };
         Scalar { typed, text: target.name.clone() }
     };
     let converted = Node {

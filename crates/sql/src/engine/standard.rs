@@ -14,6 +14,7 @@ use crate::executor::result::result_sink;
 use crate::expression::is_enabled;
 use crate::parser::quoted;
 use crate::parser::syntax::{Query, SourceKind};
+use crate::planner::Planner;
 use crate::standard::{self, Plan};
 use crate::topology::Materialization;
 use crate::types::column_list;
@@ -32,8 +33,9 @@ pub(super) struct StandardQuery {
 }
 
 impl Engine {
-    pub(super) fn plan_standard(&self, query: &Query, sink: SourceKind) -> Result<Plan> {
-        standard::plan_persistent(query, &self.planner(), sink)
+    pub(super) fn plan_standard(&self, id: &str, query: &Query, sink: SourceKind) -> Result<Plan> {
+        let planner = Planner { rules: self.query_rules(id), ..self.planner() };
+        standard::plan_persistent(query, &planner, sink)
     }
 
     /// Lays out a new query, and checks that it can use any state that exists under its ID.
@@ -44,7 +46,7 @@ impl Engine {
         plan: Plan,
     ) -> Result<StandardQuery> {
         self.check_standard_settings()?;
-        if !self.is_replaying {
+        if !self.is_replay() {
             self.input_topics(&plan)?;
             standard::check_windows_per_row(query)?;
         }
@@ -190,6 +192,7 @@ impl Engine {
             uses_watermark: physical.uses_watermark(),
             standard: Some(layout),
             definition,
+            rules: self.query_rules(&id),
         };
         self.running.insert(id.clone(), running);
         self.layouts.remove(&id);

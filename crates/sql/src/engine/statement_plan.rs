@@ -12,9 +12,11 @@ use std::collections::BTreeMap;
 
 use crate::catalog::Source;
 use crate::expression::Settings;
-use crate::plan::{PlanVersion, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
+use crate::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
+use crate::rules::Rules;
 use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
+use crate::version::PlanVersion;
 pub(super) use registry::{PlannedRegistry, RecordingRegistry};
 
 pub(super) const KSQL_OUTPUT_TOPIC_NAME_PREFIX: &str = "ksql.output.topic.name.prefix";
@@ -41,6 +43,8 @@ pub struct StatementPlan {
     /// Version of the rules that the plan follows. A release ignores unknown plan fields, but
     /// rejects a plan with an unknown version.
     pub version: PlanVersion,
+    /// The rules for the expressions of the statement's query.
+    pub rules: Rules,
     /// Settings that affect the statement's meaning. An absent setting was not set at planning
     /// time.
     pub settings: BTreeMap<String, String>,
@@ -99,6 +103,7 @@ impl Default for StatementPlan {
     fn default() -> Self {
         Self {
             version: PlanVersion::LATEST,
+            rules: Rules::Ksqldb,
             settings: BTreeMap::new(),
             zone: UTC.to_owned(),
             source: None,

@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::{Engine, PlanVersion, StatementOutcome};
+use super::{Engine, PlanVersion, RunningQuery, StatementOutcome};
 use crate::parser::syntax::{Parsed, Query};
 use crate::plan::REPARTITION_WINDOWS;
+use crate::rules::Rules;
 use crate::schemas::DryRunSchemas;
 
 impl Engine {
@@ -14,8 +15,20 @@ impl Engine {
     pub(super) fn plan_version(&self, id: &str) -> PlanVersion {
         let replaced = self.layouts.get(id).filter(|_| self.running.contains_key(id));
         match replaced {
-            Some(replaced) if !self.is_replaying => replaced.version,
-            _ => self.version,
+            Some(replaced) if !self.is_replay() => replaced.version,
+            _ => self.context.version,
+        }
+    }
+
+    /// Returns the rules for the expressions of the query with this ID. A replacement that inherits
+    /// the state of a standard query keeps them, because the stored rows depend on them.
+    pub(super) fn query_rules(&self, id: &str) -> Rules {
+        let has_state = |query: &&RunningQuery| {
+            query.standard.as_ref().is_some_and(|layout| layout.state_hash.is_some())
+        };
+        match self.running.get(id).filter(has_state) {
+            Some(replaced) if !self.is_replay() => replaced.rules,
+            _ => self.context.rules,
         }
     }
 
@@ -29,7 +42,7 @@ impl Engine {
         self.is_headless = true;
         if parsed.statement.query().is_none_or(is_stateless) {
             let is_accepted = self.dry_run(parsed, PlanVersion::V1).is_some();
-            self.version = if is_accepted { PlanVersion::V1 } else { PlanVersion::LATEST };
+            self.context.version = if is_accepted { PlanVersion::V1 } else { PlanVersion::LATEST };
             return;
         }
         let earlier = self.internal_topics(parsed, PlanVersion::V1);
@@ -41,7 +54,7 @@ impl Engine {
                 && earlier.iter().all(exists)
                 && !latest.difference(&earlier).any(exists)
         });
-        self.version = if ran_earlier { PlanVersion::V1 } else { PlanVersion::LATEST };
+        self.context.version = if ran_earlier { PlanVersion::V1 } else { PlanVersion::LATEST };
     }
 
     /// Makes a windowed aggregation repartition its source if the key schema has several versions,
@@ -75,7 +88,8 @@ impl Engine {
     /// Executes a statement on a copy of the engine. Returns `None` if that version rejects it.
     fn dry_run(&self, parsed: &Parsed, version: PlanVersion) -> Option<StatementOutcome> {
         let schemas = Arc::new(DryRunSchemas::new(self.schemas.clone()));
-        let mut dry_run = Self { schemas, version, ..self.clone() };
+        let mut dry_run = Self { schemas, ..self.clone() };
+        dry_run.context.version = version;
         dry_run.execute(parsed).ok()
     }
 }

@@ -9,8 +9,8 @@ use super::QueryEnvironment;
 use super::serdes::{CodecSerde, windowed};
 use crate::catalog::Source;
 use crate::formats::codec::{CodecRef, Layout, codec};
-use crate::formats::json_text::JsonCodec;
-use crate::formats::{Format, FormatKind};
+use crate::formats::json_text::{InferredJsonCodec, JsonCodec};
+use crate::formats::{Format, FormatKind, INFERRED};
 use crate::limits::RecordLimits;
 use crate::processing_errors::ProcessingError;
 use crate::types::{Column, SqlType};
@@ -50,6 +50,12 @@ impl QueryEnvironment {
     /// Returns the codec for a source's values.
     pub fn value_codec(&self, source: &Source) -> Result<CodecRef> {
         let format = &source.format;
+        if format.value.property(INFERRED).is_some() {
+            let environment = self.clone();
+            let report = Box::new(move |message| environment.report(message, None));
+            let columns = pairs(source.value());
+            return Ok(Arc::new(InferredJsonCodec::new(&columns, &format.topic, report)));
+        }
         let subject = format!("{}-value", format.topic);
         let layout = Layout {
             columns: &pairs(source.value()),

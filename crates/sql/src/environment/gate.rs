@@ -10,6 +10,7 @@ use ottla_streams_core::{StreamsConfig, Topology};
 use super::QueryEnvironment;
 use crate::limits::RecordLimits;
 use crate::processing_errors::RecordLocation;
+use crate::processing_errors::location_of;
 
 struct TopicGate {
     topic: String,
@@ -63,7 +64,7 @@ impl QueryEnvironment {
 
     /// Reports a row that is not written to a topic.
     pub fn report_unwritten(&self, topic: &str, source: Option<&RecordMetadata>, reason: &str) {
-        let location = source.map(RecordLocation::from_metadata);
+        let location = source.map(location_of);
         let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
         self.report(format!("Result of the row{at} not written to {topic}: {reason}"), location);
     }

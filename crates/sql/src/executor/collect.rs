@@ -1,6 +1,6 @@
 //! Turns a query's weighted rows into the rows for its client: `ORDER BY`, `OFFSET` and `LIMIT`.
 //!
-//! Rows pass through at once, unless a one-time query sorts them or may still retract them. Such
+//! Rows pass through at once, unless a one-time query sorts them. Such
 //! rows are held in an ordered map, in which equal rows share an entry. Rows with equal sort keys are
 //! ordered by their encoding, so the pages of a result do not depend on the order of the fetches.
 
@@ -9,10 +9,11 @@ use std::collections::btree_map::Entry;
 
 use ottla_streams_core::{Error, ErrorKind, Result};
 
-use super::local::memory_limit_error;
+use super::local::reserve;
 use crate::batch::Batch;
+use crate::budget::Reservation;
 use crate::datum::{Datum, Row};
-use crate::engine::{ResultRow, RowOutput};
+use crate::row::{ResultRow, RowOutput};
 use crate::standard::{Plan, QueryMode, SortKey};
 use crate::stored;
 
@@ -31,7 +32,7 @@ pub(crate) struct Collector {
     key: Vec<usize>,
     held: Option<HeldRows>,
     page: Page,
-    memory_limit: usize,
+    memory: Reservation,
 }
 
 /// Rows that cannot be sent before the input ends.
@@ -60,11 +61,10 @@ struct Page {
 }
 
 impl Collector {
-    pub fn new(plan: &Plan, may_retract: bool, memory_limit: usize) -> Self {
+    pub fn new(plan: &Plan, memory: Reservation) -> Self {
         let limit = plan.limit.unwrap_or(usize::MAX);
-        let must_hold = plan.mode == QueryMode::OneTime && (may_retract || !plan.order.is_empty());
-        // A retraction can move any later row up into the result.
-        let needed = if may_retract { usize::MAX } else { plan.offset.saturating_add(limit) };
+        let must_hold = plan.mode == QueryMode::OneTime && !plan.order.is_empty();
+        let needed = plan.offset.saturating_add(limit);
         Self {
             selected: (0..plan.selected).collect(),
             key: plan.result().key.clone().unwrap_or_default(),
@@ -81,7 +81,7 @@ impl Collector {
                 group: Vec::new(),
                 group_bytes: 0,
             },
-            memory_limit,
+            memory,
         }
     }
 
@@ -94,7 +94,7 @@ impl Collector {
         let values = batch.select(&self.selected);
         if let Some(held) = &mut self.held {
             held.add(batch, &values);
-            return Ok(());
+            return reserve(&self.memory, held.bytes);
         }
         for (index, weight) in batch.weights.iter().enumerate() {
             let row = || {
@@ -107,15 +107,6 @@ impl Collector {
             self.page.add(weight.saturating_abs(), row, output)?;
         }
         self.page.flush(output)
-    }
-
-    /// Fails if the held rows and the operators' state together exceed the memory limit.
-    pub fn check_memory(&self, state_bytes: usize) -> Result<()> {
-        let Some(held) = &self.held else { return Ok(()) };
-        if held.bytes + state_bytes <= self.memory_limit {
-            return Ok(());
-        }
-        Err(memory_limit_error(self.memory_limit))
     }
 
     /// Emits the held rows.
@@ -158,10 +149,6 @@ impl HeldRows {
                 }
                 Entry::Occupied(mut entry) => {
                     entry.get_mut().weight = entry.get().weight.saturating_add(weight);
-                    if entry.get().weight == 0 {
-                        entry.remove();
-                        self.bytes -= key.len() + ENTRY_OVERHEAD_BYTES;
-                    }
                 }
             }
             self.drop_unneeded();
@@ -223,8 +210,9 @@ fn tombstone(mut columns: Row, key: &[usize]) -> ResultRow {
 mod tests {
     use super::*;
     use crate::batch::BatchBuilder;
-    use crate::executor::MEMORY_LIMIT;
+    use crate::budget::MemoryBudget;
     use crate::parser::syntax::SourceKind;
+    use crate::rules::Collation;
     use crate::standard::{Node, Operation};
     use crate::types::SqlType;
 
@@ -241,7 +229,11 @@ mod tests {
             mode: QueryMode::OneTime,
             nodes: vec![node],
             selected: 1,
-            order: vec![SortKey { column: 1, is_descending: true }],
+            order: vec![SortKey {
+                column: 1,
+                is_descending: true,
+                collation: Collation::CodePoint,
+            }],
             offset,
             limit,
             window: None,
@@ -260,18 +252,26 @@ mod tests {
         all
     }
 
+    fn memory(limit: usize) -> Reservation {
+        MemoryBudget::new(limit, "full".to_owned(), None).reserve()
+    }
+
     /// Adds numbers with their weights.
     fn add(
         collector: &mut Collector,
         rows: impl IntoIterator<Item = (i64, i64)>,
     ) -> Vec<ResultRow> {
+        capture(|output| collector.add(&batch(rows), output))
+    }
+
+    fn batch(rows: impl IntoIterator<Item = (i64, i64)>) -> Batch {
         let mut builder = BatchBuilder::new(&sorted(0, None).result().columns);
         for (number, weight) in rows {
             builder.push(Datum::Bigint(number));
             builder.push(Datum::Bigint(-number));
             builder.end_row(weight, 0);
         }
-        capture(|output| collector.add(&builder.finish(), output))
+        builder.finish()
     }
 
     fn rows(numbers: &[i64]) -> Vec<ResultRow> {
@@ -282,7 +282,7 @@ mod tests {
     #[test]
     fn unsorted_rows_pass_through_until_the_limit() {
         let plan = Plan { order: Vec::new(), ..sorted(2, Some(3002)) };
-        let mut collector = Collector::new(&plan, false, 0);
+        let mut collector = Collector::new(&plan, memory(0));
         assert_eq!(add(&mut collector, [(9, 1), (8, 2), (7, 1)]), rows(&[8, 7]));
         assert!(!collector.has_reached_limit());
         assert_eq!(add(&mut collector, [(6, i64::MAX), (5, 1)]), rows(&[6; 3000]));
@@ -292,29 +292,20 @@ mod tests {
     #[test]
     fn only_the_rows_up_to_the_limit_count_toward_the_memory_limit() {
         let input = || (0..1000).map(|number| ((number * 37 + 500) % 1000, 2));
-        let mut limited = Collector::new(&sorted(1, Some(4)), false, 400);
+        let mut limited = Collector::new(&sorted(1, Some(4)), memory(400));
         assert_eq!(add(&mut limited, input()), []);
-        limited.check_memory(0).unwrap();
-        assert!(limited.check_memory(300).is_err());
         assert_eq!(capture(|output| limited.finish(output)), rows(&[0, 1, 1, 2]));
 
-        let mut unlimited = Collector::new(&sorted(0, None), false, 400);
-        add(&mut unlimited, input());
-        assert!(unlimited.check_memory(0).unwrap_err().message().contains(MEMORY_LIMIT));
-    }
-
-    #[test]
-    fn retraction_moves_a_later_row_up() {
-        let mut collector = Collector::new(&sorted(0, Some(2)), true, usize::MAX);
-        assert_eq!(add(&mut collector, [(1, 2), (2, 1), (4, 1), (3, 1), (1, -1), (2, -1)]), []);
-        assert_eq!(capture(|output| collector.finish(output)), rows(&[1, 3]));
+        let mut unlimited = Collector::new(&sorted(0, None), memory(400));
+        let error = unlimited.add(&batch(input()), &mut |_| Ok(())).unwrap_err();
+        assert_eq!(error.message(), "full");
     }
 
     #[test]
     fn tombstone_of_a_push_query_has_only_its_key() {
         let plan = Plan { mode: QueryMode::Push, selected: 2, ..sorted(0, None) };
         let columns = vec![Datum::Bigint(7), Datum::Null];
-        let sent = add(&mut Collector::new(&plan, true, 0), [(7, -1)]);
+        let sent = add(&mut Collector::new(&plan, memory(0)), [(7, -1)]);
         assert_eq!(sent, [ResultRow { columns, is_tombstone: true }]);
     }
 }

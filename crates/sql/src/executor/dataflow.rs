@@ -30,8 +30,9 @@ pub(super) trait Host {
     /// Adds to the query's number of late rows.
     fn count_late(&mut self, _rows: i64) {}
 
-    /// Called after each batch with its operator's memory. Fails if the query must stop.
-    fn check_limits(&self, _bytes: usize) -> Result<()> {
+    /// Called whenever the memory of a step's operator may have grown, and when it is freed. Fails if
+    /// the query must stop.
+    fn check_limits(&self, _step: StepId, _bytes: usize) -> Result<()> {
         Ok(())
     }
 }
@@ -145,6 +146,16 @@ impl Dataflow {
         self.operators.iter().flatten().map(|operator| operator.memory_bytes()).sum()
     }
 
+    /// Passes the memory of each operator to the host.
+    pub fn check_limits(&self, host: &dyn Host) -> Result<()> {
+        for (id, operator) in self.operators.iter().enumerate() {
+            if let Some(operator) = operator {
+                host.check_limits(id, operator.memory_bytes())?;
+            }
+        }
+        Ok(())
+    }
+
     fn visit_steps(&mut self, flushes: bool, host: &mut dyn Host) -> Result<bool> {
         let plan = Arc::clone(&self.plan);
         let mut has_more = false;
@@ -183,6 +194,7 @@ impl Dataflow {
             }
             if is_end {
                 self.operators[id] = None;
+                host.check_limits(id, 0)?;
             }
             let progress = Progress::lowest(&inputs[..step.followed_inputs().len()]);
             assert!(
@@ -228,7 +240,7 @@ impl StepContext<'_> {
             Action::Run(_) => {
                 let operator = operator.as_mut().expect("no rows follow the end of the input");
                 operator.process(input, batch, &mut context)?;
-                self.host.check_limits(operator.memory_bytes())
+                self.host.check_limits(reader, operator.memory_bytes())
             }
             Action::Union => context.emit(batch),
             Action::Send(shuffle) => self.host.send(*shuffle, batch, known_at),
@@ -305,6 +317,6 @@ impl Context for StepContext<'_> {
     }
 
     fn check_limits(&self, bytes: usize) -> Result<()> {
-        self.host.check_limits(bytes)
+        self.host.check_limits(self.id, bytes)
     }
 }

@@ -4,8 +4,8 @@ use twox_hash::XxHash3_64;
 
 use crate::batch::BatchBuilder;
 use crate::datum::Datum;
-use crate::plan::Columns;
 use crate::standard::plan::Scalar;
+use crate::types::Columns;
 
 /// Returns the task for a key that `Batch::write_key` encoded. Stored state depends on this hash.
 pub(super) fn partition_for(key: &[u8], partitions: i32) -> i32 {

@@ -4,11 +4,11 @@ use std::fmt;
 
 use super::physical::{Action, PhysicalPlan, Stage, StepId, StepState};
 use crate::parser::syntax::{JoinType, SourceKind, WindowKind};
-use crate::plan::Columns;
 use crate::standard::plan::{
     Aggregate, Frame, Join, JoinOutput, Node, Operation, Over, OverCall, Plan, Rank, Scalar,
     SortKey, TimeBounds, Windowing,
 };
+use crate::types::Columns;
 
 impl PhysicalPlan {
     /// Returns the numbers, formats, column types and partitioning of all that the query stores or
@@ -98,6 +98,7 @@ pub(super) fn state_format(node: &Node) -> String {
         Operation::Over(Over { partition, time, .. }) => {
             format!("over {partition:?} {}", time.column)
         }
+        Operation::Analytic(analytic) => format!("analytic {:?}", analytic.partition),
         _ => unreachable!("the operation has no state"),
     }
 }
@@ -141,6 +142,12 @@ pub(super) fn describe(plan: &Plan, node: &Node) -> String {
             )
         }
         Operation::Over(over) => describe_over(over, input(0)),
+        Operation::Analytic(analytic) => format!(
+            "Compute {} for each {} by {}",
+            list(analytic.calls.iter().map(|call| &call.text)),
+            column_names(input(0), &analytic.partition),
+            describe_order(&analytic.order, input(0)),
+        ),
     }
 }
 
@@ -227,14 +234,21 @@ fn describe_join(join: &Join, name: &str, left: &Columns, right: &Columns) -> St
         .map(|(one, other)| format!("{} = {}", left[*one].0, right[*other].0))
         .chain(join.condition.iter().map(|condition| condition.text.clone()))
         .collect();
+    if terms.is_empty() {
+        return format!("{kind} {name} of all pairs");
+    }
     format!("{kind} {name} on {}", terms.join(" AND "))
 }
 
-fn describe_rank(rank: &Rank, input: &Columns) -> String {
+fn describe_order(order: &[SortKey], input: &Columns) -> String {
     let sort_key = |key: &SortKey| {
         format!("{}{}", input[key.column].0, if key.is_descending { " DESC" } else { "" })
     };
-    let order = list(rank.order.iter().map(sort_key));
+    list(order.iter().map(sort_key))
+}
+
+fn describe_rank(rank: &Rank, input: &Columns) -> String {
+    let order = describe_order(&rank.order, input);
     let partition = column_names(input, &rank.partition);
     match rank.limit {
         usize::MAX => format!("Number the rows of each {partition} by {order}"),

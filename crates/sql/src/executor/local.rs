@@ -8,18 +8,19 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::dataflow::{Dataflow, Host};
 use super::operator::State;
-use super::physical::{Action, PhysicalPlan, Stage};
+use super::physical::{Action, PhysicalPlan, Stage, StepId};
 use super::progress::Progress;
 use super::state::MemoryState;
 use super::topic_input::{TopicInput, report_row};
 use super::{MEMORY_LIMIT, number_setting, reported_late_rows};
 use crate::batch::{Batch, BatchBuilder};
+use crate::budget::{MemoryBudget, Reservation};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::environment::QueryEnvironment;
-use crate::expression::Settings;
-use crate::parser::syntax::{JoinType, SourceKind};
+use crate::expression::{Interrupt, Settings};
+use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
-use crate::standard::plan::{Operation, Plan, QueryMode};
+use crate::standard::plan::{Plan, QueryMode};
 
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
 /// Streams are paused when the rows that wait for a table take this fraction of the memory limit.
@@ -40,7 +41,6 @@ pub struct LocalQuery {
     awaited_topics: BTreeSet<String>,
     dataflow: Dataflow,
     storage: Storage,
-    may_retract: bool,
 }
 
 /// The substitute for a task's store and repartition topics.
@@ -50,10 +50,14 @@ struct Storage {
     waiting: Vec<VecDeque<Waiting>>,
     waiting_bytes: usize,
     memory_limit: usize,
+    /// The memory of each step's operator.
+    operator_memory: Vec<Reservation>,
+    /// The memory of `state` and `waiting`.
+    own_memory: Reservation,
     /// The result's key column, if the result is a push query's table with exactly one.
     only_key: Option<usize>,
     has_future_watermark: bool,
-    is_interrupted: Box<dyn Fn() -> bool + Send>,
+    interrupt: Interrupt,
     reporting: Option<(String, ErrorReporter)>,
 }
 
@@ -69,6 +73,7 @@ impl LocalQuery {
         logical: &Plan,
         environment: &QueryEnvironment,
         settings: &Settings,
+        budget: &Arc<MemoryBudget>,
     ) -> crate::Result<Self> {
         let plan = Arc::new(PhysicalPlan::new(logical, 1, settings)?);
         let is_awaited = plan.leads_to(plan.shuffles.iter().filter_map(|one| one.waits_for));
@@ -86,20 +91,25 @@ impl LocalQuery {
             state: MemoryState::default(),
             waiting: plan.shuffles.iter().map(|_| VecDeque::new()).collect(),
             waiting_bytes: 0,
-            memory_limit: number_setting(settings, MEMORY_LIMIT, DEFAULT_MEMORY_LIMIT)?,
+            memory_limit: budget.limit(),
+            operator_memory: plan.steps.iter().map(|_| budget.reserve()).collect(),
+            own_memory: budget.reserve(),
             only_key: only_key(logical),
             has_future_watermark: false,
-            is_interrupted: Box::new(|| false),
+            interrupt: Arc::new(|| false),
             reporting: environment.reporting.clone(),
         };
         let dataflow = Dataflow::new(Arc::clone(&plan), Stage::Main);
-        let may_retract = may_retract(logical);
-        Ok(Self { plan, inputs, awaited_topics, dataflow, storage, may_retract })
+        Ok(Self { plan, inputs, awaited_topics, dataflow, storage })
     }
 
-    /// Makes the query fail after its current batch once `is_interrupted` returns true.
-    pub fn set_interrupt(&mut self, is_interrupted: Box<dyn Fn() -> bool + Send>) {
-        self.storage.is_interrupted = is_interrupted;
+    /// Makes the query fail after its current batch once `interrupt` returns true.
+    pub fn set_interrupt(&mut self, interrupt: Interrupt) {
+        self.storage.interrupt = interrupt;
+    }
+
+    pub fn interrupt(&self) -> &Interrupt {
+        &self.storage.interrupt
     }
 
     /// Returns the source topics. A topic that is read as both kinds counts as a table.
@@ -145,7 +155,7 @@ impl LocalQuery {
         let input = self.inputs.get_mut(&*first.topic).expect("the query reads the topic");
         let mut host = LocalHost { storage: &mut self.storage, records, output };
         input.read(records, backlog, now, &mut self.dataflow, &mut host)?;
-        self.storage.check_memory(self.dataflow.memory_bytes())
+        self.dataflow.check_limits(&host)
     }
 
     /// Emits everything that a push query can emit, given each partition's backlog. Returns true if
@@ -179,7 +189,7 @@ impl LocalQuery {
             }
             has_more = dataflow.flush(&mut host)?;
         }
-        self.storage.check_memory(dataflow.memory_bytes())?;
+        dataflow.check_limits(&host)?;
         Ok(has_more)
     }
 
@@ -190,7 +200,7 @@ impl LocalQuery {
         }
         let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
         while self.dataflow.advance(&mut host)? {}
-        self.storage.check_memory(self.dataflow.memory_bytes())
+        self.dataflow.check_limits(&host)
     }
 
     /// Emits the remaining rows of a one-time query.
@@ -209,21 +219,6 @@ impl LocalQuery {
         while self.dataflow.advance(&mut host)? {}
         Ok(())
     }
-
-    /// Returns true if a one-time query can retract a row that it has emitted.
-    pub fn may_retract(&self) -> bool {
-        self.may_retract
-    }
-
-    /// Returns the approximate size of the query's state.
-    pub fn memory_bytes(&self) -> usize {
-        self.dataflow.memory_bytes() + self.storage.memory_bytes()
-    }
-
-    /// Returns the value of [`MEMORY_LIMIT`].
-    pub fn memory_limit(&self) -> usize {
-        self.storage.memory_limit
-    }
 }
 
 fn only_key(plan: &Plan) -> Option<usize> {
@@ -234,41 +229,22 @@ fn only_key(plan: &Plan) -> Option<usize> {
     (has_upserts && key.len() == 1 + bounds).then(|| key[0])
 }
 
-/// In a one-time query, only an outer join retracts rows. Scans of tables, aggregates and ranks
-/// emit their final rows at the end of their input.
-fn may_retract(plan: &Plan) -> bool {
-    let mut retracts: Vec<bool> = Vec::new();
-    for node in &plan.nodes {
-        retracts.push(match &node.operation {
-            Operation::Aggregate(_) | Operation::Rank(_) => false,
-            Operation::Join(join) if join.is_stream_table => false,
-            Operation::Join(join) if join.kind != JoinType::Inner => true,
-            _ => node.inputs.iter().any(|input| retracts[*input]),
-        });
-    }
-    retracts.last() == Some(&true)
-}
-
-/// Returns the error for a query that has reached its memory limit.
-pub(crate) fn memory_limit_error(limit: usize) -> Error {
+/// Returns the budget of one query, which is part of `shared`.
+pub(crate) fn query_budget(
+    settings: &Settings,
+    shared: &Arc<MemoryBudget>,
+) -> crate::Result<Arc<MemoryBudget>> {
+    let limit = number_setting(settings, MEMORY_LIMIT, DEFAULT_MEMORY_LIMIT)?;
     let message = format!(
         "The query needs more than {limit} bytes of memory ({MEMORY_LIMIT}). Select fewer rows, \
          raise the limit, or use CREATE TABLE ... AS SELECT, which keeps its state on disk."
     );
-    Error::new(ErrorKind::Streams, message)
+    Ok(MemoryBudget::new(limit, message, Some(Arc::clone(shared))))
 }
 
-impl Storage {
-    fn memory_bytes(&self) -> usize {
-        self.state.memory_bytes() + self.waiting_bytes
-    }
-
-    fn check_memory(&self, operator_bytes: usize) -> Result<()> {
-        if operator_bytes + self.memory_bytes() > self.memory_limit {
-            return Err(memory_limit_error(self.memory_limit));
-        }
-        Ok(())
-    }
+/// Sets the amount of a reservation. Fails if a budget is exceeded.
+pub(super) fn reserve(reservation: &Reservation, bytes: usize) -> Result<()> {
+    reservation.resize(bytes).map_err(|message| Error::new(ErrorKind::Streams, message))
 }
 
 struct LocalHost<'a, 'o> {
@@ -307,10 +283,12 @@ impl Host for LocalHost<'_, '_> {
         report_row(self.storage.reporting.as_ref(), self.records, origin, message);
     }
 
-    fn check_limits(&self, bytes: usize) -> Result<()> {
-        if (self.storage.is_interrupted)() {
+    fn check_limits(&self, step: StepId, bytes: usize) -> Result<()> {
+        let storage = &*self.storage;
+        if (storage.interrupt)() {
             return Err(Error::new(ErrorKind::Streams, "The query was canceled."));
         }
-        self.storage.check_memory(bytes)
+        reserve(&storage.operator_memory[step], bytes)?;
+        reserve(&storage.own_memory, storage.state.memory_bytes() + storage.waiting_bytes)
     }
 }

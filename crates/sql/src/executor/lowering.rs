@@ -18,8 +18,9 @@ use crate::environment::QueryEnvironment;
 use crate::error::{Error, Result};
 use crate::expression::{Settings, TypedExpr};
 use crate::parser::syntax::SourceKind;
-use crate::plan::{Columns, PlannedQuery, Relation, Step};
+use crate::plan::{PlannedQuery, Relation, Step};
 use crate::standard::plan::{Node, Operation, Plan, QueryMode, Scalar, Scan};
+use crate::types::Columns;
 use crate::types::SqlType;
 
 /// A ksqlDB statement as a plan whose result has the value columns, followed by the key columns.

@@ -20,6 +20,7 @@ mod placement;
 mod progress;
 mod read_back;
 pub(crate) mod result;
+mod scan_range;
 mod shuffle;
 mod sink;
 mod sorted_maps;
@@ -37,8 +38,10 @@ use std::str::FromStr;
 
 pub use distribution::ResultPartitioner;
 pub use local::LocalQuery;
+pub(crate) use local::query_budget;
 pub(crate) use lowering::LoweredQuery;
 pub(crate) use physical::PhysicalPlan;
+pub use scan_range::ScanRange;
 pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus, reported_late_rows};
 pub(crate) use topology::{ResultSink, ResultWriter};
 

@@ -10,8 +10,8 @@ use super::operator::OperatorFactory;
 use super::placement::place;
 use crate::error::Result;
 use crate::expression::Settings;
-use crate::plan::Columns;
 use crate::standard::plan::{Plan, Scan};
+use crate::types::Columns;
 
 /// An index into [`PhysicalPlan::steps`].
 pub(super) type StepId = usize;
@@ -131,6 +131,11 @@ impl PhysicalPlan {
     /// Returns true if any operator depends on the watermark.
     pub fn uses_watermark(&self) -> bool {
         self.steps.iter().any(|step| step.uses_watermark)
+    }
+
+    /// Returns true if the watermark can advance without a partition that is idle.
+    pub fn skips_idle_partitions(&self) -> bool {
+        self.uses_watermark() && self.idle_ms >= 0
     }
 
     pub fn result_partitioner(&self) -> ResultPartitioner {

@@ -9,19 +9,20 @@ use super::distribution::{ResultPartitioner, TrackedKey};
 use super::explain::column_names;
 use super::operator::OperatorFactory;
 use super::operators::{
-    aggregate, first_row, interval_join, join, latest, lookup, over, rank, stateless, upserts,
-    window_rank, windows,
+    aggregate, analytic, first_row, hash_join, interval_join, join, latest, lookup, over, rank,
+    stateless, upserts, window_rank, windows,
 };
 use super::physical::{Action, Content, PhysicalPlan, Stage, StepId};
 use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
 use crate::error::{Result, refuse};
 use crate::expression::Settings;
 use crate::parser::syntax::{JoinType, SourceKind};
-use crate::plan::{Columns, TABLE_FIRST};
+use crate::plan::TABLE_FIRST;
 use crate::standard::plan::{
     Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryMode, Rank, Scalar, Scan,
     TimeBounds, Windows,
 };
+use crate::types::Columns;
 
 const DEFAULT_DELAY_MS: i64 = 1000;
 const DEFAULT_IDLE_MS: i64 = 10_000;
@@ -156,6 +157,9 @@ impl<'a> Placement<'a> {
             Operation::Over(spec) => {
                 self.per_partition(node, &spec.partition, |input| over::over(spec, input, node))
             }
+            Operation::Analytic(spec) => self.per_partition(node, &spec.partition, |input| {
+                analytic::analytic(spec, input, node)
+            }),
         }
     }
 
@@ -274,7 +278,10 @@ impl<'a> Placement<'a> {
         // In time order, all results for one time must be emitted before the next time starts.
         let can_resume = self.plan.mode == QueryMode::Persistent && !self.is_time_ordered;
         let budget = can_resume.then_some(join::BUDGET);
-        let operator = join::join(spec, left_node, right_node, node, budget);
+        let operator = match self.plan.mode {
+            QueryMode::OneTime => hash_join::hash_join(spec, left_node, right_node),
+            _ => join::join(spec, left_node, right_node, node, budget),
+        };
         let placed = self.add_stateful(node, operator, &[left.step, right.step]);
         Placed { partitioning: join_partitioning(spec, left_node), ..placed }
     }

@@ -22,10 +22,10 @@ use crate::catalog::{Source, WINDOW_COLUMNS};
 use crate::environment::QueryEnvironment;
 use crate::expression::cast::convert;
 use crate::parser::syntax::{SourceKind, WindowClause, WindowKind};
-use crate::plan::Columns;
 use crate::row::RowValue;
 use crate::standard::Plan;
 use crate::stored::RowSerde;
+use crate::types::Columns;
 use crate::types::SqlType;
 
 /// Name of the store that pull queries read.

@@ -17,6 +17,7 @@ use crate::environment::{
 };
 use crate::formats::codec::CodecRef;
 use crate::parser::syntax::SourceKind;
+use crate::processing_errors::location_of;
 use crate::processing_errors::{ProcessingError, RecordLocation};
 use crate::row::RowValue;
 use crate::standard::plan::Scan;
@@ -273,7 +274,7 @@ pub(super) fn metadata(record: &InputRecord) -> RecordMetadata {
 
 /// Returns a record's location for the processing log.
 pub(super) fn locate(record: &InputRecord) -> RecordLocation {
-    RecordLocation::from_metadata(&metadata(record))
+    location_of(&metadata(record))
 }
 
 fn resize(vectors: &mut [Option<Vector>], rows: usize) {

@@ -91,7 +91,7 @@ fn type_json(kind: &SqlType, name: &str) -> Json {
         SqlType::Integer => json::text("int"),
         SqlType::Bigint => json::text("long"),
         SqlType::Double => json::text("double"),
-        SqlType::String => json::text("string"),
+        SqlType::String | SqlType::Interval => json::text("string"),
         SqlType::Bytes => json::text("bytes"),
         SqlType::Decimal(precision, scale) => Json::object([
             ("type", json::text("bytes")),

@@ -12,6 +12,7 @@ use super::codec::{ADDED_COLUMNS, Codec};
 use super::{DELIMITER, Format, FormatKind, exact};
 use crate::datum::{Datum, Row};
 use crate::error::{Result, refuse};
+use crate::time;
 use crate::types::SqlType;
 
 /// Returns the format's delimiter.
@@ -188,9 +189,14 @@ fn parse(text: &str, kind: &SqlType) -> Option<Datum> {
         }
         SqlType::String => Datum::string(text),
         SqlType::Bytes => Datum::Bytes(STANDARD.decode(text).ok()?.into()),
-        SqlType::Date => Datum::Date(text.parse().ok()?),
-        SqlType::Time => exact::time(text.parse().ok()?)?,
-        SqlType::Timestamp => Datum::Timestamp(text.parse().ok()?),
+        SqlType::Date => Datum::Date(text.parse().ok().or_else(|| time::parse_date(text))?),
+        SqlType::Time => match text.parse() {
+            Ok(number) => exact::time(number)?,
+            Err(_) => Datum::Time(time::parse_time(text)?),
+        },
+        SqlType::Timestamp => {
+            Datum::Timestamp(text.parse().ok().or_else(|| time::parse_timestamp(text))?)
+        }
         _ => return None,
     })
 }

@@ -10,8 +10,9 @@ use ottla_registry::schema::SchemaType;
 
 use super::protobuf::{COLLECTION, LIST_VALUE};
 use crate::error::{Result, refuse};
-use crate::plan::{Columns, PlanVersion};
+use crate::types::Columns;
 use crate::types::SqlType;
+use crate::version::PlanVersion;
 
 /// Name prefix for the fields that represent the branches of a JSON Schema union. It is followed by
 /// the branch index.

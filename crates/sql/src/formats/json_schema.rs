@@ -22,9 +22,9 @@ use super::{Format, SCHEMA_ID, infer};
 use crate::datum::{Datum, Row};
 use crate::error::{Error, Result};
 use crate::json::{self, Json};
-use crate::plan::PlanVersion;
 use crate::schemas::{NO_SCHEMA, RegisteredSchema, Schemas, find, missing_schema_error};
 use crate::types::SqlType;
+use crate::version::PlanVersion;
 
 /// Codec for the `JSON_SR` format.
 pub struct JsonSchemaCodec {
@@ -194,7 +194,7 @@ fn type_schema(kind: &SqlType) -> Json {
         SqlType::Integer => simple("integer", "int32"),
         SqlType::Bigint => simple("integer", "int64"),
         SqlType::Double => simple("number", "float64"),
-        SqlType::String => simple("string", "string"),
+        SqlType::String | SqlType::Interval => simple("string", "string"),
         SqlType::Bytes => simple("string", "bytes"),
         SqlType::Date => logical("integer", "int32", "Date"),
         SqlType::Time => logical("integer", "int32", "Time"),

@@ -1,6 +1,7 @@
 //! The `JSON` format.
 
 mod flat;
+mod inferred;
 mod scanner;
 mod writer;
 
@@ -17,6 +18,8 @@ use ottla_registry::decoding::Budget;
 use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
 use self::flat::FlatReader;
+pub(crate) use self::inferred::InferredJsonCodec;
+pub use self::inferred::reported_unknown_field;
 use self::writer::{member_prefixes, write_members, write_value};
 use super::codec::Codec;
 use super::exact;
@@ -229,7 +232,7 @@ fn value_to_json(value: &Datum) -> Json {
         Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => Json::Number(value.to_string()),
         Datum::Date(number) | Datum::Time(number) => Json::Number(number.to_string()),
         Datum::Timestamp(number) => Json::Number(number.to_string()),
-        Datum::String(_) | Datum::Bytes(_) => Json::String(value.to_string()),
+        Datum::String(_) | Datum::Bytes(_) | Datum::Interval(_) => Json::String(value.to_string()),
         Datum::Array(elements) => Json::Array(elements.iter().map(value_to_json).collect()),
         Datum::Map(entries) => Json::Object(
             entries.iter().map(|(key, value)| (key.to_string(), value_to_json(value))).collect(),
@@ -320,10 +323,11 @@ impl<'a> Reader<'a> {
 
     /// Returns a value for each branch of a union, which is null unless the branch holds `value`.
     fn union(&mut self, value: &Json, fields: &[(String, SqlType)]) -> Result<Vec<Datum>, String> {
-        let branches: Vec<&SqlType> = fields.iter().map(|(_, kind)| kind).collect();
+        let branches: Vec<_> = fields.iter().map(|(_, kind)| Branch(kind)).collect();
         let mut selected = select_branches(&branches, value, &mut self.budget)?;
         if self.scales.contains_key(&std::ptr::from_ref(value)) {
-            let decimal = branches.iter().position(|kind| matches!(kind, SqlType::Decimal(..)));
+            let decimal =
+                branches.iter().position(|branch| matches!(branch.0, SqlType::Decimal(..)));
             selected = decimal.map_or(selected, |index| vec![index]);
         }
         if selected.is_empty() {
@@ -332,7 +336,7 @@ impl<'a> Reader<'a> {
         self.budget.spend_values(2 * fields.len())?;
         let mut values = vec![Datum::Null; fields.len()];
         for index in selected {
-            values[index] = self.read(value, branches[index])?;
+            values[index] = self.read(value, branches[index].0)?;
         }
         Ok(values)
     }
@@ -389,30 +393,34 @@ fn mismatch(value: &Json, kind: &SqlType) -> String {
     format!("Can't convert type. value: {value:.100}, expected: {kind}")
 }
 
-impl JsonTarget for &SqlType {
+/// A column's type, as the branch of a union that a JSON value can belong to.
+#[derive(Clone, Copy)]
+struct Branch<'a>(&'a SqlType);
+
+impl JsonTarget for Branch<'_> {
     fn shape(&self) -> JsonShape<'_, Self> {
-        match *self {
+        match self.0 {
             SqlType::Boolean => JsonShape::Boolean,
             SqlType::Integer | SqlType::Bigint => JsonShape::Integer,
             SqlType::Date | SqlType::Time | SqlType::Timestamp => JsonShape::Integer,
             SqlType::Double => JsonShape::Double,
             SqlType::Decimal(..) => JsonShape::Decimal,
-            SqlType::String => JsonShape::Text,
+            SqlType::String | SqlType::Interval => JsonShape::Text,
             SqlType::Bytes => JsonShape::Base64,
-            SqlType::Array(element) => JsonShape::Array(&**element),
-            SqlType::Map(_, value) => JsonShape::Map(&**value),
+            SqlType::Array(element) => JsonShape::Array(Self(element)),
+            SqlType::Map(_, value) => JsonShape::Map(Self(value)),
             SqlType::Struct(fields) if are_union_fields(fields) => {
-                JsonShape::Union(fields.iter().map(|(_, kind)| kind).collect())
+                JsonShape::Union(fields.iter().map(|(_, kind)| Self(kind)).collect())
             }
             SqlType::Struct(_) => JsonShape::Record,
         }
     }
 
     fn member(&self, name: &str) -> Option<Self> {
-        let SqlType::Struct(fields) = *self else { return None };
+        let SqlType::Struct(fields) = self.0 else { return None };
         let upper = name.to_uppercase();
         let field = fields.iter().find(|(field, _)| field == name || *field == upper);
-        field.map(|(_, kind)| kind)
+        field.map(|(_, kind)| Self(kind))
     }
 }
 

@@ -104,6 +104,8 @@ pub const SCHEMA_ID: &str = "schemaId";
 pub const NULLABLE: &str = "nullableRepresentation";
 /// Format property: `bytes` are encoded as in releases before 0.3.0.
 pub(crate) const LEGACY_BYTES: &str = "legacyBytes";
+/// Format property: the `JSON` columns were inferred from a sample, so other data is reported.
+pub(crate) const INFERRED: &str = "inferred";
 /// The setting that gives new streams and tables the [`Format::has_legacy_bytes`] encoding.
 pub const AVRO_LEGACY_BYTES: &str = "ksql.avro.legacy.bytes";
 

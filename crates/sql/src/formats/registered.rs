@@ -16,9 +16,9 @@ use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, exact, json_schema, protobuf};
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::plan::PlanVersion;
 use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
 use crate::types::{Column, SqlType, column_list};
+use crate::version::PlanVersion;
 
 /// Maximum scale of a decoded decimal.
 const SCALE_MAX: u32 = 20_000;

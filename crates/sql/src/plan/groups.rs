@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use super::Planner;
 use super::items::ResultColumn;
 use super::names::NameResolver;
-use super::query::{Planner, counts_rows};
+use super::query::counts_rows;
 use super::result::Keys;
 use super::{
     AggregateCall, AggregateStep, Partitioning, PlanVersion, REPARTITION_WINDOWS, Relation, Step,
@@ -289,14 +290,20 @@ impl Planner<'_> {
             })
             .collect();
         let texts: Vec<_> = internal.iter().map(Expr::to_string).collect();
-        let chosen =
-            self.functions.resolve_aggregate(name, &kinds, &constants, &texts, self.settings)?;
+        let chosen = self.functions.resolve_aggregate(
+            name,
+            &kinds,
+            &constants,
+            &texts,
+            self.settings,
+            self.rules,
+        )?;
         let arguments = typed
             .into_iter()
             .take(chosen.columns)
             .zip(chosen.conversions)
             .map(|(argument, kind)| match kind {
-                Some(kind) if argument.kind.is_some() => argument.cast_to(kind),
+                Some(kind) if argument.kind.is_some() => argument.cast_to(kind, self.rules),
                 _ => argument,
             })
             .collect();

@@ -60,7 +60,7 @@ pub(super) fn expand(
     let mut generator = NameGenerator::new(names);
     let mut expanded: Vec<ResultColumn> = Vec::new();
     for item in items {
-        match item {
+        match item.reinterpreted(names).as_ref().unwrap_or(item) {
             SelectItem::Star(source, _) => {
                 if let Some(source) = source
                     && !names.sources.iter().any(|aliased| aliased.alias == *source)

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
+use super::Planner;
 use super::names::{AliasedSource, NameResolver};
 use super::partitioning::Copartitioned;
-use super::query::Planner;
 use super::result::Keys;
 use super::{Partitioning, PlanVersion, Relation, Step, TABLE_FIRST};
 use crate::catalog::{KeyWindow, Source};
@@ -321,9 +321,7 @@ impl Planner<'_> {
         // The left side may have any partitioning: a response goes to the partition that subscribed.
         let (subscriptions, name) = match version {
             PlanVersion::V1 => (Partitioning::Internal, None),
-            PlanVersion::V2 | PlanVersion::V3 | PlanVersion::Standard => {
-                (right.partitioning.clone(), Some("Join"))
-            }
+            PlanVersion::V2 | PlanVersion::V3 => (right.partitioning.clone(), Some("Join")),
         };
         let columns = left.columns.iter().chain(&right.columns).cloned().collect();
         let relation = Relation { columns, ..left.clone() };

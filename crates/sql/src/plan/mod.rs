@@ -20,40 +20,15 @@ use crate::catalog::{KeyWindow, Source};
 use crate::datum::Datum;
 use crate::expression::TypedExpr;
 use crate::formats::Format;
-use crate::functions::FunctionBody;
 use crate::functions::aggregate::Fold;
 use crate::parser::syntax::{JoinType, Query, SourceKind, WindowClause, Within};
-use crate::types::{Column, SqlType};
+use crate::planner::{Planner, TableFunctionCall};
+use crate::types::{Column, Columns};
+use crate::version::PlanVersion;
 
 pub use partitioning::{Partitioning, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
-pub use query::Planner;
 pub(crate) use query::Target;
 pub(crate) use shape::QueryShape;
-
-/// A row's column names and types.
-pub type Columns = Vec<(String, SqlType)>;
-
-/// The rules used to plan a statement. A stored statement keeps its version, because its columns
-/// and its query's state depend on it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PlanVersion {
-    /// The rules used by releases before 0.2.0.
-    V1 = 1,
-    /// Every join and aggregation checks the partitioning of its inputs. A Protobuf `oneof` is one column,
-    /// `PARTITION BY NULL` has the key format `NONE`, and `*` includes only the last join's synthetic key.
-    V2 = 2,
-    /// A query's application ID is stored in its plan, and top-level Avro `bytes` have no length prefix.
-    /// Avro and Protobuf convert between strings and bytes with UTF-8.
-    V3 = 3,
-    /// A standard query. No other statement has this version, so that a release without standard
-    /// SQL can read the plans of a service that has never used it.
-    Standard = 4,
-}
-
-impl PlanVersion {
-    /// The version used for new statements other than standard queries.
-    pub const LATEST: Self = Self::V3;
-}
 
 /// The output of a plan step.
 #[derive(Clone)]
@@ -77,26 +52,6 @@ pub struct Relation {
 pub struct AggregateCall {
     pub fold: Arc<dyn Fold>,
     pub arguments: Vec<TypedExpr>,
-}
-
-/// A call to a table function.
-#[derive(Clone)]
-pub struct TableFunctionCall {
-    pub arguments: Vec<TypedExpr>,
-    pub body: FunctionBody,
-}
-
-impl TableFunctionCall {
-    /// Returns a value for each output row. There are none if an argument is null or the call fails.
-    pub(crate) fn apply(&self, arguments: &[Datum]) -> Arc<[Datum]> {
-        if arguments.iter().any(Datum::is_null) {
-            return Arc::default();
-        }
-        match (self.body)(arguments) {
-            Ok(Datum::Array(elements)) => elements,
-            _ => Arc::default(),
-        }
-    }
 }
 
 /// A step in a query plan.

@@ -7,6 +7,7 @@ use ottla_java::similar::nearest;
 use super::{Columns, PlanVersion};
 use crate::catalog::{ROW_COLUMNS, Source, WINDOW_COLUMNS};
 use crate::error::{Error, Result, refuse};
+use crate::parser::Names;
 use crate::parser::syntax::{Expr, Location};
 
 /// A query's source and its alias.
@@ -32,6 +33,16 @@ pub(super) struct NameResolver {
     /// Whether the result goes to a client. Such a query may select system columns without an
     /// alias.
     pub is_for_client: bool,
+}
+
+impl Names for NameResolver {
+    fn has_column(&self, name: &str) -> bool {
+        self.sources.iter().flat_map(|aliased| &aliased.columns).any(|(column, _)| column == name)
+    }
+
+    fn has_source(&self, alias: &str) -> bool {
+        self.sources.iter().any(|aliased| aliased.alias == alias)
+    }
 }
 
 impl NameResolver {
@@ -101,8 +112,17 @@ impl NameResolver {
         }
     }
 
+    /// Gives unknown names their standard meanings.
+    fn reinterpret(&self, expression: &Expr) -> Expr {
+        let Ok(replaced) = expression.replace::<std::convert::Infallible>(&mut |part| {
+            Ok(part.reinterpreted(self).map(|other| self.reinterpret(&other)))
+        });
+        replaced
+    }
+
     /// Qualifies every column in an expression with its source. `clause` is used in error messages.
     pub fn qualify(&self, expression: &Expr, clause: &str) -> Result<Expr> {
+        let expression = &self.reinterpret(expression);
         let mut unknown = None;
         expression.visit(&mut |part| {
             if let Expr::Column(Some(alias), ..) = part

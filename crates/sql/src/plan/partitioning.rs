@@ -255,6 +255,30 @@ impl Relation {
         topics
     }
 
+    /// Returns the source topics whose records a join reads in the partitions that their producers
+    /// chose.
+    pub(crate) fn directly_joined_topics(&self) -> Vec<&str> {
+        let inputs = self.step.inputs().into_iter();
+        let mut topics: Vec<_> = inputs.flat_map(Self::directly_joined_topics).collect();
+        match &*self.step {
+            Step::Join { .. } => topics.extend(self.topics(false)),
+            Step::ForeignKeyJoin { right, .. } => topics.extend(right.topics(false)),
+            _ => {}
+        }
+        topics
+    }
+
+    /// Returns true if a stream looks up rows in a table.
+    pub(crate) fn looks_up_table(&self) -> bool {
+        if let Step::Join { left, right, .. } = &*self.step
+            && left.kind == SourceKind::Stream
+            && right.kind == SourceKind::Table
+        {
+            return true;
+        }
+        self.step.inputs().into_iter().any(Self::looks_up_table)
+    }
+
     /// Returns true if a stream looks up rows in a table that passes through a repartition topic.
     pub(crate) fn looks_up_repartitioned_table(&self) -> bool {
         if let Step::Join { left, right, .. } = &*self.step

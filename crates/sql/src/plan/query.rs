@@ -1,33 +1,19 @@
 //! The planner's entry point, which plans a whole query.
 
-use std::sync::Arc;
-
-use ottla_java::similar::nearest;
-
 use super::groups::PlannedAggregation;
 use super::items::{ResultColumn, expand};
 use super::joins::{check_formats, check_shared_topics};
 use super::names::{AliasedSource, NameResolver};
 use super::result::{Keys, check_names};
-use super::{Columns, PlanVersion, PlannedQuery, Relation, Step, TableFunctionCall};
-use crate::catalog::{Catalog, Source, is_reserved};
+use super::{PlanVersion, PlannedQuery, Planner, Relation, Step, TableFunctionCall};
+use crate::catalog::is_reserved;
 use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::expression::{Compiler, Settings, TypedExpr};
+use crate::expression::TypedExpr;
 use crate::formats::FormatKind;
-use crate::functions::FunctionRegistry;
 use crate::parser::syntax::{Emit, Expr, FromSource, Query, SelectItem, SourceKind};
+use crate::planner::syntax_refusal;
 use crate::types::{Column, ColumnRole, SqlType};
-
-/// Validates queries and builds their plans.
-pub struct Planner<'p> {
-    /// Streams and tables.
-    pub catalog: &'p Catalog,
-    /// Function registry.
-    pub functions: &'p FunctionRegistry,
-    /// Session settings.
-    pub settings: &'p Settings,
-}
 
 /// The stream or table that a persistent query writes to.
 #[derive(Clone, Copy)]
@@ -94,20 +80,6 @@ fn key_name(index: usize) -> String {
 }
 
 impl Planner<'_> {
-    pub(crate) fn compile(&self, columns: &Columns, expression: &Expr) -> Result<TypedExpr> {
-        Compiler::new(columns, self.functions, self.settings).compile(expression)
-    }
-
-    /// Looks up a stream or table.
-    pub(crate) fn find_source(&self, name: &str) -> Result<&Arc<Source>> {
-        self.catalog.sources.get(name).ok_or_else(|| {
-            let names = self.catalog.sources.keys().map(String::as_str);
-            let hint =
-                nearest(name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
-            Error::new(format!("{name} does not exist.{}", hint.unwrap_or_default()))
-        })
-    }
-
     fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
         let source = self.find_source(&from.name)?;
         let columns = source.row_columns();
@@ -201,7 +173,7 @@ impl Planner<'_> {
 
     fn plan_steps(&self, query: &Query, target: Option<Target<'_>>) -> Result<PlannedQuery> {
         if query.has_standard_syntax() {
-            return Err(crate::standard::syntax_refusal(query));
+            return Err(syntax_refusal(query));
         }
         let sink = target.map(|target| target.name);
         let time = target.and_then(|target| target.timestamp_column);
@@ -468,7 +440,7 @@ impl Planner<'_> {
                 .into_iter()
                 .zip(function.arguments)
                 .map(|(argument, kind)| match kind {
-                    Some(kind) if argument.kind.is_some() => argument.cast_to(kind),
+                    Some(kind) if argument.kind.is_some() => argument.cast_to(kind, self.rules),
                     _ => argument,
                 })
                 .collect();

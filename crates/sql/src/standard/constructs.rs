@@ -5,12 +5,12 @@ use super::plan::{Operation, Plan, QueryMode};
 use super::plan_query;
 use crate::catalog::Source;
 use crate::parser::syntax::{Comparison, Expr, JoinClause, JoinType, Query, SourceKind};
-use crate::plan::Planner;
+use crate::planner::Planner;
 
 /// The aggregate functions of standard SQL.
 pub(super) const STANDARD_AGGREGATES: [&str; 5] = ["COUNT", "SUM", "AVG", "MIN", "MAX"];
 
-/// Returns true if the standard planner decides on a query that ksqlDB rejects.
+/// Returns true if the standard planner decides on a continuous query that ksqlDB rejects.
 ///
 /// It always decides on a construct that ksqlDB lacks. For a join or an aggregate of a form that
 /// both dialects have, it decides only if it accepts the query, so that a mistake keeps ksqlDB's
@@ -27,9 +27,6 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
     let has_aggregate = calls(query, |name| planner.functions.is_aggregate(name));
     let is_join = !query.joins.is_empty();
     let is_grouped = query.group_by.is_some();
-    if mode == QueryMode::OneTime {
-        return is_join || is_grouped || has_aggregate || is_accepted();
-    }
     let Some(sources) = sources else { return false };
     let is_table = sources[0].kind == SourceKind::Table;
     if is_table && sources.iter().any(|source| source.kind == SourceKind::Stream) {

@@ -1,6 +1,6 @@
 //! Inspects and rewrites expressions whose columns are resolved.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 
 use super::graph::ColumnId;
@@ -8,7 +8,8 @@ use crate::datum::Datum;
 use crate::parser::syntax::{Comparison, Expr};
 
 /// Functions that return a different value on each call without arguments.
-const VOLATILE_FUNCTIONS: [&str; 4] = ["RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"];
+const VOLATILE_FUNCTIONS: [&str; 7] =
+    ["CURRENT_DATE", "CURRENT_TIME", "NOW", "RANDOM", "UNIX_DATE", "UNIX_TIMESTAMP", "UUID"];
 
 /// Returns the columns that the expressions read.
 pub(super) fn columns_of<'e>(
@@ -31,6 +32,50 @@ pub(super) fn replace_columns(expression: &Expr, replacement: impl Fn(ColumnId) 
         _ => Ok(None),
     });
     replaced
+}
+
+/// Returns true if an expression reads one of these columns of an enclosing query.
+pub(super) fn reads_outer(expression: &Expr, columns: &BTreeSet<ColumnId>) -> bool {
+    expression.any(&|part| matches!(part, Expr::Outer(column) if columns.contains(column)))
+}
+
+/// Replaces some columns of an enclosing query with columns of the expression's own query.
+pub(super) fn replace_outer(expression: &Expr, columns: &BTreeMap<ColumnId, ColumnId>) -> Expr {
+    let Ok(replaced) = expression.replace::<Infallible>(&mut |part| match part {
+        Expr::Outer(column) => Ok(columns.get(column).copied().map(Expr::Resolved)),
+        _ => Ok(None),
+    });
+    replaced
+}
+
+pub(super) fn has_subquery(expression: &Expr) -> bool {
+    expression.any(&|part| matches!(part, Expr::Subquery(_)))
+}
+
+/// Returns the equalities and other terms that every alternative of an `OR` requires.
+pub(super) fn implied_terms(condition: &Expr) -> Vec<Expr> {
+    /// The terms of the first alternative are compared with all other terms.
+    const CANDIDATES_MAX: usize = 32;
+    if !matches!(condition, Expr::Or(..))
+        || has_subquery(condition)
+        || volatile_function(condition).is_some()
+    {
+        return Vec::new();
+    }
+    let mut common: Option<Vec<Expr>> = None;
+    let mut pending = vec![condition];
+    while let Some(next) = pending.pop() {
+        if let Expr::Or(left, right) = next {
+            pending.extend([&**right, left]);
+            continue;
+        }
+        let terms = conjuncts(replace_columns(next, Expr::Resolved));
+        match &mut common {
+            Some(common) => common.retain(|term| terms.iter().any(|other| is_same(term, other))),
+            None => common = Some(terms.into_iter().take(CANDIDATES_MAX).collect()),
+        }
+    }
+    common.unwrap_or_default()
 }
 
 /// Returns the first result of `matcher` for any subexpression.

@@ -3,21 +3,24 @@
 //! A column has one ID in the whole query, which it keeps when it is selected or renamed. No
 //! relation merely drops columns, so a key stays available even if a subquery does not select it.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::sync::Arc;
 
 use super::expressions::{columns_of, replace_columns, volatile_function};
 use super::plan::{
-    Aggregate, JoinOutput, Over, QueryMode, Rank, Scalar, TimeBounds, TimeColumn, Windows,
+    Aggregate, Analytic, JoinOutput, Over, QueryMode, Rank, Scalar, TimeBounds, TimeColumn, Windows,
 };
 use super::{error_at, unsupported};
 use crate::catalog::Source;
+use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
-use crate::expression::Compiler;
 use crate::expression::memory::MemoryLimit;
 use crate::functions::FunctionBody;
 use crate::parser::syntax::{Expr, JoinType, Location, SourceKind, Within};
-use crate::plan::{Columns, Planner};
+use crate::planner::Planner;
+use crate::types::Columns;
 use crate::types::SqlType;
 
 /// Maximum number of relations, both in the graph and with every use of a `WITH` name expanded.
@@ -31,6 +34,10 @@ const TYPE_DEPTH_MAX: usize = 100;
 /// Maximum precision of a computed decimal. Each subquery can double it.
 const PRECISION_MAX: u32 = 10_000;
 
+/// Maximum number of operators, operands and columns that are compiled for a one-time query,
+/// counting each time that planning checks an expression.
+const COMPILED_TERMS_MAX: usize = 5_000_000;
+
 /// An index into [`Graph::columns`].
 pub(super) type ColumnId = usize;
 /// An index into [`Graph::relations`].
@@ -42,6 +49,7 @@ pub(super) struct Graph<'p> {
     pub columns: Vec<Column>,
     /// Inputs precede their readers. Only [`Step::Reference`] shares its input with other readers.
     pub relations: Vec<Relation>,
+    compiled_terms: Cell<usize>,
 }
 
 #[derive(Clone)]
@@ -81,10 +89,11 @@ pub(super) struct Relation {
     pub window: Option<[ColumnId; 2]>,
     pub location: Location,
     /// The number of relations that this one depends on, counting each use of a shared one.
-    size: usize,
+    pub size: usize,
 }
 
 /// An operation. The plan's types hold column IDs here, instead of indexes.
+#[derive(Clone)]
 pub(super) enum Step {
     /// A source, with an ID for each of its row columns.
     Scan(Arc<Source>, Vec<ColumnId>),
@@ -122,8 +131,14 @@ pub(super) enum Step {
         over: Over,
         results: Vec<ColumnId>,
     },
+    /// `results` has a column for each call.
+    Analytic {
+        analytic: Analytic,
+        results: Vec<ColumnId>,
+    },
 }
 
+#[derive(Clone)]
 pub(super) struct TableFunction {
     pub arguments: Vec<Expr>,
     pub body: FunctionBody,
@@ -148,6 +163,39 @@ pub(super) struct JoinStep {
     pub selected: Vec<ColumnId>,
 }
 
+impl JoinStep {
+    pub fn new(kind: JoinType, output: JoinOutput, conditions: Vec<Expr>) -> Self {
+        Self {
+            kind,
+            output,
+            name: "JOIN",
+            method: JoinMethod::Changes,
+            within: None,
+            equalities: Vec::new(),
+            equality_terms: Vec::new(),
+            conditions,
+            selected: Vec::new(),
+        }
+    }
+
+    /// Creates a semi join or an anti join.
+    pub fn test(output: JoinOutput, conditions: Vec<Expr>) -> Self {
+        let kind = if output == JoinOutput::Matched { JoinType::Inner } else { JoinType::Left };
+        Self::new(kind, output, conditions)
+    }
+
+    /// Also requires pairs of columns to be equal or both NULL. Each pair has one type.
+    pub fn with_identical(mut self, pairs: Vec<[ColumnId; 2]>) -> Self {
+        let operand = |column| Operand { column, converted: column, is_constant: false };
+        self.equalities.extend(pairs.into_iter().map(|[left, right]| Equality {
+            left: operand(left),
+            right: operand(right),
+            matches_null: true,
+        }));
+        self
+    }
+}
+
 /// How a join treats its inputs, which `kinds` decides.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum JoinMethod {
@@ -164,6 +212,8 @@ pub(super) enum JoinMethod {
 pub(super) struct Equality {
     pub left: Operand,
     pub right: Operand,
+    /// Whether NULL equals NULL, which only a one-time query needs.
+    pub matches_null: bool,
 }
 
 impl Equality {
@@ -193,9 +243,30 @@ impl Step {
             _ => Vec::new(),
         }
     }
+
+    pub fn expressions_mut(&mut self) -> Vec<&mut Expr> {
+        match self {
+            Self::Compute(values) => values.values_mut().collect(),
+            Self::TableFunctions(calls) => {
+                calls.iter_mut().flat_map(|call| &mut call.arguments).collect()
+            }
+            Self::Join(join) => join.conditions.iter_mut().collect(),
+            _ => Vec::new(),
+        }
+    }
 }
 
-impl Graph<'_> {
+impl<'p> Graph<'p> {
+    pub fn new(planner: &'p Planner<'p>, mode: QueryMode) -> Self {
+        Self {
+            planner,
+            mode,
+            columns: Vec::new(),
+            relations: Vec::new(),
+            compiled_terms: Cell::new(0),
+        }
+    }
+
     pub fn is_continuous(&self) -> bool {
         self.mode != QueryMode::OneTime
     }
@@ -240,7 +311,9 @@ impl Graph<'_> {
                 self.relations[inputs[0]].columns.clone()
             }
             Step::Windows { bounds, .. } => inherited.chain(*bounds).collect(),
-            Step::Over { results, .. } => inherited.chain(results.iter().copied()).collect(),
+            Step::Over { results, .. } | Step::Analytic { results, .. } => {
+                inherited.chain(results.iter().copied()).collect()
+            }
             Step::SingleRow | Step::Join(_) => inherited.collect(),
             Step::Rank { number, .. } => inherited.chain([*number]).collect(),
         };
@@ -267,6 +340,21 @@ impl Graph<'_> {
             }
         }
         reached.into_iter().collect()
+    }
+
+    /// Returns the columns of enclosing queries that a relation or its inputs read.
+    pub fn outer_columns(&self, result: RelationId) -> BTreeSet<ColumnId> {
+        let mut columns = BTreeSet::new();
+        for relation in self.reachable_from(result).into_iter().map(|id| &self.relations[id]) {
+            for expression in relation.step.expressions().into_iter().chain(&relation.filters) {
+                expression.visit(&mut |part| {
+                    if let Expr::Outer(column) = part {
+                        columns.insert(*column);
+                    }
+                });
+            }
+        }
+        columns
     }
 
     /// Returns those of `relations` that read `input`.
@@ -300,15 +388,29 @@ impl Graph<'_> {
     ) -> Result<Scalar> {
         let named =
             replace_columns(expression, |id| Expr::column(&columns[index_of(layout, id)].0));
-        let mut compiler = Compiler::new(columns, self.planner.functions, self.planner.settings);
+        named.visit(&mut |_| self.compiled_terms.update(|count| count + 1 + layout.len() / 16));
+        if self.compiled_terms.get() > COMPILED_TERMS_MAX && self.mode != QueryMode::Persistent {
+            refuse!("The query is too complex to plan. Split it into several statements.");
+        }
+        let mut compiler = self.planner.compiler(columns);
         compiler.memory_limit = MemoryLimit::STANDARD;
         Ok(Scalar { typed: compiler.compile(&named)?, text: self.text(expression) })
     }
 
     /// Checks an expression and returns its type, which is `None` for an untyped NULL.
     pub fn type_of(&self, expression: &Expr) -> Result<Option<SqlType>> {
-        let layout: Vec<_> = columns_of([expression]).into_iter().collect();
-        let kind = self.compile(expression, &layout, &self.describe(&layout))?.typed.kind;
+        // A subquery or an outer column is not part of any layout yet, and only its type matters.
+        let Ok(typed) = expression.replace::<Infallible>(&mut |part| {
+            Ok(match part {
+                Expr::Outer(column) => Some(Expr::Resolved(*column)),
+                Expr::Subquery(subquery) => subquery.bound.as_ref().map(|(_, kind)| {
+                    Expr::Cast(Box::new(Expr::Literal(Datum::Null)), kind.clone())
+                }),
+                _ => None,
+            })
+        });
+        let layout: Vec<_> = columns_of([&typed]).into_iter().collect();
+        let kind = self.compile(&typed, &layout, &self.describe(&layout))?.typed.kind;
         if kind.as_ref().is_some_and(is_too_large) {
             refuse!(
                 "The type of {} is too large. It may have {TYPE_PARTS_MAX} fields, {TYPE_DEPTH_MAX} \
@@ -327,7 +429,11 @@ impl Graph<'_> {
     /// Replaces an expression's columns with their labels, for printing.
     pub fn labeled(&self, expression: &Expr) -> Expr {
         // A label can be the text of an expression, and a variable is printed without quotes.
-        replace_columns(expression, |id| Expr::Variable(self.name(id)))
+        let Ok(labeled) = expression.replace::<Infallible>(&mut |part| match part {
+            Expr::Resolved(id) | Expr::Outer(id) => Ok(Some(Expr::Variable(self.name(*id)))),
+            _ => Ok(None),
+        });
+        labeled
     }
 
     /// Formats a column for messages and `EXPLAIN`.
@@ -337,23 +443,19 @@ impl Graph<'_> {
     }
 
     /// Rejects volatile functions whose values would have to be computed again to retract a row.
-    /// The result of a continuous query is exempt, because its rows are deleted by key.
+    /// The result is exempt, because its rows are deleted by key.
     pub fn check_volatile_functions(&self, relations: &[RelationId]) -> Result<()> {
         for id in relations {
             let relation = &self.relations[*id];
             let is_final_projection = relations.last() == Some(id)
                 && matches!(relation.step, Step::Compute(_))
                 && relation.filters.is_empty();
-            if !relation.retracts || is_final_projection && self.is_continuous() {
+            if !relation.retracts || is_final_projection {
                 continue;
             }
             let mut expressions = relation.step.expressions().into_iter().chain(&relation.filters);
             let Some(name) = expressions.find_map(volatile_function) else { continue };
-            let hint = if self.is_continuous() {
-                "Over a table, use it only for a non-key column of the outermost SELECT."
-            } else {
-                "Call it in a subquery, before the outer join, ROW_NUMBER or LIMIT."
-            };
+            let hint = "Over a table, use it only for a non-key column of the outermost SELECT.";
             return unsupported(
                 relation.location,
                 &format!("{name}() over rows that can change"),

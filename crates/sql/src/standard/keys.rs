@@ -98,7 +98,9 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
             Step::Scan(source, columns) => {
                 Keys::default().with_alternatives(source_key(source, columns).into_iter().collect())
             }
-            Step::SingleRow | Step::Union(_) => Keys::default(),
+            // The rows of a one-time query never change, so nothing else needs to identify them.
+            _ if !graph.is_continuous() => Keys::default(),
+            Step::SingleRow | Step::Union(_) | Step::Analytic { .. } => Keys::default(),
             Step::Reference(renamed) => reference_keys(graph, relation, renamed, input(0)),
             Step::TableFunctions(_) if relation.kind == SourceKind::Table => Keys::default(),
             Step::TableFunctions(_) | Step::Windows { .. } => {
@@ -203,7 +205,7 @@ fn join_keys(
     let is_keyless = relation.inputs.iter().zip([left, right]).any(|(input, keys)| {
         graph.relations[*input].kind == SourceKind::Table && keys.alternatives.is_empty()
     });
-    if is_keyless && graph.is_continuous() {
+    if is_keyless {
         return reject_keyless_table(relation.location, "the input of a JOIN");
     }
     let equalities = || join.equalities.iter().filter(|equality| !equality.is_constant());
@@ -218,7 +220,7 @@ fn join_keys(
         key.is_some_and(|key| key.iter().all(|column| keys.position(*column, columns).is_some()))
     };
     let alternatives = match join.kind {
-        JoinType::Inner | JoinType::Left if reads_stream && graph.is_continuous() => {
+        JoinType::Inner | JoinType::Left if reads_stream => {
             vec![equalities().map(|equality| equality.left.column).collect()]
         }
         _ if reads_stream => Vec::new(),

@@ -46,7 +46,7 @@ fn derive_timing(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> R
             timing.times = times.map(|column| (column, Time::new(columns[0], 0))).collect();
         }
         Step::SingleRow => timing.times = [(TIMESTAMP, Time::new(TIMESTAMP, 0))].into(),
-        Step::TableFunctions(_) => {}
+        Step::TableFunctions(_) | Step::Analytic { .. } => {}
         Step::Reference(renamed) => {
             let outputs = renamed.iter().map(|(old, new)| (*new, vec![*old])).collect();
             return Ok(Timing::from_union(&inputs, &outputs));
@@ -89,7 +89,7 @@ fn derive_timing(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> R
             if let Some((bounds, end)) = timing.close_window(&rank.partition) {
                 *window = Some(bounds);
                 *time = Some(end.at(bounds[1]));
-            } else if let [SortKey { column, is_descending: false }] = rank.order[..]
+            } else if let [SortKey { column, is_descending: false, .. }] = rank.order[..]
                 && let Some(first) = timing.complete(column).filter(|_| rank.limit == 1)
             {
                 *time = Some(first.at(column));

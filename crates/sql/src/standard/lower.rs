@@ -19,7 +19,7 @@ use super::result::ResultLayout;
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{Expr, SourceKind};
-use crate::plan::TableFunctionCall;
+use crate::planner::TableFunctionCall;
 
 pub(super) fn lower(
     graph: &Graph<'_>,
@@ -47,6 +47,10 @@ pub(super) fn lower(
     node.key.clone_from(&result.key);
     for ((label, _), name) in node.columns.iter_mut().zip(&result.names) {
         label.clone_from(name);
+    }
+    if !graph.is_continuous() {
+        // Each operator of a one-time query emits only final rows.
+        builder.nodes.iter_mut().for_each(|node| node.kind = SourceKind::Stream);
     }
     Ok(builder.nodes)
 }
@@ -128,6 +132,13 @@ impl PlanBuilder<'_> {
                 self.add(id, Operation::AssignWindows { windows, partition }, vec![node], layout)
             }
             Step::Over { over, results } => self.over(id, over.clone(), results, &inputs[0])?,
+            Step::Analytic { analytic, results } => {
+                let Rows { node, mut layout, .. } = self.narrow(&inputs[0])?;
+                let mut analytic = analytic.clone();
+                to_indexes(analytic.columns_mut(), &layout);
+                layout.extend(results);
+                self.add(id, Operation::Analytic(analytic), vec![node], layout)
+            }
         })
     }
 
@@ -234,7 +245,9 @@ impl PlanBuilder<'_> {
             right = self.project(&right, right.layout.clone())?;
             self.nodes[right.node].key = Some(right_keys.clone());
         }
-        if !has_pairs && !matches!(step.method, JoinMethod::Interval(_)) {
+        // With a condition, the distinct rows are rarely fewer than all rows.
+        let needs_distinct = self.graph.is_continuous() || step.conditions.is_empty();
+        if !has_pairs && needs_distinct && !matches!(step.method, JoinMethod::Interval(_)) {
             right.node = self.distinct_if_stream(right.node);
         }
         let both = [&left.layout[..], &right.layout].concat();
@@ -243,6 +256,7 @@ impl PlanBuilder<'_> {
             output: step.output,
             left_keys,
             right_keys,
+            matches_null: step.equalities.iter().map(|equality| equality.matches_null).collect(),
             condition: self.condition(&step.conditions, &both)?,
             is_stream_table: matches!(step.method, JoinMethod::Lookup(_) | JoinMethod::FinalTable),
         };

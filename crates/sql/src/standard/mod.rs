@@ -1,7 +1,8 @@
 //! The planner for standard SQL. It knows nothing about topics, partitions or state.
 //!
 //! Planning has these steps:
-//! 1. `bind` resolves names and checks types, and builds a `graph` of relations.
+//! 1. `bind` resolves names and checks types, and builds a `graph` of relations. For a one-time
+//!    query, it also orders the joins and decorrelates the subqueries.
 //! 2. `filters` moves conditions toward the sources, and finds the limit of each `ROW_NUMBER`.
 //! 3. `kinds` decides which relations are streams, follows their `time` columns, and chooses the
 //!    operations that wait for the watermark.
@@ -12,7 +13,7 @@
 //! 8. `lower` compiles the expressions and writes the [`Plan`].
 //!
 //! A stored query is planned again at every start, and the layout of its state follows from the
-//! plan. Planning is therefore deterministic, and a change to the plan of an accepted statement
+//! plan. Planning is therefore deterministic, and a change to the plan of a continuous query
 //! needs a new plan version.
 
 mod bind;
@@ -38,10 +39,7 @@ pub use plan::*;
 
 use crate::error::{Error, Result};
 use crate::parser::syntax::{Location, Query, SourceKind, WindowKind};
-use crate::plan::Planner;
-
-/// The setting that enables standard SQL. It is `true` by default.
-pub const ENABLED: &str = "ottla.sql.standard";
+use crate::planner::Planner;
 
 /// Limits the state that one row creates in a persistent query, which has no memory limit.
 const WINDOWS_PER_ROW_MAX: i64 = 10_000;
@@ -80,7 +78,9 @@ fn plan_as(
         query.location,
     )?;
     let needed = prune::prune(&mut graph, &relations, &keys, &result);
-    graph.check_volatile_functions(&relations)?;
+    if graph.is_continuous() {
+        graph.check_volatile_functions(&relations)?;
+    }
     let count = |rows: i64| usize::try_from(rows).unwrap_or(usize::MAX);
     let grace_periods = relations.iter().filter_map(|id| match &graph.relations[*id].step {
         graph::Step::Join(join) => join.within?.grace,
@@ -107,16 +107,6 @@ pub(crate) fn check_windows_per_row(query: &Query) -> Result<()> {
         return unsupported(query.location, &construct, "Increase ADVANCE BY, or reduce SIZE.");
     }
     Ok(())
-}
-
-/// Returns the error for a query with standard syntax when [`ENABLED`] is `false`.
-pub fn syntax_refusal(query: &Query) -> Error {
-    let (construct, Location { line, column }) =
-        query.standard_syntax().unwrap_or(("This query", query.location));
-    Error::parse(format!(
-        "line {line}:{column}: Syntax Error\n{construct} is not part of ksqlDB's dialect. \
-         To use standard SQL, set '{ENABLED}' to 'true'."
-    ))
 }
 
 fn error_at(location: Location, message: impl std::fmt::Display) -> Error {

@@ -5,12 +5,15 @@
 
 use std::sync::Arc;
 
+pub use crate::batch::SortKey;
 use crate::catalog::Source;
 use crate::expression::TypedExpr;
 use crate::functions::aggregate::Fold;
 pub use crate::parser::syntax::Frame;
-use crate::parser::syntax::{JoinType, SourceKind, WindowClause, WindowKind};
-use crate::plan::{Columns, TableFunctionCall};
+use crate::parser::syntax::{JoinType, SourceKind, WindowClause, WindowFrame, WindowKind};
+use crate::planner::TableFunctionCall;
+use crate::rules::Rules;
+use crate::types::Columns;
 
 /// An index into [`Plan::nodes`].
 pub type NodeId = usize;
@@ -68,7 +71,8 @@ pub struct Node {
     pub operation: Operation,
     pub inputs: Vec<NodeId>,
     pub columns: Columns,
-    /// A stream's rows are only added. A table's rows can also be retracted.
+    /// A stream's rows are only added. A table's rows can also be retracted. A one-time query has
+    /// only streams.
     pub kind: SourceKind,
     /// The columns that identify a table's row, or that form a stream's record key. `None` if there
     /// is no key, or if the relation no longer has all its columns. A table with an empty key has
@@ -113,6 +117,7 @@ pub enum Operation {
     /// 1, and its order is the ascending time column.
     FirstRow(Rank, TimeColumn),
     Over(Over),
+    Analytic(Analytic),
 }
 
 impl Operation {
@@ -227,6 +232,69 @@ pub enum OverCall {
     Lag { value: usize, offset: usize, default: Option<usize> },
 }
 
+/// Appends a column for each call, once all rows are known. Only a one-time query has it.
+#[derive(Clone)]
+pub struct Analytic {
+    pub partition: Vec<usize>,
+    /// The distances of a `RANGE` frame apply to the last key.
+    pub order: Vec<SortKey>,
+    pub calls: Vec<AnalyticCall>,
+}
+
+impl Analytic {
+    /// Returns every reference to an input column.
+    pub(super) fn columns_mut(&mut self) -> Vec<&mut usize> {
+        let mut columns: Vec<_> = self.partition.iter_mut().collect();
+        columns.extend(self.order.iter_mut().map(|key| &mut key.column));
+        for call in &mut self.calls {
+            match &mut call.function {
+                AnalyticFunction::Aggregate(call) => {
+                    columns.extend(call.arguments.iter_mut().chain(&mut call.filter))
+                }
+                AnalyticFunction::Shift { value, default, .. } => {
+                    columns.extend(default.iter_mut().chain([value]))
+                }
+                AnalyticFunction::Value { value, .. } => columns.push(value),
+                _ => {}
+            }
+        }
+        columns
+    }
+}
+
+/// A function of a row and the other rows in its partition.
+#[derive(Clone)]
+pub struct AnalyticCall {
+    pub function: AnalyticFunction,
+    pub frame: WindowFrame,
+    /// The call as `EXPLAIN` shows it.
+    pub text: String,
+}
+
+/// The functions that accept `OVER`.
+#[derive(Clone)]
+pub enum AnalyticFunction {
+    Aggregate(AggregateCall),
+    RowNumber,
+    Rank,
+    DenseRank,
+    PercentRank,
+    CumulativeDistribution,
+    /// `NTILE`, with the number of tiles.
+    Tile(usize),
+    /// `LEAD`, or `LAG` if `rows` is negative. See [`OverCall::Lag`].
+    Shift {
+        value: usize,
+        rows: i64,
+        default: Option<usize>,
+    },
+    /// A column of the frame's row at a position that counts from 1, or else of its last row.
+    Value {
+        value: usize,
+        position: Option<usize>,
+    },
+}
+
 /// A call to an aggregate function.
 #[derive(Clone)]
 pub struct AggregateCall {
@@ -236,6 +304,9 @@ pub struct AggregateCall {
     pub fold: Arc<dyn Fold>,
     /// Columns that have the function's parameter types. Empty for `COUNT(*)`.
     pub arguments: Vec<usize>,
+    /// Whether each key of the call's `ORDER BY` is descending. The keys are the last arguments.
+    pub order: Vec<bool>,
+    pub rules: Rules,
     pub is_distinct: bool,
     /// The boolean column that `FILTER (WHERE …)` computes.
     pub filter: Option<usize>,
@@ -254,7 +325,7 @@ pub enum JoinOutput {
     Unmatched,
 }
 
-/// A join with at least one equality.
+/// A join. In a continuous query, it has at least one equality.
 #[derive(Clone)]
 pub struct Join {
     pub kind: JoinType,
@@ -262,6 +333,8 @@ pub struct Join {
     /// The left columns of the equalities. Each has the type of its right counterpart.
     pub left_keys: Vec<usize>,
     pub right_keys: Vec<usize>,
+    /// Whether NULL equals NULL, for each equality. It never does in a continuous query.
+    pub matches_null: Vec<bool>,
     /// The rest of the `ON` clause, over the columns of both inputs.
     pub condition: Option<Scalar>,
     /// Whether this is an inner or left join of a stream with a table. The result is then a stream,
@@ -280,11 +353,4 @@ pub struct Rank {
     pub prefers_later: bool,
     /// Whether the row number is appended as a `BIGINT` column.
     pub has_number: bool,
-}
-
-/// A column to sort by. NULL is the lowest value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct SortKey {
-    pub column: usize,
-    pub is_descending: bool,
 }

@@ -33,6 +33,7 @@ pub(super) fn prune(
                 step => matches!(step, Step::Rank { .. }),
             };
             if needs_key
+                && graph.is_continuous()
                 && graph.relations[input].kind == SourceKind::Table
                 && let Some(key) = keys[input].preferred(graph, &columns)
             {
@@ -84,6 +85,10 @@ fn prune_step(step: &mut Step, mut columns: BTreeSet<ColumnId>) -> BTreeSet<Colu
                     }
                 }
             }
+        }
+        Step::Analytic { analytic, results } => {
+            prune_calls(&mut analytic.calls, results, &columns);
+            columns.extend(analytic.columns_mut().into_iter().map(|column| *column));
         }
         Step::Join(join) => {
             if let JoinMethod::Interval(bounds) = join.method {

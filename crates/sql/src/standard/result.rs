@@ -1,7 +1,7 @@
 //! Lays out a query's result: its selected columns, its key, and the columns that only sort or
 //! identify its rows.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::bind::Selection;
 use super::graph::{ColumnId, Graph, RelationId, Role};
@@ -44,8 +44,11 @@ pub(super) fn lay_out(
     if kind == SourceKind::Table && graph.is_continuous() && selection.partition_by.is_some() {
         return unsupported(location, "PARTITION BY on a table", "Use GROUP BY.");
     }
-    let (names, columns): (Vec<_>, Vec<_>) =
+    let (mut names, columns): (Vec<_>, Vec<_>) =
         selection.visible().map(|field| (field.name.clone(), field.column)).unzip();
+    if !graph.is_continuous() {
+        number_repeated_names(&mut names);
+    }
     let mut result = ResultLayout {
         relation: selection.relation,
         selected: columns.len(),
@@ -73,6 +76,25 @@ pub(super) fn lay_out(
     };
     result.check_columns(graph, location)?;
     Ok(result)
+}
+
+/// Appends `_1`, `_2` and so on to repeated names, because clients identify columns by name.
+fn number_repeated_names(names: &mut [String]) {
+    let mut taken: BTreeSet<_> = names.iter().cloned().collect();
+    let mut last_numbers = BTreeMap::new();
+    for name in names {
+        let Some(number) = last_numbers.get_mut(name) else {
+            last_numbers.insert(name.clone(), 0);
+            continue;
+        };
+        *name = loop {
+            *number += 1;
+            let numbered = format!("{name}_{number}");
+            if taken.insert(numbered.clone()) {
+                break numbered;
+            }
+        };
+    }
 }
 
 impl ResultLayout {

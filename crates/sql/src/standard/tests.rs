@@ -42,7 +42,13 @@ fn with_planner<T>(run: impl FnOnce(&Planner<'_>) -> T) -> T {
         engine.execute(&parsed).expect("a valid source");
     }
     let Engine { catalog, functions, settings, .. } = &engine;
-    run(&Planner { catalog, functions, settings })
+    run(&Planner {
+        catalog,
+        functions,
+        settings,
+        rules: crate::rules::Rules::Ksqldb,
+        statement_time: None,
+    })
 }
 
 fn plan(text: &str, mode: QueryMode) -> Result<Plan> {

@@ -111,7 +111,7 @@ pub(super) fn difference(first: &Expr, second: &Expr) -> Option<([ColumnId; 2], 
     while let Some((part, sign)) = pending.pop() {
         match part {
             Expr::Resolved(column) => columns.push((*column, sign)),
-            Expr::Interval(length_ms, _) => constant += sign * i128::from(*length_ms),
+            Expr::Interval(length, _) => constant += sign * i128::from(length.fixed_ms()?),
             Expr::Arithmetic(Arithmetic::Add, left, right) => {
                 pending.extend([(&**left, sign), (right, sign)])
             }

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
-use ottla_streams_core::dsl::{AnyWindows, Grouped, Materialized, Table};
+use ottla_streams_core::dsl::{Grouped, Materialized, Table};
 use ottla_streams_core::error::{Error, ErrorKind, Result};
 use ottla_streams_core::functions::{Combiner, Initializer, Nullable, PairMapper};
 use ottla_streams_core::serde::SerdeRef;
 use ottla_streams_core::value::Value;
-use ottla_streams_core::windows::{EmitStrategy, SessionWindows, TimeWindows, Window};
+use ottla_streams_core::windows::{EmitStrategy, Window};
 
 use super::state::StateSerde;
 use super::used_columns::UsedColumns;
@@ -20,14 +20,11 @@ use crate::catalog::WINDOW_COLUMNS;
 use crate::datum::{Datum, Row};
 use crate::expression::TypedExpr;
 use crate::limits::RecordLimits;
-use crate::parser::syntax::{WindowClause, WindowKind};
 use crate::plan::{AggregateCall, AggregateStep, Relation, Step, evaluate_or_null};
 use crate::processing_errors::{ErrorReporter, LocationColumns, ProcessingError};
 use crate::row::RowValue;
 use crate::stored::{RowSerde, SourceRowSerde, value_len};
-
-/// Window size plus grace period in milliseconds, if there is no `GRACE PERIOD` clause.
-const DEFAULT_GRACE: i64 = 86_400_000;
+use crate::windows::windows;
 
 /// Name of the store that holds the aggregate states.
 pub(super) const STORE: &str = "Aggregate-Materialize";
@@ -257,31 +254,6 @@ impl AggregateCall {
             many => operation(&many.iter().map(|one| evaluate_or_null(one, row)).collect::<Row>()),
         }
     }
-}
-
-impl WindowClause {
-    /// Returns the grace period that the clause gives, or the default.
-    pub(crate) fn grace_ms(&self, is_final: bool) -> i64 {
-        let (WindowKind::Tumbling(size) | WindowKind::Hopping(size, _) | WindowKind::Session(size)) =
-            self.kind;
-        self.grace.unwrap_or(if is_final { 0 } else { (DEFAULT_GRACE - size).max(0) })
-    }
-
-    /// Fails if a duration is out of range.
-    pub(crate) fn validate(&self) -> Result<()> {
-        windows(self, false).map(drop)
-    }
-}
-
-fn windows(clause: &WindowClause, is_final: bool) -> Result<AnyWindows> {
-    let grace = clause.grace_ms(is_final);
-    Ok(match clause.kind {
-        WindowKind::Tumbling(size) => TimeWindows::of_size_and_grace(size, grace)?.into(),
-        WindowKind::Hopping(size, advance) => {
-            TimeWindows::of_size_and_grace(size, grace)?.advance_by(advance)?.into()
-        }
-        WindowKind::Session(gap) => SessionWindows::of_inactivity_gap_and_grace(gap, grace)?.into(),
-    })
 }
 
 fn store(step: &AggregateStep) -> Materialized {

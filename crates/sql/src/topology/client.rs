@@ -9,16 +9,7 @@ use super::flow::Projection;
 use super::{StreamOrTable, TopologyBuilder, split_key};
 use crate::datum::{Datum, Row};
 use crate::plan::{PlannedQuery, evaluate_or_null};
-use crate::row::RowValue;
-
-/// A result row from a push query.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResultRow {
-    /// Column values.
-    pub columns: Row,
-    /// Whether the row was deleted. A tombstone has values only in its key columns.
-    pub is_tombstone: bool,
-}
+use crate::row::{ResultRow, RowValue};
 
 /// Callback that receives each row from a push query.
 pub type RowReceiver = Arc<dyn Fn(ResultRow) + Send + Sync>;

@@ -17,7 +17,8 @@ use crate::datum::{Datum, Row};
 use crate::environment::TimestampReader;
 use crate::expression::{RecordLocator, TypedExpr};
 use crate::plan::evaluate_or_null;
-use crate::processing_errors::RecordLocation;
+use crate::processing_errors::location_of;
+use crate::processing_errors::location_without_topic;
 use crate::row::{RowRef, RowValue};
 
 /// A stream with pending stateless steps that are not yet part of the topology.
@@ -167,7 +168,7 @@ impl Steps {
             Some(location) => RowRef::joined(columns, location, split_key(key).0),
             None => columns.into(),
         };
-        let found = || context.record_metadata().map(|found| RecordLocation::without_topic(&found));
+        let found = || context.record_metadata().map(|found| location_without_topic(&found));
         let location: RecordLocator<'_> = if self.to_row.is_some() { Some(&found) } else { None };
         let passes = |condition: &TypedExpr| {
             matches!(condition.evaluate_in(row, location), Ok(Datum::Boolean(true)))
@@ -190,8 +191,7 @@ impl Steps {
             match clock.read(value.cast::<RowValue>()?, split_key(key).0) {
                 Ok(time) => outcome.timestamp = time,
                 Err(error) => {
-                    let location =
-                        context.record_metadata().as_ref().map(RecordLocation::from_metadata);
+                    let location = context.record_metadata().as_ref().map(location_of);
                     return clock.drop_row(&error, location).map(|()| None);
                 }
             }

@@ -23,7 +23,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use case::Case;
-use ottla_sql::standard::ENABLED;
+use ottla_sql::rules::STANDARD_SETTING;
 
 const DEFAULT_DIRECTORY: &str = "../shared/sql-cases";
 const KNOWN_FAILURES: &str = include_str!("known-failures.txt");
@@ -85,7 +85,7 @@ fn main() -> ExitCode {
 fn with_setting(cases: &[Case], is_standard: bool) -> Vec<Case> {
     let mut cases = cases.to_vec();
     for case in &mut cases {
-        case.properties.insert(0, (ENABLED.to_owned(), is_standard.to_string()));
+        case.properties.insert(0, (STANDARD_SETTING.to_owned(), is_standard.to_string()));
     }
     cases
 }
@@ -104,17 +104,19 @@ fn report<'a>(
         match error {
             None if !is_known && !is_answered => passed += 1,
             Some(error) if is_answered && error.starts_with(NOT_REFUSED) => answered += 1,
-            Some(_) if is_known => println!("known failure: {id} ({ENABLED}={is_standard})"),
+            Some(_) if is_known => {
+                println!("known failure: {id} ({STANDARD_SETTING}={is_standard})")
+            }
             error => {
                 let list = if is_known { "known-failures.txt" } else { "standard-answers.txt" };
                 let reason = error.unwrap_or_else(|| format!("it passes, but is in {list}"));
-                println!("not ok {id} ({ENABLED}={is_standard}): {reason}");
+                println!("not ok {id} ({STANDARD_SETTING}={is_standard}): {reason}");
                 failed += 1;
             }
         }
     }
     println!(
-        "cases: {passed} passed, {failed} failed, {answered} refusals answered ({ENABLED}={is_standard})"
+        "cases: {passed} passed, {failed} failed, {answered} refusals answered ({STANDARD_SETTING}={is_standard})"
     );
     failed
 }

@@ -177,13 +177,15 @@ fn execute(
                 engine.check_partitions(&query).map_err(|error| (error, is_last))?;
                 queries.push(*query);
             }
-            StatementOutcome::Insert(inserted) => {
-                topics.entry(inserted.topic).or_default().push(Record {
-                    key: inserted.key,
-                    value: inserted.value,
-                    timestamp: inserted.timestamp,
-                    headers: Vec::new(),
-                })
+            StatementOutcome::Insert(records) => {
+                for inserted in records {
+                    topics.entry(inserted.topic).or_default().push(Record {
+                        key: inserted.key,
+                        value: inserted.value,
+                        timestamp: inserted.timestamp,
+                        headers: Vec::new(),
+                    });
+                }
             }
             StatementOutcome::Terminate(ids) => {
                 queries.retain(|query: &PersistentQuery| !ids.contains(&query.id))

@@ -80,11 +80,12 @@ impl Setup {
                 for id in 0..KEYS {
                     let insert =
                         format!("INSERT INTO {name} VALUES ({id}, {});", (id + round) % KEYS);
-                    let Ok(StatementOutcome::Insert(record)) =
+                    let Ok(StatementOutcome::Insert(mut records)) =
                         engine.execute(&parse(&engine, &insert))
                     else {
                         panic!("{insert}");
                     };
+                    let record = records.remove(0);
                     inputs.push(ProducerRecord {
                         topic: record.topic.into(),
                         partition: None,
@@ -292,7 +293,7 @@ fn third_source_with_another_partition_count_is_named() {
         setup.engine.topics.insert(topic.to_owned(), TopicSize { partitions, replicas: 1 });
     }
     let select = "SELECT a.id, b.f, c.f FROM a JOIN b ON a.f = b.id JOIN c ON a.id = c.id";
-    setup.engine.settings.insert(ottla_sql::standard::ENABLED.to_owned(), "false".to_owned());
+    setup.engine.settings.insert(ottla_sql::rules::STANDARD_SETTING.to_owned(), "false".to_owned());
     let query = setup.query(select, PlanVersion::LATEST);
     let message = setup.engine.check_partitions(&query).expect_err("the counts differ").message;
     assert!(message.contains("`A` partitions = 4; `C` partitions = 3"), "{message}");

@@ -1,7 +1,6 @@
 //! Which planner a statement gets, and what a standard query's stored plan guarantees.
 
-use ottla_sql::engine::PlanVersion;
-use ottla_sql::standard::ENABLED;
+use ottla_sql::rules::STANDARD_SETTING;
 
 use super::*;
 
@@ -46,8 +45,9 @@ fn only_statements_that_ksqldb_refuses_are_standard() {
         resize(&mut engine, "orders", 3);
         let explained = engine.explain(&parse(&engine, statement)).expect(statement).plan;
         assert_eq!(explained.starts_with("Kind: standard query"), is_standard, "{explained}");
-        let version = try_plan(&mut engine, statement).expect(statement).version;
-        assert_eq!(version, if is_standard { PlanVersion::Standard } else { PlanVersion::V3 });
+        let stored = try_plan(&mut engine, statement).expect(statement).to_json();
+        let version = stored.get("version").map(ToString::to_string);
+        assert_eq!(version.as_deref(), Some(if is_standard { "4" } else { "3" }));
     }
 }
 
@@ -74,13 +74,13 @@ fn replay_does_not_decide_again() {
         for setting in ["true", "false"] {
             let mut second = sources();
             resize(&mut second, "orders", after);
-            second.settings.insert(ENABLED.to_owned(), setting.to_owned());
+            second.settings.insert(STANDARD_SETTING.to_owned(), setting.to_owned());
             let query = query(execute_plan(&mut second, &stored));
             assert_eq!(
                 second.running[&query.id].standard.as_ref().map(|layout| layout.tasks),
                 tasks
             );
-            assert!(query.config.get(ENABLED).is_none());
+            assert!(query.config.get(STANDARD_SETTING).is_none());
         }
     }
 }

@@ -68,16 +68,18 @@ fn oneof_is_one_column_in_new_streams_and_both_forms_are_read_and_written() {
         (stored, "INSERT INTO r (customer) VALUES ('c');", "customer"),
     ];
     for (mut engine, insert, column) in forms {
-        let Ok(StatementOutcome::Insert(record)) = engine.execute(&parse(&engine, insert)) else {
+        let Ok(StatementOutcome::Insert(records)) = engine.execute(&parse(&engine, insert)) else {
             panic!("{insert}")
         };
-        assert_eq!(record.value.as_deref(), Some(&b"\0\0\0\0\x01\0\x12\x01c"[..]));
+        assert_eq!(records[0].value.as_deref(), Some(&b"\0\0\0\0\x01\0\x12\x01c"[..]));
         let select =
             format!("CREATE STREAM s WITH (VALUE_FORMAT='JSON') AS SELECT {column} AS who FROM r;");
         let stored_plan = plan(&mut engine.clone(), &[&select]);
         let query = query(execute_plan(&mut engine, &stored_plan[0]));
         let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("valid");
-        driver.pipe_input("clicks", (None, record.value), 0, Vec::new()).expect("a record");
+        driver
+            .pipe_input("clicks", (None, records[0].value.clone()), 0, Vec::new())
+            .expect("a record");
         assert_eq!(driver.read_output("S")[0].value, Some(r#"{"WHO":"c"}"#.into()));
     }
 }

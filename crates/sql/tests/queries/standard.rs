@@ -301,7 +301,7 @@ fn explain_names_the_kind_of_every_select() {
     let engine = engine();
     for (select, kind) in [
         ("SELECT * FROM clicks EMIT CHANGES;", "ksqlDB"),
-        ("SELECT * FROM clicks;", "ksqlDB"),
+        ("SELECT * FROM clicks;", "standard"),
         ("SELECT DISTINCT page FROM clicks EMIT CHANGES;", "standard"),
         ("SELECT COUNT(*) FROM users;", "standard"),
         ("SELECT 1;", "standard"),

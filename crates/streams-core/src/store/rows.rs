@@ -33,7 +33,7 @@ pub trait StoredRows: Send + Sync {
     fn approximate_len(&self) -> usize;
 }
 
-/// Approximate memory overhead of a buffered change, in addition to its key and value.
+/// Approximate memory overhead of a row or a buffered change, in addition to its key and value.
 const CHANGE_BYTES: usize = 128;
 
 /// A key and value to write to disk. `None` deletes the row.
@@ -44,6 +44,7 @@ pub type RowChange = (Bytes, Option<Bytes>);
 pub(crate) struct Rows {
     /// All rows in an in-memory store. Empty if `disk` is set.
     memory: BTreeMap<Bytes, Bytes>,
+    memory_bytes: usize,
     disk: Option<Box<dyn StoredRows>>,
     /// Rows that have changed since the last write to disk.
     pub(super) changed: Changes,
@@ -73,6 +74,7 @@ impl Rows {
     /// Attaches on-disk storage. Rows already in memory become buffered changes.
     pub fn attach_disk(&mut self, disk: Box<dyn StoredRows>) {
         self.disk = Some(disk);
+        self.memory_bytes = 0;
         for (key, value) in std::mem::take(&mut self.memory) {
             self.set(&key, Some(value));
         }
@@ -93,10 +95,15 @@ impl Rows {
     pub fn set(&mut self, key: &[u8], value: Option<Bytes>) {
         match (&self.disk, value) {
             (None, None) => {
-                self.memory.remove(key);
+                if let Some(last) = self.memory.remove(key) {
+                    self.memory_bytes -= change_bytes(key, Some(&last));
+                }
             }
             (None, Some(value)) => {
-                self.memory.insert(Bytes::copy_from_slice(key), value);
+                self.memory_bytes += change_bytes(key, Some(&value));
+                if let Some(last) = self.memory.insert(Bytes::copy_from_slice(key), value) {
+                    self.memory_bytes -= change_bytes(key, Some(&last));
+                }
             }
             (Some(_), value) => {
                 self.changed_bytes += change_bytes(key, value.as_ref());
@@ -135,7 +142,10 @@ impl Rows {
     /// Drops all rows before a key.
     pub fn drop_before(&mut self, key: &[u8]) {
         if self.memory.first_key_value().is_some_and(|(first, _)| first[..] < *key) {
-            self.memory = self.memory.split_off(key);
+            let kept = self.memory.split_off(key);
+            for (key, value) in std::mem::replace(&mut self.memory, kept) {
+                self.memory_bytes -= change_bytes(&key, Some(&value));
+            }
         }
         if self.disk.is_some() && self.start.as_ref().is_none_or(|start| start[..] < *key) {
             self.start = Some(Bytes::copy_from_slice(key));
@@ -149,6 +159,11 @@ impl Rows {
     pub fn len(&self) -> usize {
         let stored = self.disk.as_ref().map_or(0, |disk| disk.approximate_len());
         stored + self.changed.len() + self.memory.len()
+    }
+
+    /// Returns the approximate memory used by the rows of an in-memory store.
+    pub fn memory_bytes(&self) -> usize {
+        self.memory_bytes
     }
 
     /// Returns the approximate memory used by buffered changes.
@@ -288,6 +303,19 @@ mod tests {
 
     fn bytes(number: u64) -> Bytes {
         Bytes::copy_from_slice(&number.to_be_bytes())
+    }
+
+    #[test]
+    fn memory_is_counted_once_per_row_until_it_is_removed() {
+        let row_bytes = CHANGE_BYTES + 16;
+        let mut rows = Rows::new();
+        for key in [1, 2, 3, 3] {
+            rows.set(&bytes(key), Some(bytes(0)));
+        }
+        assert_eq!(rows.memory_bytes(), 3 * row_bytes);
+        rows.set(&bytes(3), None);
+        rows.drop_before(&bytes(2));
+        assert_eq!(rows.memory_bytes(), row_bytes);
     }
 
     #[test]

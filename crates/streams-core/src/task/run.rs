@@ -157,6 +157,11 @@ impl Task {
         held + self.state.stores.iter().map(|store| store.rows.unwritten_bytes()).sum::<usize>()
     }
 
+    /// Returns the approximate size in bytes of the stores that are not kept on disk.
+    pub fn in_memory_store_bytes(&self) -> usize {
+        self.state.stores.iter().map(|store| store.rows.memory_bytes()).sum()
+    }
+
     /// Returns the number of buffered records for a topic.
     pub fn waiting_records(&self, topic: &str) -> usize {
         self.queues.iter().filter(|queue| *queue.topic == *topic).map(RecordQueue::len).sum()

@@ -1,6 +1,7 @@
 //! `/queries`: the SQL editor, queries, streams and tables.
 
 pub(super) mod editor;
+pub(super) mod export;
 mod query;
 
 use futures_util::future::join;
@@ -28,7 +29,7 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
     match context.parameter("id") {
         Some(id) => query::show(context, &catalog?, id).await,
         // Keep a rejected statement in the editor, even if the catalog cannot be loaded.
-        None if context.action() == editor::RUN => {
+        None if matches!(context.action(), editor::RUN | export::EXPORT) => {
             page(context, &catalog.unwrap_or_default(), html! {}).await
         }
         None => page(context, &catalog?, html! {}).await,
@@ -37,11 +38,14 @@ pub(super) async fn show(context: &RequestContext) -> PageResult {
 
 pub(super) async fn submit(context: &RequestContext) -> PageResult {
     let service = &context.service(ServiceKind::Sql).await?;
-    if context.action() != editor::RUN {
-        return query::submit(context, service, context.text("id")).await;
+    match context.action() {
+        editor::RUN => {
+            let results = editor::run(context, service).await?;
+            page(context, &sql::catalog(service).await.unwrap_or_default(), results).await
+        }
+        export::EXPORT => export::submit(context, service).await,
+        _ => query::submit(context, service, context.text("id")).await,
     }
-    let results = editor::run(context, service).await?;
-    page(context, &sql::catalog(service).await.unwrap_or_default(), results).await
 }
 
 async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> PageResult {

@@ -7,7 +7,7 @@
 use ottla_client::admin::AclOperation;
 use ottla_cluster_view::authorized_operations::AuthorizedOperations;
 
-use super::queries::editor;
+use super::queries::{editor, export};
 use super::{login, path_segments};
 use crate::error::PageError;
 use crate::request_context::RequestContext;
@@ -19,7 +19,7 @@ pub(super) fn check_submission(context: &RequestContext) -> Result<(), PageError
     }
     match (&path_segments(context)[..], context.action()) {
         (_, login::SERVICE) => Ok(()),
-        (["queries"], editor::RUN) => {
+        (["queries"], editor::RUN | export::EXPORT) => {
             ottla_cluster_view_sql::read_only::check(&editor::script(context)).map_err(|reason| {
                 PageError::forbidden(format!("Nothing was run: {reason}.")).hint(
                     "This console is read-only. It runs SELECT, SHOW, DESCRIBE, EXPLAIN and PRINT.",

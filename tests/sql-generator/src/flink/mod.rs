@@ -18,7 +18,7 @@ use crate::construct::Construct::{
     RightJoin, RowsFrame, Tumble, WindowJoin,
 };
 use crate::dialect::{Dialect, render};
-use crate::oracle::Expected;
+use crate::oracle::Oracle;
 use crate::query::Query;
 
 const SEEDS_MAX: u64 = 10_000;
@@ -87,13 +87,15 @@ fn expected_rows_equal_flinks() {
     assert!(uses.values().all(|count| *count >= USES_MIN), "a construct was compared too rarely");
 }
 
-/// Generates a case without `ORDER BY` and `LIMIT`.
+/// Generates a case without `ORDER BY` and `LIMIT`. Its one-time result has ksqlDB's rules, like the
+/// continuous results that Flink checks.
 fn case(seed: u64) -> Case {
     let mut case = Case::timed(seed, Registry::Available);
     if case.query.uses(&[Construct::Limit]) {
         case.query.order_by.clear();
-        case.expected = Expected::new(&case.query, &case.records).expect("the input is the same");
     }
+    let oracle = Oracle::new(&case.query, &case.records).expect("the input is the same");
+    case.expected.one_time = oracle.final_rows();
     case
 }
 

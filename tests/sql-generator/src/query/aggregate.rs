@@ -17,6 +17,7 @@ pub(super) struct Call {
     /// The `FILTER` clause, or nothing.
     pub filter: String,
     pub kind: Type,
+    pub is_widened: bool,
 }
 
 impl Call {
@@ -32,7 +33,8 @@ impl Call {
             "AVG" => wrap_for_flink("CAST(", argument, " AS DOUBLE)"),
             _ => argument.clone(),
         };
-        Column::new(format!("{name}({distinct}{argument}){filter}"), self.kind)
+        let text = format!("{name}({distinct}{argument}){filter}");
+        Column { is_widened: self.is_widened, ..Column::new(text, self.kind) }
     }
 }
 
@@ -184,6 +186,7 @@ impl Generator<'_> {
             is_distinct: self.rng.one_in(4),
             filter: String::new(),
             kind,
+            is_widened: kind.is_integer() && (name == "SUM" || argument.is_widened),
         };
         call.is_distinct |= !self.may_count_rows() && !call.is_extreme();
         if !call.is_distinct && name == "COUNT" && self.rng.one_in(2) {

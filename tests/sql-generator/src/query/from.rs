@@ -138,6 +138,7 @@ impl Generator<'_> {
                 text: format!("{alias}.{name}"),
                 kind: column_type,
                 is_nullable: !is_time && (kind == Kind::Stream || index >= key_width),
+                is_widened: false,
                 time: is_time.then_some(Time::Source),
             }
         });

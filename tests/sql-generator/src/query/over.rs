@@ -90,7 +90,7 @@ impl Generator<'_> {
         let arguments =
             [text, self.rng.between(1, 4).to_string(), expressions.with_type(kind).text];
         let arguments = list(arguments.into_iter().take(1 + self.rng.index(3)));
-        Column::new(format!("LAG({arguments}) OVER ({window})"), kind)
+        expressions.derived(format!("LAG({arguments}) OVER ({window})"), kind)
     }
 
     fn frame(&mut self, counts_rows: bool) -> String {
@@ -124,6 +124,7 @@ fn framed_call(call: &Call, window: &str) -> (Column, Option<&'static str>) {
     let Call { name, argument, filter, .. } = call;
     let collects = call.is_distinct && !call.is_extreme();
     let function = if collects { "json_group_array" } else { name };
-    let text = either(&call.column().text, &format!("{function}({argument}){filter}"));
-    (Column::new(format!("{text} OVER ({window})"), call.kind), collects.then_some(*name))
+    let column = call.column();
+    let text = either(&column.text, &format!("{function}({argument}){filter}"));
+    (Column { text: format!("{text} OVER ({window})"), ..column }, collects.then_some(*name))
 }

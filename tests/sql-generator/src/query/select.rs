@@ -72,7 +72,9 @@ impl Generator<'_> {
             if kind.has_arithmetic() && self.rng.one_in(4) {
                 kind = self.rng.pick(&[Type::Integer, Type::Bigint, Type::Double]);
             }
-            columns.push(expressions.with_type(kind));
+            let other = expressions.with_type(kind);
+            column.is_widened |= other.is_widened;
+            columns.push(other);
             column.kind = column.kind.max(kind);
             column.is_nullable = true;
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
-use ottla_client::consumer::{Discontinuity, OffsetReset};
+use ottla_client::consumer::OffsetReset;
 use ottla_client::wire::Uuid;
 use ottla_client::{Cluster, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
 use ottla_sql::engine::InputTopic;
@@ -17,7 +17,7 @@ use ottla_streams::topology::PartitionCounts;
 use tokio::time::Instant;
 
 use crate::error::{ApiError, BAD_REQUEST};
-use crate::select::{CREATION_TIMEOUT, consumer_config, partitions_of};
+use crate::select::{consumer_config, partitions_of};
 use crate::server::Server;
 
 /// Default for `buffered.records.per.partition`.
@@ -31,10 +31,6 @@ pub(in crate::select) struct Inputs {
     partitions: BTreeMap<TopicPartition, Input>,
     counts: PartitionCounts,
     topic_ids: BTreeMap<Arc<str>, Uuid>,
-    /// True if the query ends after reading the records that existed when it started.
-    is_bounded: bool,
-    /// Since when the metadata has lacked a partition that a bounded query still has to read.
-    missing_since: Option<Instant>,
     /// True while the priority tables are loading and all other partitions are paused.
     is_loading: bool,
     /// True to skip records without a key or a value.
@@ -61,7 +57,6 @@ impl Inputs {
         server: &Server,
         topics: &[InputTopic],
         config: &StreamsConfig,
-        is_bounded: bool,
     ) -> Result<Self, ApiError> {
         let setting =
             |key| config.number(key).map_err(|error| ApiError::new(BAD_REQUEST, error.message()));
@@ -77,8 +72,6 @@ impl Inputs {
             partitions: BTreeMap::new(),
             counts: PartitionCounts::new(),
             topic_ids: BTreeMap::new(),
-            is_bounded,
-            missing_since: None,
             is_loading: false,
             skips_nulls: false,
             buffered_max: usize::try_from(buffered_max).unwrap_or(0).max(1),
@@ -164,9 +157,6 @@ impl Inputs {
     /// Starts reading added partitions from the beginning, and drops those that a recreated topic
     /// lacks. Returns true if a partition count has changed.
     pub async fn update_partitions(&mut self) -> Result<bool, Error> {
-        if self.is_bounded {
-            return Ok(false);
-        }
         let image = self.consumer.cluster().metadata();
         let mut has_changed = false;
         for (topic, count) in &mut self.counts {
@@ -218,9 +208,8 @@ impl Inputs {
             if buffered == 0 {
                 input.empty_since.get_or_insert_with(Instant::now);
             }
-            let is_finished = self.is_bounded && input.backlog_end.is_none();
             let is_deferred = self.is_loading && !input.is_read_first;
-            if is_finished || is_deferred || buffered >= self.buffered_max {
+            if is_deferred || buffered >= self.buffered_max {
                 paused.push(partition.clone());
             } else {
                 resumed.push(partition.clone());
@@ -252,9 +241,8 @@ impl Inputs {
                 return false;
             };
             input.empty_since = None;
-            let is_in_backlog = input.backlog_end.is_some_and(|end| record.offset < end);
             let has_null = record.key.is_none() || record.value.is_none();
-            (is_in_backlog || !self.is_bounded) && !(self.skips_nulls && has_null)
+            !(self.skips_nulls && has_null)
         });
         for (partition, input) in &mut self.partitions {
             if let Some(end) = input.backlog_end
@@ -266,13 +254,9 @@ impl Inputs {
         Ok(records)
     }
 
-    /// Reports the records and topics that were deleted unread since the last call. Fails if a
-    /// bounded query's topic was deleted, because it cannot reach its end offsets.
-    pub fn report_gaps(&mut self, reporter: &ErrorReporter) -> Result<(), String> {
+    /// Reports the records and topics that were deleted unread since the last call.
+    pub fn report_gaps(&mut self, reporter: &ErrorReporter) {
         for gap in self.consumer.take_discontinuities() {
-            if self.is_bounded && matches!(gap, Discontinuity::Recreated { .. }) {
-                return Err(format!("{gap}, so the result is incomplete. Run the query again."));
-            }
             // The reporter adds the query ID. An empty value counts as an unreadable record.
             reporter(ProcessingError {
                 query: String::new(),
@@ -281,23 +265,6 @@ impl Inputs {
                 raw_value: Some(Bytes::new()),
             });
         }
-        if self.is_bounded { self.check_unread_partitions_exist() } else { Ok(()) }
-    }
-
-    fn check_unread_partitions_exist(&mut self) -> Result<(), String> {
-        let image = self.consumer.cluster().metadata();
-        let missing = self.partitions.iter().find(|(key, input)| {
-            input.backlog_end.is_some() && image.partition(&key.topic, key.partition).is_none()
-        });
-        let Some((partition, _)) = missing else {
-            self.missing_since = None;
-            return Ok(());
-        };
-        // The metadata may come from a broker that does not know a new partition yet.
-        if self.missing_since.get_or_insert_with(Instant::now).elapsed() < CREATION_TIMEOUT {
-            return Ok(());
-        }
-        Err(format!("Partition {partition} no longer exists, so the result is incomplete."))
     }
 
     /// Returns the number of unread records in each partition for which it is known.
@@ -321,7 +288,7 @@ impl Inputs {
     /// Partitions whose next record must be fetched before records from other partitions can be
     /// processed (KIP-695).
     pub fn awaited(&self) -> BTreeSet<TopicPartition> {
-        let Some(idle) = self.idle.filter(|_| !self.is_bounded) else { return BTreeSet::new() };
+        let Some(idle) = self.idle else { return BTreeSet::new() };
         let is_awaited = |partition: &TopicPartition, input: &Input| {
             if self.is_loading {
                 return input.is_read_first && input.backlog_end.is_some();
@@ -336,10 +303,5 @@ impl Inputs {
             .filter(|(partition, input)| is_awaited(partition, input))
             .map(|(partition, _)| partition.clone())
             .collect()
-    }
-
-    /// Returns true if the query is bounded and all its records have been returned.
-    pub fn is_complete(&self) -> bool {
-        self.is_bounded && self.partitions.values().all(|input| input.backlog_end.is_none())
     }
 }

@@ -170,6 +170,11 @@ impl Tasks {
         self.readers.get(partition).map_or(0, |index| self.tasks[*index].buffered(partition))
     }
 
+    /// Returns the approximate size of the query's state.
+    pub fn state_bytes(&self) -> usize {
+        self.tasks.iter().map(|local| local.task.in_memory_store_bytes()).sum()
+    }
+
     /// Adds source records to their tasks' queues.
     pub fn add_records(&mut self, records: Vec<ConsumerRecord>) -> Result<()> {
         for record in records {

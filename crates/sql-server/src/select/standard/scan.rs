@@ -1,5 +1,6 @@
 //! Reads a one-time query's input: the committed records of each topic, from the beginning to the
-//! last stable offsets at the query's start.
+//! last stable offsets at the query's start. `isolation.level` can include uncommitted records, and
+//! the query's conditions can narrow the offsets.
 //!
 //! Topics are read one at a time, tables first and the largest stream last, so that a join need not
 //! store its largest input. A partition ends when the consumer's position reaches the end offset,
@@ -13,12 +14,13 @@
 //! the same topic gets the same records, so that both describe the same point in time.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
 use std::time::Duration;
 
-use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Admin, Consumer, ConsumerConfig, TopicPartition};
 use ottla_sql::engine::InputTopic;
+use ottla_sql::executor::ScanRange;
 use ottla_sql::json::Json;
 use ottla_streams::task::InputRecord;
 use ottla_streams::{StreamsConfig, to_input_record};
@@ -90,12 +92,12 @@ impl Scan {
     pub async fn open(
         server: &Server,
         inputs: &[InputTopic],
+        ranges: &BTreeMap<String, ScanRange>,
         config: &StreamsConfig,
     ) -> Result<Self, ApiError> {
         let config = consumer_config(server, config)?;
         let stall_timeout = config.client.api_timeout;
         let mut consumer = Consumer::new(ConsumerConfig {
-            isolation: IsolationLevel::ReadCommitted,
             offset_reset: OffsetReset::Earliest,
             poll_records_max: POLL_RECORDS,
             fetch_wait_max: WAIT,
@@ -111,11 +113,10 @@ impl Scan {
             partitions.extend(found);
         }
         let image = consumer.cluster().metadata();
-        let ends = BTreeMap::from_iter(consumer.end_offsets(&partitions).await?);
-        let starts = BTreeMap::from_iter(consumer.beginning_offsets(&partitions).await?);
+        let offsets = offsets_to_read(&mut consumer, &partitions, ranges).await?;
         consumer.assign(&partitions).await?;
-        for (partition, start) in &starts {
-            consumer.seek_in_topic(partition, image.topic_id(&partition.topic), *start)?;
+        for (partition, unread) in &offsets {
+            consumer.seek_in_topic(partition, image.topic_id(&partition.topic), unread.start)?;
         }
         consumer.pause(&partitions)?;
         let topic = |input: &InputTopic| Topic {
@@ -123,10 +124,12 @@ impl Scan {
             is_table: input.is_table,
             is_read_first: input.is_read_first,
             may_be_compacted: None,
-            unread: ends
+            unread: offsets
                 .iter()
                 .filter(|(partition, _)| *partition.topic == input.name)
-                .map(|(partition, end)| (partition.clone(), Unread::new(starts[partition], *end)))
+                .map(|(partition, unread)| {
+                    (partition.clone(), Unread::new(unread.start, unread.end))
+                })
                 .collect(),
         };
         let mut topics: Vec<_> = inputs.iter().map(topic).collect();
@@ -263,6 +266,38 @@ impl Scan {
     fn failure(&self, cause: impl std::fmt::Display) -> String {
         format!("Cannot read topic '{}' to its end: {cause}", self.current.name)
     }
+}
+
+/// Returns the offsets in each partition that can contribute to the result.
+async fn offsets_to_read(
+    consumer: &mut Consumer,
+    partitions: &[TopicPartition],
+    ranges: &BTreeMap<String, ScanRange>,
+) -> Result<BTreeMap<TopicPartition, Range<i64>>, ottla_client::Error> {
+    let range_of = |partition: &TopicPartition| &ranges[&*partition.topic];
+    let ends = BTreeMap::from_iter(consumer.end_offsets(partitions).await?);
+    let mut starts = BTreeMap::from_iter(consumer.beginning_offsets(partitions).await?);
+    let timestamps: Vec<_> = partitions
+        .iter()
+        .filter_map(|partition| Some((partition.clone(), range_of(partition).timestamp_min?)))
+        .collect();
+    if !timestamps.is_empty() {
+        for (partition, found) in consumer.offsets_for_times(&timestamps).await? {
+            let start = found.map_or(ends[&partition], |found| found.offset);
+            starts.insert(partition, start);
+        }
+    }
+    let narrow = |(partition, end): (TopicPartition, i64)| {
+        let range = range_of(&partition);
+        let start = if range.includes_partition(partition.partition) {
+            starts[&partition].max(*range.offsets.start()).min(end)
+        } else {
+            end
+        };
+        let end = end.min(range.offsets.end().saturating_add(1)).max(start);
+        (partition, start..end)
+    };
+    Ok(ends.into_iter().map(narrow).collect())
 }
 
 impl Topic {

@@ -10,9 +10,17 @@ use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
 use crate::parser::syntax::SourceKind;
+use crate::rules::Rules;
 use crate::schemas::{RegisteredSchema, SchemaRestrictions};
 use crate::time::UTC;
 use crate::types::{Column, ColumnRole, SqlType};
+
+/// The stored version of a plan that has the rules of version 3 and a standard query. A release
+/// without standard queries rejects only these plans.
+const STANDARD_VERSION: u32 = 4;
+/// Marks a query whose expressions do not have [`Rules::Legacy`]. Release 0.3.0 ignores the member,
+/// so that it can still run the query during a rolling upgrade.
+const EXPRESSIONS_REVISION: u32 = 1;
 
 type DecodeResult<T> = Result<T, String>;
 
@@ -60,12 +68,16 @@ fn numbers(items: &BTreeMap<String, u32>) -> Json {
 impl StatementPlan {
     /// Serializes the plan as JSON.
     pub fn to_json(&self) -> Json {
-        let mut members = vec![("version".to_owned(), number(self.version as u32))];
+        let is_standard = self.query.as_ref().is_some_and(|query| query.standard.is_some());
+        let version = if is_standard { STANDARD_VERSION } else { self.version as u32 };
+        let mut members = vec![("version".to_owned(), number(version))];
         let mut add = |name: &str, value: Option<Json>| {
             members.extend(value.map(|value| (name.to_owned(), value)));
         };
         add("settings", Some(map(&self.settings)).filter(|_| !self.settings.is_empty()));
         add("zone", Some(text(&self.zone)).filter(|_| self.zone != UTC));
+        let has_corrections = self.query.is_some() && self.rules != Rules::Legacy;
+        add("expressions", has_corrections.then(|| number(EXPRESSIONS_REVISION)));
         add("source", self.source.as_ref().map(source_json));
         add("query", self.query.as_ref().map(query_json));
         add("schemas", Some(schemas_json(&self.schemas)).filter(|_| !self.schemas.is_empty()));
@@ -78,17 +90,17 @@ impl StatementPlan {
         let version = match integer::<u32>(member(json, "version")?, "version")? {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
-            3 => PlanVersion::V3,
-            4 => PlanVersion::Standard,
+            3 | STANDARD_VERSION => PlanVersion::V3,
             other => {
-                let latest = PlanVersion::Standard as u32;
                 return Err(format!(
-                    "its version is {other}, but the highest supported version is {latest}"
+                    "its version is {other}, but the highest supported version is {STANDARD_VERSION}"
                 ));
             }
         };
+        let is_legacy = json.get("query").is_some() && json.get("expressions").is_none();
         let mut plan = Self {
             version,
+            rules: if is_legacy { Rules::Legacy } else { Rules::Ksqldb },
             settings: string_map(json.get("settings")),
             zone: json.get("zone").and_then(Json::as_str).unwrap_or(UTC).to_owned(),
             source: json.get("source").map(source_from_json).transpose()?,

@@ -4,6 +4,7 @@
 //! call at a time for the whole batch. Results are deferred until the next flush.
 
 pub(super) mod accumulator;
+mod decimal_sum;
 pub(super) mod exact_sum;
 mod groups;
 pub(super) mod kernels;
@@ -11,6 +12,7 @@ pub(super) mod layout;
 mod partial;
 #[cfg(test)]
 mod tests;
+mod value_list;
 mod values;
 mod windowed;
 mod windows;
@@ -27,8 +29,8 @@ use self::windowed::WindowedAggregate;
 use crate::batch::Batch;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
-use crate::plan::Columns;
 use crate::standard::plan::{Aggregate, Node, QueryMode, Windowing, Windows};
+use crate::types::Columns;
 
 /// The first byte of a state key. The module that writes each kind of entry documents it.
 mod prefix {

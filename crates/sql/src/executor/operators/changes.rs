@@ -5,7 +5,7 @@ use ottla_streams_core::Result;
 use crate::batch::{BatchBuilder, ROWS_MAX};
 use crate::executor::byte_map::ByteMap;
 use crate::executor::operator::Context;
-use crate::plan::Columns;
+use crate::types::Columns;
 
 const CHANGES_MAX: usize = 2 * ROWS_MAX;
 const CHANGES_BYTES_MAX: usize = 4 << 20;

@@ -15,10 +15,6 @@
 //! any, or while it has none. Equal right rows count once, so only the first and the last copy are
 //! joined. Unless the condition reads them, right rows have no values, and those of a key are equal.
 //!
-//! A one-time query also joins a stream with a table here, or tests it with `IN` or `EXISTS`. The
-//! stream's rows wait until the right input has ended, so that no result is retracted, and the right
-//! input's times are ignored.
-//!
 //! # Stored encoding
 //!
 //! The left rows are in [`SortedMaps`] with prefix 0, and the right rows with prefix 1. The group
@@ -46,7 +42,7 @@ use crate::batch::Batch;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
-use crate::parser::syntax::{JoinType, SourceKind};
+use crate::parser::syntax::JoinType;
 use crate::standard::plan::{Join, JoinOutput, Node};
 
 pub(super) const LEFT: usize = 0;
@@ -84,14 +80,12 @@ pub(crate) fn join(
     let join = join.clone();
     let inputs = [left.clone(), right.clone()];
     let columns = output.columns.clone();
-    let tests_stream = join.output != JoinOutput::Pairs && left.kind == SourceKind::Stream;
     Arc::new(move || {
         Box::new(TableJoin {
             sides: [LEFT, RIGHT].map(|input| Side::new(&join, input, &inputs[input])),
             condition: Condition::new(join.condition.as_ref(), inputs[LEFT].columns.len()),
             output: Output::new(&columns),
             output_kind: join.output,
-            is_stream_table: join.is_stream_table || tests_stream,
             budget,
             backlog: Backlog::default(),
         })
@@ -103,7 +97,6 @@ struct TableJoin {
     condition: Condition,
     output: Output,
     output_kind: JoinOutput,
-    is_stream_table: bool,
     budget: Option<usize>,
     backlog: Backlog,
 }
@@ -112,15 +105,10 @@ struct Side {
     input: usize,
     key: Vec<usize>,
     width: usize,
-    /// Whether each encoded row ends with its time. Equal rows of a stream are separate events.
-    /// Only a one-time query joins a stream with this operator.
-    is_stream: bool,
     /// Whether the result depends on whether a row has matches, as on an outer side.
     counts_matches: bool,
     /// Whether this is the right side of `IN` or `EXISTS`.
     is_subquery: bool,
-    /// Whether the input is finished, so that the other side's rows need not be stored.
-    has_ended: bool,
     /// The changes that have not been joined, grouped by join key.
     pending: NetChanges,
     rows: SortedMaps,
@@ -138,26 +126,16 @@ impl Side {
             input,
             key: key.clone(),
             width: node.columns.len(),
-            is_stream: node.kind == SourceKind::Stream && !is_subquery,
             counts_matches: if is_test { input == LEFT } else { is_outer(join.kind, input) },
             is_subquery,
-            has_ended: false,
             pending: NetChanges::default(),
             rows: SortedMaps::new(input as u8),
         }
     }
-
-    /// Returns the encoded values of a pending or stored row.
-    fn values<'a>(&self, row: &'a [u8]) -> &'a [u8] {
-        if self.is_stream { &row[..row.len() - size_of::<i64>()] } else { row }
-    }
 }
 
 impl Operator for TableJoin {
-    fn process(&mut self, input: usize, mut batch: Batch, context: &mut dyn Context) -> Result<()> {
-        if self.is_stream_table && input == RIGHT {
-            batch.times.fill(0);
-        }
+    fn process(&mut self, input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
         let side = &mut self.sides[input];
         let mut bytes = Vec::new();
         for row in 0..batch.len() {
@@ -173,37 +151,18 @@ impl Operator for TableJoin {
             if !side.is_subquery || self.condition.reads(input) {
                 batch.write_row(row, &mut bytes);
             }
-            if side.is_stream {
-                bytes.extend_from_slice(&batch.times[row].to_be_bytes());
-            }
             side.pending.add(&bytes, group_len, batch.weights[row], batch.times[row]);
         }
         if side.pending.is_full() { self.work(&[input], context) } else { Ok(()) }
     }
 
-    fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
+    fn advance(&mut self, _inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
         self.work(&[], context)?;
-        if self.budget.is_some() {
-            return Ok(self.backlog.has_work());
-        }
-        for input in self.input_order() {
-            if inputs[input].is_end() && !self.sides[input].has_ended && !self.is_waiting(input) {
-                self.work(&[input], context)?;
-                self.sides[input].has_ended = true;
-                if !self.sides[1 - input].is_subquery {
-                    self.sides[1 - input].rows.evict();
-                }
-            }
-        }
-        Ok(false)
+        Ok(self.budget.is_some() && self.backlog.has_work())
     }
 
     fn has_deferred(&self) -> bool {
-        self.backlog.has_work()
-            || self
-                .sides
-                .iter()
-                .any(|side| !side.pending.is_empty() && !self.is_waiting(side.input))
+        self.backlog.has_work() || self.sides.iter().any(|side| !side.pending.is_empty())
     }
 
     fn flush(&mut self, context: &mut dyn Context) -> Result<()> {
@@ -233,11 +192,6 @@ impl TableJoin {
         if self.sides[RIGHT].counts_matches { [LEFT, RIGHT] } else { [RIGHT, LEFT] }
     }
 
-    /// Returns true if the input is a stream whose table has not ended.
-    fn is_waiting(&self, input: usize) -> bool {
-        self.is_stream_table && input == LEFT && !self.sides[RIGHT].has_ended
-    }
-
     /// Resumes the current round, and then starts at most one round per input. The pending changes
     /// of the `due` inputs either start a round or are queued.
     fn work(&mut self, due: &[usize], context: &mut dyn Context) -> Result<()> {
@@ -248,8 +202,8 @@ impl TableJoin {
             if round.is_finished() { self.input_order() } else { [1 - round.input, round.input] };
         self.run_round(context)?;
         for input in order {
-            let mut pending = (due.contains(&input) && !self.is_waiting(input))
-                .then(|| std::mem::take(&mut self.sides[input].pending));
+            let mut pending =
+                due.contains(&input).then(|| std::mem::take(&mut self.sides[input].pending));
             if self.backlog.round.is_finished() {
                 if let Some(changes) =
                     self.backlog.dequeue(context, input)?.or_else(|| pending.take())

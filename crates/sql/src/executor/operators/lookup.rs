@@ -27,8 +27,8 @@ use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
 use crate::parser::syntax::JoinType;
-use crate::plan::Columns;
 use crate::standard::plan::{Join, Node};
+use crate::types::Columns;
 
 const STREAM: usize = 0;
 const TABLE: usize = 1;

@@ -1,8 +1,11 @@
 //! The operators. None of them knows about partitions, topics or commits.
 
 pub(super) mod aggregate;
+pub(super) mod analytic;
 mod changes;
 pub(super) mod first_row;
+pub(super) mod hash_join;
+mod held_rows;
 pub(super) mod interval_join;
 pub(super) mod join;
 pub(super) mod latest;

@@ -7,11 +7,13 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::batch::{Batch, BatchBuilder, ValueRef, Vector, evaluate};
 use crate::datum::Row;
+use crate::datum::heap_bytes;
 use crate::executor::operator::{Context, Operator, OperatorFactory};
 use crate::expression::TypedExpr;
-use crate::expression::memory::{MemoryLimit, heap_bytes};
-use crate::plan::{Columns, TableFunctionCall};
+use crate::expression::memory::MemoryLimit;
+use crate::planner::TableFunctionCall;
 use crate::standard::plan::Scalar;
+use crate::types::Columns;
 
 /// A batch is split if its computed columns exceed this size.
 const COMPUTED_BYTES_MAX: usize = 32 << 20;

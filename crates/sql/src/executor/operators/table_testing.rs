@@ -21,7 +21,7 @@ pub(super) const NULL: i64 = i64::MIN;
 /// A row, its weight and its time.
 pub(super) type Change = (Vec<i64>, i64, i64);
 /// Rows and their positive weights.
-pub(super) type Multiset = BTreeMap<Vec<i64>, i64>;
+pub(crate) type Multiset = BTreeMap<Vec<i64>, i64>;
 
 #[derive(Debug, Default)]
 pub(crate) struct Cost {

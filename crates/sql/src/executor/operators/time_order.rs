@@ -21,7 +21,7 @@ use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
 use crate::executor::sorted_maps::SortedMaps;
 use crate::executor::state::{Counter, Namespace};
-use crate::plan::Columns;
+use crate::types::Columns;
 
 const INNER_NAMESPACE: u16 = 0;
 const ROWS_PER_CALL: usize = 1024;

@@ -11,8 +11,8 @@ use ottla_streams_core::Result;
 use crate::batch::{Batch, BatchBuilder};
 use crate::executor::byte_map::ByteMap;
 use crate::executor::operator::{Context, Operator, OperatorFactory};
-use crate::plan::Columns;
 use crate::standard::plan::Node;
+use crate::types::Columns;
 
 /// Superseded rows are kept while the batches are smaller than this.
 const COMPACTION_BYTES_MIN: usize = 1 << 20;

@@ -169,10 +169,12 @@ mod tests {
     use crate::executor::operators::timed::testing::{
         KEY, TIME, VALUE, WIDTH, advance_with_restarts, check_against_model, stream, time_column,
     };
+    use crate::rules::Collation;
     use crate::standard::plan::SortKey;
 
     fn lowest(limit: usize) -> Rank {
-        let order = vec![SortKey { column: VALUE, is_descending: false }];
+        let order =
+            vec![SortKey { column: VALUE, is_descending: false, collation: Collation::Utf16 }];
         Rank { partition: vec![KEY, TIME], order, limit, prefers_later: false, has_number: true }
     }
 

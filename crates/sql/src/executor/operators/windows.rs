@@ -9,8 +9,8 @@ use super::aggregate;
 use crate::batch::{Batch, BatchBuilder, IntegerKind, ValueRef, Vector};
 use crate::executor::operator::{Context, Operator, OperatorFactory};
 use crate::parser::syntax::WindowKind;
-use crate::plan::Columns;
 use crate::standard::plan::{Node, Windows};
+use crate::types::Columns;
 use crate::types::SqlType;
 
 /// Returns the operator, which has state only for sessions. Rows keep their timestamps.

@@ -7,8 +7,8 @@ use crate::executor::operator::OperatorFactory;
 use crate::executor::operators::{time_order, unique};
 use crate::executor::physical::{Action, Content, Shuffle, Stage, Step, StepId, StepState};
 use crate::parser::syntax::SourceKind;
-use crate::plan::Columns;
 use crate::standard::plan::Node;
+use crate::types::Columns;
 
 impl<'a> Placement<'a> {
     /// Moves a table's rows with `distribute`, and ensures that each key's old row is retracted

@@ -12,6 +12,7 @@ use crate::datum::{Datum, Row};
 use crate::formats::codec::ADDED_COLUMNS;
 use crate::formats::infer::are_union_fields;
 use crate::json::Json;
+use crate::time;
 use crate::types::SqlType;
 
 /// A flat object of up to this size cannot exceed the decoding [`Budget`].
@@ -23,6 +24,7 @@ type ColumnSet = u128;
 /// Reads flat objects for a list of columns.
 pub(super) struct FlatReader {
     columns: Vec<FlatColumn>,
+    skips_unknown_members: bool,
 }
 
 struct FlatColumn {
@@ -47,7 +49,13 @@ impl FlatReader {
             pattern: NamePattern::new(name),
             kind: kind.clone(),
         };
-        is_supported.then(|| Self { columns: columns.iter().map(column).collect() })
+        let columns = columns.iter().map(column);
+        is_supported.then(|| Self { columns: columns.collect(), skips_unknown_members: true })
+    }
+
+    /// Leaves an object to the general reader if one of its members has no column.
+    pub fn declining_unknown_members(self) -> Self {
+        Self { skips_unknown_members: false, ..self }
     }
 
     /// Reads a row in which unused columns are null. Returns `None` if the general reader is needed.
@@ -112,6 +120,8 @@ impl FlatReader {
                     }
                 };
                 visit(index, value);
+            } else if !self.skips_unknown_members {
+                return None;
             } else if let Token::Other(source) = token {
                 Json::parse_exact(source).ok()?;
             }
@@ -149,6 +159,13 @@ fn borrow<'a>(token: Token<'a>, kind: &SqlType) -> Option<ValueRef<'a>> {
     Some(match (token, kind) {
         (Token::Null, _) => ValueRef::Null,
         (Token::String(text), SqlType::String) => ValueRef::String(text),
+        // A string of digits is a number of days or milliseconds.
+        (Token::String(text), SqlType::Date) if has_date(text) => {
+            ValueRef::Integer(IntegerKind::Date, time::parse_date(text)?.into())
+        }
+        (Token::String(text), SqlType::Timestamp) if has_date(text) => {
+            ValueRef::Integer(IntegerKind::Timestamp, time::parse_timestamp(text)?)
+        }
         (Token::Boolean(value), SqlType::Boolean) => ValueRef::boolean(value),
         (Token::Number(number, _), SqlType::Double) => ValueRef::Double(number.to_double()?),
         (Token::Number(number, _), SqlType::Decimal(precision, scale)) => {
@@ -166,6 +183,10 @@ fn borrow<'a>(token: Token<'a>, kind: &SqlType) -> Option<ValueRef<'a>> {
         }
         _ => return None,
     })
+}
+
+fn has_date(text: &str) -> bool {
+    text.as_bytes().get(4) == Some(&b'-')
 }
 
 /// Converts a token as the general reader does. Returns `None` if it is invalid for the type.

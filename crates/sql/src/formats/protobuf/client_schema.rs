@@ -35,7 +35,7 @@ fn type_name(kind: &SqlType, indent: &str, next: &mut usize, nested: &mut Vec<St
         SqlType::Integer => "int32",
         SqlType::Bigint => "int64",
         SqlType::Double => "double",
-        SqlType::String => "string",
+        SqlType::String | SqlType::Interval => "string",
         SqlType::Bytes => "bytes",
         SqlType::Decimal(..) => "confluent.type.Decimal",
         SqlType::Date => "google.type.Date",

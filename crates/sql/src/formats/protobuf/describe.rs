@@ -84,7 +84,7 @@ impl MessageWriter<'_> {
             SqlType::Integer => "int32".to_owned(),
             SqlType::Bigint => "int64".to_owned(),
             SqlType::Double => "double".to_owned(),
-            SqlType::String => "string".to_owned(),
+            SqlType::String | SqlType::Interval => "string".to_owned(),
             SqlType::Bytes => "bytes".to_owned(),
             SqlType::Decimal(..) => {
                 imported("confluent/type/decimal.proto", "confluent.type.Decimal")

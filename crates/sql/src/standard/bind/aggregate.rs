@@ -1,9 +1,10 @@
 //! Binds `GROUP BY`, aggregate calls and `SELECT DISTINCT`.
 
 use super::scope::{Scope, check_scalar};
-use super::{Binder, Computed};
+use super::{Binder, Computed, one_time_only};
 use crate::error::{Error, Result};
 use crate::parser::syntax::{AggregateExpr, Emit, Expr, Location, Query};
+use crate::rules::Rules;
 use crate::standard::constructs::STANDARD_AGGREGATES;
 use crate::standard::expressions::{columns_of, integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
@@ -11,6 +12,7 @@ use crate::standard::keys::without_duplicates;
 use crate::standard::plan::{Aggregate, AggregateCall, Windowing};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
+use crate::windows::windows;
 
 /// An aggregate call whose arguments are columns.
 pub(super) struct BoundCall {
@@ -40,13 +42,12 @@ impl Binder<'_> {
     pub(super) fn aggregate<'e>(
         &mut self,
         input: RelationId,
-        query: &Query,
+        window: Option<Windowing>,
         groups: Vec<Expr>,
         bounds: &[ColumnId],
         outputs: impl Iterator<Item = &'e mut Expr>,
+        location: Location,
     ) -> Result<RelationId> {
-        let location = query.location;
-        let window = window_clause(query)?;
         let mut table_error = None;
         let mut computed = Computed::new();
         let mut known = Vec::new();
@@ -128,8 +129,14 @@ impl Binder<'_> {
         computed: &mut Computed,
     ) -> Result<BoundCall> {
         let name = &call.name[..];
-        for part in call.arguments.iter().chain(&call.filter) {
+        for part in call.expressions() {
             check_scalar(part, "another aggregate function")?;
+        }
+        let reads_outer =
+            call.expressions().any(|value| value.any(&|part| matches!(part, Expr::Outer(_))));
+        if reads_outer && columns_of(call.expressions()).is_empty() {
+            let construct = "An aggregate of only the outer query's columns in a subquery";
+            return unsupported(call.location, construct, "Compute it in the outer query.");
         }
         let values = match &call.arguments[..] {
             // Only the `*` of `COUNT(*)` is still a name.
@@ -139,7 +146,10 @@ impl Binder<'_> {
             }
             values => values,
         };
-        if call.is_distinct && (values.len() != 1 || !STANDARD_AGGREGATES.contains(&name)) {
+        let planner = self.graph.planner;
+        let takes_distinct = values.len() == 1 && STANDARD_AGGREGATES.contains(&name)
+            || planner.rules == Rules::Standard && matches!(name, "ARRAY_AGG" | "STRING_AGG");
+        if call.is_distinct && !takes_distinct {
             let hint = "DISTINCT applies to one expression in COUNT, SUM, AVG, MIN or MAX.";
             return unsupported(call.location, &text, hint);
         }
@@ -151,17 +161,19 @@ impl Binder<'_> {
         };
         let constants: Vec<_> = values.iter().map(constant).collect();
         let texts: Vec<_> = values.iter().map(|value| self.graph.text(value)).collect();
-        let planner = self.graph.planner;
         let function = planner.functions.resolve_aggregate(
             name,
             &kinds,
             &constants,
             &texts,
             planner.settings,
+            planner.rules,
         )?;
         let is_extreme = name == "MIN" || name == "MAX";
         let mut table_error = None;
-        if !function.supports_tables && !is_extreme {
+        // The final rows of a table have no order, but they no longer change.
+        let needs_stream = self.graph.is_continuous() || name.ends_with("_BY_OFFSET");
+        if !function.supports_tables && !is_extreme && needs_stream {
             let hint = "It cannot undo a row that changes. Apply it to a stream, or use \
                         COUNT(DISTINCT x), MIN, MAX or ROW_NUMBER.";
             table_error =
@@ -170,6 +182,27 @@ impl Binder<'_> {
         let mut arguments = Vec::new();
         for (value, kind) in values.iter().zip(&function.conversions) {
             arguments.push(self.column_for(self.convert(value.clone(), kind.as_ref())?, computed)?);
+        }
+        let mut order = Vec::new();
+        if !call.order_by.is_empty() && !STANDARD_AGGREGATES.contains(&name) {
+            if self.graph.is_continuous() {
+                return one_time_only(
+                    call.location,
+                    "ORDER BY in an aggregate function",
+                    "Use ARRAY_SORT",
+                );
+            }
+            if function.instance.fold.group_function().is_none() {
+                return unsupported(
+                    call.location,
+                    &format!("ORDER BY in {name}"),
+                    "Use ARRAY_AGG.",
+                );
+            }
+            for key in self.sort_keys(&call.order_by, computed)? {
+                arguments.push(key.column);
+                order.push(key.is_descending);
+            }
         }
         let mut filter = None;
         if let Some(condition) = &call.filter {
@@ -181,6 +214,8 @@ impl Binder<'_> {
             name: name.to_owned(),
             fold: function.instance.fold,
             arguments,
+            order,
+            rules: planner.rules,
             is_distinct,
             filter,
             text,
@@ -189,8 +224,8 @@ impl Binder<'_> {
     }
 }
 
-fn window_clause(query: &Query) -> Result<Option<Windowing>> {
+pub(super) fn window_clause(query: &Query) -> Result<Option<Windowing>> {
     let Some(clause) = query.window else { return Ok(None) };
-    clause.validate().map_err(|error| error_at(query.location, error.message()))?;
+    windows(&clause, false).map_err(|error| error_at(query.location, error.message()))?;
     Ok(Some(Windowing::Clause { clause, is_final: query.emit == Some(Emit::Final), lag_ms: 0 }))
 }

@@ -1,15 +1,14 @@
-//! Binds the sources of a query: streams, tables, `WITH` names, subqueries and `UNION ALL`.
+//! Binds the sources of a query: streams, tables, `WITH` names, subqueries and set operations.
 
 use std::collections::BTreeMap;
 
+use super::lists::rename;
 use super::scope::Field;
-use super::{Binder, Computed, Level, Selection};
+use super::{Binder, Level, Selection, one_time_only};
 use crate::catalog::{ROW_COLUMNS, WINDOW_COLUMNS};
-use crate::datum::Datum;
 use crate::error::Result;
-use crate::functions::signature::wider;
-use crate::parser::syntax::{Expr, FromBody, FromSource, Location, Query, SourceKind};
-use crate::standard::graph::{ColumnId, Role, Step};
+use crate::parser::syntax::{FromBody, FromSource, Location, SetOperator, SourceKind};
+use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 
@@ -35,11 +34,32 @@ impl Binder<'_> {
             },
             FromBody::Subquery(query) => self.query(query, Level::Subquery)?,
             FromBody::Windows(function) => self.window_function(function, from.location)?,
-            FromBody::Union(branches) => {
+            FromBody::Set(operator, _)
+                if self.graph.is_continuous() && *operator != SetOperator::UNION_ALL =>
+            {
+                let hint = "Use UNION ALL, SELECT DISTINCT, IN or NOT EXISTS";
+                return one_time_only(from.location, operator.name(), hint);
+            }
+            FromBody::Set(operator, branches) => {
                 let level = if level == Level::Subquery { level } else { Level::Branch };
-                self.union(branches, level, from.location)?
+                self.set_operation(*operator, branches, level, from.location)?
+            }
+            FromBody::Values(_) if self.graph.is_continuous() => {
+                return one_time_only(from.location, "VALUES", "Insert the rows into a table");
+            }
+            FromBody::Values(rows) => self.values(rows, from.location)?,
+            FromBody::Unnest { .. } => {
+                return one_time_only(from.location, "UNNEST", "Use EXPLODE in the SELECT list");
+            }
+            FromBody::Joined(..) => {
+                return one_time_only(
+                    from.location,
+                    "A nested join",
+                    "Write (SELECT ... FROM ...)",
+                );
             }
         };
+        rename(&mut fields, &from.columns, from.location)?;
         for field in &mut fields {
             field.source.clone_from(&from.alias);
         }
@@ -73,84 +93,38 @@ impl Binder<'_> {
 
     fn reference(&mut self, named: Selection, location: Location) -> Result<Selection> {
         let Selection { relation, mut fields, mut order, .. } = named;
-        let mut renamed = BTreeMap::new();
-        for &column in &self.graph.relations[relation].columns {
-            renamed.insert(column, self.graph.columns.len());
-            self.graph.columns.push(self.graph.columns[column].clone());
-        }
+        let (relation, renamed) = self.renamed_reference(relation, location)?;
         for field in &mut fields {
             field.column = renamed[&field.column];
         }
         for key in &mut order {
             key.column = renamed[&key.column];
         }
-        let relation = self.graph.add(Step::Reference(renamed), vec![relation], location)?;
         Ok(Selection { order, ..Selection::new(relation, fields) })
     }
 
-    fn union(&mut self, queries: &[Query], level: Level, location: Location) -> Result<Selection> {
-        let mut branches: Vec<_> =
-            queries.iter().map(|query| self.query(query, level)).collect::<Result<_>>()?;
-        let width = branches[0].visible().count();
-        let is_time = |field: &Field| field.is_hidden && field.name == "ROWTIME";
-        let keeps_time = branches.iter().all(|branch| branch.fields.iter().any(is_time));
-        for (branch, query) in branches.iter_mut().zip(queries) {
-            let found = branch.visible().count();
-            if found != width {
-                let message = format!(
-                    "Each branch of UNION ALL must have the same number of columns. The first has \
-                     {width}, but this one has {found}."
-                );
-                return Err(error_at(query.location, message));
-            }
-            branch.fields.retain(|field| !field.is_hidden || keeps_time && is_time(field));
+    /// Adds a reader of a shared relation, with a new ID for each column.
+    pub(super) fn renamed_reference(
+        &mut self,
+        shared: RelationId,
+        location: Location,
+    ) -> Result<(RelationId, BTreeMap<ColumnId, ColumnId>)> {
+        let mut renamed = BTreeMap::new();
+        for &column in &self.graph.relations[shared].columns {
+            renamed.insert(column, self.graph.columns.len());
+            self.graph.columns.push(self.graph.columns[column].clone());
         }
-        let mut fields = branches[0].fields.clone();
-        let mut conversions = vec![Computed::new(); branches.len()];
-        let mut outputs = BTreeMap::new();
-        for (index, field) in fields.iter_mut().enumerate() {
-            let mut columns: Vec<_> =
-                branches.iter().map(|branch| branch.fields[index].column).collect();
-            field.column = self.union_column(&field.name, &columns, location)?;
-            let kind = self.graph.columns[field.column].kind.clone();
-            for (column, computed) in columns.iter_mut().zip(&mut conversions) {
-                let value = match self.graph.columns[*column].role {
-                    Role::UntypedNull => Expr::Literal(Datum::Null),
-                    _ => Expr::Resolved(*column),
-                };
-                *column = self.column_for(self.convert(value, Some(&kind))?, computed)?;
-            }
-            outputs.insert(field.column, columns);
-        }
-        let inputs = branches
-            .iter()
-            .zip(conversions)
-            .map(|(branch, computed)| self.compute(branch.relation, computed, location))
-            .collect::<Result<_>>()?;
-        Ok(Selection::new(self.graph.add(Step::Union(outputs), inputs, location)?, fields))
+        Ok((self.graph.add(Step::Reference(renamed.clone()), vec![shared], location)?, renamed))
     }
 
-    /// Adds a column that can hold the values of a column of each branch.
-    fn union_column(
+    /// Adds a reader of a shared relation, which keeps the IDs of its columns.
+    pub(super) fn plain_reference(
         &mut self,
-        name: &str,
-        inputs: &[ColumnId],
+        shared: RelationId,
         location: Location,
-    ) -> Result<ColumnId> {
-        let columns = || inputs.iter().map(|id| &self.graph.columns[*id]);
-        let mut kinds =
-            columns().filter(|column| column.role != Role::UntypedNull).map(|column| &column.kind);
-        let mut common = kinds.next().cloned().unwrap_or(SqlType::String);
-        for kind in kinds {
-            let is_compatible = *kind == common || kind.is_numeric() && common.is_numeric();
-            common = wider(&common, kind).filter(|_| is_compatible).ok_or_else(|| {
-                let message = format!("UNION ALL cannot combine the types {common} and {kind} in column {name}. Add a CAST.");
-                error_at(location, message)
-            })?;
-        }
-        let role = [Role::Time, Role::WindowBound, Role::UntypedNull]
-            .into_iter()
-            .find(|role| columns().all(|column| column.role == *role));
-        Ok(self.graph.add_column(name, common, role.unwrap_or(Role::Plain)))
+    ) -> Result<RelationId> {
+        let same =
+            self.graph.relations[shared].columns.iter().map(|column| (*column, *column)).collect();
+        self.graph.add(Step::Reference(same), vec![shared], location)
     }
 }

@@ -35,7 +35,7 @@ impl Binder<'_> {
             .filter(|name| !input_names.contains(name));
         let mut items: Vec<Item> = Vec::new();
         for item in &query.items {
-            match item {
+            match item.reinterpreted(&self.names(scope)).as_ref().unwrap_or(item) {
                 SelectItem::Star(source, location) => {
                     let scope = Scope { location: *location, ..scope };
                     items.extend(self.star(query, source.as_deref(), scope, level)?);
@@ -62,13 +62,17 @@ impl Binder<'_> {
                                 .chain(numbered)
                                 .find(|name| !input_names.contains(name) && !taken.contains(name))
                         }
+                        Expr::Column(_, name, _) => Some(name.clone()),
                         _ => generated.next(),
                     });
                     let name = name.expect("some numbered name is unused");
+                    // PostgreSQL names a call's column after the function.
+                    let is_unnamed = alias.is_none() && !self.graph.is_continuous();
+                    let synonym = function_name(expression).filter(|_| is_unnamed).cloned();
                     items.push(Item {
                         expression: self.resolve(expression, scope)?,
                         name,
-                        synonym: None,
+                        synonym,
                     });
                 }
             }
@@ -91,7 +95,9 @@ impl Binder<'_> {
         let fields: Vec<_> = scope
             .fields
             .iter()
-            .filter(|field| !field.is_hidden && source.is_none_or(|source| field.source == source))
+            .filter(|field| {
+                !field.is_hidden && source.map_or(!field.is_merged, |source| field.source == source)
+            })
             .collect();
         let mut items = Vec::new();
         for field in &fields {
@@ -103,7 +109,7 @@ impl Binder<'_> {
                 })
             };
             let name = field.synonym.as_ref().filter(|_| is_repeated()).unwrap_or(&field.name);
-            items.push(column_item(field, name, !query.joins.is_empty(), level));
+            items.push(column_item(field, name, query.has_join(), level));
         }
         if level == Level::Outermost && self.graph.mode == QueryMode::Persistent {
             items.retain(|item| !WINDOW_COLUMNS.contains(&&item.name[..]));
@@ -131,6 +137,15 @@ impl Binder<'_> {
             Ok(Item { expression, name, synonym: None })
         };
         fields.into_iter().map(item).collect()
+    }
+}
+
+fn function_name(expression: &Expr) -> Option<&String> {
+    match expression {
+        Expr::Call(name, _) => Some(name),
+        Expr::Aggregate(call) => Some(&call.name),
+        Expr::Over(over) => Some(&over.call.name),
+        _ => None,
     }
 }
 

@@ -1,25 +1,40 @@
 //! Binds joins: splits `ON` into equalities and conditions.
 
 use super::scope::Scope;
-use super::{Binder, Computed, Level, Selection};
-use crate::error::Result;
+use super::{Binder, Computed, Level, Selection, one_time_only};
+use crate::error::{Error, Result};
 use crate::functions::signature::wider;
-use crate::parser::syntax::{Comparison, Expr, JoinClause, Location};
-use crate::standard::expressions::{columns_of, conjuncts, volatile_function};
-use crate::standard::graph::{Equality, JoinMethod, JoinStep, Operand, RelationId, Step};
+use crate::parser::syntax::{Comparison, Expr, JoinClause, Location, Query};
+use crate::standard::expressions::{columns_of, conjuncts, has_subquery, volatile_function};
+use crate::standard::graph::{Equality, JoinStep, Operand, RelationId, Step};
 use crate::standard::plan::JoinOutput;
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 
 impl Binder<'_> {
-    pub(super) fn join(&mut self, mut left: Selection, join: &JoinClause) -> Result<Selection> {
+    /// Binds the `FROM` clause, and joins its sources in the order of the text.
+    pub(super) fn joins_in_order(&mut self, query: &Query, level: Level) -> Result<Selection> {
+        let first = self.source(&query.from, level)?;
+        query.joins.iter().try_fold(first, |left, join| self.join(left, join))
+    }
+
+    fn join(&mut self, mut left: Selection, join: &JoinClause) -> Result<Selection> {
         let location = join.source.location;
+        if let Some(construct) = join.form.name() {
+            let hint = "Write JOIN ... ON with at least one equality";
+            return if self.graph.is_continuous() {
+                one_time_only(location, construct, hint)
+            } else {
+                unsupported(
+                    location,
+                    &format!("{construct} together with WITHIN"),
+                    &format!("{hint}."),
+                )
+            };
+        }
         let alias = &join.source.alias;
         if !alias.is_empty() && left.fields.iter().any(|field| field.source == *alias) {
-            return Err(error_at(
-                location,
-                format!("The join has two sources named {alias}. Give each its own alias."),
-            ));
+            return Err(duplicate_alias(alias, location));
         }
         let mut right = self.source(&join.source, Level::Subquery)?;
         let time_bound = join
@@ -34,16 +49,14 @@ impl Binder<'_> {
         )?;
         let on = self.align_times(&on)?;
         self.check_condition(&on, "JOIN ON", location)?;
+        if has_subquery(&on) {
+            return unsupported(location, "A subquery in a join with WITHIN", "Move it to WHERE.");
+        }
+        let conditions = conjuncts(on).into_iter().chain(time_bound).collect();
         let step = JoinStep {
-            kind: join.kind,
-            output: JoinOutput::Pairs,
-            name: "JOIN",
-            method: JoinMethod::Changes,
             within: join.within,
-            equalities: Vec::new(),
-            equality_terms: Vec::new(),
-            conditions: conjuncts(on).into_iter().chain(time_bound).collect(),
             selected: fields.iter().map(|field| field.column).collect(),
+            ..JoinStep::new(join.kind, JoinOutput::Pairs, conditions)
         };
         let relation = self.add_join(step, [left.relation, right.relation], location)?;
         Ok(Selection::new(relation, fields))
@@ -66,7 +79,7 @@ impl Binder<'_> {
             }
             step.equalities.extend(equality);
         }
-        if step.equality_terms.is_empty() {
+        if step.equality_terms.is_empty() && self.graph.is_continuous() {
             let (name, clause) = match step.output {
                 JoinOutput::Pairs => ("A JOIN", "ON"),
                 _ => (step.name, "The correlated subquery's WHERE"),
@@ -100,6 +113,8 @@ impl Binder<'_> {
             reads_only(left, 0)
                 && reads_only(right, 1)
                 && !(is_constant(left) && is_constant(right))
+                // A constant matters only for the key of a continuous lookup.
+                && (self.graph.is_continuous() || !is_constant(left) && !is_constant(right))
         });
         let Some((left, right)) = sides.filter(|_| volatile_function(term).is_none()) else {
             return Ok(None);
@@ -111,6 +126,7 @@ impl Binder<'_> {
         Ok(Some(Equality {
             left: self.operand(left, &kind, &mut computed[0])?,
             right: self.operand(right, &kind, &mut computed[1])?,
+            matches_null: false,
         }))
     }
 
@@ -124,6 +140,10 @@ impl Binder<'_> {
         let converted = self.column_for(self.convert(value.clone(), Some(kind))?, computed)?;
         Ok(Operand { column, converted, is_constant: is_constant(value) })
     }
+}
+
+pub(super) fn duplicate_alias(alias: &str, location: Location) -> Error {
+    error_at(location, format!("The join has two sources named {alias}. Give each its own alias."))
 }
 
 fn is_constant(value: &Expr) -> bool {

@@ -1,12 +1,19 @@
 //! Resolves a query's names, checks its types, and builds its graph of relations.
 
 mod aggregate;
+mod analytic;
+mod decorrelate;
 mod from;
 mod items;
 mod join;
+mod join_order;
+mod join_tree;
+mod lists;
+mod nested;
 mod over;
 mod scope;
 mod select;
+mod set;
 mod subquery;
 mod time;
 
@@ -18,9 +25,12 @@ use super::graph::{ColumnId, Graph, RelationId, Role, Step};
 use super::plan::{QueryMode, SortKey};
 use crate::error::Result;
 use crate::parser::syntax::{Expr, Location, Query};
-use crate::plan::Planner;
+use crate::planner::Planner;
+use crate::planner::check_not_interval;
+use crate::rules::Rules;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
+use nested::BoundSubquery;
 use scope::Field;
 
 /// Maximum length of a label that is an expression's text, which can contain other labels.
@@ -37,7 +47,7 @@ pub(super) struct Selection {
     pub partition_by: Option<Vec<ColumnId>>,
     /// The start and end of the `WINDOW` clause's windows, or nothing.
     pub bounds: Vec<ColumnId>,
-    /// The terms of `WHERE` that read columns of the outer query.
+    /// The terms of a continuous query's `WHERE` that read columns of the outer query.
     correlated: Vec<Expr>,
 }
 
@@ -57,8 +67,13 @@ pub(super) fn bind<'p>(
     planner: &'p Planner<'p>,
     mode: QueryMode,
 ) -> Result<(Graph<'p>, Selection)> {
-    let graph = Graph { planner, mode, columns: Vec::new(), relations: Vec::new() };
-    let mut binder = Binder { graph, named: Vec::new(), copied_terms: 0 };
+    let mut binder = Binder {
+        graph: Graph::new(planner, mode),
+        named: Vec::new(),
+        outer_fields: Vec::new(),
+        subqueries: Vec::new(),
+        copied_terms: 0,
+    };
     let selection = binder.query(query, Level::Outermost)?;
     Ok((binder.graph, selection))
 }
@@ -76,12 +91,22 @@ struct Binder<'p> {
     graph: Graph<'p>,
     /// The `WITH` queries in scope, innermost last.
     named: Vec<(String, Selection)>,
+    /// The fields of a one-time query's enclosing queries, innermost last.
+    outer_fields: Vec<Vec<Field>>,
+    /// The subqueries in a one-time query's expressions.
+    subqueries: Vec<BoundSubquery>,
     /// The total size of the expressions that aliases, positions and `->*` have expanded to.
     copied_terms: usize,
 }
 
 /// Columns to compute from one relation.
 type Computed = BTreeMap<ColumnId, Expr>;
+
+/// Rejects a construct in a continuous query.
+fn one_time_only<T>(location: Location, construct: &str, alternative: &str) -> Result<T> {
+    let hint = format!("{alternative}, or run a SELECT without EMIT.");
+    super::unsupported(location, &format!("{construct} in a continuous query"), &hint)
+}
 
 impl Binder<'_> {
     fn query(&mut self, query: &Query, level: Level) -> Result<Selection> {
@@ -109,7 +134,8 @@ impl Binder<'_> {
                 let hint = format!("{} can read only the WITH queries before it.", named.name);
                 return super::unsupported(named.location, "A recursive WITH query", &hint);
             }
-            let selection = self.query(&named.query, Level::Subquery)?;
+            let mut selection = self.query(&named.query, Level::Subquery)?;
+            lists::rename(&mut selection.fields, &named.columns, named.location)?;
             self.named.push((named.name.clone(), selection));
         }
         let selection = ensure_stack(|| self.select(query, level, outer_fields));
@@ -131,6 +157,9 @@ impl Binder<'_> {
                 Role::UntypedNull,
             ),
         };
+        if self.graph.is_continuous() {
+            check_not_interval(Some(&kind), &label)?;
+        }
         let existing = computed.iter().find(|(id, other)| {
             self.graph.columns[**id].role == role && is_same(other, &expression)
         });
@@ -156,12 +185,13 @@ impl Binder<'_> {
     fn compute(
         &mut self,
         input: RelationId,
-        computed: Computed,
+        mut computed: Computed,
         location: Location,
     ) -> Result<RelationId> {
         if computed.is_empty() {
             return Ok(input);
         }
+        let input = self.attach_subqueries(input, computed.values_mut())?;
         self.graph.add(Step::Compute(computed), vec![input], location)
     }
 
@@ -181,15 +211,15 @@ impl Binder<'_> {
         condition: Expr,
         clause: &str,
         location: Location,
-    ) -> Result<()> {
+    ) -> Result<RelationId> {
         self.check_condition(&condition, clause, location)?;
-        self.graph.relations[relation].filters.extend(conjuncts(condition));
-        Ok(())
+        self.apply_terms(relation, conjuncts(condition), location)
     }
 
     fn check_condition(&self, condition: &Expr, clause: &str, location: Location) -> Result<()> {
         let message = match self.graph.type_of(condition) {
             Ok(Some(SqlType::Boolean)) => return Ok(()),
+            Ok(None) if self.graph.planner.rules == Rules::Standard => return Ok(()),
             Ok(_) => format!(
                 "{clause} needs a BOOLEAN condition, but got {}.",
                 self.graph.text(condition)

@@ -1,11 +1,12 @@
 //! Binds the calls with an `OVER` clause: `ROW_NUMBER`, aggregates and `LAG`.
 
 use super::scope::check_scalar;
-use super::{Binder, Computed};
+use super::{Binder, Computed, one_time_only};
 use crate::error::{Error, Result};
 use crate::expression::cast::convert;
 use crate::functions::signature::{widens, wider};
-use crate::parser::syntax::{AggregateExpr, Expr, Frame, Location, OrderItem, Over};
+use crate::parser::syntax::{AggregateExpr, Expr, Frame, Location, OrderItem, Over, WindowFrame};
+use crate::standard::constructs::STANDARD_AGGREGATES;
 use crate::standard::expressions::{integer, is_same};
 use crate::standard::graph::{ColumnId, RelationId, Role, Step};
 use crate::standard::keys::without_duplicates;
@@ -14,7 +15,7 @@ use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 
 /// Expressions that already have a column.
-type Known = Vec<(Expr, ColumnId)>;
+pub(super) type Known = Vec<(Expr, ColumnId)>;
 
 impl Binder<'_> {
     /// Adds the relations for all `OVER` clauses, and rewrites `outputs` to read their results.
@@ -37,8 +38,14 @@ impl Binder<'_> {
             over.expressions().try_for_each(|value| check_scalar(value, "OVER"))?;
         }
         let mut known = Known::new();
-        if calls.iter().any(|(_, over)| !over.is_row_number()) {
-            relation = self.running_calls(relation, &calls, &mut known)?;
+        let has_other_calls = calls.iter().any(|(_, over)| !is_plain_row_number(over));
+        if self.graph.is_continuous() {
+            calls.iter().try_for_each(|(_, over)| check_continuous(over))?;
+            if has_other_calls {
+                relation = self.running_calls(relation, &calls, &mut known)?;
+            }
+        } else if has_other_calls {
+            relation = self.analytic_calls(relation, &std::mem::take(&mut calls), &mut known)?;
         }
         // The key is the partitioning of the ranks, if there are any.
         let running = std::mem::take(&mut known);
@@ -82,7 +89,7 @@ impl Binder<'_> {
 
     /// Returns the partitioning and the order. Adds the partitioning expressions to `known`, so that
     /// selecting one selects a key column.
-    fn over_columns(
+    pub(super) fn over_columns(
         &mut self,
         over: &Over,
         computed: &mut Computed,
@@ -94,12 +101,26 @@ impl Binder<'_> {
             partition.push(column);
             known.push((value.clone(), column));
         }
-        let mut order = Vec::new();
-        for item in &over.order_by {
-            let column = self.column_for(item.expression.clone(), computed)?;
-            order.push(SortKey { column, is_descending: item.is_descending });
+        Ok((without_duplicates(partition), self.sort_keys(&over.order_by, computed)?))
+    }
+
+    /// Returns the columns to sort by. If NULL is to be the highest value, `x IS NULL` precedes `x`.
+    pub(super) fn sort_keys(
+        &mut self,
+        items: &[OrderItem],
+        computed: &mut Computed,
+    ) -> Result<Vec<SortKey>> {
+        let collation = self.graph.planner.rules.collation();
+        let mut keys = Vec::new();
+        for item in items {
+            let is_null =
+                item.has_highest_nulls.then(|| Expr::IsNull(Box::new(item.expression.clone())));
+            for value in is_null.into_iter().chain([item.expression.clone()]) {
+                let column = self.column_for(value, computed)?;
+                keys.push(SortKey { column, is_descending: item.is_descending, collation });
+            }
         }
-        Ok((without_duplicates(partition), order))
+        Ok(keys)
     }
 
     /// Adds one relation for all calls other than `ROW_NUMBER`.
@@ -124,7 +145,8 @@ impl Binder<'_> {
                 self.lag(call, &mut computed)?
             } else {
                 let bound = self.call(call, self.graph.text(&bare), &mut computed)?;
-                (OverCall::Aggregate(bound.call, frame.unwrap_or(Frame::Range(None))), bound.result)
+                let frame = frame.and_then(WindowFrame::as_running).unwrap_or(Frame::Range(None));
+                (OverCall::Aggregate(bound.call, frame), bound.result)
             };
             let column = self.graph.add_column(self.label(&bare), kind, Role::Plain);
             over.calls.push(call);
@@ -150,13 +172,23 @@ impl Binder<'_> {
                 "Write LAG(x [, n [, default]]), where n is a constant integer of 0 or more.";
             return unsupported(*location, "This form of LAG", hint);
         };
-        let default = arguments.get(2);
-        let kind = self.lag_type(&arguments[0], default, *location)?;
+        let (value, default, kind) = self.shifted_columns(call, computed)?;
+        Ok((OverCall::Lag { value, offset, default }, kind))
+    }
+
+    /// Returns the value and the default of `LAG` or `LEAD`, and their common type.
+    pub(super) fn shifted_columns(
+        &mut self,
+        call: &AggregateExpr,
+        computed: &mut Computed,
+    ) -> Result<(ColumnId, Option<ColumnId>, SqlType)> {
+        let default = call.arguments.get(2);
+        let kind = self.lag_type(&call.arguments[0], default, call.location)?;
         let mut column =
             |value: &Expr| self.column_for(self.convert(value.clone(), Some(&kind))?, computed);
-        let value = column(&arguments[0])?;
+        let value = column(&call.arguments[0])?;
         let default = default.map(column).transpose()?;
-        Ok((OverCall::Lag { value, offset, default }, kind))
+        Ok((value, default, kind))
     }
 
     /// Returns the value's type, or a wider numeric type if the default needs one.
@@ -183,6 +215,36 @@ impl Binder<'_> {
         common.ok_or_else(|| {
             error_at(location, format!("LAG needs a default of type {kind}, but got {other}."))
         })
+    }
+}
+
+fn is_plain_row_number(Over { call, frame, .. }: &Over) -> bool {
+    *call == AggregateExpr::new("ROW_NUMBER", Vec::new(), call.location) && frame.is_none()
+}
+
+/// Rejects a call that needs all rows of its partition.
+fn check_continuous(over: &Over) -> Result<()> {
+    let name = &over.call.name[..];
+    let location = over.call.location;
+    if !is_plain_row_number(over) && name != "LAG" && !STANDARD_AGGREGATES.contains(&name) {
+        let alternative = "Use ROW_NUMBER() without a frame, COUNT, SUM, AVG, MIN, MAX or LAG";
+        return one_time_only(location, &format!("{name}(...) OVER"), alternative);
+    }
+    if over.order_by.is_empty() {
+        return one_time_only(
+            location,
+            &format!("{name} without ORDER BY in OVER"),
+            "Add ORDER BY",
+        );
+    }
+    match over.frame {
+        Some(frame) if frame.as_running().is_none() => one_time_only(
+            location,
+            &format!("OVER with the frame {frame}"),
+            "End the frame at CURRENT ROW, and start it at UNBOUNDED PRECEDING, at n PRECEDING for \
+             ROWS, or at INTERVAL 'n' unit PRECEDING for RANGE",
+        ),
+        _ => Ok(()),
     }
 }
 

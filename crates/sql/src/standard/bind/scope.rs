@@ -2,17 +2,16 @@
 
 use ottla_java::similar::nearest;
 
-use super::Binder;
+use super::analytic::WINDOW_FUNCTIONS;
 use super::items::Item;
+use super::{Binder, one_time_only};
 use crate::error::{Error, Result, refuse};
-use crate::parser::syntax::{AggregateExpr, Expr, Location};
+use crate::parser::syntax::{AggregateExpr, Comparison, Expr, Location, SubqueryKind};
+use crate::parser::{COPIED_TERMS_MAX, Names};
 use crate::stack::ensure_stack;
 use crate::standard::expressions::{find, integer, is_same, replace_columns};
 use crate::standard::graph::ColumnId;
 use crate::standard::{error_at, unsupported};
-
-/// Maximum total size of the expressions that aliases, positions and `->*` expand to.
-const COPIED_TERMS_MAX: usize = 100_000;
 
 /// A name for a column.
 #[derive(Clone, Default)]
@@ -27,6 +26,37 @@ pub(in crate::standard) struct Field {
     pub is_hidden: bool,
     /// Whether the name refers to another column unless it is qualified with the source.
     pub is_shadowed: bool,
+    /// Whether `USING` has replaced the field, so that only `source.*` selects it.
+    pub is_merged: bool,
+}
+
+impl Field {
+    pub fn is_named(&self, name: &str) -> bool {
+        self.name == name || self.synonym.as_deref() == Some(name)
+    }
+}
+
+/// The names of a clause and of the enclosing queries.
+pub(super) struct VisibleNames<'v> {
+    scope: Scope<'v>,
+    outer: &'v [Vec<Field>],
+}
+
+impl VisibleNames<'_> {
+    fn fields(&self) -> impl Iterator<Item = &Field> {
+        self.scope.fields.iter().chain(self.outer.iter().flatten())
+    }
+}
+
+impl Names for VisibleNames<'_> {
+    fn has_column(&self, name: &str) -> bool {
+        self.fields().any(|field| field.is_named(name))
+            || self.scope.items.iter().any(|item| item.name == name)
+    }
+
+    fn has_source(&self, alias: &str) -> bool {
+        self.fields().any(|field| field.source == alias)
+    }
 }
 
 /// The names that a clause can use.
@@ -124,39 +154,52 @@ impl Scope<'_> {
 }
 
 impl Binder<'_> {
+    pub(super) fn names<'v>(&'v self, scope: Scope<'v>) -> VisibleNames<'v> {
+        VisibleNames { scope, outer: &self.outer_fields }
+    }
+
     /// Replaces names with column IDs, and turns every aggregate call into [`Expr::Aggregate`].
     pub(super) fn resolve(&mut self, expression: &Expr, scope: Scope<'_>) -> Result<Expr> {
         let functions = self.graph.planner.functions;
         expression.replace(&mut |part| match part {
             // The argument of `COUNT(*)` has no location.
             Expr::Column(None, name, location) if name == "*" && location.line == 0 => Ok(None),
+            _ if let Some(other) = part.reinterpreted(&self.names(scope)) => {
+                ensure_stack(|| self.resolve(&other, scope)).map(Some)
+            }
             Expr::Column(source, name, location) => {
                 if let Some(field) = scope.field(source.as_deref(), name, *location)? {
                     return Ok(Some(Expr::Resolved(field.column)));
                 }
-                let index = scope
-                    .item(part)?
-                    .ok_or_else(|| scope.unresolved(source.as_deref(), name, *location))?;
-                self.copy(&scope.items[index].expression).map(Some)
+                if let Some(index) = scope.item(part)? {
+                    return self.copy(&scope.items[index].expression).map(Some);
+                }
+                for fields in self.outer_fields.iter().rev() {
+                    let outer = Scope { fields, ..scope };
+                    if let Some(field) = outer.field(source.as_deref(), name, *location)? {
+                        return Ok(Some(Expr::Outer(field.column)));
+                    }
+                }
+                Err(scope.unresolved(source.as_deref(), name, *location))
             }
             Expr::Call(name, arguments) if functions.is_aggregate(name) => {
                 let arguments =
                     arguments.iter().map(|argument| ensure_stack(|| self.resolve(argument, scope)));
-                Ok(Some(Expr::Aggregate(Box::new(AggregateExpr {
-                    name: name.clone(),
-                    arguments: arguments.collect::<Result<_>>()?,
-                    is_distinct: false,
-                    filter: None,
-                    location: scope.location,
-                }))))
+                let call =
+                    AggregateExpr::new(name, arguments.collect::<Result<_>>()?, scope.location);
+                Ok(Some(Expr::Aggregate(Box::new(call))))
             }
+            Expr::Over(over) if let Some(window) = &over.window => Err(error_at(
+                over.call.location,
+                format!("The WINDOW clause does not define {window}."),
+            )),
             Expr::Call(name, _) if !functions.is_known(name) => match &name[..] {
                 "TUMBLE" | "HOP" | "SESSION" => unsupported(
                     scope.location,
                     &format!("{name} in {}", scope.clause),
                     &format!("Write FROM TABLE({name}(TABLE s, DESCRIPTOR(time), ...))."),
                 ),
-                "ROW_NUMBER" | "LAG" => unsupported(
+                _ if WINDOW_FUNCTIONS.iter().any(|(function, _)| function == name) => unsupported(
                     scope.location,
                     &format!("{name} without OVER"),
                     "Add OVER (ORDER BY ...).",
@@ -166,13 +209,33 @@ impl Binder<'_> {
                 }
                 _ => Err(error_at(scope.location, functions.unknown_function_error(name))),
             },
+            Expr::Subquery(subquery) if !self.graph.is_continuous() => {
+                ensure_stack(|| self.bind_subquery(subquery, scope)).map(Some)
+            }
+            Expr::Subquery(subquery)
+                if !matches!(
+                    subquery.kind,
+                    SubqueryKind::Exists | SubqueryKind::Any(Comparison::Equal)
+                ) =>
+            {
+                one_time_only(
+                    subquery.location,
+                    subquery.name(),
+                    "Move it to the FROM clause and join it",
+                )
+            }
+            Expr::Subquery(test) if scope.clause != "WHERE" => unsupported(
+                test.location,
+                &format!("{} outside WHERE", test.name()),
+                "Move the condition to WHERE, if necessary in an outer query.",
+            ),
             Expr::Subquery(test) => unsupported(
                 test.location,
                 &format!("{} inside OR or another expression", test.name()),
                 "Join it to the other terms of WHERE with AND.",
             ),
             Expr::Aggregate(call) if !functions.is_aggregate(&call.name) => {
-                let construct = format!("DISTINCT or FILTER with {}", call.name);
+                let construct = format!("DISTINCT, ORDER BY or FILTER with {}", call.name);
                 unsupported(call.location, &construct, "Only aggregate functions accept them.")
             }
             _ => Ok(None),

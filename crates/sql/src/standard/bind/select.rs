@@ -1,5 +1,6 @@
 //! Binds the clauses of one `SELECT`, in the order in which SQL evaluates them.
 
+use super::aggregate::window_clause;
 use super::items::Item;
 use super::scope::{Field, Scope, check_scalar};
 use super::{Binder, Computed, Level, Selection};
@@ -8,7 +9,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::parser::syntax::{Comparison, Emit, Expr, Location, Query};
 use crate::standard::expressions::{compare_with, is_same};
-use crate::standard::graph::{ColumnId, RelationId, Role, Step, TableFunction};
+use crate::standard::graph::{ColumnId, RelationId, Role, TableFunction};
 use crate::standard::plan::{QueryMode, SortKey};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
@@ -43,14 +44,17 @@ impl Binder<'_> {
             .iter()
             .chain(&having)
             .any(|output| output.any(&|part| matches!(part, Expr::Aggregate(_))));
-        let is_grouped = has_aggregate || query.group_by.is_some();
+        let has_one_group =
+            having.is_some() && query.window.is_none() && !self.graph.is_continuous();
+        let is_grouped = has_aggregate || query.group_by.is_some() || has_one_group;
         if is_grouped {
             relation = self.aggregate(
                 relation,
-                query,
+                window_clause(query)?,
                 groups,
                 &bounds,
                 outputs.iter_mut().chain(&mut having),
+                location,
             )?;
         } else if having.is_some() || query.window.is_some() {
             let clause = if having.is_some() { "HAVING" } else { "WINDOW" };
@@ -61,12 +65,12 @@ impl Binder<'_> {
         }
         if let Some(having) = having {
             check_scalar(&having, "HAVING")?;
-            self.filter(relation, having, "HAVING", location)?;
+            relation = self.filter(relation, having, "HAVING", location)?;
         }
         relation = self.over_calls(relation, &mut outputs)?;
         relation = self.table_functions(relation, &mut outputs, location)?;
         let mut computed = Computed::new();
-        let columns: Vec<_> = outputs
+        let mut columns: Vec<_> = outputs
             .into_iter()
             .map(|output| self.column_for(output, &mut computed))
             .collect::<Result<_>>()?;
@@ -81,12 +85,14 @@ impl Binder<'_> {
         } else {
             order.into_iter().map(|key| SortKey { column: columns[key.column], ..key }).collect()
         };
-        if level != Level::Outermost {
-            relation = self.limit(relation, query, &order)?;
-        }
+        relation = if level == Level::Outermost {
+            self.format_intervals(relation, &mut columns[..items.len()], location)?
+        } else {
+            self.limit(relation, query, &order)?
+        };
         let partition_by = self.partition_by(query, scope("PARTITION BY"), &columns)?;
         let mut selected = self.name_columns(items, &columns, level);
-        if query.joins.is_empty() {
+        if !query.has_join() {
             // Pseudocolumns such as `ROWTIME` stay usable for as long as the rows have them.
             fields.retain(|field| {
                 field.is_hidden
@@ -144,10 +150,10 @@ impl Binder<'_> {
 
     /// Binds the `FROM`, `JOIN` and `WHERE` clauses.
     fn input(&mut self, query: &Query, level: Level, outer: &[Field]) -> Result<Selection> {
-        let mut input = self.source(&query.from, level)?;
-        for join in &query.joins {
-            input = self.join(input, join)?;
+        if !self.graph.is_continuous() {
+            return self.one_time_input(query, level);
         }
+        let input = self.joins_in_order(query, level)?;
         self.where_clause(query, input, outer)
     }
 
@@ -169,6 +175,7 @@ impl Binder<'_> {
                 column,
                 is_hidden: true,
                 is_shadowed: false,
+                is_merged: false,
             }));
             column
         };
@@ -183,6 +190,7 @@ impl Binder<'_> {
         outputs: &mut Vec<Expr>,
     ) -> Result<Vec<SortKey>> {
         let mut keys = Vec::new();
+        let collation = self.graph.planner.rules.collation();
         for item in &query.order_by {
             let scope = Scope { location: item.location, ..scope };
             let column = match scope.item(&item.expression)? {
@@ -202,7 +210,13 @@ impl Binder<'_> {
                 );
                 return Err(error_at(item.location, message));
             }
-            keys.push(SortKey { column, is_descending: item.is_descending });
+            let key = SortKey { column, is_descending: item.is_descending, collation };
+            if item.has_highest_nulls {
+                keys.push(SortKey { column: outputs.len(), ..key });
+                let value = self.copy(&outputs[column])?;
+                outputs.push(Expr::IsNull(Box::new(value)));
+            }
+            keys.push(key);
         }
         Ok(keys)
     }
@@ -240,7 +254,27 @@ impl Binder<'_> {
         if calls.is_empty() {
             return Ok(input);
         }
-        self.graph.add(Step::TableFunctions(calls), vec![input], location)
+        self.add_table_functions(input, calls, location)
+    }
+
+    /// Replaces the intervals among the result's columns with their text.
+    fn format_intervals(
+        &mut self,
+        input: RelationId,
+        columns: &mut [ColumnId],
+        location: Location,
+    ) -> Result<RelationId> {
+        let mut computed = Computed::new();
+        for column in columns {
+            let kind = self.graph.columns[*column].kind.without_intervals();
+            if kind != self.graph.columns[*column].kind {
+                *column = self.column_for(
+                    Expr::Cast(Box::new(Expr::Resolved(*column)), kind),
+                    &mut computed,
+                )?;
+            }
+        }
+        self.compute(input, computed, location)
     }
 
     /// Applies a subquery's `LIMIT` and `OFFSET`.

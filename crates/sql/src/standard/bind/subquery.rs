@@ -1,4 +1,5 @@
-//! Binds `WHERE`, whose `IN` and `EXISTS` terms become joins that produce only the outer rows.
+//! Binds a continuous query's `WHERE`, whose `IN` and `EXISTS` terms become joins that produce only
+//! the outer rows. Stored state depends on these joins. One-time queries use `nested` instead.
 
 use std::collections::BTreeSet;
 
@@ -7,9 +8,9 @@ use super::scope::{Field, Scope};
 use super::{Binder, Computed, Level, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
-use crate::parser::syntax::{Comparison, Expr, JoinType, Location, Query, SubqueryTest};
+use crate::parser::syntax::{Comparison, Expr, Location, Query, Subquery, SubqueryKind};
 use crate::standard::expressions::{columns_of, conjuncts, find, replace_columns};
-use crate::standard::graph::{ColumnId, JoinMethod, JoinStep, RelationId};
+use crate::standard::graph::{ColumnId, JoinStep, RelationId};
 use crate::standard::nulls::{Nulls, nulls};
 use crate::standard::plan::JoinOutput;
 use crate::standard::unsupported;
@@ -97,7 +98,7 @@ impl Binder<'_> {
         &mut self,
         outer: &Selection,
         value: &Expr,
-        test: &SubqueryTest,
+        test: &Subquery,
         output: JoinOutput,
     ) -> Result<RelationId> {
         let location = test.location;
@@ -129,7 +130,7 @@ impl Binder<'_> {
     }
 
     /// Binds the subquery of `IN`. Returns its column and its correlated terms.
-    fn single_column(&mut self, test: &SubqueryTest, outer: &[Field]) -> Result<(Side, Vec<Expr>)> {
+    fn single_column(&mut self, test: &Subquery, outer: &[Field]) -> Result<(Side, Vec<Expr>)> {
         let inner = self.correlated_query(&test.query, Level::Subquery, outer)?;
         let columns: Vec<_> = inner.visible().map(|field| field.column).collect();
         let [column] = columns[..] else {
@@ -143,7 +144,7 @@ impl Binder<'_> {
     fn unless_any_null(
         &mut self,
         input: RelationId,
-        test: &SubqueryTest,
+        test: &Subquery,
         outer: &[Field],
     ) -> Result<RelationId> {
         let (right, mut terms) = self.single_column(test, outer)?;
@@ -192,33 +193,25 @@ impl Binder<'_> {
         &mut self,
         inputs: [RelationId; 2],
         conditions: Vec<Expr>,
-        test: &SubqueryTest,
+        test: &Subquery,
         output: JoinOutput,
     ) -> Result<RelationId> {
-        let step = JoinStep {
-            kind: if output == JoinOutput::Matched { JoinType::Inner } else { JoinType::Left },
-            output,
-            name: test.name(),
-            method: JoinMethod::Changes,
-            within: None,
-            equalities: Vec::new(),
-            equality_terms: Vec::new(),
-            conditions,
-            selected: Vec::new(),
-        };
+        let step = JoinStep { name: test.name(), ..JoinStep::test(output, conditions) };
         self.add_join(step, inputs, test.location)
     }
 }
 
 /// Returns the subquery that a term tests, and the rows that the term keeps.
-fn as_test(mut term: &Expr) -> Option<(&SubqueryTest, JoinOutput)> {
+pub(super) fn as_test(mut term: &Expr) -> Option<(&Subquery, JoinOutput)> {
     let mut is_negated = false;
     while let Expr::Not(inner) = term {
         is_negated = !is_negated;
         term = inner;
     }
     let Expr::Subquery(test) = term else { return None };
-    Some((test, if is_negated { JoinOutput::Unmatched } else { JoinOutput::Matched }))
+    let output = if is_negated { JoinOutput::Unmatched } else { JoinOutput::Matched };
+    matches!(test.kind, SubqueryKind::Exists | SubqueryKind::Any(Comparison::Equal))
+        .then_some((test, output))
 }
 
 /// Returns the fields of a subquery and of its outer query. A name in both refers to the subquery.

@@ -47,6 +47,9 @@ fn take_bounds(
     filters: &mut Vec<Expr>,
     times: JoinTimes<'_>,
 ) -> Option<TimeBounds> {
+    if join.equalities.iter().any(|equality| equality.matches_null) {
+        return None;
+    }
     // In an outer join, `WHERE` does not decide which rows match.
     let filters = if join.kind == JoinType::Inner { filters } else { &mut Vec::new() };
     let bounds =

@@ -11,6 +11,7 @@ use ottla_cluster_view::text::{visible, visible_lines};
 use ottla_cluster_view_sql::statements::{self, Options};
 use ottla_cluster_view_sql::{StatementResult, Table};
 
+use super::export;
 use crate::error::PageError;
 use crate::parts::address::PageUrl;
 use crate::parts::table::table;
@@ -19,7 +20,8 @@ use crate::sessions::random_id;
 
 pub(in crate::pages) const RUN: &str = "run";
 pub(super) const PROGRESS: &str = "progress";
-const STATEMENT: &str = "statement";
+pub(super) const STATEMENT: &str = "statement";
+pub(super) const FROM: &str = "from";
 const FORM_ID: &str = "form-id";
 
 /// Push query time limits, in seconds. The first is the default.
@@ -39,7 +41,7 @@ pub(super) fn form(context: &RequestContext) -> Markup {
     context.read_only_form(&context.urls().page(&["queries"]), RUN, html! {
         (context.text_area("Statement", STATEMENT, "", 6))
         button.primary { "Run" }
-        (context.select("SELECT reads from", "from", &[("oldest", "the oldest record"), ("newest", "now on")]))
+        (context.select("SELECT reads from", FROM, &[("oldest", "the oldest record"), ("newest", "now on")]))
         (context.select("Push queries end after", "seconds", &times))
         input type="hidden" name=(FORM_ID) value=(form_id) data-progress=(progress_url);
     })
@@ -56,6 +58,11 @@ pub(in crate::pages) fn script(context: &RequestContext) -> String {
     context.text(STATEMENT).replace("\r\n", "\n").replace('\r', "\n")
 }
 
+/// Returns whether a `SELECT` reads streams from their earliest offset.
+pub(super) fn is_from_oldest(context: &RequestContext) -> bool {
+    context.text(FROM) != "newest"
+}
+
 /// Runs the submitted statements and renders their results, followed by the error if a statement
 /// failed.
 pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<Markup, PageError> {
@@ -63,7 +70,7 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
         context.number("seconds", "Seconds")?.filter(|seconds| PUSH_SECONDS.contains(seconds));
     let options = Options {
         push_duration: Duration::from_secs(seconds.unwrap_or(PUSH_SECONDS[0])),
-        is_from_oldest: context.text("from") != "newest",
+        is_from_oldest: is_from_oldest(context),
     };
     let text = script(context);
     let script = context.console.scripts.start(&context.request.browser_id, context.text(FORM_ID));
@@ -77,11 +84,13 @@ pub(super) async fn run(context: &RequestContext, service: &Service) -> Result<M
     }
     let names_each = outcomes.len() > 1 || failure.is_some();
     let mut tables = 0;
+    let mut export_settings = export::Settings::default();
     Ok(html! {
         h2 { "Result" }
         @for outcome in &outcomes {
             @if names_each { pre.statement data-syntax="sql" { (visible_lines(&outcome.statement)) } }
             (result(context, outcome, &mut tables))
+            (export_settings.form(context, outcome))
         }
         @if let Some(failure) = failure { (failure.hint("The statements after this one were not run.")) }
     })

@@ -11,11 +11,12 @@ use crate::batch::{ValueRef, Vector};
 use crate::datum::{Datum, Row};
 use crate::functions::CallResult;
 use crate::functions::aggregate::Fold;
+use crate::rules::Collation;
 use crate::stored::{self, read_value, read_varint, value_len, write_varint};
 use crate::types::SqlType;
 
 /// An error is a message for the processing log.
-type UpdateResult = Result<(), String>;
+pub(super) type UpdateResult = Result<(), String>;
 
 /// How a row changes a state.
 #[derive(Clone, Copy)]
@@ -210,6 +211,7 @@ impl Kernel for DoubleSum {
 /// `MIN` or `MAX` of values that are only added. Stores the result.
 pub(crate) struct Extreme {
     pub is_max: bool,
+    pub collation: Collation,
 }
 
 impl Extreme {
@@ -249,7 +251,9 @@ impl Kernel for Extreme {
     }
 
     fn merge(&self, extreme: &mut Datum, later: Datum) -> UpdateResult {
-        if !later.is_null() && (extreme.is_null() || self.prefers(later.cmp(extreme))) {
+        if !later.is_null()
+            && (extreme.is_null() || self.prefers(self.collation.compare(&later, extreme)))
+        {
             *extreme = later;
         }
         Ok(())

@@ -3,14 +3,16 @@
 use std::sync::Arc;
 
 use super::accumulator::{Accumulator, Accumulators, States};
+use super::decimal_sum::DecimalSum;
 use super::kernels::{Count, DoubleSum, Extreme, IntegerSum, RegistryFold};
+use super::value_list::ValueList;
 use super::windows::WindowRules;
 use crate::batch::Batch;
 use crate::functions::aggregate::Fold;
 use crate::parser::syntax::SourceKind;
-use crate::plan::Columns;
+use crate::rules::Rules;
 use crate::standard::plan::{Aggregate, AggregateCall, Node, QueryMode};
-use crate::types::SqlType;
+use crate::types::{Columns, SqlType};
 
 /// The total size of a group's growing states, which must fit into one changelog record.
 const GROUP_BYTES_MAX: usize = 7_000_000;
@@ -40,6 +42,9 @@ pub(crate) struct Call {
     pub fold: Arc<dyn Fold>,
     pub arguments: Vec<usize>,
     pub filter: Option<usize>,
+    /// See [`AggregateCall::order`].
+    order: Vec<bool>,
+    rules: Rules,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -140,12 +145,25 @@ impl Call {
             _ => CallInput::Rows,
         };
         let fold = Arc::clone(&call.fold);
-        Self { function, input, fold, arguments: call.arguments.clone(), filter: call.filter }
+        Self {
+            function,
+            input,
+            fold,
+            arguments: call.arguments.clone(),
+            filter: call.filter,
+            order: call.order.clone(),
+            rules: call.rules,
+        }
     }
 
     /// Returns true if a row passes the call's filter.
     pub fn accepts(&self, batch: &Batch, row: usize) -> bool {
         self.filter.is_none_or(|column| batch.columns[column].is_true(row))
+    }
+
+    fn needs_all_values(&self) -> bool {
+        self.rules == Rules::Standard
+            && (!self.order.is_empty() || self.fold.group_function().is_some())
     }
 
     /// Creates the call's accumulator. `bytes_max` limits the size of a state that can grow.
@@ -156,7 +174,16 @@ impl Call {
                 States::boxed(self, IntegerSum { is_average, result: result.clone() })
             }
             Function::DoubleSum { is_average } => States::boxed(self, DoubleSum { is_average }),
-            Function::Extreme { is_max } => States::boxed(self, Extreme { is_max }),
+            Function::Extreme { is_max } => {
+                States::boxed(self, Extreme { is_max, collation: self.rules.collation() })
+            }
+            Function::DecimalSum if self.rules == Rules::Standard => {
+                States::boxed(self, DecimalSum::new(result))
+            }
+            Function::Other if self.needs_all_values() => States::boxed(
+                self,
+                ValueList { fold: Arc::clone(&self.fold), order: self.order.clone() },
+            ),
             Function::DecimalSum | Function::Other => States::boxed(
                 self,
                 RegistryFold {

@@ -29,9 +29,9 @@ use crate::executor::byte_map::ByteMap;
 use crate::executor::operator::{Context, Operator};
 use crate::executor::operators::windows::{FixedWindows, Shape, time_at};
 use crate::executor::progress::Progress;
-use crate::plan::Columns;
 use crate::standard::plan::TimeColumn;
 use crate::stored::{read_varint, write_varint};
+use crate::types::Columns;
 use crate::types::SqlType;
 
 /// The size of a partial aggregate beyond which distinct values continue in another row.

@@ -20,7 +20,9 @@ pub(super) struct WindowRules {
 impl WindowRules {
     pub fn new(windowing: Windowing) -> Self {
         let (kind, grace_ms) = match windowing {
-            Windowing::Clause { clause, is_final, .. } => (clause.kind, clause.grace_ms(is_final)),
+            Windowing::Clause { clause, is_final, .. } => {
+                (clause.kind, crate::windows::grace_ms(&clause, is_final))
+            }
             Windowing::Function(windows) => (windows.kind, 0),
             Windowing::Bounds(_) => (WindowKind::Tumbling(1), 0),
         };

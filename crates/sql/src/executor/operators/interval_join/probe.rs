@@ -8,9 +8,9 @@ use super::{IntervalJoin, Side};
 use crate::executor::operator::Context;
 use crate::executor::operators::changes::Output;
 use crate::executor::operators::join::{LEFT, RIGHT};
-use crate::plan::Columns;
 use crate::standard::plan::JoinOutput;
 use crate::stored::{read_bytes, write_bytes};
+use crate::types::Columns;
 
 /// A row that has not been joined with all its candidates yet.
 pub(super) struct Arrival<'a> {

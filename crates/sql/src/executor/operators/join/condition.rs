@@ -9,8 +9,7 @@ use ottla_streams_core::Result;
 use super::{LEFT, RIGHT};
 use crate::datum::{Datum, Row};
 use crate::executor::entries::malformed_state;
-use crate::expression::{Scope, TypedExpr};
-use crate::row::RowRef;
+use crate::expression::{RowRef, Scope, TypedExpr};
 use crate::standard::plan::Scalar;
 use crate::stored::{read_bytes, read_value, tag};
 
@@ -68,13 +67,8 @@ impl Condition {
         let report = RefCell::new(report);
         let on_error = |message: &str| report.borrow_mut()(message);
         let row = RowRef::joined(left, self.left_width, right);
-        let scope = Scope {
-            row,
-            variables: &[],
-            locator: None,
-            on_error: Some(&on_error),
-            held_bytes: &Cell::new(0),
-        };
+        let held_bytes = Cell::new(0);
+        let scope = Scope { on_error: Some(&on_error), ..Scope::new(row, &held_bytes) };
         let result = (expression.eval)(scope).inspect_err(|message| on_error(message));
         matches!(result, Ok(Datum::Boolean(true)))
     }

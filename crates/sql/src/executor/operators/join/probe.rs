@@ -77,7 +77,7 @@ impl Probe<'_> {
     fn prepare<'c>(&mut self, change: &'c mut RoundChange) -> Result<Option<ChangedRow<'c>>> {
         let (mut change, matches) = change.parts();
         let mut stored = Stored::default();
-        if self.stores(change.group) {
+        if change.group != NULL_GROUP {
             if let Some(value) = self.own.rows.value(self.context, change.group, change.row)? {
                 stored = Stored::decode(value)?;
             }
@@ -105,14 +105,9 @@ impl Probe<'_> {
     ) -> Result<Option<Position>> {
         let group = rows.first().map(|row| row.change.group);
         let Some(group) = group.filter(|group| *group != NULL_GROUP) else { return Ok(None) };
-        // The number of matches is needed only if some of them can still be retracted.
-        let needs_one_match = self.other.is_subquery && self.other.has_ended;
         cursor.seek(&from.candidate);
         while let Some(page) = cursor.next_page(&mut self.other.rows, self.context, group)? {
             for (candidate, value) in page.iter() {
-                if needs_one_match && rows.iter().all(|row| *row.matches > 0) {
-                    return Ok(None);
-                }
                 let mut row = std::mem::take(&mut from.row);
                 if self.spent < self.budget && row < rows.len() {
                     row +=
@@ -179,7 +174,7 @@ impl Probe<'_> {
         if self.own.counts_matches && self.emits_alone(matches) {
             self.emit(Some(row), None, weight, time)?;
         }
-        if self.stores(group) {
+        if group != NULL_GROUP {
             let weight = changed.stored.weight.saturating_add(weight);
             Stored { weight, time, matches }.write(&mut self.own.rows, self.context, group, row)?;
         }
@@ -211,19 +206,13 @@ impl Probe<'_> {
     ) -> Result<()> {
         for (row, side) in self.left_first((own, &*self.own), (other, &*self.other)) {
             match row {
-                Some(row) => self.output.rows.push_encoded(side.values(row))?,
+                Some(row) => self.output.rows.push_encoded(row)?,
                 None if side.is_subquery => {}
                 None => self.output.rows.push_nulls(side.width),
             }
         }
         self.output.rows.end_row(weight, time);
         self.output.emit_if_full(self.context)
-    }
-
-    /// Returns true if a later row of the other side could match the rows of this group, or if their
-    /// copies must be counted.
-    fn stores(&self, group: &[u8]) -> bool {
-        (!self.other.has_ended || self.own.is_subquery) && group != NULL_GROUP
     }
 
     fn left_first<T>(&self, own: T, other: T) -> [T; 2] {

@@ -2,7 +2,7 @@
 //! key and a value.
 
 use crate::datum::Datum;
-use crate::executor::operators::table_testing::{NULL, table};
+use crate::executor::operators::table_testing::{Multiset, NULL, add, table};
 use crate::expression::{Compiler, Settings};
 use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::parser::syntax::{Arithmetic, Comparison, Expr, JoinType};
@@ -24,6 +24,7 @@ pub(crate) fn plan((kind, output): Kind, has_condition: bool) -> Join {
         kind,
         output,
         is_stream_table: false,
+        matches_null: vec![false],
         left_keys: vec![1],
         right_keys: vec![1],
         condition: has_condition.then(condition),
@@ -37,6 +38,40 @@ pub(crate) fn result_node((_, output): Kind) -> Node {
 pub(crate) fn is_match(has_condition: bool, left: &[i64], right: &[i64]) -> bool {
     let holds = left[2] != NULL && left[2].checked_div(right[2]) == Some(1);
     left[1] != NULL && left[1] == right[1] && (holds || !has_condition)
+}
+
+pub(crate) fn nested_loops(
+    (kind, output): Kind,
+    has_condition: bool,
+    [lefts, rights]: &[Multiset; 2],
+) -> Multiset {
+    let is_match = |left: &[i64], right: &[i64]| is_match(has_condition, left, right);
+    if output != JoinOutput::Pairs {
+        let mut result = lefts.clone();
+        result.retain(|left, _| {
+            rights.keys().any(|right| is_match(left, right)) == (output == JoinOutput::Matched)
+        });
+        return result;
+    }
+    let mut result = Multiset::new();
+    for (left, &weight) in lefts {
+        for (right, right_weight) in rights.iter().filter(|(right, _)| is_match(left, right)) {
+            add(&mut result, [&left[..], right].concat(), weight * right_weight);
+        }
+        if matches!(kind, JoinType::Left | JoinType::Full)
+            && !rights.keys().any(|right| is_match(left, right))
+        {
+            add(&mut result, [&left[..], &[NULL; 3]].concat(), weight);
+        }
+    }
+    for (right, &weight) in rights {
+        if matches!(kind, JoinType::Right | JoinType::Full)
+            && !lefts.keys().any(|left| is_match(left, right))
+        {
+            add(&mut result, [&[NULL; 3], &right[..]].concat(), weight);
+        }
+    }
+    result
 }
 
 /// Returns a condition that fails with an error if the right value is 0.

@@ -3,7 +3,7 @@
 use ottla_sim_support::{SeedGuard, SimRng, seeds};
 
 use super::testing::{
-    FULL_OUTER, INNER, KINDS, Kind, LEFT_OUTER, MATCHED, UNMATCHED, is_match, plan, result_node,
+    FULL_OUTER, INNER, KINDS, Kind, LEFT_OUTER, MATCHED, nested_loops, plan, result_node,
 };
 use super::*;
 use crate::executor::operators::table_testing::{
@@ -16,40 +16,6 @@ fn driver(kind: Kind, has_condition: bool) -> Driver {
 
 fn factory(kind: Kind, has_condition: bool, budget: Option<usize>) -> OperatorFactory {
     join(&plan(kind, has_condition), &table(3), &table(3), &result_node(kind), budget)
-}
-
-fn nested_loops(
-    (kind, output): Kind,
-    has_condition: bool,
-    [lefts, rights]: &[Multiset; 2],
-) -> Multiset {
-    let is_match = |left: &[i64], right: &[i64]| is_match(has_condition, left, right);
-    if output != JoinOutput::Pairs {
-        let mut result = lefts.clone();
-        result.retain(|left, _| {
-            rights.keys().any(|right| is_match(left, right)) == (output == JoinOutput::Matched)
-        });
-        return result;
-    }
-    let mut result = Multiset::new();
-    for (left, &weight) in lefts {
-        for (right, right_weight) in rights.iter().filter(|(right, _)| is_match(left, right)) {
-            add(&mut result, [&left[..], right].concat(), weight * right_weight);
-        }
-        if matches!(kind, JoinType::Left | JoinType::Full)
-            && !rights.keys().any(|right| is_match(left, right))
-        {
-            add(&mut result, [&left[..], &[NULL; 3]].concat(), weight);
-        }
-    }
-    for (right, &weight) in rights {
-        if matches!(kind, JoinType::Right | JoinType::Full)
-            && !lefts.keys().any(|left| is_match(left, right))
-        {
-            add(&mut result, [&[NULL; 3], &right[..]].concat(), weight);
-        }
-    }
-    result
 }
 
 /// Adds or retracts some copies of a row, without regard to its ID.
@@ -189,6 +155,7 @@ fn round_resumes_within_a_wide_candidate() {
         right_keys: vec![0],
         condition: None,
         is_stream_table: false,
+        matches_null: vec![false],
     };
     let factory = join(&plan, &table(2), &table(1000), &table(1002), Some(0));
     let mut driver = Driver::new(Arc::clone(&factory));
@@ -202,34 +169,6 @@ fn round_resumes_within_a_wide_candidate() {
     }
     let expected: Multiset = (0..20).map(|id| ([&[i64::MAX, id], &wide[..]].concat(), 1)).collect();
     assert_eq!(driver.result(None), &expected);
-}
-
-#[test]
-fn one_time_join_frees_a_side_when_the_other_input_ends() {
-    for seed in seeds(48) {
-        let _guard = SeedGuard(seed);
-        let rng = SimRng::new(seed);
-        let kind = KINDS[seed as usize % KINDS.len()];
-        let has_condition = rng.one_in(2);
-        let first = rng.below(2) as usize;
-        let mut driver = driver(kind, has_condition);
-        let mut inputs = [Multiset::new(), Multiset::new()];
-        for input in [LEFT, RIGHT].repeat(8) {
-            driver.flush().send(input, [change_multiset(&rng, &mut inputs[input], 3)]);
-        }
-        let mut progress = [Progress::START; 2];
-        progress[first] = Progress::END;
-        driver.advance(&progress);
-        let memory = driver.operator.memory_bytes();
-        let counts_copies = kind.1 != JoinOutput::Pairs && first == LEFT;
-        for _ in 0..rng.pick(&[5, 200]) {
-            assert!(driver.flush().operator.memory_bytes() < memory + 1000 || counts_copies);
-            driver.send(1 - first, [change_multiset(&rng, &mut inputs[1 - first], 1000)]);
-        }
-        driver.advance(&[Progress::END; 2]);
-        assert!(driver.operator.memory_bytes() == 0 || kind.1 != JoinOutput::Pairs);
-        assert_eq!(driver.result(None), &nested_loops(kind, has_condition, &inputs));
-    }
 }
 
 #[test]
@@ -248,23 +187,6 @@ fn failed_condition_is_logged_once_and_results_have_the_later_time() {
     driver.send(RIGHT, [(vec![2, 7, 5], -3, 30), (vec![9, 7, 5], -1, 40)]);
     assert_eq!(driver.flush().output(), [(vec![1, 7, 5, 2, 7, 5], -1, 30), (padded, 1, 30)]);
     assert_eq!(driver.context.inner.reports.len(), 1);
-}
-
-#[test]
-fn equal_rows_of_a_stream_keep_their_own_times() {
-    let plan = Join {
-        kind: JoinType::Inner,
-        output: JoinOutput::Pairs,
-        left_keys: vec![0],
-        right_keys: vec![0],
-        condition: None,
-        is_stream_table: false,
-    };
-    let stream = Node { kind: SourceKind::Stream, ..table(1) };
-    let mut driver = Driver::new(join(&plan, &stream, &stream, &table(2), None));
-    driver.send(LEFT, [(vec![7], 1, 10), (vec![7], 1, 20)]);
-    driver.send(RIGHT, [(vec![7], 1, 15)]);
-    assert_eq!(driver.flush().output(), [(vec![7, 7], 1, 15), (vec![7, 7], 1, 20)]);
 }
 
 #[test]
@@ -306,18 +228,4 @@ fn subquery_reads_the_left_rows_only_for_its_first_and_last_row() {
     }
     driver.send(RIGHT, [(vec![1, 7, 0], -1, 0)]);
     assert!(driver.flush().result(None).is_empty());
-}
-
-#[test]
-fn tested_stream_keeps_its_times_and_is_never_retracted() {
-    let stream = Node { kind: SourceKind::Stream, ..table(3) };
-    for (kind, key) in [(MATCHED, 7), (UNMATCHED, 8)] {
-        let mut driver = Driver::new(join(&plan(kind, true), &stream, &stream, &stream, None));
-        let rows = |key| [(vec![0, key, 5], 1, 10), (vec![0, key, 5], 2, 20)];
-        driver.send(LEFT, [rows(7), rows(8)].concat());
-        driver.flush().advance(&[Progress::END, Progress::START]);
-        driver.send(RIGHT, [(vec![0, 7, 4], 3, 30), (vec![1, 7, 5], 1, 40), (vec![2, 8, 1], 1, 0)]);
-        driver.advance(&[Progress::END; 2]);
-        assert_eq!(driver.output(), rows(key));
-    }
 }

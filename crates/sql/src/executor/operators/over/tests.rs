@@ -11,6 +11,7 @@ use crate::executor::operators::timed::testing::{
     ID, KEY, TIME, VALUE, WIDTH, advance_with_restarts, check_against_model, stream, time_column,
 };
 use crate::functions::{FunctionContext, FunctionRegistry};
+use crate::rules::Rules;
 use crate::standard::plan::{AggregateCall, Frame, OverCall};
 use crate::types::SqlType;
 
@@ -20,9 +21,12 @@ static FUNCTIONS: LazyLock<FunctionRegistry> =
 /// Returns a call whose argument has this type, and the type of its result.
 fn typed_call(name: &str, kind: &SqlType) -> (AggregateCall, SqlType) {
     let types = [Some(kind.clone())];
-    let resolved = FUNCTIONS.resolve_aggregate(name, &types, &[], &[], &BTreeMap::new());
+    let resolved =
+        FUNCTIONS.resolve_aggregate(name, &types, &[], &[], &BTreeMap::new(), Rules::Ksqldb);
     let instance = resolved.expect("a function").instance;
     let call = AggregateCall {
+        order: Vec::new(),
+        rules: Rules::Ksqldb,
         name: name.to_owned(),
         fold: instance.fold,
         arguments: vec![VALUE],

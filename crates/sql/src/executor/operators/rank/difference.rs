@@ -11,8 +11,8 @@ use crate::executor::byte_map::ByteMap;
 use crate::executor::operator::{Context, State};
 use crate::executor::operators::changes::{NetChanges, Output, Pass};
 use crate::executor::sorted_maps::{Cursor, SortedMaps};
-use crate::plan::Columns;
 use crate::stored;
+use crate::types::Columns;
 
 pub(super) struct Difference {
     has_number: bool,

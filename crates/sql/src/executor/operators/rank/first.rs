@@ -18,8 +18,8 @@ use crate::executor::entries::{Entries, Entry, malformed_state, overwrite};
 use crate::executor::operator::{Context, Operator, State};
 use crate::executor::operators::changes::Output;
 use crate::executor::page::Page;
-use crate::plan::Columns;
 use crate::standard::plan::Rank;
+use crate::types::Columns;
 
 pub(super) struct First {
     rank: Rank,

@@ -6,10 +6,11 @@ use super::*;
 use crate::executor::operators::table_testing::{
     Change, Driver, Multiset, add, nullable, table, upsert,
 };
+use crate::rules::Collation;
 use crate::standard::plan::SortKey;
 
 fn lowest(limit: usize) -> Rank {
-    let order = vec![SortKey { column: 2, is_descending: false }];
+    let order = vec![SortKey { column: 2, is_descending: false, collation: Collation::Utf16 }];
     Rank { partition: vec![1], order, limit, prefers_later: false, has_number: true }
 }
 
@@ -62,7 +63,11 @@ fn random_changes_match_a_full_sort() {
         let _guard = SeedGuard(seed);
         let rng = SimRng::new(seed);
         let plan = Rank {
-            order: vec![SortKey { column: 2, is_descending: rng.one_in(2) }],
+            order: vec![SortKey {
+                column: 2,
+                is_descending: rng.one_in(2),
+                collation: Collation::Utf16,
+            }],
             prefers_later: rng.one_in(2),
             has_number: rng.one_in(2),
             ..lowest(rng.pick(&[0, 1, 1, 2, 5, 40, usize::MAX]))

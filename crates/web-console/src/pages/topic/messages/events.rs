@@ -79,7 +79,7 @@ async fn follow(query: Query, rows: Rows, sender: ChunkSender) -> Result<(), Pag
         let mut sample = Sample::new(LIVE_ROWS_MAX);
         while Instant::now() < deadline {
             for consumed in live.poll(deadline - Instant::now()).await? {
-                if let Some(record) = selector.select(&consumed).await {
+                if let Some(record) = selector.select(&consumed).await? {
                     sample.offer(|| rows.row(&record));
                 }
             }

@@ -33,6 +33,7 @@ impl Query {
                  for the literal text, put it in double quotes.",
             )
         })?;
+        let filter = filter.with_budget(&context.config().filter_budget);
         let start = StartPosition::parse(context.text("from"), context.now_ms())
             .map_err(|reason| PageError::invalid_input(format!("From: {reason}.")))?;
         let mut query = Self {

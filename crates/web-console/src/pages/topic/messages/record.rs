@@ -71,7 +71,7 @@ async fn decode(
     consumed: &ConsumerRecord,
 ) -> Result<Record, PageError> {
     let mut selector = selector(context, topic, Filter::default())?;
-    Ok(selector.select(consumed).await.expect("an empty filter matches every record"))
+    Ok(selector.select(consumed).await?.expect("an empty filter matches every record"))
 }
 
 fn ambiguity_warning(consumed: &ConsumerRecord, record: &Record) -> Markup {

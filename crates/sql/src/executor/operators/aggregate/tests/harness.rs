@@ -13,8 +13,9 @@ use crate::executor::progress::Progress;
 use crate::executor::testing::TestContext;
 use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::parser::syntax::SourceKind;
-use crate::plan::Columns;
+use crate::rules::Rules;
 use crate::standard::plan::{Aggregate, AggregateCall, Node, Operation, QueryMode, Windowing};
+use crate::types::Columns;
 use crate::types::SqlType;
 
 pub const KEY: usize = 0;
@@ -72,10 +73,13 @@ impl Query {
     pub fn call(&mut self, name: &str, arguments: &[usize]) -> &mut AggregateCall {
         let types: Vec<_> =
             arguments.iter().map(|column| Some(self.input.columns[*column].1.clone())).collect();
-        let resolved = FUNCTIONS.resolve_aggregate(name, &types, &[], &[], &BTreeMap::new());
+        let resolved =
+            FUNCTIONS.resolve_aggregate(name, &types, &[], &[], &BTreeMap::new(), Rules::Ksqldb);
         let instance = resolved.expect("a function").instance;
         self.results.push((name.to_owned(), instance.result));
         self.aggregate.calls.push(AggregateCall {
+            order: Vec::new(),
+            rules: Rules::Ksqldb,
             name: name.to_owned(),
             fold: instance.fold,
             arguments: arguments.to_vec(),

@@ -1,0 +1,104 @@
+//! Compiles calls to scalar functions.
+
+use std::sync::Arc;
+
+use super::{Call, Compiler, Form, TypedExpr};
+use crate::datum::Datum;
+use crate::error::{Error, Result, refuse};
+use crate::functions::growth::growth;
+use crate::functions::{CallResult, check_constant, clock_value};
+use crate::parser::syntax::Expr;
+use crate::types::SqlType;
+
+impl Compiler<'_> {
+    pub(super) fn call(&mut self, name: &str, arguments: &[Expr]) -> Result<TypedExpr> {
+        let mut typed: Vec<_> = arguments
+            .iter()
+            .map(|argument| self.compile_expression(argument))
+            .collect::<Result<_>>()?;
+        if self.functions.is_aggregate(name) || self.functions.is_table_function(name) {
+            refuse!("Function {name} cannot be used here.");
+        }
+        if self.is_standard() {
+            check_constants(name, &typed)?;
+            if name == "CONCAT" {
+                typed = self.as_strings(typed)?;
+            }
+        }
+        let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
+        let function = self.functions.resolve(name, &kinds, self.rules)?;
+        if let Some(value) = self.statement_time.and_then(|now| clock_value(name, now)) {
+            return Ok(TypedExpr::literal(function.result, value));
+        }
+        let convert = |(argument, kind): (TypedExpr, _)| match kind {
+            Some(kind) if argument.kind.is_some() => self.convert(argument, kind),
+            _ => Ok(argument),
+        };
+        let call = Call {
+            arguments: typed
+                .into_iter()
+                .zip(function.arguments)
+                .map(convert)
+                .collect::<Result<_>>()?,
+            is_strict: function.is_strict,
+            body: function.body,
+            growth: growth(name),
+            memory_limit: self.memory_limit,
+        };
+        if name == "COALESCE" && self.is_standard() {
+            return Ok(coalesce(call, function.result));
+        }
+        Ok(self.finish_call(call, function.result))
+    }
+
+    /// Builds a call that is NULL if any argument is NULL.
+    pub(super) fn strict_call(
+        &self,
+        result: SqlType,
+        arguments: Vec<TypedExpr>,
+        body: impl Fn(&[Datum]) -> CallResult + Send + Sync + 'static,
+    ) -> TypedExpr {
+        let memory_limit = self.memory_limit;
+        let call =
+            Call { arguments, is_strict: true, body: Arc::new(body), growth: None, memory_limit };
+        self.finish_call(call, Some(result))
+    }
+
+    fn finish_call(&self, call: Call, result: Option<SqlType>) -> TypedExpr {
+        // Only a function without arguments can be volatile.
+        let is_constant = !call.arguments.is_empty()
+            && call.arguments.iter().all(|argument| argument.as_literal().is_some());
+        let typed = call.into_expression(result);
+        if is_constant { self.fallible(typed, true) } else { typed }
+    }
+
+    /// Converts the operands of `||` to strings, unless one of them is `BYTES` or is nested.
+    fn as_strings(&self, operands: Vec<TypedExpr>) -> Result<Vec<TypedExpr>> {
+        let mut kinds = operands.iter().filter_map(|operand| operand.kind.as_ref());
+        if kinds.any(|kind| kind.is_nested() || *kind == SqlType::Bytes) {
+            return Ok(operands);
+        }
+        operands.into_iter().map(|operand| self.convert_other(operand, &SqlType::String)).collect()
+    }
+}
+
+/// Rejects a constant pattern, time zone or unit that would fail for every row.
+fn check_constants(name: &str, arguments: &[TypedExpr]) -> Result<()> {
+    for (index, argument) in arguments.iter().enumerate() {
+        if let Some(Datum::String(text)) = argument.as_literal() {
+            check_constant(name, index, text).map_err(|error| {
+                Error::new(format!("Invalid argument {} of {name}: {error}", index + 1))
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// Builds a `COALESCE` that reports no errors from the arguments that it does not need.
+fn coalesce(call: Call, kind: Option<SqlType>) -> TypedExpr {
+    let arguments = call.arguments.clone();
+    TypedExpr::with_form(kind, Form::Call(call), move |scope| {
+        let mut values = arguments.iter().map(|argument| (argument.eval)(scope));
+        values.find(|value| !matches!(value, Ok(Datum::Null))).unwrap_or(Ok(Datum::Null))
+    })
+}

@@ -1,0 +1,228 @@
+//! Compiles each kind of expression into a function of a row.
+
+use std::sync::Arc;
+
+use super::coerce::decimal_type;
+use super::conditions::{connective, not};
+use super::dialect::null_on_error;
+use super::{Call, Compiler, Form, TypedExpr, cast};
+use crate::datum::Datum;
+use crate::error::{Result, refuse};
+use crate::functions::{HIGHER_ORDER_FUNCTIONS, split_part};
+use crate::parser::Names;
+use crate::parser::syntax::Expr;
+use crate::types::SqlType;
+
+/// Number of nesting levels between checks of the remaining stack space. Few expressions are this
+/// deep.
+const STACK_CHECK_INTERVAL: usize = 32;
+
+/// Returns the type of a literal, or `None` for null.
+fn literal_type(value: &Datum) -> Option<SqlType> {
+    Some(match value {
+        Datum::Boolean(_) => SqlType::Boolean,
+        Datum::Integer(_) => SqlType::Integer,
+        Datum::Bigint(_) => SqlType::Bigint,
+        Datum::Double(_) => SqlType::Double,
+        Datum::Decimal(number) => decimal_type(number),
+        Datum::String(_) => SqlType::String,
+        Datum::Bytes(_) => SqlType::Bytes,
+        Datum::Date(_) => SqlType::Date,
+        Datum::Time(_) => SqlType::Time,
+        Datum::Timestamp(_) => SqlType::Timestamp,
+        Datum::Interval(_) => SqlType::Interval,
+        Datum::Null | Datum::Array(_) | Datum::Map(_) | Datum::Struct(_) => return None,
+    })
+}
+
+impl Names for Compiler<'_> {
+    fn has_column(&self, name: &str) -> bool {
+        self.columns.iter().any(|(column, _)| column == name)
+    }
+
+    /// The planners have already checked the qualifiers.
+    fn has_source(&self, _alias: &str) -> bool {
+        true
+    }
+}
+
+impl Compiler<'_> {
+    pub(super) fn compile_expression(&mut self, expression: &Expr) -> Result<TypedExpr> {
+        self.depth += 1;
+        let is_deep = self.depth.is_multiple_of(STACK_CHECK_INTERVAL);
+        let typed = self.subexpression(|compiler| compiler.compile_node(expression));
+        self.depth -= 1;
+        Ok(if is_deep { typed?.with_stack_growth() } else { typed? })
+    }
+
+    fn compile_node(&mut self, expression: &Expr) -> Result<TypedExpr> {
+        match expression {
+            Expr::Literal(value) => Ok(TypedExpr::literal(literal_type(value), value.clone())),
+            Expr::Unit(unit) => Ok(TypedExpr::literal(None, Datum::string(unit))),
+            Expr::Column(_, name, _) => {
+                let Some(index) = self.columns.iter().position(|(column, _)| column == name) else {
+                    return match expression.reinterpreted(self) {
+                        Some(call) => self.compile_node(&call),
+                        None => refuse!("Unknown column {name}."),
+                    };
+                };
+                let kind = self.columns[index].1.clone();
+                self.used_columns.insert(index);
+                Ok(TypedExpr::column(kind, index))
+            }
+            Expr::Variable(name) => {
+                let Some(index) = self.variables.iter().rposition(|(variable, _)| variable == name)
+                else {
+                    refuse!("Unknown variable {name}.");
+                };
+                let kind = self.variables[index].1.clone();
+                Ok(TypedExpr::new(kind, move |scope| {
+                    Ok(scope.variables.get(index).cloned().unwrap_or_default())
+                }))
+            }
+            Expr::Field(inner, name) => self.field(inner, name),
+            Expr::Subscript(inner, index) => self.subscript(inner, index),
+            Expr::Call(name, arguments) if HIGHER_ORDER_FUNCTIONS.contains(&&name[..]) => {
+                Ok(self.memory_limit.apply_to(self.higher_order(name, arguments)?))
+            }
+            Expr::Call(name, arguments) => self.call(name, arguments),
+            Expr::Aggregate(_)
+            | Expr::Over(_)
+            | Expr::Subquery(_)
+            | Expr::Resolved(_)
+            | Expr::Outer(_) => {
+                refuse!("{expression} cannot be used here.")
+            }
+            Expr::Lambda(..) => refuse!("A lambda must be an argument of a function: {expression}"),
+            Expr::Negate(inner) => self.negation(expression, inner),
+            Expr::Plus(inner) => self.compile_expression(inner),
+            Expr::Interval(length, _) => {
+                Ok(TypedExpr::literal(Some(SqlType::Interval), Datum::Interval(*length)))
+            }
+            Expr::Arithmetic(operator, left, right) => {
+                self.arithmetic(expression, *operator, left, right)
+            }
+            Expr::Compare(operator, left, right) => {
+                let first = self.compile_expression(left)?;
+                self.comparison(*operator, left, first, right)
+            }
+            Expr::Between(value, low, high) => self.between(value, low, high),
+            Expr::And(left, right) => {
+                Ok(connective(self.condition(left)?, self.condition(right)?, false))
+            }
+            Expr::Or(left, right) => {
+                Ok(connective(self.condition(left)?, self.condition(right)?, true))
+            }
+            Expr::Not(inner) => Ok(not(self.condition(inner)?)),
+            Expr::In(value, items) => self.in_list(value, items),
+            Expr::Like(value, pattern, escape) => self.like(value, pattern, *escape),
+            Expr::IsNull(inner) | Expr::IsNotNull(inner) => {
+                let expected = matches!(expression, Expr::IsNull(_));
+                let inner = self.compile_expression(inner)?;
+                let form = Form::IsNull { inner: inner.clone(), expected };
+                Ok(TypedExpr::with_form(SqlType::Boolean, form, move |scope| {
+                    inner.with_value(scope, |value| Datum::Boolean(value.is_null() == expected))
+                }))
+            }
+            Expr::Case(whens, otherwise) => self.searched_case(whens, otherwise.as_deref()),
+            Expr::SimpleCase(value, whens, otherwise) => {
+                self.simple_case(value, whens, otherwise.as_deref())
+            }
+            Expr::Cast(inner, kind) => {
+                let inner = self.compile_expression(inner)?;
+                if let Some(from) =
+                    inner.kind.as_ref().filter(|from| !cast::is_supported(from, kind, self.rules))
+                {
+                    refuse!("Cast of {from} to {kind} is not supported");
+                }
+                Ok(null_on_error(self.memory_limit.apply_to(self.convert(inner, kind.clone())?)))
+            }
+            Expr::Array(items) => self.array(items),
+            Expr::Map(entries) => self.map(entries),
+            Expr::Struct(fields) => self.structure(fields),
+        }
+    }
+
+    fn field(&mut self, inner: &Expr, name: &str) -> Result<TypedExpr> {
+        let typed = self.compile_expression(inner)?;
+        let Some(SqlType::Struct(fields)) = &typed.kind else {
+            refuse!(
+                "Expected STRUCT type, got: {}",
+                typed.kind.map_or("null".to_owned(), |kind| kind.to_string())
+            );
+        };
+        let Some(index) = fields.iter().position(|(field, _)| field == name) else {
+            let known = fields.iter().map(|(field, _)| &field[..]);
+            let hint = ottla_java::similar::nearest(name, known)
+                .map(|suggestion| format!(" Did you mean {suggestion}?"));
+            refuse!("Could not find field '{name}' in '{inner}'.{}", hint.unwrap_or_default());
+        };
+        let kind = fields[index].1.clone();
+        Ok(TypedExpr::new(kind, move |scope| match (typed.eval)(scope)? {
+            Datum::Struct(fields) => {
+                Ok(fields.get(index).map(|(_, value)| value.clone()).unwrap_or_default())
+            }
+            _ => Ok(Datum::Null),
+        }))
+    }
+
+    fn subscript(&mut self, inner: &Expr, index: &Expr) -> Result<TypedExpr> {
+        let typed = self.compile_expression(inner)?;
+        let index = self.compile_expression(index)?;
+        // A single part of a string is found without building the array.
+        if matches!(inner, Expr::Call(name, _) if name == "SPLIT")
+            && typed.kind == Some(SqlType::array(SqlType::String))
+            && let Form::Call(split) = &*typed.form
+            && let Form::Literal(Datum::Integer(position @ 1..)) = *index.form
+        {
+            let body = Arc::new(move |arguments: &[Datum]| {
+                Ok(split_part(arguments, position as usize - 1))
+            });
+            return Ok(
+                Call { body, growth: None, ..split.clone() }.into_expression(Some(SqlType::String))
+            );
+        }
+        match &typed.kind {
+            Some(SqlType::Array(element)) => {
+                let element = (**element).clone();
+                let is_integer =
+                    matches!(index.kind, None | Some(SqlType::Integer | SqlType::Bigint));
+                let index = if self.is_standard() && !is_integer {
+                    self.convert(index, SqlType::Bigint)?
+                } else {
+                    index
+                };
+                let index = self.operand(index, "an index is null");
+                Ok(TypedExpr::new(element, move |scope| {
+                    let Datum::Array(elements) = (typed.eval)(scope)? else {
+                        return Ok(Datum::Null);
+                    };
+                    let index = match (index.eval)(scope)? {
+                        Datum::Null => return Ok(Datum::Null),
+                        index => index.as_i64().ok_or("an index is not an integer")?,
+                    };
+                    let count = i64::try_from(elements.len()).unwrap_or(i64::MAX);
+                    let position = if index < 0 { count + index } else { index - 1 };
+                    let position = usize::try_from(position).ok();
+                    Ok(position
+                        .and_then(|position| elements.get(position))
+                        .cloned()
+                        .unwrap_or_default())
+                }))
+            }
+            Some(SqlType::Map(key, value)) => {
+                let key = (**key).clone();
+                let value = (**value).clone();
+                Ok(TypedExpr::new(value, move |scope| {
+                    let Datum::Map(entries) = (typed.eval)(scope)? else { return Ok(Datum::Null) };
+                    let expected = cast::convert(&(index.eval)(scope)?, &key)?;
+                    Ok(entries.get(&expected).cloned().unwrap_or_default())
+                }))
+            }
+            kind => {
+                let kind = kind.as_ref().map_or("null".to_owned(), SqlType::to_string);
+                refuse!("Subscript expression ({inner}) do not apply to {kind}.")
+            }
+        }
+    }
+}

@@ -1,0 +1,126 @@
+//! Coercion of `INSERT` values. Values are widened to the column type and rejected if they would be
+//! truncated.
+
+use std::sync::Arc;
+
+use super::Compiler;
+use super::cast::convert;
+use crate::datum::Datum;
+use crate::error::{Error, Result, refuse};
+use crate::parser::syntax::Expr;
+use crate::types::SqlType;
+
+impl Compiler<'_> {
+    /// Evaluates an expression for insertion into a column.
+    pub fn evaluate_for_insert(
+        &mut self,
+        item: &Expr,
+        column: &str,
+        kind: &SqlType,
+    ) -> Result<Datum> {
+        if let Some(value) = self.evaluate_as(item, kind)? {
+            return Ok(value);
+        }
+        let value = self.evaluate_constant(item)?;
+        let hint = match (&value, kind) {
+            (Datum::String(_), SqlType::Timestamp) => {
+                ". Timestamp format must be yyyy-mm-ddThh:mm:ss[.S]"
+            }
+            (Datum::String(_), SqlType::Time) => ". Time format must be hh:mm:ss[.S]",
+            (Datum::String(_), SqlType::Date) => ". Date format must be yyyy-mm-dd",
+            _ => "",
+        };
+        refuse!(
+            "Expected type {kind} for field `{column}` but got {}({value}){hint}",
+            value.base_type_name()
+        )
+    }
+
+    fn evaluate_constant(&mut self, item: &Expr) -> Result<Datum> {
+        self.compile(item)?.evaluate(&[]).map_err(Error::new)
+    }
+
+    /// Evaluates an item as type `kind`, or returns `None` if it does not fit. Nested elements are
+    /// converted individually, because the literals need not have a common type that matches the
+    /// column.
+    fn evaluate_as(&mut self, item: &Expr, kind: &SqlType) -> Result<Option<Datum>> {
+        Ok(match (item, kind) {
+            (Expr::Array(items), SqlType::Array(element)) => {
+                let items = items.iter().map(|item| self.evaluate_as(item, element));
+                items.collect::<Result<Option<Vec<_>>>>()?.map(Datum::array)
+            }
+            (Expr::Map(entries), SqlType::Map(key_kind, value_kind)) => {
+                let mut fitted = std::collections::BTreeMap::new();
+                for (key, value) in entries {
+                    let key = self.evaluate_as(key, key_kind)?;
+                    let value = self.evaluate_as(value, value_kind)?;
+                    let Some((key, value)) = key.zip(value) else { return Ok(None) };
+                    fitted.insert(key, value);
+                }
+                Some(Datum::Map(Arc::new(fitted)))
+            }
+            (Expr::Struct(items), SqlType::Struct(fields)) => {
+                let mut fitted = Vec::with_capacity(fields.len());
+                for (name, kind) in fields {
+                    let found = items.iter().find(|(item, _)| item == name);
+                    let value = match found {
+                        Some((_, item)) => self.evaluate_as(item, kind)?,
+                        None => Some(Datum::Null),
+                    };
+                    let Some(value) = value else { return Ok(None) };
+                    fitted.push((Arc::from(&name[..]), value));
+                }
+                Some(Datum::Struct(fitted.into()))
+            }
+            _ => widen(self.evaluate_constant(item)?, kind),
+        })
+    }
+}
+
+/// Converts a value to `kind` if that does not truncate it.
+fn widen(value: Datum, kind: &SqlType) -> Option<Datum> {
+    match (kind, &value) {
+        (_, Datum::Null) => Some(value),
+        (SqlType::Array(element), Datum::Array(items)) => {
+            let items = items.iter().map(|item| widen(item.clone(), element));
+            items.collect::<Option<Vec<_>>>().map(Datum::array)
+        }
+        (SqlType::Map(key_kind, value_kind), Datum::Map(entries)) => {
+            let entry = |(key, value): (&Datum, &Datum)| {
+                widen(key.clone(), key_kind).zip(widen(value.clone(), value_kind))
+            };
+            let entries = entries.iter().map(entry).collect::<Option<_>>()?;
+            Some(Datum::Map(Arc::new(entries)))
+        }
+        (SqlType::Struct(fields), Datum::Struct(items)) => {
+            let field = |(name, kind): &(String, SqlType)| {
+                let found = items.iter().find(|(item, _)| **item == **name);
+                let value = found.map_or(Datum::Null, |(_, value)| value.clone());
+                Some((Arc::from(&name[..]), widen(value, kind)?))
+            };
+            Some(Datum::Struct(fields.iter().map(field).collect::<Option<_>>()?))
+        }
+        (SqlType::Decimal(precision, scale), _) => {
+            let exact = match value {
+                Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_) => value.as_decimal()?,
+                _ => return None,
+            };
+            exact.fit(*precision, *scale).filter(|fitted| *fitted == exact).map(Datum::Decimal)
+        }
+        _ => {
+            let is_wider = match kind {
+                SqlType::Bigint => matches!(value, Datum::Integer(_)),
+                SqlType::Double => {
+                    matches!(value, Datum::Integer(_) | Datum::Bigint(_) | Datum::Decimal(_))
+                        && value.as_f64().is_some_and(f64::is_finite)
+                }
+                SqlType::Timestamp | SqlType::Time | SqlType::Date | SqlType::Bytes => {
+                    matches!(value, Datum::String(_))
+                }
+                _ => false,
+            };
+            let fits = is_wider || value.base_type_name() == kind.base_type_name();
+            fits.then(|| convert(&value, kind).ok()).flatten()
+        }
+    }
+}

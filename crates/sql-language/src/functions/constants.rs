@@ -1,0 +1,42 @@
+//! Checks the constant arguments that would make a call fail for every row.
+
+use super::calendar::truncation_unit;
+use super::documents::parse_path;
+use super::pattern_cache::{date_pattern, regex};
+use super::template::Template;
+use super::text::decode;
+use crate::time::{FIELDS, Pattern, parse_zone};
+
+/// Checks a string that is a function's argument with this index.
+pub fn check_constant(function: &str, index: usize, text: &str) -> Result<(), String> {
+    const DATE_FUNCTIONS: [&str; 9] = [
+        "DATETOSTRING",
+        "FORMAT_DATE",
+        "FORMAT_TIME",
+        "FORMAT_TIMESTAMP",
+        "PARSE_TIME",
+        "PARSE_TIMESTAMP",
+        "STRINGTODATE",
+        "STRINGTOTIMESTAMP",
+        "TIMESTAMPTOSTRING",
+    ];
+    match (function, index) {
+        ("REGEXP_EXTRACT" | "REGEXP_EXTRACT_ALL", 0)
+        | ("REGEXP_LIKE" | "REGEXP_REPLACE" | "REGEXP_SPLIT_TO_ARRAY" | "SUBSTR", 1) => {
+            // The second argument of `SUBSTR` is a pattern if it is a string.
+            regex(text).map(drop)
+        }
+        (_, 1) if DATE_FUNCTIONS.contains(&function) => date_pattern(text).map(drop),
+        (_, 2) if DATE_FUNCTIONS.contains(&function) => parse_zone(text).map(drop),
+        ("PARSE_DATE", 1) => Pattern::simple(text).map(drop),
+        ("CONVERT_TZ", 1 | 2) | ("DATE_TRUNC", 2) => parse_zone(text).map(drop),
+        ("DATE_TRUNC", 0) => truncation_unit(text).map(drop),
+        ("DATE_PART", 0) if !FIELDS.contains(&&text.to_uppercase()[..]) => {
+            Err(format!("Unknown field {text}. The fields are {}.", FIELDS.join(", ")))
+        }
+        ("TO_CHAR" | "TO_DATE" | "TO_TIMESTAMP", 1) => Template::new(text).map(drop),
+        ("EXTRACTJSONFIELD", 1) => parse_path(text).map(drop),
+        ("ENCODE", 1 | 2) | ("FROM_BYTES" | "TO_BYTES", 1) => decode("", text).map(drop),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,335 @@
+//! A short description of each built-in function, for `DESCRIBE FUNCTION`.
+
+/// Function names and descriptions, sorted by name.
+const DESCRIPTIONS: [(&str, &str); 200] = [
+    ("ABS", "Absolute value."),
+    ("ACOS", "Arc cosine, in radians."),
+    ("ARRAY_AGG", "All values of the group, as an array. Accepts DISTINCT and ORDER BY."),
+    ("ARRAY_CONCAT", "The concatenation of two arrays."),
+    ("ARRAY_CONTAINS", "True if an element equals the value."),
+    ("ARRAY_DISTINCT", "The distinct elements, in order of first occurrence."),
+    ("ARRAY_EXCEPT", "Distinct elements of the first array that are not in the second."),
+    ("ARRAY_INTERSECT", "Distinct elements that are in both arrays."),
+    (
+        "ARRAY_JOIN",
+        "The elements joined into a string with a delimiter, which defaults to a comma.",
+    ),
+    ("ARRAY_LENGTH", "Number of elements."),
+    ("ARRAY_MAX", "The greatest element."),
+    ("ARRAY_MIN", "The smallest element."),
+    ("ARRAY_REMOVE", "The array without the elements that equal the value."),
+    ("ARRAY_SORT", "The sorted array, with nulls last. The second argument is 'ASC' or 'DESC'."),
+    ("ARRAY_UNION", "Distinct elements of both arrays."),
+    ("ASIN", "Arc sine, in radians."),
+    ("AS_MAP", "A map of the keys in one array and the values in the other."),
+    ("AS_VALUE", "Copies a key column into the value of the result."),
+    ("ATAN", "Arc tangent, in radians."),
+    ("ATAN2", "Polar angle of the point with coordinates y and x, in radians."),
+    ("ATTR", "The value that all rows in the group share, or null if they differ."),
+    ("AVG", "Mean of the numbers that are not null."),
+    (
+        "BIGINT_FROM_BYTES",
+        "Converts 8 bytes to a BIGINT. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
+    ("BOOL_AND", "True if all values that are not null are true."),
+    ("BOOL_OR", "True if any value is true."),
+    ("BTRIM", "Removes spaces, or the given characters, from both ends."),
+    ("CARDINALITY", "Same as ARRAY_LENGTH."),
+    ("CBRT", "Cube root."),
+    ("CEIL", "The smallest integer greater than or equal to the argument."),
+    ("CEILING", "Same as CEIL."),
+    ("CHARACTER_LENGTH", "Same as CHAR_LENGTH."),
+    ("CHAR_LENGTH", "Number of Unicode characters."),
+    ("CHR", "The character for a code point or an escape sequence such as '\\u0041'."),
+    ("COALESCE", "The first argument that is not null."),
+    ("COLLECT_LIST", "All values of the group, as an array."),
+    ("COLLECT_SET", "The distinct values of the group, as an array."),
+    ("CONCAT", "The concatenation of the arguments. Nulls are skipped."),
+    (
+        "CONCAT_WS",
+        "Joins the remaining arguments, using the first as the separator. Nulls are skipped.",
+    ),
+    ("CONVERT_TZ", "Converts a timestamp from one time zone to another."),
+    ("CORRELATION", "Pearson's correlation of two columns."),
+    ("COS", "Cosine of an angle in radians."),
+    ("COSH", "Hyperbolic cosine."),
+    ("COT", "Cotangent of an angle in radians."),
+    ("COUNT", "Number of rows, or number of non-null values if a column is given."),
+    ("COUNT_DISTINCT", "Number of distinct values. Large counts are approximate."),
+    (
+        "CUBE_EXPLODE",
+        "A row for each combination of the elements, with nulls for the omitted elements.",
+    ),
+    ("CURRENT_DATE", "Today's date in UTC. The parentheses are optional."),
+    ("CURRENT_TIME", "The time of day in UTC. The parentheses are optional."),
+    ("DATE", "The date of a timestamp, in UTC."),
+    ("DATEADD", "Adds a number of units, such as DAYS, to a date."),
+    ("DATESUB", "Subtracts a number of units, such as DAYS, from a date."),
+    ("DATETOSTRING", "Formats days since the Unix epoch as a string. Superseded by FORMAT_DATE."),
+    ("DATE_BIN", "Rounds a time down to an origin plus a multiple of an interval."),
+    ("DATE_PART", "Like EXTRACT, with fractions of a second, as in DATE_PART('hour', ts)."),
+    (
+        "DATE_TRUNC",
+        "The start of the 'year', 'quarter', 'month', 'week', 'day', 'hour', 'minute' or 'second'. The time zone defaults to UTC.",
+    ),
+    ("DEGREES", "Converts radians to degrees."),
+    (
+        "DOUBLE_FROM_BYTES",
+        "Converts 8 bytes to a DOUBLE. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
+    (
+        "EARLIEST_BY_OFFSET",
+        "The first value in the group, or the first N values. Nulls are included if the last \
+         argument is false.",
+    ),
+    ("ELT", "The Nth of the remaining arguments, counting from 1."),
+    ("ENCODE", "Converts a string between encodings: 'hex', 'utf8', 'ascii' or 'base64'."),
+    (
+        "ENTRIES",
+        "The entries of a map as an array of structs with fields K and V, sorted by key if the \
+         second argument is true.",
+    ),
+    ("EVERY", "Same as BOOL_AND."),
+    ("EXP", "The number e raised to the argument."),
+    ("EXPLODE", "A row for each element."),
+    ("EXTRACT", "A field of a date or time in UTC, as in EXTRACT(HOUR FROM ts)."),
+    ("EXTRACTJSONFIELD", "The value at a path, such as '$.address.city', in a JSON string."),
+    ("FIELD", "Position of the first argument among the remaining arguments, or 0 if not found."),
+    ("FILTER", "Elements or entries for which a lambda is true."),
+    ("FLOOR", "The largest integer less than or equal to the argument."),
+    ("FORMAT_DATE", "Formats a date with a Java DateTimeFormatter pattern."),
+    ("FORMAT_TIME", "Formats a time with a Java DateTimeFormatter pattern."),
+    (
+        "FORMAT_TIMESTAMP",
+        "Formats a timestamp with a Java DateTimeFormatter pattern. The time zone defaults to \
+         UTC.",
+    ),
+    (
+        "FROM_BYTES",
+        "Converts bytes to a string in the encoding 'hex', 'utf8', 'ascii' or 'base64'.",
+    ),
+    ("FROM_DAYS", "Converts days since the Unix epoch to a date."),
+    ("FROM_UNIXTIME", "Converts milliseconds since the Unix epoch to a timestamp."),
+    ("GENERATE_SERIES", "The integers from a start value to an end value, with an optional step."),
+    (
+        "GEO_DISTANCE",
+        "Great-circle distance between two points given as latitude and longitude, in 'KM' or \
+         'MI'.",
+    ),
+    ("GREATEST", "The greatest argument. Nulls are ignored."),
+    ("HISTOGRAM", "Number of rows for each value, as a map."),
+    ("IFNULL", "The first argument, or the second if the first is null."),
+    ("INITCAP", "Capitalizes the first letter of each word and converts the rest to lowercase."),
+    (
+        "INSTR",
+        "Position of a substring, or 0 if not found. Optionally takes a start position and an \
+         occurrence number.",
+    ),
+    (
+        "INT_FROM_BYTES",
+        "Converts 4 bytes to an INTEGER. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
+    ("IS_JSON_STRING", "True if the string is valid JSON."),
+    ("JSON_ARRAY_CONTAINS", "True if a JSON array contains the value."),
+    ("JSON_ARRAY_LENGTH", "Number of elements in a JSON array."),
+    ("JSON_CONCAT", "Combines JSON strings by merging objects or concatenating arrays."),
+    ("JSON_ITEMS", "Elements of a JSON array, each as a JSON string."),
+    ("JSON_KEYS", "Keys of a JSON object."),
+    ("JSON_RECORDS", "Keys and values of a JSON object, as a map of strings."),
+    (
+        "LATEST_BY_OFFSET",
+        "The last value in the group, or the last N values. Nulls are included if the last \
+         argument is false.",
+    ),
+    ("LCASE", "Converts a string to lowercase."),
+    ("LEAST", "The smallest argument. Nulls are ignored."),
+    ("LEFT", "The first N characters, or all but the last -N."),
+    ("LEN", "Number of characters, or of bytes."),
+    ("LENGTH", "Number of Unicode characters, or of bytes."),
+    ("LN", "Natural logarithm."),
+    ("LOG", "Natural logarithm. With two arguments, the first argument is the base."),
+    ("LOG10", "Logarithm to base 10."),
+    ("LOWER", "Converts a string to lowercase."),
+    ("LPAD", "Pads a string on the left to the given length."),
+    ("LTRIM", "Removes spaces, or the given characters, from the start."),
+    ("MAP_KEYS", "Keys of the map."),
+    ("MAP_UNION", "Entries of both maps. For duplicate keys, the second map takes precedence."),
+    ("MAP_VALUES", "Values of the map."),
+    ("MASK", "Masks the characters of a string."),
+    ("MASK_KEEP_LEFT", "Masks all but the first N characters of a string."),
+    ("MASK_KEEP_RIGHT", "Masks all but the last N characters of a string."),
+    ("MASK_LEFT", "Masks the first N characters of a string."),
+    ("MASK_RIGHT", "Masks the last N characters of a string."),
+    ("MAX", "The greatest value."),
+    ("MD5", "MD5 hash of a string, in hexadecimal."),
+    ("MEDIAN", "Same as the continuous percentile 0.5."),
+    ("MIN", "The smallest value."),
+    ("MOD", "Remainder of a division."),
+    ("MODE", "The most frequent value, as in MODE() WITHIN GROUP (ORDER BY x)."),
+    (
+        "NOW",
+        "The time at which a SELECT started, or at which a continuous query processes a row. Also written CURRENT_TIMESTAMP.",
+    ),
+    ("NULLIF", "Null if both arguments are equal, else the first one."),
+    (
+        "NUMERIC",
+        "Converts a value to a decimal, as x::numeric does. A DOUBLE or a string gets 20 decimal places.",
+    ),
+    ("OCTET_LENGTH", "Number of bytes, in UTF-8 for a string."),
+    ("PARSE_DATE", "Parses a date with a Java DateTimeFormatter pattern."),
+    ("PARSE_TIME", "Parses a time with a Java DateTimeFormatter pattern."),
+    (
+        "PARSE_TIMESTAMP",
+        "Parses a timestamp with a Java DateTimeFormatter pattern. The time zone defaults to UTC.",
+    ),
+    (
+        "PERCENTILE_CONT",
+        "An interpolated percentile, as in PERCENTILE_CONT(0.95) WITHIN GROUP (ORDER BY x).",
+    ),
+    (
+        "PERCENTILE_DISC",
+        "The first value that reaches a percentile, as in PERCENTILE_DISC(0.95) WITHIN GROUP (ORDER BY x).",
+    ),
+    ("PI", "The number pi."),
+    ("POSITION", "Position of a substring from 1, or 0, as in POSITION('b' IN 'abc')."),
+    ("POW", "Same as POWER."),
+    ("POWER", "The first argument raised to the power of the second."),
+    ("RADIANS", "Converts degrees to radians."),
+    ("RANDOM", "A random number from 0 to 1."),
+    (
+        "REDUCE",
+        "Reduces an array or map to one value with a lambda, starting from an initial state.",
+    ),
+    ("REGEXP_EXTRACT", "The first match of a pattern, or a capture group of that match."),
+    ("REGEXP_EXTRACT_ALL", "All matches of a pattern, or a capture group of each match."),
+    (
+        "REGEXP_LIKE",
+        "True if a string contains a match of a pattern, as with the operator ~. The flag 'i' ignores case.",
+    ),
+    ("REGEXP_REPLACE", "Replaces all matches of a pattern in a string."),
+    ("REGEXP_SPLIT_TO_ARRAY", "Splits a string at the matches of a pattern."),
+    ("REPEAT", "A string repeated N times."),
+    ("REPLACE", "Replaces all occurrences of a substring."),
+    ("REVERSE", "The characters in reverse order."),
+    ("RIGHT", "The last N characters, or all but the first -N."),
+    ("ROUND", "Rounds to a number of decimal places, which defaults to 0."),
+    ("RPAD", "Pads a string on the right to the given length."),
+    ("RTRIM", "Removes spaces, or the given characters, from the end."),
+    ("SIGN", "1, 0 or -1 for a number above, at or below 0."),
+    ("SIN", "Sine of an angle in radians."),
+    ("SINH", "Hyperbolic sine."),
+    ("SLICE", "The elements between two positions, inclusive, counting from 1."),
+    ("SPLIT", "Splits a string at a delimiter, or into characters if the delimiter is empty."),
+    (
+        "SPLIT_PART",
+        "The Nth part of a string that is split at a delimiter. Position -1 is the last part.",
+    ),
+    (
+        "SPLIT_TO_MAP",
+        "Splits a string into a map, using an entry delimiter and a key-value delimiter.",
+    ),
+    ("SQRT", "Square root."),
+    ("STARTS_WITH", "True if the first string starts with the second."),
+    ("STDDEV", "Standard deviation of a sample."),
+    ("STDDEV_POP", "Standard deviation of a population."),
+    ("STDDEV_SAMP", "Standard deviation of a sample. In a ksqlDB statement, it is the variance."),
+    ("STDDEV_SAMPLE", "Standard deviation of a sample."),
+    ("STRINGTODATE", "Parses a date into days since the Unix epoch. Superseded by PARSE_DATE."),
+    (
+        "STRINGTOTIMESTAMP",
+        "Parses a timestamp into milliseconds since the Unix epoch. Superseded by \
+         PARSE_TIMESTAMP.",
+    ),
+    (
+        "STRING_AGG",
+        "Joins the strings that are not null with a constant separator. Accepts DISTINCT and ORDER BY.",
+    ),
+    ("STRPOS", "Position of the second string in the first from 1, or 0."),
+    (
+        "SUBSTR",
+        "The characters from a position, with an optional length, or the match of a pattern. Also written SUBSTRING(s FROM 2 FOR 3).",
+    ),
+    (
+        "SUBSTRING",
+        "The substring that starts at a position, with an optional length. Position 1 is the \
+         first character, and -1 is the last.",
+    ),
+    (
+        "SUM",
+        "Sum of the numbers that are not null. In a SELECT without EMIT, the result has a wider type.",
+    ),
+    ("SUM_LIST", "Sum of the numbers in all lists of the group."),
+    ("TAN", "Tangent of an angle in radians."),
+    ("TANH", "Hyperbolic tangent."),
+    ("TIMEADD", "Adds a number of units, such as MINUTES, to a time."),
+    ("TIMESTAMPADD", "Adds a number of units, such as HOURS, to a timestamp."),
+    ("TIMESTAMPSUB", "Subtracts a number of units, such as HOURS, from a timestamp."),
+    (
+        "TIMESTAMPTOSTRING",
+        "Formats milliseconds since the Unix epoch as a string. Superseded by FORMAT_TIMESTAMP.",
+    ),
+    ("TIMESUB", "Subtracts a number of units, such as MINUTES, from a time."),
+    (
+        "TOPK",
+        "The N greatest values in the group, together with any additional columns from their rows.",
+    ),
+    ("TOPKDISTINCT", "The N greatest distinct values of the group."),
+    ("TO_BYTES", "Converts a string in the encoding 'hex', 'utf8', 'ascii' or 'base64' to bytes."),
+    ("TO_CHAR", "Formats a time in UTC with a PostgreSQL template, such as 'YYYY-MM-DD HH24:MI'."),
+    ("TO_DATE", "Parses a date with a PostgreSQL template."),
+    ("TO_JSON_STRING", "The value as JSON."),
+    (
+        "TO_TIMESTAMP",
+        "Converts seconds since the Unix epoch to a timestamp, or parses one with a PostgreSQL template.",
+    ),
+    (
+        "TRANSFORM",
+        "Applies a lambda to each element of an array, or to each key and value of a map.",
+    ),
+    ("TRIM", "Removes leading and trailing whitespace."),
+    ("TRUNC", "Truncates to a number of decimal places, which defaults to 0."),
+    ("UCASE", "Converts a string to uppercase."),
+    ("UNIX_DATE", "Days since the Unix epoch for a date, or for today."),
+    (
+        "UNIX_TIMESTAMP",
+        "Milliseconds since the Unix epoch for a timestamp, or for the current time.",
+    ),
+    ("UNNEST", "Same as EXPLODE. It can also be a source in FROM."),
+    ("UPPER", "Converts a string to uppercase."),
+    ("URL_DECODE_PARAM", "Decodes a URL-encoded string."),
+    ("URL_ENCODE_PARAM", "Encodes a string for use as a URL parameter."),
+    ("URL_EXTRACT_FRAGMENT", "Part of the URL after #."),
+    ("URL_EXTRACT_HOST", "Host of the URL."),
+    ("URL_EXTRACT_PARAMETER", "Value of a parameter of the URL."),
+    ("URL_EXTRACT_PATH", "Path of the URL."),
+    ("URL_EXTRACT_PORT", "Port of the URL, if specified."),
+    ("URL_EXTRACT_PROTOCOL", "Protocol of the URL."),
+    ("URL_EXTRACT_QUERY", "Part of the URL between ? and #."),
+    ("UUID", "A random UUID, or the UUID for the given 16 bytes."),
+    ("VARIANCE", "Variance of a sample."),
+    ("VAR_POP", "Variance of a population."),
+    ("VAR_SAMP", "Variance of a sample."),
+];
+
+/// Returns the description of a built-in function, or an empty string for any other name.
+pub fn description(name: &str) -> &'static str {
+    let found = DESCRIPTIONS.binary_search_by_key(&name, |(known, _)| known);
+    found.map_or("", |index| DESCRIPTIONS[index].1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::functions::{FunctionContext, FunctionRegistry};
+
+    #[test]
+    fn each_function_is_described() {
+        assert!(DESCRIPTIONS.is_sorted_by_key(|(name, _)| *name));
+        let functions = FunctionRegistry::new(&FunctionContext::default());
+        let mut names: Vec<&str> = functions.names().collect();
+        names.sort_unstable();
+        names.dedup();
+        let described: Vec<&str> = DESCRIPTIONS.iter().map(|(name, _)| *name).collect();
+        assert_eq!(names, described);
+    }
+}

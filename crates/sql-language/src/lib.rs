@@ -1,0 +1,25 @@
+//! Pure. The SQL language. It knows nothing about topics, formats, plans or state.
+//!
+//! # Layout
+//! Each module depends only on those before it.
+//! - [`error`], [`stack`], [`json`]: statement errors, deep recursion and JSON helpers
+//! - [`budget`]: the memory that queries and filters may hold
+//! - [`time`], [`interval`], [`types`], [`datum`]: SQL types and values
+//! - [`encoding`]: the encoding of values in state stores, internal topics and requests between servers
+//! - [`rules`]: the differences between standard SQL and ksqlDB's dialect
+//! - [`parser`]: parses text into statements
+//! - [`functions`]: the built-in functions
+//! - [`expression`]: type-checks and compiles expressions
+pub mod budget;
+pub mod datum;
+pub mod encoding;
+pub mod error;
+pub mod expression;
+pub mod functions;
+pub mod interval;
+pub mod json;
+pub mod parser;
+pub mod rules;
+pub mod stack;
+pub mod time;
+pub mod types;

@@ -1,0 +1,157 @@
+//! Finds the sources and the constructs that a parsed query uses.
+
+use super::syntax::{
+    Expr, FromBody, FromSource, JoinClause, JoinForm, Location, Query, SelectItem,
+};
+
+impl Query {
+    /// Returns the name of every stream and table that the query reads, at any depth and in the
+    /// order of the text. Each name occurs once. Names that refer to `WITH` queries are omitted.
+    pub fn sources(&self) -> impl Iterator<Item = &str> {
+        let mut sources = Vec::new();
+        self.collect_sources(&mut Vec::new(), &mut sources);
+        let mut seen = std::collections::BTreeSet::new();
+        sources.into_iter().filter(move |name| seen.insert(*name))
+    }
+
+    /// Authorization depends on this function, so it must scope `WITH` names as the planner does.
+    fn collect_sources<'q>(&'q self, defined: &mut Vec<&'q str>, sources: &mut Vec<&'q str>) {
+        let outer = defined.len();
+        for named in &self.with {
+            named.query.collect_sources(defined, sources);
+            defined.push(&named.name);
+        }
+        for input in self.inputs() {
+            input.collect_sources(defined, sources);
+        }
+        collect_subquery_sources(self.expressions(), defined, sources);
+        defined.truncate(outer);
+    }
+
+    /// Returns true if ksqlDB's grammar cannot express the query.
+    pub fn has_standard_syntax(&self) -> bool {
+        self.standard_syntax().is_some()
+    }
+
+    /// Returns the name and location of a construct that ksqlDB's grammar lacks.
+    pub fn standard_syntax(&self) -> Option<(&'static str, Location)> {
+        let mut found = self.inputs().find_map(|input| match &input.body {
+            _ if !input.columns.is_empty() => {
+                Some(("A column list after an alias", input.location))
+            }
+            FromBody::Named => None,
+            FromBody::Absent => Some(("SELECT without FROM", input.location)),
+            FromBody::Subquery(_) => Some(("A subquery", input.location)),
+            FromBody::Windows(function) => Some((function.kind.function_name(), input.location)),
+            FromBody::Set(operator, _) => Some((operator.name(), input.location)),
+            FromBody::Values(_) => Some(("VALUES", input.location)),
+            FromBody::Unnest { .. } => Some(("UNNEST", input.location)),
+            FromBody::Joined(..) => Some(("A nested join", input.location)),
+        });
+        let form = |join: &JoinClause| Some((join.form.name()?, join.source.location));
+        found = self.joins.iter().find_map(form).or(found);
+        for expression in self.expressions() {
+            expression.visit(&mut |part| {
+                found = found.or(match part {
+                    Expr::Aggregate(call) if call.is_distinct => Some(("DISTINCT", call.location)),
+                    Expr::Aggregate(call) if call.filter.is_some() => {
+                        Some(("FILTER", call.location))
+                    }
+                    Expr::Aggregate(call) => Some(("ORDER BY", call.location)),
+                    Expr::Over(over) if over.is_row_number() => {
+                        Some(("ROW_NUMBER", over.call.location))
+                    }
+                    Expr::Over(over) => Some(("OVER", over.call.location)),
+                    Expr::Interval(_, location) => Some(("INTERVAL", *location)),
+                    Expr::Subquery(test) => Some((test.name(), test.location)),
+                    _ => None,
+                });
+            });
+        }
+        found
+            .or(self.with.first().map(|named| ("WITH", named.location)))
+            .or(self.distinct.then_some(("SELECT DISTINCT", self.location)))
+            .or(self.order_by.first().map(|item| ("ORDER BY", item.location)))
+            .or(self.offset.map(|_| ("OFFSET", self.location)))
+    }
+
+    /// Returns true if the query's own `FROM` clause has several sources.
+    pub fn has_join(&self) -> bool {
+        !self.joins.is_empty() || matches!(self.from.body, FromBody::Joined(..))
+    }
+
+    /// Returns the sources in the query's own `FROM` and `JOIN` clauses.
+    pub fn inputs(&self) -> impl Iterator<Item = &FromSource> {
+        std::iter::once(&self.from).chain(self.joins.iter().map(|join| &join.source))
+    }
+
+    /// Returns the expressions of the query's own clauses.
+    pub fn expressions(&self) -> impl Iterator<Item = &Expr> {
+        let items = self.items.iter().filter_map(|item| match item {
+            SelectItem::Expression(expression, _) | SelectItem::Fields(expression) => {
+                Some(expression)
+            }
+            SelectItem::Star(..) => None,
+        });
+        items
+            .chain(self.joins.iter().map(|join| &join.on))
+            .chain(&self.filter)
+            .chain(self.group_by.iter().chain(&self.partition_by).flatten())
+            .chain(&self.having)
+            .chain(self.order_by.iter().map(|item| &item.expression))
+    }
+}
+
+impl JoinForm {
+    /// Returns the construct's name for messages, unless it is an ordinary join.
+    pub fn name(&self) -> Option<&'static str> {
+        match self {
+            Self::On => None,
+            Self::Using(_) => Some("JOIN ... USING"),
+            Self::Natural => Some("NATURAL JOIN"),
+            Self::Cross => Some("CROSS JOIN"),
+            Self::Comma => Some("A comma join"),
+        }
+    }
+}
+
+fn collect_subquery_sources<'q>(
+    expressions: impl IntoIterator<Item = &'q Expr>,
+    defined: &mut Vec<&'q str>,
+    sources: &mut Vec<&'q str>,
+) {
+    for expression in expressions {
+        expression.visit(&mut |part| {
+            if let Expr::Subquery(subquery) = part {
+                subquery.query.collect_sources(defined, sources);
+            }
+        });
+    }
+}
+
+impl FromSource {
+    fn collect_sources<'q>(&'q self, defined: &mut Vec<&'q str>, sources: &mut Vec<&'q str>) {
+        match &self.body {
+            FromBody::Named if !defined.contains(&&self.name[..]) => sources.push(&self.name),
+            FromBody::Named | FromBody::Absent => {}
+            FromBody::Subquery(query) => query.collect_sources(defined, sources),
+            FromBody::Set(_, branches) => {
+                branches.iter().for_each(|branch| branch.collect_sources(defined, sources));
+            }
+            FromBody::Windows(function) => {
+                function.input.collect_sources(defined, sources);
+                let values = function.partition_by.iter().chain([&function.time]);
+                collect_subquery_sources(values, defined, sources);
+            }
+            FromBody::Values(rows) => {
+                collect_subquery_sources(rows.iter().flatten(), defined, sources)
+            }
+            FromBody::Unnest { arrays, .. } => collect_subquery_sources(arrays, defined, sources),
+            FromBody::Joined(first, joins) => {
+                first.collect_sources(defined, sources);
+                joins.iter().for_each(|join| join.source.collect_sources(defined, sources));
+                collect_subquery_sources(joins.iter().map(|join| &join.on), defined, sources);
+            }
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Parses comparisons and the other predicates.
+
+use super::syntax::{Comparison, Expr, SubqueryKind};
+use super::{Parser, TokenKind};
+use crate::datum::Datum;
+use crate::error::Result;
+
+impl Parser<'_> {
+    pub(super) fn predicate(&mut self) -> Result<Expr> {
+        let mut left = self.value_expression()?;
+        loop {
+            left = match self.peek().kind {
+                TokenKind::Symbol("=") => self.comparison(Comparison::Equal, left)?,
+                TokenKind::Symbol("<>" | "!=") => self.comparison(Comparison::NotEqual, left)?,
+                TokenKind::Symbol("<") => self.comparison(Comparison::Less, left)?,
+                TokenKind::Symbol("<=") => self.comparison(Comparison::LessOrEqual, left)?,
+                TokenKind::Symbol(">") => self.comparison(Comparison::Greater, left)?,
+                TokenKind::Symbol(">=") => self.comparison(Comparison::GreaterOrEqual, left)?,
+                TokenKind::Symbol(symbol @ ("~" | "~*" | "!~" | "!~*")) => {
+                    self.next();
+                    let mut arguments = vec![left, self.operand(Self::value_expression)?];
+                    arguments
+                        .extend(symbol.ends_with('*').then(|| Expr::Literal(Datum::string("i"))));
+                    negated_if(symbol.starts_with('!'), Expr::call("REGEXP_LIKE", arguments))
+                }
+                _ if self.is_word_predicate_next() => {
+                    let parsed = self.word_predicate(left)?;
+                    self.increase_height()?;
+                    parsed
+                }
+                _ => return Ok(left),
+            };
+        }
+    }
+
+    fn comparison(&mut self, operator: Comparison, left: Expr) -> Result<Expr> {
+        self.next();
+        let is_quantified = ["ANY", "SOME", "ALL"].iter().any(|word| self.is_keyword(0, word));
+        let is_all = self.is_keyword(0, "ALL");
+        let tests_membership =
+            operator == if is_all { Comparison::NotEqual } else { Comparison::Equal };
+        if is_quantified
+            && tests_membership
+            && self.is_symbol(1, "(")
+            && self.is_keyword(2, "ARRAY")
+            && self.is_symbol(3, "[")
+        {
+            self.position += 4;
+            let items = self.list(Self::expression)?;
+            self.expect_symbol("]")?;
+            self.expect_symbol(")")?;
+            return Ok(negated_if(is_all, Expr::In(Box::new(left), items)));
+        }
+        if !is_quantified || !self.is_parenthesized_query(1) {
+            return Ok(Expr::compare(operator, left, self.operand(Self::value_expression)?));
+        }
+        let location = self.next().location;
+        let kind = SubqueryKind::Any(if is_all { operator.opposite() } else { operator });
+        let any = self.operand(|parser| parser.subquery(kind, Some(left), location))?;
+        Ok(negated_if(is_all, any))
+    }
+
+    fn is_word_predicate_next(&self) -> bool {
+        let is_negated = self.is_keyword(0, "NOT");
+        let index = usize::from(is_negated);
+        self.is_keyword(0, "IS")
+            || ["BETWEEN", "IN", "LIKE"].iter().any(|word| self.is_keyword(index, word))
+            // The word can also be an alias.
+            || self.is_keyword(index, "ILIKE") && (is_negated || self.starts_operand(1))
+    }
+
+    fn word_predicate(&mut self, left: Expr) -> Result<Expr> {
+        if self.eat_keyword("IS") {
+            return self.is_predicate(left);
+        }
+        let is_negated = self.eat_keyword("NOT");
+        let location = self.peek().location;
+        let parsed = if self.eat_keyword("BETWEEN") {
+            let low = self.value_expression()?;
+            self.expect_keyword("AND")?;
+            Expr::Between(Box::new(left), Box::new(low), Box::new(self.value_expression()?))
+        } else if self.eat_keyword("IN") {
+            if self.is_parenthesized_query(0) {
+                self.subquery(SubqueryKind::Any(Comparison::Equal), Some(left), location)?
+            } else {
+                Expr::In(Box::new(left), self.parenthesized_list()?)
+            }
+        } else {
+            let ignores_case = self.is_keyword(0, "ILIKE");
+            self.next();
+            let pattern = self.value_expression()?;
+            let escape = if self.eat_keyword("ESCAPE") { Some(self.escape()?) } else { None };
+            if ignores_case {
+                let lowercase = |text| Box::new(Expr::call("LOWER", [text]));
+                let escape = escape.unwrap_or('\\').to_ascii_lowercase();
+                Expr::Like(lowercase(left), lowercase(pattern), Some(escape))
+            } else {
+                Expr::Like(Box::new(left), Box::new(pattern), escape)
+            }
+        };
+        Ok(negated_if(is_negated, parsed))
+    }
+
+    /// Parses the words after `IS`.
+    fn is_predicate(&mut self, left: Expr) -> Result<Expr> {
+        let is_negated = self.eat_keyword("NOT");
+        if self.eat_keyword("NULL") || self.eat_keyword("UNKNOWN") {
+            let left = Box::new(left);
+            return Ok(if is_negated { Expr::IsNotNull(left) } else { Expr::IsNull(left) });
+        }
+        let (is_distinct, right) = if self.eat_keyword("TRUE") {
+            (is_negated, Expr::Literal(Datum::Boolean(true)))
+        } else if self.eat_keyword("FALSE") {
+            (is_negated, Expr::Literal(Datum::Boolean(false)))
+        } else {
+            self.expect_keyword("DISTINCT")?;
+            self.expect_keyword("FROM")?;
+            (!is_negated, self.value_expression()?)
+        };
+        let operator = if is_distinct { Comparison::Distinct } else { Comparison::NotDistinct };
+        Ok(Expr::compare(operator, left, right))
+    }
+
+    fn escape(&mut self) -> Result<char> {
+        let location = self.peek().location;
+        let text = self.string_literal()?;
+        let mut characters = text.chars();
+        match (characters.next(), characters.next()) {
+            (Some(escape), None) => Ok(escape),
+            _ => Err(self
+                .error_at(location, &format!("ESCAPE must be a single character, but was {text}"))),
+        }
+    }
+}
+
+fn negated_if(is_negated: bool, condition: Expr) -> Expr {
+    if is_negated { Expr::Not(Box::new(condition)) } else { condition }
+}

@@ -1,0 +1,284 @@
+//! Parses the statements that the engine executes.
+
+use ottla_java::similar::nearest;
+
+use super::syntax::{
+    Assertion, AssertionTarget, ColumnDefinition, Constraint, CreateAs, CreateSource, Expr,
+    Location, Parsed, Properties, SourceKind, Statement,
+};
+
+use super::{Parser, TokenKind};
+use crate::datum::Datum;
+use crate::error::{Error, Result};
+
+/// The keywords that can start a statement.
+pub const STATEMENTS: &[&str] = &[
+    "ALTER",
+    "ASSERT",
+    "CREATE",
+    "DEFINE",
+    "DESCRIBE",
+    "DROP",
+    "EXPLAIN",
+    "INSERT",
+    "LIST",
+    "PAUSE",
+    "PRINT",
+    "RESUME",
+    "SELECT",
+    "SET",
+    "SHOW",
+    "TERMINATE",
+    "UNDEFINE",
+    "UNSET",
+];
+
+impl Parser<'_> {
+    pub(super) fn statement(&mut self) -> Result<Parsed> {
+        let start = self.peek().bytes.0;
+        self.set_operations = 0;
+        let statement = self.any_statement()?;
+        let end = self.peek().bytes.0;
+        if !self.is_symbol(0, ";") {
+            return Err(match self.peek().kind {
+                TokenKind::End => self.expected_error("';'"),
+                _ => self.unexpected(),
+            });
+        }
+        self.next();
+        Ok(Parsed { statement, text: self.text[start..end].trim_end().to_owned() })
+    }
+
+    fn any_statement(&mut self) -> Result<Statement> {
+        if self.is_query_next() {
+            return Ok(Statement::Select(Box::new(self.query()?)));
+        }
+        let TokenKind::Word(word) = self.peek().kind.clone() else { return Err(self.unexpected()) };
+        match &word[..] {
+            "CREATE" => self.create(),
+            "INSERT" => self.insert(),
+            "DROP" => self.drop(),
+            "ALTER" => self.alter(),
+            "ASSERT" => self.assert(),
+            "SET" => {
+                self.next();
+                let key = self.string_literal()?;
+                self.expect_symbol("=")?;
+                Ok(Statement::Set(key, self.string_literal()?))
+            }
+            "UNSET" => {
+                self.next();
+                Ok(Statement::Unset(self.string_literal()?))
+            }
+            "DEFINE" => {
+                self.next();
+                let name = self.variable()?;
+                self.expect_symbol("=")?;
+                Ok(Statement::Define(name, self.string_literal()?))
+            }
+            "UNDEFINE" => {
+                self.next();
+                Ok(Statement::Undefine(self.variable()?))
+            }
+            "TERMINATE" => {
+                self.next();
+                let query = if self.eat_keyword("ALL") { None } else { Some(self.identifier()?) };
+                Ok(Statement::Terminate(query))
+            }
+            "EXPLAIN" => {
+                self.next();
+                if self.is_symbol(1, ";") {
+                    return Ok(Statement::ExplainQuery(self.identifier()?));
+                }
+                // Each level would recurse, and keep its own copy of the text.
+                if self.is_keyword(0, "EXPLAIN") {
+                    return Err(self.unexpected());
+                }
+                let start = self.peek().bytes.0;
+                let statement = self.any_statement()?;
+                let text = self.text[start..self.peek().bytes.0].trim_end().to_owned();
+                Ok(Statement::Explain(Box::new(Parsed { statement, text })))
+            }
+            _ => {
+                let known = STATEMENTS.iter().copied();
+                let hint = nearest(&word, known)
+                    .map(|suggestion| format!("\nDid you mean '{suggestion}'?"));
+                let error = format!(
+                    "Syntax Error\nUnknown statement '{}'{}",
+                    self.peek().text,
+                    hint.unwrap_or_default()
+                );
+                Err(self.error_at(self.peek().location, &error))
+            }
+        }
+    }
+
+    fn source_kind(&mut self) -> Result<SourceKind> {
+        if self.eat_keyword("STREAM") {
+            return Ok(SourceKind::Stream);
+        }
+        if self.eat_keyword("TABLE") {
+            return Ok(SourceKind::Table);
+        }
+        Err(self.expected_error("{'STREAM', 'TABLE'}"))
+    }
+
+    fn create(&mut self) -> Result<Statement> {
+        self.next();
+        let or_replace = self.eat_keywords(&["OR", "REPLACE"]);
+        if self.eat_keyword("TYPE") {
+            let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
+            let name = self.identifier()?;
+            self.expect_keyword("AS")?;
+            let kind = self.sql_type()?;
+            self.types.entry(name.clone()).or_insert_with(|| kind.clone());
+            return Ok(Statement::CreateType { name, if_not_exists, kind });
+        }
+        let is_source = self.eat_keyword("SOURCE");
+        let kind = self.source_kind()?;
+        let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
+        let name = self.identifier()?;
+        let elements = if self.eat_symbol("(") {
+            let elements = self.list(|parser| parser.column(kind))?;
+            if !self.eat_symbol(")") {
+                return Err(self.expected_error("{',', ')'}"));
+            }
+            elements
+        } else {
+            Vec::new()
+        };
+        let properties = self.properties()?;
+        if elements.is_empty() && !is_source && self.eat_keyword("AS") {
+            let query = self.query()?;
+            let create = CreateAs { kind, name, or_replace, if_not_exists, properties, query };
+            return Ok(Statement::CreateAs(Box::new(create)));
+        }
+        Ok(Statement::Create(CreateSource {
+            kind,
+            name,
+            or_replace,
+            if_not_exists,
+            is_source,
+            elements,
+            properties,
+        }))
+    }
+
+    fn column(&mut self, source: SourceKind) -> Result<ColumnDefinition> {
+        let location = self.peek().location;
+        let name = self.identifier()?;
+        let kind = self.sql_type()?;
+        let constraint = match () {
+            () if self.eat_keywords(&["PRIMARY", "KEY"]) => Constraint::PrimaryKey,
+            () if self.eat_keyword("KEY") => Constraint::Key,
+            () if self.eat_keyword("HEADERS") => Constraint::Headers,
+            () if self.eat_keyword("HEADER") => {
+                self.expect_symbol("(")?;
+                let key = self.string_literal()?;
+                self.expect_symbol(")")?;
+                Constraint::Header(key)
+            }
+            () => Constraint::None,
+        };
+        let Location { line, column } = location;
+        let (found, expected) = match (source, &constraint) {
+            (SourceKind::Table, Constraint::Key) => ("KEY", "PRIMARY KEY"),
+            (SourceKind::Stream, Constraint::PrimaryKey) => ("PRIMARY KEY", "KEY"),
+            _ => return Ok(ColumnDefinition { name, kind, constraint, location }),
+        };
+        Err(Error::parse(format!(
+            "Line: {line}, Col: {column}: Column `{name}` is a '{found}' column: please use '{expected}' for {}s.",
+            source.name()
+        )))
+    }
+
+    /// Parses an optional `WITH` clause.
+    fn properties(&mut self) -> Result<Properties> {
+        if !self.eat_keyword("WITH") {
+            return Ok(Vec::new());
+        }
+        self.expect_symbol("(")?;
+        let properties = if self.is_symbol(0, ")") {
+            Vec::new()
+        } else {
+            self.list(|parser| {
+                let name = match &parser.peek().kind {
+                    TokenKind::Text(_) => parser.string_literal()?,
+                    _ => parser.identifier()?,
+                };
+                parser.expect_symbol("=")?;
+                let location = parser.peek().location;
+                match parser.value_expression()? {
+                    Expr::Literal(value) => Ok((name.to_uppercase(), value)),
+                    _ => Err(parser.error_at(location, "Syntax Error\nExpecting a constant")),
+                }
+            })?
+        };
+        self.expect_symbol(")")?;
+        Ok(properties)
+    }
+
+    fn insert(&mut self) -> Result<Statement> {
+        self.next();
+        self.expect_keyword("INTO")?;
+        let location = self.peek().location;
+        let target = self.identifier()?;
+        // `WITH name` starts the query, and `WITH (` starts the properties.
+        let properties = if self.is_identifier(1) { Vec::new() } else { self.properties()? };
+        if self.is_query_next() && !self.is_keyword(0, "VALUES") {
+            let query = Box::new(self.query()?);
+            return Ok(Statement::InsertSelect { target, location, properties, query });
+        }
+        let columns = if self.is_symbol(0, "(") { self.column_names()? } else { Vec::new() };
+        self.expect_keyword("VALUES")?;
+        let rows = self.list(Self::parenthesized_list)?;
+        Ok(Statement::InsertValues { target, columns, rows })
+    }
+
+    fn drop(&mut self) -> Result<Statement> {
+        self.next();
+        if self.eat_keyword("TYPE") {
+            let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
+            return Ok(Statement::DropType { if_exists, name: self.identifier()? });
+        }
+        let kind = self.source_kind()?;
+        let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
+        let name = self.identifier()?;
+        let deletes_topic = self.eat_keywords(&["DELETE", "TOPIC"]);
+        Ok(Statement::Drop { kind, name, if_exists, deletes_topic })
+    }
+
+    fn alter(&mut self) -> Result<Statement> {
+        self.next();
+        let kind = self.source_kind()?;
+        let name = self.identifier()?;
+        let columns = self.list(|parser| {
+            parser.expect_keyword("ADD")?;
+            parser.eat_keyword("COLUMN");
+            Ok((parser.identifier()?, parser.sql_type()?))
+        })?;
+        Ok(Statement::Alter { kind, name, columns })
+    }
+
+    fn assert(&mut self) -> Result<Statement> {
+        self.next();
+        let exists = !self.eat_keywords(&["NOT", "EXISTS"]);
+        let subject = if self.eat_keyword("TOPIC") {
+            let name = self.resource()?;
+            AssertionTarget::Topic(name, self.properties()?)
+        } else if self.eat_keyword("SCHEMA") {
+            let subject = if self.eat_keyword("SUBJECT") { Some(self.resource()?) } else { None };
+            let id = if self.eat_keyword("ID") { Some(self.integer_literal()?) } else { None };
+            AssertionTarget::Schema(subject, id)
+        } else {
+            return Err(self.unexpected());
+        };
+        let timeout = if self.eat_keyword("TIMEOUT") { Some(self.duration()?) } else { None };
+        Ok(Statement::Assert(Assertion { exists, subject, timeout }))
+    }
+}
+
+/// Returns the value of a property.
+pub fn property<'p>(properties: &'p Properties, name: &str) -> Option<&'p Datum> {
+    properties.iter().find(|(property, _)| property == name).map(|(_, value)| value)
+}

@@ -1,0 +1,452 @@
+//! The abstract syntax tree for statements and expressions.
+
+mod expression;
+
+use crate::datum::Datum;
+use crate::types::SqlType;
+pub use expression::*;
+
+/// The 1-based line and column of a token. All locations compare equal, so that expressions are
+/// compared by content only.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Location {
+    pub line: usize,
+    pub column: usize,
+}
+
+impl PartialEq for Location {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+/// An item in the `SELECT` list.
+#[derive(Clone, Debug, PartialEq)]
+pub enum SelectItem {
+    /// An expression and its alias.
+    Expression(Expr, Option<String>),
+    /// `*`, `source.*`
+    Star(Option<String>, Location),
+    /// `struct->*`
+    Fields(Expr),
+}
+
+/// The type of a join.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JoinType {
+    /// Only rows that match on both sides.
+    Inner,
+    /// All rows from the left side.
+    Left,
+    /// All rows from the right side.
+    Right,
+    /// All rows from both sides.
+    Full,
+}
+
+/// A join's `WITHIN` clause, in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Within {
+    /// How much older the right row may be.
+    pub before: i64,
+    /// How much newer the right row may be.
+    pub after: i64,
+    /// Grace period for out-of-order rows.
+    pub grace: Option<i64>,
+}
+
+/// A source in a `FROM` or `JOIN` clause.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct FromSource {
+    /// Name of the stream, table or `WITH` query. Empty unless the body is [`FromBody::Named`].
+    pub name: String,
+    /// Alias, which defaults to the source's name.
+    pub alias: String,
+    /// The names after the alias, which replace those of the leading columns.
+    pub columns: Vec<String>,
+    /// Location of the name, the subquery or the first `UNION`.
+    pub location: Location,
+    pub body: FromBody,
+}
+
+/// The relation that a [`FromSource`] reads.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub enum FromBody {
+    /// The query has no `FROM` clause.
+    #[default]
+    Absent,
+    /// A stream, a table or a `WITH` query.
+    Named,
+    /// `(query)`
+    Subquery(Box<Query>),
+    /// The branches of a set operation, of which only a union can have more than two. The query
+    /// that holds them selects `*`, and has the clauses that apply to the whole result.
+    Set(SetOperator, Vec<Query>),
+    /// `VALUES (a, …), …`
+    Values(Vec<Vec<Expr>>),
+    /// `UNNEST(array, …) [WITH ORDINALITY]`, which can read the sources before it.
+    Unnest { arrays: Vec<Expr>, has_ordinality: bool },
+    /// Joins in parentheses, or after a comma.
+    Joined(Box<FromSource>, Vec<JoinClause>),
+    /// `TABLE(TUMBLE(…))`, `TABLE(HOP(…))` or `TABLE(SESSION(…))`
+    Windows(Box<WindowFunction>),
+}
+
+/// `UNION`, `INTERSECT` or `EXCEPT`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct SetOperator {
+    pub kind: SetKind,
+    /// `ALL`, which keeps duplicates.
+    pub is_all: bool,
+}
+
+/// The rows that a set operation returns.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SetKind {
+    Union,
+    Intersect,
+    Except,
+}
+
+impl SetOperator {
+    pub const UNION_ALL: Self = Self { kind: SetKind::Union, is_all: true };
+
+    /// Returns the operator's keywords.
+    pub fn name(self) -> &'static str {
+        match (self.kind, self.is_all) {
+            (SetKind::Union, false) => "UNION",
+            (SetKind::Union, true) => "UNION ALL",
+            (SetKind::Intersect, false) => "INTERSECT",
+            (SetKind::Intersect, true) => "INTERSECT ALL",
+            (SetKind::Except, false) => "EXCEPT",
+            (SetKind::Except, true) => "EXCEPT ALL",
+        }
+    }
+}
+
+/// A table function that adds the columns `window_start` and `window_end` to a stream.
+#[derive(Clone, Debug, PartialEq)]
+pub struct WindowFunction {
+    pub kind: WindowKind,
+    pub input: FromSource,
+    /// The `PARTITION BY` expressions of `SESSION`.
+    pub partition_by: Vec<Expr>,
+    /// The argument of `DESCRIPTOR`.
+    pub time: Expr,
+}
+
+/// `name AS (query)` in a `WITH` clause.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NamedQuery {
+    pub name: String,
+    /// The names that replace those of the leading columns.
+    pub columns: Vec<String>,
+    pub query: Query,
+    /// Location of the name.
+    pub location: Location,
+}
+
+/// A `JOIN` clause, which joins a source to the preceding sources.
+#[derive(Clone, Debug, PartialEq)]
+pub struct JoinClause {
+    /// Right side.
+    pub source: FromSource,
+    pub kind: JoinType,
+    /// Join window for a stream-stream join.
+    pub within: Option<Within>,
+    pub form: JoinForm,
+    /// Join condition, which is `TRUE` unless the form is [`JoinForm::On`].
+    pub on: Expr,
+}
+
+/// How a join states which rows match.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum JoinForm {
+    On,
+    /// `USING (column, …)`
+    Using(Vec<String>),
+    /// `NATURAL JOIN`
+    Natural,
+    /// `CROSS JOIN`
+    Cross,
+    Comma,
+}
+
+/// A `WINDOW` clause.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct WindowClause {
+    /// Window type and size.
+    pub kind: WindowKind,
+    /// Window retention in milliseconds.
+    pub retention: Option<i64>,
+    /// Grace period in milliseconds.
+    pub grace: Option<i64>,
+}
+
+/// A window type, with its durations in milliseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum WindowKind {
+    /// Window size.
+    Tumbling(i64),
+    /// Window size and advance interval.
+    Hopping(i64, i64),
+    /// Inactivity gap.
+    Session(i64),
+}
+
+impl WindowKind {
+    /// Returns the name of the table function for these windows.
+    pub fn function_name(self) -> &'static str {
+        match self {
+            Self::Tumbling(_) => "TUMBLE",
+            Self::Hopping(..) => "HOP",
+            Self::Session(_) => "SESSION",
+        }
+    }
+}
+
+/// When a query emits its results.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Emit {
+    /// Each change.
+    Changes,
+    /// The final result for each window.
+    Final,
+}
+
+/// A query.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Query {
+    /// Location of the first `SELECT`.
+    pub location: Location,
+    /// The `WITH` clause. Each query can read the queries before it.
+    pub with: Vec<NamedQuery>,
+    /// `SELECT DISTINCT`
+    pub distinct: bool,
+    /// Result columns.
+    pub items: Vec<SelectItem>,
+    /// First source.
+    pub from: FromSource,
+    /// `JOIN` clauses.
+    pub joins: Vec<JoinClause>,
+    pub window: Option<WindowClause>,
+    /// `WHERE` condition.
+    pub filter: Option<Expr>,
+    /// `GROUP BY` expressions, if the clause is present.
+    pub group_by: Option<Vec<Expr>>,
+    /// `PARTITION BY` expressions, if the clause is present.
+    pub partition_by: Option<Vec<Expr>>,
+    /// `HAVING` condition.
+    pub having: Option<Expr>,
+    /// `EMIT` clause, if present.
+    pub emit: Option<Emit>,
+    /// Maximum number of rows to return.
+    pub limit: Option<i64>,
+    /// `ORDER BY` items.
+    pub order_by: Vec<OrderItem>,
+    /// Number of rows to skip.
+    pub offset: Option<i64>,
+}
+
+/// Stream or table.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SourceKind {
+    Stream,
+    Table,
+}
+
+impl SourceKind {
+    /// Returns the lowercase name used in messages.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Stream => "stream",
+            Self::Table => "table",
+        }
+    }
+}
+
+/// A column's declared role.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Constraint {
+    /// No constraint: a value column.
+    None,
+    /// `KEY`
+    Key,
+    /// `PRIMARY KEY`
+    PrimaryKey,
+    /// `HEADERS`
+    Headers,
+    /// `HEADER('key')`
+    Header(String),
+}
+
+/// A declared column.
+#[derive(Clone, Debug, PartialEq)]
+pub struct ColumnDefinition {
+    pub name: String,
+    pub kind: SqlType,
+    /// Whether the column is in the key, the value or the headers.
+    pub constraint: Constraint,
+    /// Location of the name.
+    pub location: Location,
+}
+
+/// The properties of a `WITH` clause, as uppercase names with literal values.
+pub type Properties = Vec<(String, Datum)>;
+
+/// `CREATE STREAM` or `CREATE TABLE` on a topic.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CreateSource {
+    /// Stream or table.
+    pub kind: SourceKind,
+    pub name: String,
+    /// `OR REPLACE`
+    pub or_replace: bool,
+    /// `IF NOT EXISTS`
+    pub if_not_exists: bool,
+    /// `SOURCE`: read only.
+    pub is_source: bool,
+    /// Declared columns. If empty, the columns are inferred from the schema registry.
+    pub elements: Vec<ColumnDefinition>,
+    pub properties: Properties,
+}
+
+/// `CREATE … AS SELECT`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CreateAs {
+    /// Stream or table.
+    pub kind: SourceKind,
+    pub name: String,
+    /// `OR REPLACE`
+    pub or_replace: bool,
+    /// `IF NOT EXISTS`
+    pub if_not_exists: bool,
+    pub properties: Properties,
+    pub query: Query,
+}
+
+/// A statement.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Statement {
+    /// `CREATE STREAM | TABLE name (…) WITH (…)`
+    Create(CreateSource),
+    /// `CREATE STREAM | TABLE name AS SELECT …`
+    CreateAs(Box<CreateAs>),
+    /// `INSERT INTO name SELECT …`
+    InsertSelect {
+        target: String,
+        /// Location of the target's name.
+        location: Location,
+        properties: Properties,
+        query: Box<Query>,
+    },
+    /// `INSERT INTO name (…) VALUES (…)`
+    InsertValues {
+        target: String,
+        /// Target columns. Empty means all columns.
+        columns: Vec<String>,
+        /// The constant expressions of each row.
+        rows: Vec<Vec<Expr>>,
+    },
+    /// `DROP STREAM | TABLE name`
+    Drop {
+        /// Stream or table.
+        kind: SourceKind,
+        name: String,
+        /// `IF EXISTS`
+        if_exists: bool,
+        /// `DELETE TOPIC`
+        deletes_topic: bool,
+    },
+    /// `ALTER STREAM | TABLE name ADD COLUMN …`
+    Alter {
+        /// Stream or table.
+        kind: SourceKind,
+        name: String,
+        /// New columns.
+        columns: Vec<(String, SqlType)>,
+    },
+    /// `CREATE TYPE name AS type`
+    CreateType {
+        name: String,
+        /// `IF NOT EXISTS`
+        if_not_exists: bool,
+        kind: SqlType,
+    },
+    /// `DROP TYPE name`
+    DropType {
+        name: String,
+        /// `IF EXISTS`
+        if_exists: bool,
+    },
+    /// `SET 'key' = 'value'`
+    Set(String, String),
+    /// `UNSET 'key'`
+    Unset(String),
+    /// `DEFINE name = 'text'`
+    Define(String, String),
+    /// `UNDEFINE name`
+    Undefine(String),
+    /// `SELECT …`, pull or push.
+    Select(Box<Query>),
+    /// `TERMINATE queryId | ALL`
+    Terminate(Option<String>),
+    /// `ASSERT …`
+    Assert(Assertion),
+    /// `EXPLAIN queryId`
+    ExplainQuery(String),
+    /// `EXPLAIN statement`
+    Explain(Box<Parsed>),
+}
+
+impl Statement {
+    /// Returns the persistent query that the statement starts.
+    #[must_use]
+    pub fn query(&self) -> Option<&Query> {
+        match self {
+            Self::CreateAs(create) => Some(&create.query),
+            Self::InsertSelect { query, .. } => Some(query),
+            _ => None,
+        }
+    }
+}
+
+impl Statement {
+    /// Returns the name of the stream or table that the statement creates, alters or drops.
+    pub fn source(&self) -> Option<&str> {
+        match self {
+            Self::Create(create) => Some(&create.name),
+            Self::CreateAs(create) => Some(&create.name),
+            Self::Alter { name, .. } | Self::Drop { name, .. } => Some(name),
+            _ => None,
+        }
+    }
+}
+
+/// Condition of an `ASSERT`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Assertion {
+    /// False for `ASSERT NOT EXISTS`.
+    pub exists: bool,
+    /// The topic or schema to check.
+    pub subject: AssertionTarget,
+    /// Milliseconds to wait.
+    pub timeout: Option<i64>,
+}
+
+/// The resource that an `ASSERT` checks.
+#[derive(Clone, Debug, PartialEq)]
+pub enum AssertionTarget {
+    /// Topic with properties.
+    Topic(String, Properties),
+    /// A schema, by subject or ID.
+    Schema(Option<String>, Option<i64>),
+}
+
+/// A statement with its text.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Parsed {
+    pub statement: Statement,
+    /// The statement's text, without the semicolon.
+    pub text: String,
+}

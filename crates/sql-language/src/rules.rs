@@ -1,0 +1,62 @@
+//! The rules by which expressions are compiled. The form of a statement selects them.
+
+use std::cmp::Ordering;
+
+use crate::datum::{Datum, compare_utf16};
+
+/// The setting that enables standard SQL. It is `true` by default.
+pub const STANDARD_SETTING: &str = "ottla.sql.standard";
+
+/// The meaning of a statement's expressions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Rules {
+    /// A ksqlDB statement that release 0.3.0 or an earlier one stored. It keeps the mistakes that
+    /// [`Ksqldb`](Self::Ksqldb) corrects, because a changed filter could fail to retract a row:
+    /// - A string with a space between its date and time is not a timestamp.
+    /// - Hex text of the form `x'4f6b'` is invalid.
+    /// - `EXTRACTJSONFIELD` finds nothing if text follows the first JSON value.
+    Legacy,
+    /// A ksqlDB statement. A comparison with NULL is false. A NULL operand or condition is an
+    /// error, and an operator's error makes the whole expression NULL.
+    #[default]
+    Ksqldb,
+    /// Standard SQL, with three-valued logic. An operation that fails is NULL and is reported, and
+    /// the enclosing expression continues.
+    Standard,
+}
+
+impl Rules {
+    /// Returns the order of strings.
+    pub fn collation(self) -> Collation {
+        if self == Self::Standard { Collation::CodePoint } else { Collation::Utf16 }
+    }
+}
+
+/// The order of strings. The two differ only between characters above U+FFFF and those from U+E000
+/// to U+FFFF.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Collation {
+    /// By UTF-16 code unit, as in Java.
+    Utf16,
+    /// By code point, as in PostgreSQL's collation `C`.
+    CodePoint,
+}
+
+impl Collation {
+    /// Compares two strings.
+    #[inline]
+    pub fn compare_strings(self, left: &str, right: &str) -> Ordering {
+        match self {
+            Self::Utf16 => compare_utf16(left, right),
+            Self::CodePoint => left.cmp(right),
+        }
+    }
+
+    /// Compares two values of any type.
+    pub fn compare(self, left: &Datum, right: &Datum) -> Ordering {
+        match (left, right) {
+            (Datum::String(left), Datum::String(right)) => self.compare_strings(left, right),
+            _ => left.cmp(right),
+        }
+    }
+}

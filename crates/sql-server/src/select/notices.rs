@@ -1,0 +1,115 @@
+//! The remarks about a query that are known before it runs, such as the columns that were inferred.
+//!
+//! Notices are sent as warnings, which a client must request. A query's latest warning supersedes
+//! its earlier ones, so every warning repeats the notices.
+
+use ottla_sql::engine::replacement_warning;
+use ottla_sql::json::Json;
+use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::undeclared::InferredSource;
+
+use super::infer_sources;
+use super::push::run_blocking;
+use super::warnings::Warning;
+use crate::error::ApiError;
+use crate::json::{object, strings, text};
+use crate::server::Server;
+use crate::statements::Session;
+
+/// Messages of one line each.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Notices {
+    /// What was inferred about each undeclared topic.
+    inferences: Vec<String>,
+    /// The ways in which the result may differ from what its author expects.
+    cautions: Vec<String>,
+}
+
+/// Adds the query's undeclared topics to the session, and returns the query's notices.
+pub(crate) async fn prepare(
+    server: &Server,
+    query: &Query,
+    session: &mut Session,
+) -> Result<Notices, ApiError> {
+    let names: Vec<_> = query.sources().collect();
+    session.inferred = infer_sources(server, session, &names).await?;
+    let mut notices = Notices::for_inferred(&session.inferred);
+    if session.allows_standard(server) {
+        notices.cautions.extend(replacement_warning(query).map(str::to_owned));
+        if query.emit.is_some() {
+            let mut engine = server.metastore().engine.clone();
+            session.apply_to(&mut engine);
+            let query = query.clone();
+            notices.cautions.extend(run_blocking(move || Ok(engine.push_omissions(&query))).await?);
+        }
+    }
+    Ok(notices)
+}
+
+/// Returns the notice for a statement that has started a persistent query. It is a single message,
+/// which lists every way in which the query can omit rows.
+pub(crate) async fn for_persistent_query(
+    server: &Server,
+    session: &Session,
+    id: &str,
+    statement: &Statement,
+) -> Notices {
+    let mut engine = server.metastore().engine.clone();
+    let time_order = engine.query_warnings(id);
+    let Some(query) = statement.query().filter(|_| session.allows_standard(server)) else {
+        return Notices { cautions: Vec::from_iter(time_order), ..Notices::default() };
+    };
+    session.apply_to(&mut engine);
+    let id = id.to_owned();
+    let query = query.clone();
+    // The query is already running, so its statement must not fail because of a warning.
+    let omissions = run_blocking(move || Ok(engine.persistent_omissions(&id, &query))).await;
+    let sentences: Vec<_> = omissions.ok().flatten().into_iter().chain(time_order).collect();
+    let message = (!sentences.is_empty()).then(|| sentences.join(" "));
+    Notices { cautions: Vec::from_iter(message), ..Notices::default() }
+}
+
+impl Notices {
+    pub fn for_inferred(sources: &[InferredSource]) -> Self {
+        let inferences = sources.iter().map(|source| source.notice.clone()).collect();
+        Self { inferences, ..Self::default() }
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.lines().next().is_none()
+    }
+
+    /// Appends the inferred columns to an error, because they may have caused it.
+    pub fn explain(&self, mut error: ApiError) -> ApiError {
+        for notice in &self.inferences {
+            error.message += &format!("\n{notice}");
+        }
+        error
+    }
+
+    /// Returns the `warnings` member of a statement's response.
+    pub fn to_json(&self) -> Json {
+        Json::Array(self.lines().map(|notice| object([("message", text(notice))])).collect())
+    }
+
+    /// Returns a query's warning. Its message has a line for each notice, followed by the problems.
+    pub(super) fn with_problems(&self, problems: &Warning) -> Json {
+        let mut warning = problems.to_json();
+        if !self.is_empty()
+            && let Json::Object(members) = &mut warning
+        {
+            let mut lines: Vec<_> = self.lines().cloned().collect();
+            if *problems != Warning::default() {
+                lines.push(problems.to_string());
+            }
+            members.retain(|(name, _)| name != "message");
+            members.insert(0, ("message".to_owned(), text(lines.join("\n"))));
+            members.push(("notices".to_owned(), strings(self.lines())));
+        }
+        warning
+    }
+
+    fn lines(&self) -> impl Iterator<Item = &String> {
+        self.inferences.iter().chain(&self.cautions)
+    }
+}

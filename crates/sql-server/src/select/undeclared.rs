@@ -1,0 +1,87 @@
+//! Looks up the names that no stream or table has among the topics, and infers their columns.
+//!
+//! An inferred source belongs to one statement. It reaches the planner through the statement's
+//! [`Session`], and never enters the server's catalog or the command topic.
+
+mod sampling;
+
+use std::sync::Arc;
+
+use ottla_client::{Error, ErrorCode};
+use ottla_sql::Engine;
+use ottla_sql::engine::TopicFilter;
+use ottla_sql::undeclared::{InferredSource, TopicDescription, find_topic};
+
+use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::server::Server;
+use crate::statements::{Session, check_readable};
+
+const CLEANUP_POLICY: &str = "cleanup.policy";
+
+/// Returns a source for each name that refers to a topic and not to a stream or table.
+pub(crate) async fn infer_sources(
+    server: &Server,
+    session: &Session,
+    names: &[&str],
+) -> Result<Vec<InferredSource>, ApiError> {
+    let metastore = server.metastore();
+    let is_declared = |name: &str| {
+        metastore.engine.catalog.sources.contains_key(name) || metastore.waiting.contains_key(name)
+    };
+    let undeclared: Vec<_> = names.iter().copied().filter(|name| !is_declared(name)).collect();
+    if undeclared.is_empty() || !session.allows_standard(server) {
+        return Ok(Vec::new());
+    }
+    let hidden = TopicFilter::hidden(&server.config.settings)
+        .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
+    let mut topics = server.topics().await?;
+    topics.retain(|topic, _| !hidden.contains(topic) && !is_internal(topic));
+    let mut engine = metastore.engine.clone();
+    session.apply_to(&mut engine);
+    let mut sources = Vec::new();
+    for name in undeclared {
+        let found = find_topic(name, topics.keys().map(String::as_str))
+            .map_err(|error| ApiError::new(BAD_REQUEST, error.message))?;
+        let Some(topic) = found else { continue };
+        check_readable(server, topic).await?;
+        let description = TopicDescription {
+            name: topic.to_owned(),
+            partitions: topics[topic].partitions,
+            replicas: topics[topic].replicas,
+            is_compacted: is_compacted(server, topic).await?,
+        };
+        sources.push(infer_source(server, &engine, name, description).await?);
+    }
+    Ok(sources)
+}
+
+/// Returns true for the brokers' own topics, which stay hidden whatever `ksql.hidden.topics` lists.
+fn is_internal(topic: &str) -> bool {
+    topic.starts_with("__") || topic == ottla_audit::TOPIC
+}
+
+/// Returns `None` if the server may not describe the topic's settings.
+async fn is_compacted(server: &Server, topic: &str) -> Result<Option<bool>, Error> {
+    match ottla_state_topic::configs(&server.admin, topic, &[CLEANUP_POLICY]).await {
+        Ok(configs) => Ok(configs.get(CLEANUP_POLICY).map(|policy| policy.contains("compact"))),
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => Ok(None),
+        Err(error) => Err(error),
+    }
+}
+
+async fn infer_source(
+    server: &Server,
+    engine: &Engine,
+    name: &str,
+    topic: TopicDescription,
+) -> Result<InferredSource, ApiError> {
+    let config = super::consumer_config(server, &engine.client_config())?;
+    let sample = sampling::read_sample(config, &topic.name).await?;
+    let schemas = Arc::clone(&engine.schemas);
+    let name = name.to_owned();
+    super::push::run_blocking(move || {
+        InferredSource::new(&name, &topic, sample, &*schemas)
+            .map_err(|error| format!("Cannot infer the columns of topic '{}': {error}", topic.name))
+    })
+    .await
+}

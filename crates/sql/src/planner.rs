@@ -1,0 +1,103 @@
+//! The inputs and the building blocks that both planners share.
+
+use std::sync::Arc;
+
+use ottla_java::similar::nearest;
+
+use crate::catalog::{Catalog, Source};
+use crate::datum::Datum;
+use crate::error::{Error, Result, refuse};
+use crate::expression::memory::MemoryLimit;
+use crate::expression::{Compiler, Settings, TypedExpr};
+use crate::functions::{FunctionBody, FunctionRegistry};
+use crate::parser::syntax::{Expr, Location, Query};
+use crate::rules::{Rules, STANDARD_SETTING};
+use crate::types::{Columns, SqlType};
+
+/// Validates queries and builds their plans.
+pub struct Planner<'p> {
+    /// Streams and tables.
+    pub catalog: &'p Catalog,
+    /// Function registry.
+    pub functions: &'p FunctionRegistry,
+    /// Session settings.
+    pub settings: &'p Settings,
+    /// The rules for expressions.
+    pub rules: Rules,
+    /// The value of `NOW()`, unless the query is continuous.
+    pub statement_time: Option<i64>,
+}
+
+impl Planner<'_> {
+    /// Returns a compiler for expressions over `columns`.
+    pub(crate) fn compiler<'c>(&'c self, columns: &'c [(String, SqlType)]) -> Compiler<'c> {
+        let mut compiler = Compiler::new(columns, self.functions, self.settings);
+        compiler.rules = self.rules;
+        compiler.statement_time = self.statement_time;
+        if self.rules == Rules::Standard {
+            compiler.memory_limit = MemoryLimit::STANDARD;
+        }
+        compiler
+    }
+
+    /// Compiles an expression whose value can be stored or sent.
+    pub(crate) fn compile(&self, columns: &Columns, expression: &Expr) -> Result<TypedExpr> {
+        let typed = self.compiler(columns).compile(expression)?;
+        check_not_interval(typed.kind.as_ref(), expression)?;
+        Ok(typed)
+    }
+
+    /// Looks up a stream or table.
+    pub(crate) fn find_source(&self, name: &str) -> Result<&Arc<Source>> {
+        self.catalog.sources.get(name).ok_or_else(|| {
+            let names = self.catalog.sources.keys().map(String::as_str);
+            let hint =
+                nearest(name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
+            Error::new(format!("{name} does not exist.{}", hint.unwrap_or_default()))
+        })
+    }
+}
+
+/// Rejects an interval as a value of a continuous query, because no format has that type.
+pub(crate) fn check_not_interval(
+    kind: Option<&SqlType>,
+    text: impl std::fmt::Display,
+) -> Result<()> {
+    if kind.is_some_and(SqlType::has_interval) {
+        refuse!(
+            "{text} is an INTERVAL, which is not supported as a column of a continuous query. Add \
+             it to a time, or convert it with EXTRACT(EPOCH FROM ...)."
+        );
+    }
+    Ok(())
+}
+
+/// A call to a table function.
+#[derive(Clone)]
+pub struct TableFunctionCall {
+    pub arguments: Vec<TypedExpr>,
+    pub body: FunctionBody,
+}
+
+impl TableFunctionCall {
+    /// Returns a value for each output row. There are none if an argument is null or the call fails.
+    pub(crate) fn apply(&self, arguments: &[Datum]) -> Arc<[Datum]> {
+        if arguments.iter().any(Datum::is_null) {
+            return Arc::default();
+        }
+        match (self.body)(arguments) {
+            Ok(Datum::Array(elements)) => elements,
+            _ => Arc::default(),
+        }
+    }
+}
+
+/// Returns the error for a query with standard syntax when [`STANDARD_SETTING`] is `false`.
+pub fn syntax_refusal(query: &Query) -> Error {
+    let (construct, Location { line, column }) =
+        query.standard_syntax().unwrap_or(("This query", query.location));
+    Error::parse(format!(
+        "line {line}:{column}: Syntax Error\n{construct} is not part of ksqlDB's dialect. \
+         To use standard SQL, set '{STANDARD_SETTING}' to 'true'."
+    ))
+}

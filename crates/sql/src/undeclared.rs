@@ -1,0 +1,168 @@
+//! Topics that a query reads without a declaration.
+//!
+//! The caller finds the topic with [`find_topic`], and passes some of its records to a [`Sample`].
+//! [`InferredSource`] turns the sample into a stream or table that exists only for one statement.
+//! This module does not read topics.
+
+mod declaration;
+mod names;
+mod registry;
+mod sample;
+mod shape;
+
+use std::sync::Arc;
+
+use crate::catalog::{Source, TopicFormat};
+use crate::error::{Result, refuse};
+use crate::formats::{Format, FormatKind, INFERRED};
+use crate::parser::quoted;
+use crate::parser::syntax::SourceKind;
+use crate::schemas::Schemas;
+use crate::types::{Column, Columns};
+use names::{KEY_COLUMN, VALUE_COLUMN};
+pub use sample::Sample;
+
+/// Maximum number of columns that a notice lists.
+const NOTICE_COLUMNS_MAX: usize = 8;
+
+/// Returns the topic with exactly this name, or else the only one whose name differs in case.
+///
+/// # Errors
+/// Fails if several topics differ from the name only in case.
+pub fn find_topic<'t>(
+    name: &str,
+    topics: impl IntoIterator<Item = &'t str>,
+) -> Result<Option<&'t str>> {
+    let similar: Vec<_> =
+        topics.into_iter().filter(|topic| topic.eq_ignore_ascii_case(name)).collect();
+    let exact = similar.iter().copied().find(|topic| *topic == name);
+    if exact.is_none() && similar.len() > 1 {
+        refuse!(
+            "{name} is ambiguous, because it matches the topics `{}`. Write the topic's exact \
+             name in backticks.",
+            similar.join("`, `")
+        );
+    }
+    Ok(exact.or(similar.first().copied()))
+}
+
+/// A topic's metadata.
+#[derive(Clone, Debug)]
+pub struct TopicDescription {
+    /// Topic name.
+    pub name: String,
+    /// Number of partitions.
+    pub partitions: i32,
+    /// Replication factor.
+    pub replicas: i16,
+    /// `None` if the server may not read the topic's cleanup policy.
+    pub is_compacted: Option<bool>,
+}
+
+/// A stream or table whose columns were inferred.
+#[derive(Clone, Debug)]
+pub struct InferredSource {
+    /// The stream or table.
+    pub source: Arc<Source>,
+    /// One line that says what was inferred, and from what.
+    pub notice: String,
+}
+
+/// The format and the columns of a topic's values.
+struct ValueLayout {
+    format: Format,
+    columns: Columns,
+    is_unwrapped: bool,
+    /// Where the columns come from, as the notice says it.
+    origin: String,
+}
+
+impl InferredSource {
+    /// Infers the source that a statement calls `name`.
+    ///
+    /// # Errors
+    /// Fails if the records need the schema registry and it is unavailable, or if their schema has
+    /// no SQL type.
+    pub fn new(
+        name: &str,
+        topic: &TopicDescription,
+        sample: Sample,
+        schemas: &dyn Schemas,
+    ) -> Result<Self> {
+        let (key_format, key_type) = match registry::key(&topic.name, &sample.keys, schemas)? {
+            Some(key) => key,
+            None => (FormatKind::Kafka, sample.keys.key_type()),
+        };
+        let value = match registry::value(&topic.name, &sample.values, schemas)? {
+            Some(value) => value,
+            None => sampled_value(sample),
+        };
+        let mut columns = vec![Column::key(KEY_COLUMN, key_type)];
+        columns.extend(value.columns.into_iter().map(|(name, kind)| Column::value(name, kind)));
+        let is_table = topic.is_compacted == Some(true);
+        let source = Source {
+            name: name.to_owned(),
+            kind: if is_table { SourceKind::Table } else { SourceKind::Stream },
+            columns,
+            format: TopicFormat {
+                topic: topic.name.clone(),
+                key: key_format.into(),
+                value: value.format,
+                is_key_unwrapped: true,
+                is_value_unwrapped: value.is_unwrapped,
+                window: None,
+            },
+            timestamp: None,
+            is_read_only: true,
+            query: None,
+            partitions: topic.partitions,
+            replicas: topic.replicas,
+        };
+        let notice = notice(&source, topic, &value.origin);
+        Ok(Self { source: Arc::new(source), notice })
+    }
+
+    /// Returns the `CREATE STREAM` or `CREATE TABLE` statement that declares the same columns.
+    pub fn declaration(&self) -> String {
+        declaration::statement(&self.source)
+    }
+}
+
+/// Returns the layout of values that have no schema in the registry.
+fn sampled_value(sample: Sample) -> ValueLayout {
+    let count = sample.values.count;
+    let plain_type = sample.values.plain_type();
+    let records = format!("{count} sampled record{}", if count == 1 { "" } else { "s" });
+    let columns = sample.into_json_columns();
+    if columns.is_empty() {
+        return ValueLayout {
+            format: FormatKind::Kafka.into(),
+            columns: vec![(VALUE_COLUMN.to_owned(), plain_type)],
+            is_unwrapped: false,
+            origin: if count == 0 { "no values to sample".to_owned() } else { records },
+        };
+    }
+    let mut format = Format::from(FormatKind::Json);
+    format.properties.insert(INFERRED.to_owned(), "true".to_owned());
+    ValueLayout { format, columns, is_unwrapped: false, origin: format!("JSON, {records}") }
+}
+
+fn notice(source: &Source, topic: &TopicDescription, origin: &str) -> String {
+    let describe =
+        |column: &Column| format!("{} {}", quoted(&column.name), column.kind.base_type_name());
+    let listed: Vec<_> = source.columns.iter().take(NOTICE_COLUMNS_MAX).map(describe).collect();
+    let more = match source.columns.len() - listed.len() {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    let kind = match topic.is_compacted {
+        Some(true) => "a table, because it is compacted,",
+        Some(false) => "a stream",
+        None => "a stream, because the server may not read its cleanup.policy,",
+    };
+    format!(
+        "Topic '{}' is read as {kind} with inferred columns ({origin}): {}{more}.",
+        topic.name,
+        listed.join(", ")
+    )
+}

@@ -1,0 +1,45 @@
+//! Writes the statement that declares an inferred stream or table.
+
+use crate::catalog::Source;
+use crate::parser::quoted;
+use crate::parser::syntax::SourceKind;
+use crate::types::{Column, ColumnRole, SqlType};
+
+pub(super) fn statement(source: &Source) -> String {
+    let (kind, key_constraint) = match source.kind {
+        SourceKind::Stream => ("STREAM", " KEY"),
+        SourceKind::Table => ("TABLE", " PRIMARY KEY"),
+    };
+    let definition = |column: &Column| {
+        let constraint = if column.role == ColumnRole::Key { key_constraint } else { "" };
+        format!("{}{constraint}", field(&column.name, &column.kind))
+    };
+    let columns: Vec<_> = source.columns.iter().map(definition).collect();
+    let format = &source.format;
+    let wrapping = if format.is_value_unwrapped { ", WRAP_SINGLE_VALUE=false" } else { "" };
+    format!(
+        "CREATE {kind} {} ({}) WITH (KAFKA_TOPIC='{}', KEY_FORMAT='{}', VALUE_FORMAT='{}'{wrapping});",
+        quoted(&source.name),
+        columns.join(", "),
+        format.topic,
+        format.key.kind,
+        format.value.kind
+    )
+}
+
+fn field(name: &str, kind: &SqlType) -> String {
+    format!("{} {}", quoted(name), type_text(kind))
+}
+
+/// Unlike the type's `Display`, this quotes field names only where necessary, and escapes them.
+fn type_text(kind: &SqlType) -> String {
+    match kind {
+        SqlType::Array(element) => format!("ARRAY<{}>", type_text(element)),
+        SqlType::Map(key, value) => format!("MAP<{key}, {}>", type_text(value)),
+        SqlType::Struct(fields) => {
+            let fields: Vec<_> = fields.iter().map(|(name, kind)| field(name, kind)).collect();
+            format!("STRUCT<{}>", fields.join(", "))
+        }
+        simple => simple.to_string(),
+    }
+}

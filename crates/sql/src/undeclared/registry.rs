@@ -1,0 +1,152 @@
+//! Infers columns from the schema registry.
+//!
+//! The sampled records decide whether the registry applies, because a subject can outlive the data
+//! that it described. The columns come from the latest schema of the topic's subject, as in
+//! `CREATE STREAM`. Without such a subject, they come from the schemas that the records name.
+
+use ottla_registry::framing::SchemaId;
+use ottla_registry::schema::SchemaType;
+use ottla_registry::schema::protobuf::ProtobufSchema;
+
+use super::ValueLayout;
+use super::names::{KEY_COLUMN, VALUE_COLUMN, columns_for_schema};
+use super::sample::Payloads;
+use crate::error::{Error, Result};
+use crate::formats::registered::{check_distinct, infer, uppercase_fields};
+use crate::formats::{FULL_SCHEMA_NAME, Format, FormatKind, support};
+use crate::schemas::{OUTAGE, RegisteredSchema, Schemas};
+use crate::types::{Column, Columns, SqlType};
+use crate::version::PlanVersion;
+
+/// Maximum number of schema IDs that are looked up for a topic's keys, and for its values.
+const LOOKUPS_MAX: usize = 8;
+
+/// A schema that describes keys or values.
+struct Candidate {
+    schema: RegisteredSchema,
+    /// The Protobuf message that the records use.
+    message: Option<String>,
+}
+
+/// Returns the format and the type of `ROWKEY`, if the keys have a schema that fits one column.
+pub(super) fn key(
+    topic: &str,
+    keys: &Payloads,
+    schemas: &dyn Schemas,
+) -> Result<Option<(FormatKind, SqlType)>> {
+    let subject = format!("{topic}-key");
+    // A large BIGINT can look like a schema ID. Neither such keys nor absent keys should make a
+    // topic depend on the registry.
+    let needs_subject = keys.count == 0 || keys.key_type() == SqlType::Bigint;
+    if needs_subject && schemas.latest(&subject).is_none() {
+        return Ok(None);
+    }
+    let candidates = find_candidates(&subject, keys, schemas)?;
+    let Some(candidate) = candidates.first() else { return Ok(None) };
+    let as_bytes = Some((FormatKind::Kafka, SqlType::Bytes));
+    // Protobuf has no unwrapped form.
+    if !candidate.format_kind().can_unwrap() {
+        return Ok(as_bytes);
+    }
+    let column = Column::key(KEY_COLUMN, with_folded_fields(candidate.root_type()?));
+    if support::check_key(&[&column]).is_err() {
+        return Ok(as_bytes);
+    }
+    Ok(Some((candidate.format_kind(), column.kind)))
+}
+
+/// Returns the layout of the values, if they have a schema.
+pub(super) fn value(
+    topic: &str,
+    values: &Payloads,
+    schemas: &dyn Schemas,
+) -> Result<Option<ValueLayout>> {
+    let candidates = find_candidates(&format!("{topic}-value"), values, schemas)?;
+    let Some((first, others)) = candidates.split_first() else { return Ok(None) };
+    let (columns, is_unwrapped) = match first.root_type()? {
+        SqlType::Struct(fields) => (combined_columns(fields, others)?, false),
+        other => (vec![(VALUE_COLUMN.to_owned(), with_folded_fields(other))], true),
+    };
+    let kind = first.format_kind();
+    let origin = format!("{kind}, from the schema registry");
+    let layout = ValueLayout { format: kind.into(), columns, is_unwrapped, origin };
+    Ok(Some(layout).filter(|layout| !layout.columns.is_empty()))
+}
+
+/// Returns the schemas for the columns, which all have the same type.
+fn find_candidates(
+    subject: &str,
+    payloads: &Payloads,
+    schemas: &dyn Schemas,
+) -> Result<Vec<Candidate>> {
+    if !payloads.may_use_registry() {
+        return Ok(Vec::new());
+    }
+    let outage = |reason| Error::new(format!("{OUTAGE}: {reason}"));
+    let latest = schemas.try_latest(subject).map_err(outage)?;
+    let mut used = Vec::new();
+    for (id, usage) in payloads.schemas().into_iter().take(LOOKUPS_MAX) {
+        let found = match id {
+            SchemaId::Id(id) => schemas.by_id(id.cast_unsigned()),
+            SchemaId::Guid(guid) => schemas.try_by_guid(guid).map_err(outage)?,
+        };
+        used.extend(found.map(|schema| Candidate::new(schema, usage.message_indexes.as_deref())));
+    }
+    let Some(most_frequent) = used.first() else {
+        let latest = latest.filter(|_| payloads.count == 0);
+        return Ok(Vec::from_iter(latest.map(|schema| Candidate::new(schema, None))));
+    };
+    let kind = most_frequent.schema.kind;
+    if let Some(schema) = latest.filter(|latest| latest.kind == kind) {
+        return Ok(vec![Candidate { schema, message: most_frequent.message.clone() }]);
+    }
+    used.retain(|candidate| candidate.schema.kind == kind);
+    Ok(used)
+}
+
+/// Returns the columns for one schema's fields, and for the further fields of the other schemas.
+fn combined_columns(mut fields: Columns, others: &[Candidate]) -> Result<Columns> {
+    for other in others {
+        let SqlType::Struct(mut added) = other.root_type()? else { continue };
+        added.retain(|(name, _)| !fields.iter().any(|(known, _)| known.eq_ignore_ascii_case(name)));
+        fields.extend(added);
+    }
+    let columns = columns_for_schema(fields).into_iter();
+    Ok(columns.map(|(name, kind)| (name, with_folded_fields(kind))).collect())
+}
+
+/// Converts the names of nested fields to uppercase, unless two of them would become equal.
+fn with_folded_fields(kind: SqlType) -> SqlType {
+    let is_distinct = check_distinct(&[(String::new(), kind.clone())]).is_ok();
+    if is_distinct { uppercase_fields(kind) } else { kind }
+}
+
+impl Candidate {
+    fn new(schema: RegisteredSchema, message_indexes: Option<&[usize]>) -> Self {
+        let indexes = message_indexes.filter(|_| schema.kind == SchemaType::Protobuf);
+        let message = indexes.and_then(|indexes| {
+            let parsed = ProtobufSchema::parse(&schema.text, &schema.dependencies).ok()?;
+            Some(parsed.message_at(indexes)?.full_name().to_owned())
+        });
+        Self { schema, message }
+    }
+
+    fn format_kind(&self) -> FormatKind {
+        match self.schema.kind {
+            SchemaType::Avro => FormatKind::Avro,
+            SchemaType::Json => FormatKind::JsonSr,
+            SchemaType::Protobuf => FormatKind::Protobuf,
+        }
+    }
+
+    /// Returns the type of a whole key or value.
+    fn root_type(&self) -> Result<SqlType> {
+        let mut format = Format::from(self.format_kind());
+        if let Some(message) = &self.message {
+            format.properties.insert(FULL_SCHEMA_NAME.to_owned(), message.clone());
+        }
+        let is_unwrapped = format.kind.can_unwrap();
+        let mut columns = infer(&format, &self.schema, false, is_unwrapped, PlanVersion::LATEST)?;
+        Ok(if is_unwrapped { columns.remove(0).1 } else { SqlType::Struct(columns) })
+    }
+}

@@ -1,0 +1,122 @@
+//! Runs statements and one-time queries on an engine whose topics are in memory.
+
+use std::collections::BTreeMap;
+use std::error::Error;
+use std::sync::{Arc, mpsc};
+use std::time::{Duration, Instant};
+
+use ottla_sql::datum::Row;
+use ottla_sql::engine::{InsertedRecord, ResultRow};
+use ottla_sql::functions::FunctionContext;
+use ottla_sql::parser::syntax::{Query, Statement};
+use ottla_sql::schemas::MemorySchemas;
+use ottla_sql::{Engine, StatementOutcome};
+use ottla_streams_core::task::InputRecord;
+
+/// The time of the engine's clock: 2024-03-15 12:34:56.789 UTC.
+const NOW_MS: i64 = 1_710_506_096_789;
+const QUERY_TIMEOUT: Duration = Duration::from_secs(20);
+/// Column constraints, which a stream does not have.
+const CONSTRAINTS: [&str; 2] = [" PRIMARY KEY", " NOT NULL"];
+
+#[derive(Default)]
+pub struct Answer {
+    pub column_count: usize,
+    pub rows: Vec<Row>,
+    /// The messages of the processing errors.
+    pub reported: Vec<String>,
+}
+
+pub struct Database {
+    engine: Engine,
+    /// The records of each topic's only partition.
+    topics: BTreeMap<String, Vec<InputRecord>>,
+    processing_log: mpsc::Receiver<String>,
+}
+
+impl Database {
+    pub fn new() -> Self {
+        let context = FunctionContext { now: Arc::new(|| NOW_MS), ..FunctionContext::default() };
+        let mut engine = Engine::new(Arc::new(MemorySchemas::default()), context);
+        engine.set_zone("UTC").expect("UTC is a time zone");
+        let (sender, processing_log) = mpsc::channel();
+        engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
+        Self { engine, topics: BTreeMap::new(), processing_log }
+    }
+
+    /// Runs one statement, which has no semicolon. `CREATE INDEX` is ignored, and a `CREATE TABLE`
+    /// without a `WITH` clause declares a stream. Any other statement reaches the engine unchanged.
+    pub fn run(&mut self, sql: &str) -> Result<Answer, Box<dyn Error>> {
+        if sql.starts_with("CREATE INDEX ") || sql.starts_with("CREATE UNIQUE INDEX ") {
+            return Ok(Answer::default());
+        }
+        let text = stream_declaration(sql).unwrap_or_else(|| format!("{sql};"));
+        let statements = self.engine.parse(&text)?;
+        let [parsed] = &statements[..] else { return Err("expected one statement".into()) };
+        if let Statement::Select(query) = &parsed.statement {
+            return self.select(query);
+        }
+        match self.engine.execute(parsed)? {
+            StatementOutcome::Done => {}
+            StatementOutcome::Insert(records) => {
+                for record in records {
+                    self.append(record);
+                }
+            }
+            _ => return Err("only declarations, INSERT … VALUES and SELECT can run here".into()),
+        }
+        Ok(Answer::default())
+    }
+
+    fn append(&mut self, record: InsertedRecord) {
+        let log = self.topics.entry(record.topic.clone()).or_default();
+        log.push(InputRecord {
+            topic: record.topic.into(),
+            partition: 0,
+            offset: log.len() as i64,
+            timestamp: record.timestamp,
+            key: record.key,
+            value: record.value,
+            headers: Vec::new(),
+        });
+    }
+
+    fn select(&self, select: &Query) -> Result<Answer, Box<dyn Error>> {
+        // Discard the processing errors of a query that failed.
+        self.processing_log.try_iter().for_each(drop);
+        let mut query = self.engine.standard_query(select)?.ok_or("not a one-time query")?;
+        let deadline = Instant::now() + QUERY_TIMEOUT;
+        query.set_interrupt(Arc::new(move || Instant::now() > deadline));
+        let column_count = query.columns.len();
+        let topics: Vec<_> = query.topics.iter().map(|topic| topic.name.clone()).collect();
+        for topic in &topics {
+            query.set_partitions(topic, 1);
+        }
+        let mut rows = Vec::new();
+        let mut output = |results: Vec<ResultRow>| {
+            rows.extend(results.into_iter().map(|result| result.columns));
+            Ok(())
+        };
+        for topic in &topics {
+            if let Some(records) = self.topics.get(topic) {
+                query.process(records, Some(0), NOW_MS, &mut output)?;
+            }
+            query.end_topic(topic, &mut output)?;
+        }
+        query.finish(&mut output)?;
+        Ok(Answer { column_count, rows, reported: self.processing_log.try_iter().collect() })
+    }
+}
+
+/// Translates the `CREATE TABLE` statement of a relational database. Its table can have equal rows,
+/// like a stream.
+fn stream_declaration(sql: &str) -> Option<String> {
+    let definition = sql.strip_prefix("CREATE TABLE ").filter(|rest| !rest.contains("WITH ("))?;
+    let (name, columns) = definition.split_once('(')?;
+    let name = name.trim();
+    let columns = CONSTRAINTS.iter().fold(columns.to_owned(), |text, word| text.replace(word, ""));
+    Some(format!(
+        "CREATE STREAM {name} ({columns} \
+         WITH (KAFKA_TOPIC='{name}', PARTITIONS=1, VALUE_FORMAT='JSON');"
+    ))
+}

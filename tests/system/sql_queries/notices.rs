@@ -1,0 +1,53 @@
+//! Warnings about statements that are valid, but may not do what their author expects.
+
+use super::push::create;
+use super::server::SqlNode;
+
+#[tokio::test]
+async fn backslash_group_in_a_replacement_draws_a_warning() {
+    let sql = SqlNode::start().await;
+    for (query, has_warning) in [
+        (r"SELECT REGEXP_REPLACE('ab', '(a)', '\1');", true),
+        (r"WITH w AS (SELECT REGEXP_REPLACE('ab', '(a)', '<\1>') AS r) SELECT r FROM w;", true),
+        (r"SELECT REGEXP_REPLACE('aa', '(a)\1', '$1');", false),
+        (r"SELECT REGEXP_REPLACE('ab', '(a)', '\\1');", false),
+    ] {
+        let (_, errors) = sql.prompt(query);
+        assert_eq!(errors.contains("write $1"), has_warning, "{query}: {errors}");
+    }
+}
+
+#[tokio::test]
+async fn continuous_query_that_can_omit_rows_has_one_warning() {
+    let sql = SqlNode::start().await;
+    for (kind, name, partitions) in
+        [("STREAM", "s", 2), ("TABLE", "t", 2), ("TABLE", "u", 2), ("TABLE", "other", 3)]
+    {
+        create(&sql, kind, name, partitions).await;
+    }
+    let causes = ["partitioner", "arrive later", "idle partition"];
+    let windows = "SELECT window_start, window_end, COUNT(*) AS n \
+                   FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(ROWTIME), INTERVAL '1' MINUTE)) \
+                   GROUP BY window_start, window_end";
+    let lookup = |table| format!("SELECT s.k, t.v FROM s JOIN {table} t ON s.k = t.k");
+    let tables = "SELECT t.k, u.v FROM t JOIN u ON t.k = u.k";
+    for (statement, expected) in [
+        ("CREATE STREAM a AS SELECT * FROM s;".to_owned(), [false; 3]),
+        (format!("CREATE STREAM b AS {};", lookup("t")), [true, true, false]),
+        (format!("CREATE STREAM c AS {};", lookup("other")), [false, true, false]),
+        (format!("CREATE TABLE d AS {tables};"), [true, false, false]),
+        (format!("SET 'ksql.repartition.sources'='true'; CREATE TABLE e AS {tables};"), [false; 3]),
+        (format!("SET 'ottla.sql.standard'='false'; CREATE TABLE f AS {tables};"), [false; 3]),
+        (format!("{} EMIT CHANGES LIMIT 0;", lookup("t")), [true, true, false]),
+        (format!("{};", lookup("t")), [false; 3]),
+        (format!("{windows} EMIT CHANGES LIMIT 0;"), [false, false, true]),
+        (
+            format!("SET 'ottla.sql.watermark.idle.ms'='-1'; {windows} EMIT CHANGES LIMIT 0;"),
+            [false; 3],
+        ),
+    ] {
+        let (_, errors) = sql.prompt(&statement);
+        assert_eq!(causes.map(|cause| errors.contains(cause)), expected, "{statement}: {errors}");
+        assert!(errors.matches("warning:").count() <= 1, "{statement}: {errors}");
+    }
+}
