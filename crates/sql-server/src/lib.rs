@@ -26,6 +26,7 @@
 //! - [`error`]: errors and their HTTP responses
 mod commands;
 pub mod config;
+mod drop_counters;
 pub mod error;
 mod extensions;
 mod history;

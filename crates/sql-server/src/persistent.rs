@@ -3,6 +3,7 @@
 //! Each query is a Kafka Streams application whose tasks are shared among the service's servers. A
 //! failed query is restarted with exponential backoff.
 
+mod crash;
 mod partitioning;
 mod tasks;
 
@@ -19,6 +20,7 @@ use ottla_streams::{Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, Sta
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::drop_counters::DropCounters;
 use crate::legacy::QueryTraces;
 pub(crate) use partitioning::PartitioningCheck;
 pub(crate) use tasks::StatefulTask;
@@ -141,16 +143,19 @@ impl QueryHandle {
         queries: Arc<Queries>,
         replaced: Option<Arc<Self>>,
         reporter: Option<ErrorReporter>,
+        drop_counters: DropCounters,
     ) {
         let running = Arc::clone(self);
         tokio::spawn(async move {
             if let Some(replaced) = replaced {
                 replaced.wait_until_stopped().await;
             }
+            let counter_guard = drop_counters.register(&running.query.id);
             tokio::select! {
-                () = running.supervise(reporter) => {}
+                () = running.supervise(&admin, reporter) => {}
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
             }
+            drop(counter_guard);
             running.has_started.send_replace(true);
             if *running.desired_state.borrow() == DesiredState::Terminate {
                 running.remove_stores();
@@ -286,7 +291,7 @@ impl QueryHandle {
         }
     }
 
-    async fn supervise(&self, reporter: Option<ErrorReporter>) {
+    async fn supervise(&self, admin: &Admin, reporter: Option<ErrorReporter>) {
         let mut desired_states = self.desired_state.subscribe();
         let mut backoff = self.backoff.0;
         let mut last = None;
@@ -302,7 +307,7 @@ impl QueryHandle {
                 let _ = desired_states.changed().await;
                 continue;
             }
-            let outcome = self.run(&mut desired_states, &mut last, reporter.clone()).await;
+            let outcome = self.run(admin, &mut desired_states, &mut last, reporter.clone()).await;
             self.has_started.send_replace(true);
             *self.streams.lock() = None;
             let Err(error) = outcome else {
@@ -341,13 +346,15 @@ impl QueryHandle {
     /// instance.
     async fn run(
         &self,
+        admin: &Admin,
         desired_states: &mut watch::Receiver<DesiredState>,
         last: &mut Option<Arc<KafkaStreams>>,
         reporter: Option<ErrorReporter>,
     ) -> ottla_streams::Result<()> {
         let streams = KafkaStreams::new(&self.query.topology, self.query.config.clone())?;
-        if let Some(last) = last.take() {
-            streams.continue_from(&last);
+        match last.take() {
+            Some(last) => streams.continue_from(&last),
+            None => crash::warn_about_repeated_rows(admin, &self.query, &streams).await,
         }
         if *desired_states.borrow() == DesiredState::Pause {
             streams.pause();

@@ -13,6 +13,7 @@ use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, UNKNOWN};
 use tokio::sync::mpsc;
 
 use crate::config::SqlConfig;
+use crate::drop_counters::DropCounters;
 use crate::error::ApiError;
 use crate::json::{number, object, text};
 use crate::keys;
@@ -34,10 +35,11 @@ fn topic(config: &SqlConfig) -> String {
     processing_log_topic(&config.settings)
 }
 
-/// Starts the log writer. The returned reporter never blocks.
+/// Starts the log writer. The returned reporter counts dropped rows, and never blocks.
 pub(crate) fn start(
     config: &SqlConfig,
     producer: Producer,
+    drop_counters: DropCounters,
     now: Arc<dyn Fn() -> i64 + Send + Sync>,
 ) -> ErrorReporter {
     let (sender, mut problems) = mpsc::channel::<ProcessingError>(QUEUE_CAPACITY);
@@ -47,20 +49,19 @@ pub(crate) fn start(
         keys::is_enabled(&config.settings, "ksql.logging.processing.topic.auto.create");
     let topic = topic(config);
     let includes_rows = keys::is_enabled(&config.settings, "ksql.logging.processing.rows.include");
+    let drop_time = Arc::clone(&now);
     tokio::spawn(async move {
         while let Some(message) = problems.recv().await {
-            let location = message.location.as_ref();
+            let location = message.record();
             tracing::warn!(
                 query = message.query,
                 topic = location.and_then(|location| location.topic.as_deref()),
                 partition =
                     location.map(|location| location.partition).filter(|one| *one != UNKNOWN),
                 offset = location.map(|location| location.offset),
+                reason = message.dropped().map(|dropped| dropped.reason.name()),
                 "{}: {}",
-                match message.raw_value {
-                    Some(_) => "record skipped",
-                    None => "problem with a row",
-                },
+                summary(&message),
                 message.message
             );
             let lost = lost.swap(0, Ordering::Relaxed);
@@ -82,14 +83,27 @@ pub(crate) fn start(
         }
     });
     Arc::new(move |message| {
-        if sender.try_send(message).is_err() {
+        let is_logged = message
+            .dropped()
+            .is_none_or(|rows| drop_counters.count(&message.query, rows, drop_time()));
+        if is_logged && sender.try_send(message).is_err() {
             dropped.fetch_add(1, Ordering::Relaxed);
         }
     })
 }
 
+fn summary(error: &ProcessingError) -> &'static str {
+    if error.raw_value.is_some() {
+        "record skipped"
+    } else if error.dropped().is_some() {
+        "row dropped"
+    } else {
+        "problem with a row"
+    }
+}
+
 fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
-    let location = error.location.clone().unwrap_or_default();
+    let location = error.record().cloned().unwrap_or_default();
     let cause = || Json::Array(Vec::new());
     let (kind, name, detail) = match &error.raw_value {
         Some(bytes) => {
@@ -106,7 +120,7 @@ fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
             (0, "deserializationError", detail)
         }
         None => {
-            let has_location = error.location.is_some();
+            let has_location = error.record().is_some();
             let shown = |value: Json| if has_location { value } else { Json::Null };
             let partition = match location.partition {
                 UNKNOWN => Json::Null,

@@ -24,6 +24,7 @@ use tokio::task::JoinHandle;
 
 use crate::commands::{Command, CommandLog};
 use crate::config::{SqlConfig, strip_streams_prefix};
+use crate::drop_counters::DropCounters;
 use crate::error::StartError;
 use crate::extensions;
 use crate::history::History;
@@ -141,6 +142,7 @@ pub(crate) struct Server {
     /// Client for the other servers in the service.
     pub http: HttpClient,
     pub client_queries: ClientQueries,
+    pub drop_counters: DropCounters,
     /// The command topic, or `None` if the statements come from a file.
     pub log: Option<CommandLog>,
     state: Arc<ServiceState>,
@@ -225,7 +227,9 @@ impl Server {
         let producer = Producer::with_cluster(admin.cluster().clone(), producer);
         processing_log::create_topic(config, &admin).await.map_err(failed)?;
         let now = Arc::clone(&engine.function_context.now);
-        engine.reporter = Some(processing_log::start(config, producer.clone(), now));
+        let drop_counters = DropCounters::default();
+        engine.reporter =
+            Some(processing_log::start(config, producer.clone(), drop_counters.clone(), now));
         engine.limits = Some(limits::start(admin.clone()));
         engine.compressed_size = Some(limits::compressed_size);
         // Query numbers start at random, so that the IDs of push queries differ between servers.
@@ -238,7 +242,8 @@ impl Server {
             producer,
             admin,
             cluster_id,
-            client_queries: ClientQueries::default(),
+            client_queries: ClientQueries::new(drop_counters.clone()),
+            drop_counters,
             log,
             state: ServiceState::new(initial_metastore.clone()),
             initial_metastore,

@@ -9,6 +9,7 @@ pub(crate) mod audit;
 mod connectors;
 mod describe;
 mod distribute;
+mod dropped_rows;
 pub(crate) mod insert;
 mod queries;
 mod repair;

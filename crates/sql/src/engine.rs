@@ -99,6 +99,8 @@ pub struct PersistentQuery {
     pub config: StreamsConfig,
     /// The status of a standard query's tasks.
     pub monitor: QueryMonitor,
+    /// Whether the query aggregates rows, so that a repeated row can change its result.
+    pub has_aggregate: bool,
 }
 
 /// A record to write.

@@ -13,6 +13,7 @@ use std::sync::Arc;
 use jiff::tz::TimeZone;
 use ottla_streams_core::dsl::AutoOffsetReset;
 
+use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::error::refuse;
 use crate::expression::Settings;
 use crate::limits::QueryLimits;
@@ -48,8 +49,39 @@ impl QueryEnvironment {
     /// Writes to the processing log, if the query has one.
     pub fn report(&self, message: String, location: Option<RecordLocation>) {
         if let Some((query, reporter)) = &self.reporting {
-            reporter(ProcessingError { query: query.clone(), message, location, raw_value: None });
+            reporter(ProcessingError::new(query, message, location, None));
         }
+    }
+
+    /// Counts a dropped row and writes it to the processing log, if the query has one.
+    #[cold]
+    pub fn report_dropped(
+        &self,
+        reason: DropReason,
+        message: String,
+        location: Option<RecordLocation>,
+    ) {
+        if let Some((query, reporter)) = &self.reporting {
+            let dropped = DroppedRows::one(reason);
+            reporter(ProcessingError::new(query, message, location, Some(dropped)));
+        }
+    }
+
+    /// Reports a record of a source table that is dropped because its key is null.
+    pub fn report_null_table_key(&self, location: Option<RecordLocation>) {
+        let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
+        let message = format!("Skipped the table row{at}: the key is null");
+        self.report_dropped(DropReason::NullKey, message, location);
+    }
+
+    /// Reports a row that is dropped because a part of its grouping key is null.
+    pub fn report_null_group(&self, location: Option<RecordLocation>) {
+        let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
+        let message = format!(
+            "Skipped the row{at}: a GROUP BY expression is NULL. To keep such rows, replace NULL \
+             with COALESCE."
+        );
+        self.report_dropped(DropReason::NullKey, message, location);
     }
 }
 

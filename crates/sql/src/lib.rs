@@ -18,6 +18,7 @@
 //! - [`engine`]: executes statements
 pub mod batch;
 pub mod catalog;
+pub mod dropped_rows;
 pub mod engine;
 mod environment;
 pub mod executor;

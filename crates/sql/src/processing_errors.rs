@@ -9,6 +9,7 @@ use ottla_streams_core::record::RecordMetadata;
 
 use crate::catalog::ROW_COLUMNS;
 use crate::datum::Datum;
+use crate::dropped_rows::{DropReason, DroppedRows};
 pub use crate::expression::{RecordLocation, UNKNOWN};
 use crate::expression::{Scope, TypedExpr};
 use crate::row::RowRef;
@@ -26,17 +27,59 @@ pub(crate) fn location_without_topic(metadata: &RecordMetadata) -> RecordLocatio
     RecordLocation { topic: None, partition: metadata.partition, offset: metadata.offset }
 }
 
-/// A record that cannot be deserialized, or an expression that failed for a record.
+/// A problem that does not fail its query, such as a dropped row or a failed expression.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessingError {
     /// Query ID.
     pub query: String,
     /// Error message.
     pub message: String,
-    /// Location of the record, if it was read directly from a topic.
-    pub location: Option<RecordLocation>,
-    /// The value that could not be deserialized, or `None` if an expression failed.
+    /// The part of the input that the error affects, or `None` if nothing is known about it.
+    pub location: Option<AffectedInput>,
+    /// The value that could not be deserialized, or `None` for any other error.
     pub raw_value: Option<Bytes>,
+}
+
+/// The part of a query's input that an error affects.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct AffectedInput {
+    record: Option<RecordLocation>,
+    dropped: Option<DroppedRows>,
+}
+
+impl ProcessingError {
+    /// Creates an error. `dropped` is `None` if the query keeps the row.
+    pub(crate) fn new(
+        query: &str,
+        message: String,
+        record: Option<RecordLocation>,
+        dropped: Option<DroppedRows>,
+    ) -> Self {
+        let location = Some(AffectedInput { record, dropped });
+        Self { query: query.to_owned(), message, location, raw_value: None }
+    }
+
+    /// Creates the error for a record that is dropped because it cannot be deserialized.
+    pub(crate) fn unreadable(
+        query: &str,
+        message: &str,
+        record: RecordLocation,
+        value: Option<Bytes>,
+    ) -> Self {
+        let dropped = DroppedRows::one(DropReason::Unreadable);
+        let error = Self::new(query, message.to_owned(), Some(record), Some(dropped));
+        Self { raw_value: Some(value.unwrap_or_default()), ..error }
+    }
+
+    /// Returns the location of the record, if it was read directly from a topic.
+    pub fn record(&self) -> Option<&RecordLocation> {
+        self.location.as_ref()?.record.as_ref()
+    }
+
+    /// Returns the rows that the query has dropped, if any.
+    pub fn dropped(&self) -> Option<DroppedRows> {
+        self.location.as_ref()?.dropped
+    }
 }
 
 /// Callback for processing errors.
@@ -57,12 +100,12 @@ impl ErrorHandler for ReportingHandler {
         if failure.error.kind() == ErrorKind::Timeout {
             return HandlerResponse::fail();
         }
-        (self.reporter)(ProcessingError {
-            query: self.query.clone(),
-            message: failure.error.message().to_owned(),
-            location: Some(location_of(&failure.source)),
-            raw_value: Some(failure.raw_value.clone().unwrap_or_default()),
-        });
+        (self.reporter)(ProcessingError::unreadable(
+            &self.query,
+            failure.error.message(),
+            location_of(&failure.source),
+            failure.raw_value.clone(),
+        ));
         HandlerResponse::resume()
     }
 }
@@ -111,9 +154,7 @@ pub(crate) fn with_error_reporting(
         let report = |message: &str| {
             let index =
                 scope.locator.map_or_else(|| location_columns.read(scope.row), |index| index());
-            let query = query.clone();
-            let message = message.to_owned();
-            reporter(ProcessingError { query, message, location: index, raw_value: None });
+            reporter(ProcessingError::new(&query, message.to_owned(), index, None));
         };
         eval(Scope { on_error: Some(&report), ..scope }).inspect_err(|message| report(message))
     })

@@ -58,6 +58,7 @@ pub struct Facts {
     /// Connectors that are known only from a status topic, by the group ID of their workers.
     pub group_connectors: BTreeMap<String, Vec<Connector>>,
     pub queries: Vec<Query>,
+    pub(super) push_queries: Vec<Query>,
     /// Records that queries skipped recently, by query ID.
     pub(super) skipped_records: BTreeMap<String, SkippedRecords>,
     /// The partitions of cluster mirrors, ordered by mirror.

@@ -86,6 +86,7 @@ async fn facts_from(admin: &Admin, image: Arc<MetadataImage>, sources: &Sources<
     facts.deletions = group_facts.deletions;
     facts.connectors = service_facts.connectors;
     facts.queries = service_facts.queries;
+    facts.push_queries = service_facts.push_queries;
     facts.skipped_records = service_facts.skipped_records;
     facts.gaps.extend(
         [replication_facts.gaps, group_facts.gaps, service_facts.gaps].into_iter().flatten(),

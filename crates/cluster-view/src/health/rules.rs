@@ -26,7 +26,7 @@ pub(super) const SETTING_RULE: &str = "ineffective-setting";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 31] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 32] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
@@ -52,6 +52,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 31] = [
     settings::ineffective,
     nodes::certificates,
     groups::stopped,
+    servers::dropped_rows,
     servers::skipped_records,
     clients::throttled,
     clients::denied,

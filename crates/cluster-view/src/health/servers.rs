@@ -7,14 +7,11 @@ use tokio::time::timeout;
 
 use super::Sources;
 use super::facts::{Facts, Gap, SkippedRecords};
-use super::rules::servers::is_input_gap;
+use super::rules::servers::{SKIPPED_AGE_MS_MAX, is_input_gap};
 use crate::services::sql::{self, Catalog};
 use crate::services::{Service, ServiceError, ServiceKind, connect};
 use crate::timeouts::{WAIT_TIMEOUT, with_timeout};
-use crate::traffic::MINUTE_MS;
 
-/// Skipped records older than this are not reported.
-const SKIPPED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
 const CONNECTORS: &str = "connectors";
 /// The group ID and status topic in Kafka's `connect-distributed.properties`.
 const DEFAULT_GROUP: &str = "connect-cluster";
@@ -49,6 +46,7 @@ pub(super) async fn add(admin: &Admin, sources: &Sources<'_>, facts: &mut Facts)
                 });
             }
             facts.queries = catalog.queries;
+            facts.push_queries = catalog.push_queries;
         }
         Some(Err(gap)) => facts.gaps.push(gap),
         None => {}

@@ -44,8 +44,19 @@ pub struct Query {
     pub sinks: Vec<Source>,
     /// Its consumer group.
     pub group: String,
-    /// The names and values of a standard query's figures, such as its watermark.
+    /// The names and values of the query's figures, such as its watermark.
     pub statistics: Vec<(String, String)>,
+    /// The rows that the query has dropped since it started. ksqlDB does not report them.
+    pub dropped_rows: Vec<DroppedRows>,
+}
+
+/// The rows that a query has dropped for one reason.
+#[derive(Clone, Debug)]
+pub struct DroppedRows {
+    /// The name of the reason, such as `late`.
+    pub reason: String,
+    pub rows: u64,
+    pub last_drop_ms: i64,
 }
 
 /// A stream or a table.
@@ -100,7 +111,13 @@ impl Query {
         let latest = errors.first().filter(|_| state == ERROR).map(|(_, message)| message.clone());
         let lines = described["statistics"].as_str().unwrap_or_default().lines();
         let statistics = lines.filter_map(|line| line.split_once(": "));
+        let dropped = |entry: &Value| DroppedRows {
+            reason: text(&entry["reason"]),
+            rows: entry["rows"].as_u64().unwrap_or_default(),
+            last_drop_ms: entry["lastDropMs"].as_i64().unwrap_or_default(),
+        };
         Self {
+            dropped_rows: elements(&described["droppedRows"]).map(dropped).collect(),
             statistics: statistics
                 .map(|(name, value)| (name.to_owned(), value.to_owned()))
                 .collect(),

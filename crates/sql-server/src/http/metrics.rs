@@ -45,8 +45,7 @@ const METRICS: [Metric; 4] = [
 pub(super) fn render(server: &Server) -> String {
     let mut tasks = Vec::new();
     for running in server.queries() {
-        let query =
-            running.query.id.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+        let query = escape(&running.query.id);
         for task in running.stateful_tasks() {
             tasks.push((format!("query=\"{query}\",task=\"{}\"", task.partition), task));
         }
@@ -60,7 +59,25 @@ pub(super) fn render(server: &Server) -> String {
             );
         }
     }
+    lines.extend(dropped_rows(server));
     lines.concat()
+}
+
+fn dropped_rows(server: &Server) -> Vec<String> {
+    let name = "ottla_sql_dropped_rows_total";
+    let help = "Rows that the query has dropped since it started on this server.";
+    let mut lines = vec![format!("# HELP {name} {help}\n# TYPE {name} counter\n")];
+    for (query, drops) in server.drop_counters.all() {
+        for (reason, counter) in drops {
+            let labels = format!("query=\"{}\",reason=\"{}\"", escape(&query), reason.name());
+            lines.push(format!("{name}{{{labels}}} {}\n", counter.rows));
+        }
+    }
+    lines
+}
+
+fn escape(label: &str) -> String {
+    label.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n")
 }
 
 fn holder_labels(holder: &Holder) -> String {

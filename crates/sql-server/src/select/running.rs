@@ -8,6 +8,7 @@ use ottla_sql::types::Column;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
+use crate::drop_counters::{CounterGuard, DropCounters};
 use crate::error::{ApiError, TOO_MANY_QUERIES};
 
 /// Prefixes of the IDs of client queries, in uppercase.
@@ -38,24 +39,32 @@ struct Entry {
 }
 
 /// The running client queries. They are keyed by their ID in uppercase, as the parser returns it.
-#[derive(Clone, Default)]
-pub(crate) struct ClientQueries(Arc<Mutex<BTreeMap<String, Entry>>>);
+#[derive(Clone)]
+pub(crate) struct ClientQueries {
+    entries: Arc<Mutex<BTreeMap<String, Entry>>>,
+    drop_counters: DropCounters,
+}
 
 /// A running query's registration, which is removed on drop.
 pub(super) struct Registration {
     client_queries: ClientQueries,
     key: String,
+    _drop_counters: CounterGuard,
     /// Becomes true when the query must stop.
     pub cancelled: watch::Receiver<bool>,
 }
 
 impl Drop for Registration {
     fn drop(&mut self) {
-        self.client_queries.0.lock().remove(&self.key);
+        self.client_queries.entries.lock().remove(&self.key);
     }
 }
 
 impl ClientQueries {
+    pub fn new(drop_counters: DropCounters) -> Self {
+        Self { entries: Arc::default(), drop_counters }
+    }
+
     /// Returns true if a client query on this or another server could have this ID.
     pub fn is_possible_id(id: &str) -> bool {
         ID_PREFIXES.iter().any(|prefix| id.to_uppercase().starts_with(prefix))
@@ -66,7 +75,7 @@ impl ClientQueries {
         description: ClientQueryDescription,
         limit: usize,
     ) -> Result<Registration, ApiError> {
-        let mut running = self.0.lock();
+        let mut running = self.entries.lock();
         if running.len() >= limit {
             return Err(ApiError::new(
                 TOO_MANY_QUERIES,
@@ -77,25 +86,26 @@ impl ClientQueries {
         }
         let (cancel, cancelled) = watch::channel(false);
         let key = description.id.to_uppercase();
+        let guard = self.drop_counters.register(&description.id);
         running.insert(key.clone(), Entry { description, cancel });
-        Ok(Registration { client_queries: self.clone(), key, cancelled })
+        Ok(Registration { client_queries: self.clone(), key, _drop_counters: guard, cancelled })
     }
 
     pub fn descriptions(&self) -> Vec<ClientQueryDescription> {
-        self.0.lock().values().map(|entry| entry.description.clone()).collect()
+        self.entries.lock().values().map(|entry| entry.description.clone()).collect()
     }
 
     /// Stops a query. Returns false if no query has this ID.
     pub fn cancel(&self, id: &str) -> bool {
-        let entry = self.0.lock().remove(&id.to_uppercase());
+        let entry = self.entries.lock().remove(&id.to_uppercase());
         entry.is_some_and(|entry| entry.cancel.send(true).is_ok())
     }
 
     pub fn cancel_all(&self) {
-        self.0.lock().clear();
+        self.entries.lock().clear();
     }
 
     pub fn count(&self) -> usize {
-        self.0.lock().len()
+        self.entries.lock().len()
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use ottla_sql::executor::reported_late_rows;
+use ottla_sql::dropped_rows::DropReason;
 use ottla_sql::formats::json_text::reported_unknown_field;
 use ottla_sql::json::Json;
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, UNKNOWN};
@@ -18,6 +18,8 @@ pub(crate) struct Warning {
     unreadable_records: i64,
     failed_values: i64,
     late_rows: i64,
+    /// Rows that were dropped although they were readable and on time.
+    other_dropped_rows: i64,
     /// Number of servers that a pull query could not search for keys written with a different
     /// partitioner.
     skipped_servers: i64,
@@ -59,6 +61,7 @@ impl WarningCollector {
         total.unreadable_records = total.unreadable_records.saturating_add(more.unreadable_records);
         total.failed_values = total.failed_values.saturating_add(more.failed_values);
         total.late_rows = total.late_rows.saturating_add(more.late_rows);
+        total.other_dropped_rows = total.other_dropped_rows.saturating_add(more.other_dropped_rows);
         total.skipped_servers = total.skipped_servers.saturating_add(more.skipped_servers);
         total.unknown_fields.extend(more.unknown_fields);
         if total.first.is_empty() {
@@ -93,6 +96,7 @@ impl Warning {
             ("unreadableRecords", number(self.unreadable_records)),
             ("failedValues", number(self.failed_values)),
             ("lateRows", number(self.late_rows)),
+            ("otherDroppedRows", number(self.other_dropped_rows)),
             ("first", text(&self.first)),
         ])
     }
@@ -103,6 +107,7 @@ impl Warning {
             failed_values: json.get("failedValues")?.as_i64()?,
             // Only pull queries are forwarded.
             late_rows: 0,
+            other_dropped_rows: 0,
             skipped_servers: 0,
             unknown_fields: BTreeSet::new(),
             first: json.get("first")?.as_str()?.to_owned(),
@@ -115,19 +120,20 @@ impl From<&ProcessingError> for Warning {
         if let Some(field) = reported_unknown_field(&error.message) {
             return Self { unknown_fields: [field.to_owned()].into(), ..Self::default() };
         }
-        let first = match &error.location {
+        let first = match error.record() {
             Some(location) => format!("{}: {}", position(location), error.message),
             None => error.message.clone(),
         };
-        let late_rows = reported_late_rows(&error.message);
-        Self {
-            unreadable_records: i64::from(error.raw_value.is_some()),
-            failed_values: i64::from(error.raw_value.is_none() && late_rows.is_none()),
-            late_rows: late_rows.unwrap_or(0),
-            skipped_servers: 0,
-            unknown_fields: BTreeSet::new(),
-            first,
+        let mut warning = Self { first, ..Self::default() };
+        match error.dropped() {
+            _ if error.raw_value.is_some() => warning.unreadable_records = 1,
+            Some(dropped) if dropped.reason == DropReason::Late => {
+                warning.late_rows = dropped.count
+            }
+            Some(dropped) => warning.other_dropped_rows = dropped.count,
+            None => warning.failed_values = 1,
         }
+        warning
     }
 }
 
@@ -137,6 +143,7 @@ impl fmt::Display for Warning {
             (self.unreadable_records, "record", "could not be read"),
             (self.failed_values, "value", "could not be computed"),
             (self.late_rows, "row", "arrived late"),
+            (self.other_dropped_rows, "row", "had to be dropped"),
             (
                 self.skipped_servers,
                 "server",

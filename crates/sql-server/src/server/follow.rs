@@ -214,7 +214,8 @@ impl Server {
     /// Starts a query once the query that it replaces has stopped.
     pub(super) fn launch(&self, query: &Arc<QueryHandle>, replaced: Option<Arc<QueryHandle>>) {
         let reporter = self.initial_metastore.engine.reporter.clone();
-        query.start(self.admin.clone(), Arc::clone(&self.state.queries), replaced, reporter);
+        let queries = Arc::clone(&self.state.queries);
+        query.start(self.admin.clone(), queries, replaced, reporter, self.drop_counters.clone());
     }
 
     /// Waits for the schema registry to become available, then plans the statements that need it.

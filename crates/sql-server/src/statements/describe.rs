@@ -120,13 +120,14 @@ fn writes_to(server: &Server, running: &QueryHandle, source: &Source) -> bool {
     metastore.engine.running.get(&running.query.id).is_some_and(|query| query.writes == source.name)
 }
 
-/// Describes the watermarks and the state of the queries that write to a source.
+/// Describes the statistics of the queries that write to a source.
 fn statistics(server: &Server, source: &Source, remote: &[ListedQuery]) -> String {
     let mut lines = Vec::new();
     for running in server.queries().iter().filter(|query| writes_to(server, query, source)) {
-        if let Some(statistics) = Statistics::new(server, running, Some(remote)) {
+        let statistics = Statistics::new(server, running, Some(remote));
+        if !statistics.lines.is_empty() {
             lines.push(format!("Query {}, on all servers:", running.query.id));
-            lines.extend(statistics.lines().iter().map(|line| format!("  {line}")));
+            lines.extend(statistics.lines.iter().map(|line| format!("  {line}")));
         }
     }
     lines.join("\n")
@@ -271,11 +272,7 @@ pub(super) fn query(
         ("tasksMetadata", Json::Array(tasks)),
         ("state", text(state)),
     ]);
-    if let Json::Object(members) = &mut description
-        && let Some(statistics) = Statistics::new(server, running, remote)
-    {
-        members.extend(statistics.into_fields());
-    }
+    Statistics::new(server, running, remote).add_to(&mut description);
     description
 }
 

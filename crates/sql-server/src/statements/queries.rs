@@ -14,6 +14,7 @@ use ottla_sql::engine::{KSQLDB_HEADING, STANDARD_HEADING};
 use ottla_sql::json::Json;
 use ottla_sql::parser::quoted;
 
+use super::statistics::Statistics;
 use super::{SKIPS_FORWARDING, Session, describe, list, show};
 use crate::error::ApiError;
 use crate::http::cluster::hosts;
@@ -34,6 +35,12 @@ pub(super) struct ListedQuery {
     pub json: Json,
     /// The other server that has listed the query, if any.
     host: Option<String>,
+}
+
+impl ListedQuery {
+    pub fn has_id(&self, id: &str) -> bool {
+        self.json.get("id").and_then(Json::as_str) == Some(id)
+    }
 }
 
 /// Executes `SHOW QUERIES`.
@@ -118,14 +125,13 @@ async fn all(server: &Server, session: &Session, is_extended: bool) -> Vec<Liste
     local.chain(remote.into_iter().filter(|query| is_push(&query.json))).collect()
 }
 
-/// Returns the other servers' descriptions of their queries, if a selected query has statistics.
+/// Returns the other servers' descriptions of their queries, if any query is selected.
 pub(super) async fn for_statistics(
     server: &Server,
     session: &Session,
     is_selected: impl Fn(&QueryHandle) -> bool,
 ) -> Vec<ListedQuery> {
-    let is_needed =
-        server.queries().iter().any(|query| query.has_statistics() && is_selected(query));
+    let is_needed = server.queries().iter().any(|query| is_selected(query));
     if is_needed { on_other_servers(server, session, true).await } else { Vec::new() }
 }
 
@@ -212,7 +218,7 @@ fn push_entry(query: &ClientQueryDescription) -> Json {
 fn push_description(server: &Server, query: &ClientQueryDescription) -> Json {
     let heading = if query.is_standard { STANDARD_HEADING } else { KSQLDB_HEADING };
     let listener = server.config.listeners.first().map_or("", String::as_str);
-    object([
+    let mut description = object([
         ("id", text(&query.id)),
         ("statementText", text(&query.statement)),
         ("windowType", Json::Null),
@@ -227,5 +233,7 @@ fn push_description(server: &Server, query: &ClientQueryDescription) -> Json {
         ("queryErrors", Json::Array(Vec::new())),
         ("tasksMetadata", Json::Array(Vec::new())),
         ("state", text(RUNNING)),
-    ])
+    ]);
+    Statistics::for_dropped_rows(server, &query.id, &[]).add_to(&mut description);
+    description
 }

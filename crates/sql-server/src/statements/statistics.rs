@@ -1,4 +1,5 @@
-//! The watermark, late rows and state size of a standard query, combined from all servers.
+//! A query's statistics, combined from all servers: its dropped rows, and a standard query's
+//! watermark, late rows and state size.
 
 use std::collections::BTreeMap;
 
@@ -6,6 +7,7 @@ use ottla_sql::datum::Datum;
 use ottla_sql::executor::{HoldReason, Holder};
 use ottla_sql::json::Json;
 
+use super::dropped_rows::DropTotals;
 use super::queries::ListedQuery;
 use crate::json::{number, object, text};
 use crate::persistent::{QueryHandle, StatefulTask};
@@ -16,17 +18,53 @@ const TASKS: &str = "statefulTasks";
 /// The age from which a partition's last report is mentioned.
 const REPORT_AGE_THRESHOLD_MS: i64 = 10_000;
 
+/// The statistics in a query's description. They are empty if there is nothing to show.
+pub(super) struct Statistics {
+    /// Lines of the form `Name: value`.
+    pub lines: Vec<String>,
+    fields: Vec<(String, Json)>,
+}
+
+impl Statistics {
+    /// Combines this server's figures with those in the other servers' descriptions. `remote` is
+    /// `None` if another server is asking.
+    pub fn new(server: &Server, running: &QueryHandle, remote: Option<&[ListedQuery]>) -> Self {
+        let mut statistics =
+            Self::for_dropped_rows(server, &running.query.id, remote.unwrap_or_default());
+        if let Some(tasks) = TaskFigures::new(server, running, remote) {
+            statistics.lines.extend(tasks.lines());
+            statistics.fields.push((TASKS.to_owned(), Json::Array(tasks.tasks)));
+        }
+        statistics
+    }
+
+    /// Returns only the dropped rows, which are all that a client's query shows.
+    pub fn for_dropped_rows(server: &Server, id: &str, remote: &[ListedQuery]) -> Self {
+        let totals = DropTotals::new(server, id, remote);
+        Self { lines: totals.lines(), fields: Vec::from_iter(totals.field()) }
+    }
+
+    /// Adds the statistics to a query's description.
+    pub fn add_to(self, description: &mut Json) {
+        if let Json::Object(members) = description
+            && !self.lines.is_empty()
+        {
+            members.push(("statistics".to_owned(), text(self.lines.join("\n"))));
+            members.extend(self.fields);
+        }
+    }
+}
+
 /// The figures of a query's stateful tasks.
-pub(super) struct Statistics<'a> {
+struct TaskFigures<'a> {
     running: &'a QueryHandle,
     tasks: Vec<Json>,
     watermark: Option<i64>,
 }
 
-impl<'a> Statistics<'a> {
-    /// Combines this server's tasks with those in the other servers' descriptions. `remote` is
-    /// `None` if another server is asking. Returns `None` unless it is a standard query with state.
-    pub fn new(
+impl<'a> TaskFigures<'a> {
+    /// Returns `None` unless it is a standard query with state.
+    fn new(
         server: &Server,
         running: &'a QueryHandle,
         remote: Option<&[ListedQuery]>,
@@ -37,7 +75,7 @@ impl<'a> Statistics<'a> {
         let others = remote
             .unwrap_or_default()
             .iter()
-            .filter(|query| query.json.get("id").and_then(Json::as_str) == Some(&running.query.id))
+            .filter(|query| query.has_id(&running.query.id))
             .filter_map(|query| query.json.get(TASKS))
             .flat_map(|tasks| tasks.elements().iter().cloned());
         let local = running.stateful_tasks().into_iter().map(|task| task_json(server, &task));
@@ -49,16 +87,7 @@ impl<'a> Statistics<'a> {
         Some(Self { running, tasks: tasks.into_values().collect(), watermark })
     }
 
-    /// Returns the additional fields of the query's description.
-    pub fn into_fields(self) -> [(String, Json); 2] {
-        [
-            ("statistics".to_owned(), text(self.lines().join("\n"))),
-            (TASKS.to_owned(), Json::Array(self.tasks)),
-        ]
-    }
-
-    /// Returns lines of the form `Name: value`.
-    pub fn lines(&self) -> Vec<String> {
+    fn lines(&self) -> Vec<String> {
         let monitor = &self.running.query.monitor;
         let mut lines = Vec::new();
         if monitor.uses_watermark {

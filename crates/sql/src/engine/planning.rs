@@ -365,6 +365,7 @@ impl Engine {
             topology: Topology::new(),
             config: config.unwrap_or_else(|_| minimal()),
             monitor: QueryMonitor::default(),
+            has_aggregate: false,
         }
     }
 }

@@ -171,6 +171,7 @@ impl Engine {
             topology,
             config,
             monitor: QueryMonitor::default(),
+            has_aggregate: false,
         })
     }
 

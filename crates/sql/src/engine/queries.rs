@@ -25,7 +25,7 @@ use crate::planner::Planner;
 use crate::planner::syntax_refusal;
 use crate::processing_errors::{HANDLER, ReportingHandler};
 use crate::rules::{Rules, STANDARD_SETTING};
-use crate::topology::{Materialization, Sink};
+use crate::topology::{Materialization, Sink, aggregate_below};
 use crate::types::column_list;
 
 impl Engine {
@@ -205,6 +205,7 @@ impl Engine {
         };
         conditions.insert(having, condition);
         builder.environment.install_gates(&topology, &mut config).map_err(to_error)?;
+        builder.report_late_rows(&planned.rows, &mut config);
         let numbers = builder.numbers.take().planned;
         let topic = |name: &String| {
             self.catalog.sources.get(name).map(|source| source.format.topic.clone())
@@ -257,6 +258,7 @@ impl Engine {
             topology,
             config,
             monitor: QueryMonitor::default(),
+            has_aggregate: aggregate_below(&planned.rows).is_some(),
         })
     }
 

@@ -15,6 +15,7 @@ use crate::expression::is_enabled;
 use crate::parser::quoted;
 use crate::parser::syntax::{Query, SourceKind};
 use crate::planner::Planner;
+use crate::standard::plan::Operation;
 use crate::standard::{self, Plan};
 use crate::topology::Materialization;
 use crate::types::column_list;
@@ -199,6 +200,8 @@ impl Engine {
         self.next_query_number += 1;
         let topics: BTreeSet<_> =
             plan.sources().map(|source| source.format.topic.clone()).collect();
+        let has_aggregate =
+            plan.nodes.iter().any(|node| matches!(node.operation, Operation::Aggregate(_)));
         Ok(PersistentQuery {
             id,
             source_topics: topics.into_iter().collect(),
@@ -206,6 +209,7 @@ impl Engine {
             topology,
             config,
             monitor,
+            has_aggregate,
         })
     }
 }

@@ -8,6 +8,7 @@ use ottla_streams_core::record::RecordMetadata;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::QueryEnvironment;
+use crate::dropped_rows::DropReason;
 use crate::limits::RecordLimits;
 use crate::processing_errors::RecordLocation;
 use crate::processing_errors::location_of;
@@ -57,16 +58,23 @@ impl QueryEnvironment {
         // Some errors, such as a missing schema, affect every record.
         let is_skipped = self.reporting.is_some() && error.kind() == ErrorKind::Serialization;
         if is_skipped {
-            self.report_unwritten(topic, source, error.message());
+            self.report_unwritten(DropReason::Unwritable, topic, source, error.message());
         }
         is_skipped
     }
 
     /// Reports a row that is not written to a topic.
-    pub fn report_unwritten(&self, topic: &str, source: Option<&RecordMetadata>, reason: &str) {
+    pub fn report_unwritten(
+        &self,
+        reason: DropReason,
+        topic: &str,
+        source: Option<&RecordMetadata>,
+        cause: &str,
+    ) {
         let location = source.map(location_of);
         let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
-        self.report(format!("Result of the row{at} not written to {topic}: {reason}"), location);
+        let message = format!("Result of the row{at} not written to {topic}: {cause}");
+        self.report_dropped(reason, message, location);
     }
 }
 
@@ -76,8 +84,13 @@ impl Gate for TopicGate {
     }
 
     fn takes_content(&self, record: &LeavingRecord<'_>, content: &dyn Fn() -> Vec<u8>) -> bool {
-        let Some(reason) = self.limits.rejection(record, content) else { return true };
-        self.environment.report_unwritten(&self.topic, record.source, &reason);
+        let Some(cause) = self.limits.rejection(record, content) else { return true };
+        self.environment.report_unwritten(
+            DropReason::Unwritable,
+            &self.topic,
+            record.source,
+            &cause,
+        );
         false
     }
 

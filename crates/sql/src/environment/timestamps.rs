@@ -8,6 +8,7 @@ use super::serdes::split_key;
 use crate::batch::ValueRef;
 use crate::catalog::Source;
 use crate::datum::Datum;
+use crate::dropped_rows::DropReason;
 use crate::processing_errors::{RecordLocation, UNKNOWN};
 use crate::row::RowValue;
 use crate::time::{self, Pattern};
@@ -119,13 +120,14 @@ impl TimestampReader {
     /// `ksql.timestamp.throw.on.invalid` is set.
     pub fn drop_row(&self, error: &str, location: Option<RecordLocation>) -> Result<()> {
         let at = location.as_ref().map_or_else(String::new, RecordLocation::describe);
-        self.environment
-            .report(format!("Failed to extract timestamp from row{at}: {error}"), location);
+        let message = format!("Failed to extract timestamp from row{at}: {error}");
         if self.environment.fails_on_invalid_time {
+            self.environment.report(message, location);
             let message =
                 format!("Fatal user code error in TimestampExtractor callback for record: {error}");
             return Err(Error::new(ErrorKind::Streams, message));
         }
+        self.environment.report_dropped(DropReason::InvalidTimestamp, message, location);
         Ok(())
     }
 

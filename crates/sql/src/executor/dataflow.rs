@@ -11,6 +11,7 @@ use super::progress::Progress;
 use super::state::Namespace;
 use super::watermarks::StreamGroups;
 use crate::batch::Batch;
+use crate::dropped_rows::DroppedRows;
 use crate::stack::ensure_stack;
 
 /// Limits the rows that pass between steps, because each step can multiply the size of a value.
@@ -27,8 +28,7 @@ pub(super) trait Host {
 
     fn report(&mut self, origin: Option<u32>, message: &str);
 
-    /// Adds to the query's number of late rows.
-    fn count_late(&mut self, _rows: i64) {}
+    fn report_dropped(&mut self, dropped: DroppedRows, message: &str);
 
     /// Called whenever the memory of a step's operator may have grown, and when it is freed. Fails if
     /// the query must stop.
@@ -312,8 +312,8 @@ impl Context for StepContext<'_> {
         self.host.report(origin, message);
     }
 
-    fn count_late(&mut self, rows: i64) {
-        self.host.count_late(rows);
+    fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {
+        self.host.report_dropped(dropped, message);
     }
 
     fn check_limits(&self, bytes: usize) -> Result<()> {

@@ -12,10 +12,11 @@ use super::physical::{Action, PhysicalPlan, Stage, StepId};
 use super::progress::Progress;
 use super::state::MemoryState;
 use super::topic_input::{TopicInput, report_row};
-use super::{MEMORY_LIMIT, number_setting, reported_late_rows};
+use super::{MEMORY_LIMIT, number_setting};
 use crate::batch::{Batch, BatchBuilder};
 use crate::budget::{MemoryBudget, Reservation};
 use crate::catalog::WINDOW_COLUMNS;
+use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::environment::QueryEnvironment;
 use crate::expression::{Interrupt, Settings};
 use crate::parser::syntax::SourceKind;
@@ -271,16 +272,21 @@ impl Host for LocalHost<'_, '_> {
         let (skipped, kept): (Vec<_>, Vec<_>) =
             (0..batch.len()).partition(|row| batch.columns[key].is_null(*row));
         for _ in skipped.iter().filter(|row| batch.weights[**row] > 0) {
-            self.report(None, "a table row was skipped because its key is null");
+            let dropped = DroppedRows::one(DropReason::NullKey);
+            self.report_dropped(dropped, "a table row was skipped because its key is null");
         }
         (self.output)(if skipped.is_empty() { batch } else { batch.take(&kept) })
     }
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
-        let has_hint = self.storage.has_future_watermark && reported_late_rows(message).is_some();
+        report_row(self.storage.reporting.as_ref(), self.records, origin, message, None);
+    }
+
+    fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {
+        let has_hint = self.storage.has_future_watermark && dropped.reason == DropReason::Late;
         let with_hint = has_hint.then(|| format!("{message}. {FUTURE_HINT}"));
         let message = with_hint.as_deref().unwrap_or(message);
-        report_row(self.storage.reporting.as_ref(), self.records, origin, message);
+        report_row(self.storage.reporting.as_ref(), self.records, None, message, Some(dropped));
     }
 
     fn check_limits(&self, step: StepId, bytes: usize) -> Result<()> {

@@ -42,7 +42,7 @@ pub(crate) use local::query_budget;
 pub(crate) use lowering::LoweredQuery;
 pub(crate) use physical::PhysicalPlan;
 pub use scan_range::ScanRange;
-pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus, reported_late_rows};
+pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus};
 pub(crate) use topology::{ResultSink, ResultWriter};
 
 use crate::error::{Error, Result};

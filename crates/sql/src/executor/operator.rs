@@ -12,6 +12,7 @@ use ottla_streams_core::Result;
 
 use super::progress::Progress;
 use crate::batch::Batch;
+use crate::dropped_rows::{DropReason, DroppedRows};
 
 /// Creates an operator for each task.
 pub(crate) type OperatorFactory = Arc<dyn Fn() -> Box<dyn Operator> + Send + Sync>;
@@ -84,18 +85,20 @@ pub(crate) trait Context: State {
     /// Writes to the processing log. `origin` is the row's entry in [`Batch::origins`], if any.
     fn report(&mut self, origin: Option<u32>, message: &str);
 
+    /// Counts rows that the operator drops, and writes to the processing log.
+    fn report_dropped(&mut self, _dropped: DroppedRows, message: &str) {
+        self.report(None, message);
+    }
+
     /// Counts and logs rows with this time that arrived after their result was final.
     fn report_late(&mut self, rows: i64, time: i64, watermark: i64) {
-        self.count_late(rows);
+        let dropped = DroppedRows { reason: DropReason::Late, count: rows };
         let rows = if rows == 1 { "a late row".to_owned() } else { format!("{rows} late rows") };
         let message = format!(
             "Skipping {rows} for a result that is final: the time is {time} and the watermark is {watermark}"
         );
-        self.report(None, &message);
+        self.report_dropped(dropped, &message);
     }
-
-    /// Adds to the query's number of late rows.
-    fn count_late(&mut self, _rows: i64) {}
 
     /// Fails if the query was canceled, or if the operator may not use this much memory. This is
     /// checked after every batch, so only an operator whose work per row is unbounded calls it.

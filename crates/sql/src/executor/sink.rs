@@ -17,6 +17,7 @@ use super::source::{locate, metadata};
 use crate::batch::Batch;
 use crate::catalog::Source;
 use crate::datum::Row;
+use crate::dropped_rows::DropReason;
 use crate::environment::serdes::{CodecSerde, serialization_error, windowed};
 use crate::environment::{QueryEnvironment, TimestampReader, has_nullable_value};
 use crate::formats::FormatKind;
@@ -176,6 +177,7 @@ impl SinkEncoder {
             if has_value {
                 let source = source.map(metadata);
                 self.environment.report_unwritten(
+                    DropReason::NullKey,
                     &self.key.topic,
                     source.as_ref(),
                     "the key is null",

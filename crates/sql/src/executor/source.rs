@@ -11,6 +11,7 @@ use ottla_streams_core::{Error, ErrorKind, Result};
 
 use crate::batch::{Batch, ValueRef, Vector};
 use crate::datum::Datum;
+use crate::dropped_rows::DropReason;
 use crate::environment::serdes::{CodecSerde, split_key, windowed};
 use crate::environment::{
     DefaultTime, ExtraColumn, QueryEnvironment, RecordParts, TimestampReader,
@@ -151,9 +152,7 @@ impl SourceReader {
             && borrowed_key.is_none()
             && matches!(key, [] | [Datum::Null])
         {
-            let location = locate(record);
-            let message = format!("Skipped the table row{}: the key is null", location.describe());
-            self.environment.report(message, Some(location));
+            self.environment.report_null_table_key(Some(locate(record)));
             return Ok(None);
         }
         let InputRecord { partition, offset, ref headers, .. } = *record;
@@ -222,12 +221,8 @@ impl SourceReader {
             return Err(Error::new(ErrorKind::Streams, message).caused_by(error));
         }
         if let Some((query, reporter)) = &self.environment.reporting {
-            reporter(ProcessingError {
-                query: query.clone(),
-                message: error.message().to_owned(),
-                location: Some(location),
-                raw_value: Some(record.value.clone().unwrap_or_default()),
-            });
+            let value = record.value.clone();
+            reporter(ProcessingError::unreadable(query, error.message(), location, value));
         }
         Ok(())
     }
@@ -253,7 +248,17 @@ impl SourceReader {
             )),
             DefaultTime::WallClock => Ok(Some(now)),
             _ if record.timestamp >= 0 => Ok(Some(record.timestamp)),
-            DefaultTime::SkipInvalid => Ok(None),
+            DefaultTime::SkipInvalid => {
+                let location = locate(record);
+                let message =
+                    format!("Skipped the record{}: it has no timestamp", location.describe());
+                self.environment.report_dropped(
+                    DropReason::InvalidTimestamp,
+                    message,
+                    Some(location),
+                );
+                Ok(None)
+            }
             DefaultTime::PartitionTimeOnInvalid if self.highest_time >= 0 => {
                 Ok(Some(self.highest_time))
             }

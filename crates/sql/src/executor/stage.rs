@@ -12,6 +12,7 @@ use super::status::StatusTracker;
 use super::topic_input::{TopicInput, report_row};
 use super::topology::ResultWriter;
 use crate::batch::Batch;
+use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::processing_errors::ErrorReporter;
 
 /// How long the input must be silent before a task commits early. A table's changes leave a task
@@ -236,11 +237,14 @@ impl Host for TaskHost<'_, '_> {
     }
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
-        report_row(self.output.reporting.as_ref(), self.records, origin, message);
+        report_row(self.output.reporting.as_ref(), self.records, origin, message, None);
     }
 
-    fn count_late(&mut self, rows: i64) {
-        self.output.late_rows = self.output.late_rows.saturating_add(rows);
+    fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {
+        if dropped.reason == DropReason::Late {
+            self.output.late_rows = self.output.late_rows.saturating_add(dropped.count);
+        }
+        report_row(self.output.reporting.as_ref(), self.records, None, message, Some(dropped));
     }
 }
 

@@ -192,18 +192,9 @@ impl StatusTracker {
     }
 }
 
-/// Returns the number of late rows that a message in the processing log reports, if any.
-pub fn reported_late_rows(message: &str) -> Option<i64> {
-    match message.strip_prefix("Skipping ")?.split_once(" late row")? {
-        ("a", _) => Some(1),
-        (count, _) => count.parse().ok(),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::executor::operator::Context;
     use crate::executor::testing::TestContext;
 
     const NOW: i64 = 100_000;
@@ -251,15 +242,5 @@ mod tests {
             let expected = TaskStatus { watermark: Some(500), late_rows, holder: None };
             assert_eq!(monitor.task(0).as_deref(), Some(&expected));
         }
-    }
-
-    #[test]
-    fn reports_of_late_rows_are_recognized() {
-        let mut context = TestContext::default();
-        context.report_late(1, 5, 9);
-        context.report_late(12, 5, 9);
-        context.report(None, "Skipping a row");
-        let counts: Vec<_> = context.reports.iter().map(|text| reported_late_rows(text)).collect();
-        assert_eq!(counts, [Some(1), Some(12), None]);
     }
 }

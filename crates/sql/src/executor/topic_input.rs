@@ -9,6 +9,7 @@ use super::dataflow::{Dataflow, Host};
 use super::physical::{PhysicalPlan, StepId};
 use super::progress::{Frontier, PartitionClock, Progress};
 use super::source::SourceReader;
+use crate::dropped_rows::DroppedRows;
 use crate::environment::QueryEnvironment;
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
@@ -135,17 +136,14 @@ pub(super) fn report_row(
     records: &[InputRecord],
     origin: Option<u32>,
     message: &str,
+    dropped: Option<DroppedRows>,
 ) {
     let Some((query, reporter)) = reporting else { return };
     let record = origin.and_then(|origin| records.get(origin as usize));
-    reporter(ProcessingError {
-        query: query.clone(),
-        message: message.to_owned(),
-        location: record.map(|record| RecordLocation {
-            topic: None,
-            partition: record.partition,
-            offset: record.offset,
-        }),
-        raw_value: None,
+    let location = record.map(|record| RecordLocation {
+        topic: None,
+        partition: record.partition,
+        offset: record.offset,
     });
+    reporter(ProcessingError::new(query, message.to_owned(), location, dropped));
 }

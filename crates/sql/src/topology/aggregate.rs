@@ -13,6 +13,7 @@ use ottla_streams_core::serde::SerdeRef;
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{EmitStrategy, Window};
 
+use super::late_rows::counting_additions;
 use super::state::StateSerde;
 use super::used_columns::UsedColumns;
 use super::{StreamOrTable, TopologyBuilder, row_mapper, split_key};
@@ -172,12 +173,7 @@ impl Aggregation {
             return Err(Error::new(ErrorKind::Streams, message));
         };
         let index = row.and_then(|row| location_columns.read(row));
-        reporter(ProcessingError {
-            query: query.clone(),
-            message,
-            location: index,
-            raw_value: None,
-        });
+        reporter(ProcessingError::new(query, message, index, None));
         Ok(())
     }
 
@@ -342,7 +338,8 @@ impl TopologyBuilder<'_> {
             StreamOrTable::Stream(mut flow) => {
                 // Evaluate the grouping expressions only once, because they may be
                 // nondeterministic.
-                flow.steps.group_by((!step.keeps_key).then(|| groups.groups.to_vec()));
+                let keys = (!step.keeps_key).then(|| groups.groups.to_vec());
+                flow.steps.group_by(keys, self.environment.clone());
                 let stream = flow.stream()?;
                 let stream = stream.group_by_key(Some(grouped(step)));
                 let adder = groups.combiner(true);
@@ -366,14 +363,22 @@ impl TopologyBuilder<'_> {
                         });
                         let windowed = stream.windowed_by(windows(clause, step.is_final)?);
                         let windowed = windowed.emit_strategy(emit)?;
+                        let adder = counting_additions(adder);
                         windowed.aggregate(initializer, adder, Some(merger), Some(store), None)?
                     }
                 }
             }
             StreamOrTable::Table(table) => {
                 let by = groups.clone();
+                let environment = self.environment.clone();
+                // The selector cannot tell a row from its retraction, so it reports both.
                 let selector: PairMapper = Arc::new(move |_, value| {
-                    Ok((RowValue::columns(value).and_then(|row| by.key(row)), value.cloned()))
+                    let Some(row) = RowValue::columns(value) else { return Ok((None, None)) };
+                    let key = by.key(row);
+                    if key.is_none() {
+                        environment.report_null_group(None);
+                    }
+                    Ok((key, value.cloned()))
                 });
                 let table = table.group_by(selector, Some(grouped(step)))?;
                 let functions = (groups.combiner(true), groups.combiner(false));

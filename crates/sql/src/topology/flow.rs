@@ -14,7 +14,7 @@ use super::aggregate::Aggregation;
 use super::source::RowConverter;
 use super::{key_value, split_key};
 use crate::datum::{Datum, Row};
-use crate::environment::TimestampReader;
+use crate::environment::{QueryEnvironment, TimestampReader};
 use crate::expression::{RecordLocator, TypedExpr};
 use crate::plan::evaluate_or_null;
 use crate::processing_errors::location_of;
@@ -37,11 +37,20 @@ pub(super) struct Steps {
     pub conditions: Vec<TypedExpr>,
     /// Expressions for a new key.
     pub keys: Option<Vec<TypedExpr>>,
-    /// Whether to drop records that cannot be grouped because their value or a key column is null.
-    is_grouped: bool,
+    /// What the next step requires of the keys, and where the other rows are reported.
+    key_check: Option<(KeyUse, QueryEnvironment)>,
     pub projection: Option<Projection>,
     /// Timestamp extractor for the result.
     pub clock: Option<TimestampReader>,
+}
+
+/// What a record's key is needed for.
+#[derive(Clone, Copy)]
+enum KeyUse {
+    /// The key identifies a group, so none of its columns may be null.
+    Group,
+    /// The key identifies a table's row, so the record must have a key.
+    TableRow,
 }
 
 /// The expressions that compute a result's value columns.
@@ -118,12 +127,17 @@ impl Projection {
 
 impl Steps {
     /// Groups the records by `keys`, or by their existing key if `keys` is `None`.
-    pub fn group_by(&mut self, keys: Option<Vec<TypedExpr>>) {
+    pub fn group_by(&mut self, keys: Option<Vec<TypedExpr>>, environment: QueryEnvironment) {
         if keys.is_none() {
             self.trim_unused_columns();
         }
         self.keys = keys;
-        self.is_grouped = true;
+        self.key_check = Some((KeyUse::Group, environment));
+    }
+
+    /// Drops and reports the records without a key, which a table cannot hold.
+    pub fn require_table_key(&mut self, environment: QueryEnvironment) {
+        self.key_check = Some((KeyUse::TableRow, environment));
     }
 
     /// Truncates rows after the last used column. Such rows must not be written to a store or
@@ -135,11 +149,11 @@ impl Steps {
     }
 
     fn is_empty(&self) -> bool {
-        let Self { to_row, conditions, keys, is_grouped, projection, clock } = self;
+        let Self { to_row, conditions, keys, key_check, projection, clock } = self;
         to_row.is_none()
             && conditions.is_empty()
             && keys.is_none()
-            && !is_grouped
+            && key_check.is_none()
             && projection.is_none()
             && clock.is_none()
     }
@@ -153,6 +167,12 @@ impl Steps {
         timestamp: i64,
         headers: &Headers,
     ) -> Result<Option<ProcessedRecord>> {
+        if key.is_none()
+            && let Some((KeyUse::TableRow, environment)) = &self.key_check
+        {
+            environment.report_null_table_key(context.record_metadata().as_ref().map(location_of));
+            return Ok(None);
+        }
         let to_row = self.to_row.as_ref();
         let key_index =
             to_row.and_then(RowConverter::key_only_index).filter(|_| self.projection.is_some());
@@ -178,7 +198,11 @@ impl Steps {
         }
         let new_key = self.new_key(row, location);
         let key = if self.keys.is_some() { new_key.as_ref() } else { key };
-        if self.is_grouped && !has_group(key) {
+        if let Some((KeyUse::Group, environment)) = &self.key_check
+            && !has_group(key)
+        {
+            let record = context.record_metadata().filter(|_| self.to_row.is_some());
+            environment.report_null_group(record.as_ref().map(location_of));
             return Ok(None);
         }
         let value = match &self.projection {
@@ -203,7 +227,7 @@ impl Steps {
     /// Handles a record with a null value. A new key can use only the old key, so expressions on
     /// other columns evaluate to null.
     fn without_value(&self, key: Nullable<'_>, timestamp: i64) -> Option<ProcessedRecord> {
-        if !self.conditions.is_empty() || self.is_grouped {
+        if !self.conditions.is_empty() || matches!(self.key_check, Some((KeyUse::Group, _))) {
             return None;
         }
         let key = self.keys.as_ref().and_then(|keys| {

@@ -139,7 +139,7 @@ impl Materialization {
 }
 
 /// Returns the aggregation that produces a relation's rows, and the filters applied to its output.
-pub(super) fn aggregate_below(
+pub(crate) fn aggregate_below(
     relation: &Relation,
 ) -> Option<(Vec<TypedExpr>, &crate::plan::AggregateStep)> {
     match &*relation.step {

@@ -40,7 +40,9 @@ impl TopologyBuilder<'_> {
     ) -> Result<Table> {
         let rows = SourceRowSerde::shared(source.value().count(), source.row_columns().len());
         let store = self.table_store(store_name(source), source.format.window, rows, table_use)?;
-        self.records(source, used)?.stream()?.to_table(Some(store), None)
+        let mut flow = self.records(source, used)?;
+        flow.steps.require_table_key(self.environment.clone());
+        flow.stream()?.to_table(Some(store), None)
     }
 
     /// Builds a stream of rows from a source's topic. Unused columns are null.

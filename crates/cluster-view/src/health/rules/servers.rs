@@ -10,12 +10,14 @@ use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::services::connect::{Connector, WarningKind};
 use crate::services::sql::{Query, RUNNING};
-use crate::traffic::DAY_MS;
+use crate::traffic::{DAY_MS, MINUTE_MS};
 
 /// Number of a connector's warnings that a finding lists.
 const WARNINGS_LISTED_MAX: usize = 5;
 /// How long a gap in a query's input is reported.
 const GAP_AGE_MS_MAX: i64 = DAY_MS;
+/// Dropped rows and skipped records older than this are not reported.
+pub(in crate::health) const SKIPPED_AGE_MS_MAX: i64 = 60 * MINUTE_MS;
 /// Number of gaps that a finding lists.
 const GAPS_LISTED_MAX: usize = 10;
 /// The words with which a query reports records that it has not read.
@@ -217,6 +219,39 @@ pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
     facts.queries.iter().filter_map(finding).collect()
 }
 
+/// Reports the queries whose counters show that they have dropped rows recently.
+pub(super) fn dropped_rows(facts: &Facts) -> Vec<Finding> {
+    let finding = |query: &Query| {
+        let drops = || query.dropped_rows.iter();
+        let total = drops().map(|dropped| dropped.rows).fold(0, u64::saturating_add);
+        let counts: Vec<_> =
+            drops().map(|dropped| format!("{} {}", dropped.rows, dropped.reason)).collect();
+        let mut cause = counts.join(", ");
+        let logged = facts.skipped_records.get(&query.id);
+        if let Some(logged) = logged {
+            cause += &format!("; latest error: {}", logged.reason);
+        }
+        Finding {
+            urgency: Urgency::Info,
+            rule: "query-dropped-rows",
+            subject: Subject::Query(query.id.clone()),
+            summary: format!("has dropped {}", pluralize(total, "row")),
+            cause,
+            impact: "the dropped rows are missing from its results".to_owned(),
+            next_step: "read the processing log, then correct the producer or the query".to_owned(),
+            record: logged.and_then(|logged| logged.record.clone()),
+        }
+    };
+    let queries = facts.queries.iter().chain(&facts.push_queries);
+    queries.filter(|query| has_recent_drops(facts, query)).map(finding).collect()
+}
+
+fn has_recent_drops(facts: &Facts, query: &Query) -> bool {
+    let since_ms = facts.now_ms - SKIPPED_AGE_MS_MAX;
+    query.dropped_rows.iter().any(|dropped| dropped.last_drop_ms > since_ms)
+}
+
+/// Reports the other queries that have recent entries in the processing log.
 pub(super) fn skipped_records(facts: &Facts) -> Vec<Finding> {
     let finding = |(query, skipped): (&String, &SkippedRecords)| Finding {
         urgency: Urgency::Info,
@@ -228,7 +263,10 @@ pub(super) fn skipped_records(facts: &Facts) -> Vec<Finding> {
         next_step: "correct the producer, or the columns of the stream".to_owned(),
         record: skipped.record.clone(),
     };
-    facts.skipped_records.iter().map(finding).collect()
+    let is_reported = |id: &str| {
+        facts.queries.iter().any(|query| query.id == id && has_recent_drops(facts, query))
+    };
+    facts.skipped_records.iter().filter(|(id, _)| !is_reported(id)).map(finding).collect()
 }
 
 fn describe_lag(facts: &Facts, group: Option<&str>) -> Option<String> {

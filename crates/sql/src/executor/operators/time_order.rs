@@ -16,6 +16,7 @@ use bytes::{Buf, BufMut, Bytes};
 use ottla_streams_core::Result;
 
 use crate::batch::{Batch, BatchBuilder};
+use crate::dropped_rows::DroppedRows;
 use crate::executor::entries::malformed_state;
 use crate::executor::operator::{Context, Operator, OperatorFactory, State};
 use crate::executor::progress::Progress;
@@ -184,5 +185,9 @@ impl Context for InnerContext<'_> {
 
     fn report(&mut self, origin: Option<u32>, message: &str) {
         self.outer.report(origin, message);
+    }
+
+    fn report_dropped(&mut self, dropped: DroppedRows, message: &str) {
+        self.outer.report_dropped(dropped, message);
     }
 }
