@@ -286,7 +286,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-client",
         ],
     ),
-    ("cluster-view-sql", &["cluster-view", "http-client", "java", "sql"]),
+    ("cluster-view-sql", &["cluster-view", "http-client", "java", "sql-language"]),
     (
         "web-console",
         &[
@@ -333,7 +333,8 @@ const ARROWS: &[(&str, &[&str])] = &[
     ),
     ("streams-core", &["java", "settings"]),
     ("streams", &["java", "settings", "client", "streams-core", "supervision"]),
-    ("sql", &["java", "registry", "streams-core"]),
+    ("sql-language", &["java", "registry"]),
+    ("sql", &["java", "registry", "sql-language", "streams-core"]),
     (
         "sql-server",
         &[
@@ -353,7 +354,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-server",
         ],
     ),
-    ("sql-prompt", &["tool-options", "http-client", "rows", "sql", "tls"]),
+    ("sql-prompt", &["tool-options", "http-client", "rows", "sql-language", "tls"]),
     ("connect-api", &["java", "settings"]),
     ("connect-warnings", &[]),
     (

@@ -19,11 +19,8 @@ impl Compiler<'_> {
         if self.functions.is_aggregate(name) || self.functions.is_table_function(name) {
             refuse!("Function {name} cannot be used here.");
         }
-        if self.is_standard() {
-            check_constants(name, &typed)?;
-            if name == "CONCAT" {
-                typed = self.as_strings(typed)?;
-            }
+        if name == "CONCAT" && self.is_standard() {
+            typed = self.as_strings(typed)?;
         }
         let kinds: Vec<_> = typed.iter().map(|argument| argument.kind.clone()).collect();
         let function = self.functions.resolve(name, &kinds, self.rules)?;
@@ -45,6 +42,9 @@ impl Compiler<'_> {
             growth: growth(name),
             memory_limit: self.memory_limit,
         };
+        if self.is_standard() {
+            check_constants(name, &call.arguments)?;
+        }
         if name == "COALESCE" && self.is_standard() {
             return Ok(coalesce(call, function.result));
         }
@@ -85,8 +85,8 @@ impl Compiler<'_> {
 /// Rejects a constant pattern, time zone or unit that would fail for every row.
 fn check_constants(name: &str, arguments: &[TypedExpr]) -> Result<()> {
     for (index, argument) in arguments.iter().enumerate() {
-        if let Some(Datum::String(text)) = argument.as_literal() {
-            check_constant(name, index, text).map_err(|error| {
+        if let Some(value) = argument.as_literal() {
+            check_constant(name, index, value).map_err(|error| {
                 Error::new(format!("Invalid argument {} of {name}: {error}", index + 1))
             })?;
         }

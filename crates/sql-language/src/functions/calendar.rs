@@ -44,13 +44,7 @@ pub(super) fn register(functions: &mut FunctionRegistry, function_context: &Func
             &format!("INTERVAL, {kind}, TIMESTAMP"),
             "TIMESTAMP",
             move |a| {
-                let stride_ms = match &a[0] {
-                    Datum::Interval(stride) => stride.fixed_ms().filter(|stride_ms| *stride_ms > 0),
-                    _ => None,
-                };
-                let stride_ms = stride_ms
-                    .ok_or("The stride of DATE_BIN must be positive, without months or years")?;
-                bin(stride_ms, time(a, 1), integer_arg(a, 2)).map(Datum::Timestamp)
+                bin(bin_stride_ms(&a[0])?, time(a, 1), integer_arg(a, 2)).map(Datum::Timestamp)
             },
         );
         functions.add_strict("TO_CHAR", &format!("{kind}, STRING"), "STRING", move |a| {
@@ -117,4 +111,12 @@ fn bin(stride: i64, value: i64, origin: i64) -> Result<i64, String> {
         .checked_sub(origin)
         .and_then(|distance| value.checked_sub(distance.rem_euclid(stride)));
     start.ok_or_else(|| OUT_OF_RANGE.to_owned())
+}
+
+pub(super) fn bin_stride_ms(stride: &Datum) -> Result<i64, String> {
+    let stride_ms = match stride {
+        Datum::Interval(stride) => stride.fixed_ms().filter(|stride_ms| *stride_ms > 0),
+        _ => None,
+    };
+    stride_ms.ok_or_else(|| "The stride must be positive, without months or years".to_owned())
 }

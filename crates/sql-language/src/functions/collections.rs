@@ -138,38 +138,42 @@ const SERIES_MAX: usize = 10_000_000;
 
 fn register_series(functions: &mut FunctionRegistry) {
     for kind in ["INTEGER", "BIGINT"] {
-        let body = |a: &[Datum]| -> CallResult {
-            let from = integer_arg(a, 0);
-            let to = integer_arg(a, 1);
-            let step = if a.len() > 2 {
-                integer_arg(a, 2)
-            } else if to < from {
-                -1
-            } else {
-                1
-            };
-            if step == 0 {
-                return Err("GENERATE_SERIES step cannot be zero".to_owned());
-            }
-            let distance = i128::from(to) - i128::from(from);
-            if distance.signum() * i128::from(step.signum()) < 0 {
-                return Err("GENERATE_SERIES step has wrong sign".to_owned());
-            }
-            let count = usize::try_from(distance / i128::from(step)).unwrap_or(usize::MAX);
-            if count >= SERIES_MAX {
-                return Err("GENERATE_SERIES has too many elements".to_owned());
-            }
-            let numbers =
-                (0..=i64::try_from(count).unwrap_or(0)).map(|number| from + number * step);
-            Ok(Datum::array(numbers.map(|number| match a[0] {
-                Datum::Integer(_) => Datum::Integer(i32::try_from(number).unwrap_or_default()),
-                _ => Datum::Bigint(number),
-            })))
-        };
         let result = format!("ARRAY<{kind}>");
-        functions.add_strict("GENERATE_SERIES", &format!("{kind}, {kind}"), &result, body);
-        functions.add_strict("GENERATE_SERIES", &format!("{kind}, {kind}, INTEGER"), &result, body);
+        for params in [format!("{kind}, {kind}"), format!("{kind}, {kind}, INTEGER")] {
+            functions.add_strict("ARRAY_SERIES", &params, &result, |a| {
+                Ok(series(a, 1)?.unwrap_or_else(|| Datum::array([])))
+            });
+            functions.add_strict("GENERATE_SERIES", &params, &result, |a| {
+                let default_step = if integer_arg(a, 1) < integer_arg(a, 0) { -1 } else { 1 };
+                series(a, default_step)?
+                    .ok_or_else(|| "GENERATE_SERIES step has wrong sign".to_owned())
+            });
+        }
     }
+}
+
+/// Returns the series for a start, an end and an optional step, or `None` if the step leads away from
+/// the end.
+fn series(arguments: &[Datum], default_step: i64) -> Result<Option<Datum>, String> {
+    let from = integer_arg(arguments, 0);
+    let to = integer_arg(arguments, 1);
+    let step = if arguments.len() > 2 { integer_arg(arguments, 2) } else { default_step };
+    if step == 0 {
+        return Err("GENERATE_SERIES step cannot be zero".to_owned());
+    }
+    let distance = i128::from(to) - i128::from(from);
+    if distance.signum() * i128::from(step.signum()) < 0 {
+        return Ok(None);
+    }
+    let count = usize::try_from(distance / i128::from(step)).unwrap_or(usize::MAX);
+    if count >= SERIES_MAX {
+        return Err("GENERATE_SERIES has too many elements".to_owned());
+    }
+    let numbers = (0..=i64::try_from(count).unwrap_or(0)).map(|number| from + number * step);
+    Ok(Some(Datum::array(numbers.map(|number| match arguments[0] {
+        Datum::Integer(_) => Datum::Integer(i32::try_from(number).unwrap_or_default()),
+        _ => Datum::Bigint(number),
+    }))))
 }
 
 /// Returns the entries in the iteration order of Java's `HashMap`, for functions whose result

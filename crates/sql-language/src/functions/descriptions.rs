@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 200] = [
+const DESCRIPTIONS: [(&str, &str); 201] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     ("ARRAY_AGG", "All values of the group, as an array. Accepts DISTINCT and ORDER BY."),
@@ -18,6 +18,10 @@ const DESCRIPTIONS: [(&str, &str); 200] = [
     ("ARRAY_MAX", "The greatest element."),
     ("ARRAY_MIN", "The smallest element."),
     ("ARRAY_REMOVE", "The array without the elements that equal the value."),
+    (
+        "ARRAY_SERIES",
+        "Like GENERATE_SERIES, but empty if the step, which defaults to 1, leads away from the end.",
+    ),
     ("ARRAY_SORT", "The sorted array, with nulls last. The second argument is 'ASC' or 'DESC'."),
     ("ARRAY_UNION", "Distinct elements of both arrays."),
     ("ASIN", "Arc sine, in radians."),

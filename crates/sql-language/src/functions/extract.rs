@@ -1,8 +1,6 @@
 //! `EXTRACT(field FROM value)`, which reads a field of a date or time in UTC.
 
-use jiff::Timestamp;
-use jiff::tz::Offset;
-
+use jiff::{SignedDuration, civil};
 use ottla_java::decimal::Decimal;
 
 use super::{CallResult, FunctionRegistry, integer_arg, string_arg};
@@ -44,6 +42,7 @@ fn extract_from_interval(field: &str, interval: &Datum) -> Result<Decimal, Strin
     };
     let thousandths = match field {
         "YEAR" => months / 12 * 1000,
+        "QUARTER" => (months % 12 / 3 + 1) * 1000,
         "MONTH" => months % 12 * 1000,
         "DAY" => days * 1000,
         "HOUR" => ms / 3_600_000 * 1000,
@@ -57,8 +56,11 @@ fn extract_from_interval(field: &str, interval: &Datum) -> Result<Decimal, Strin
 }
 
 fn extract(field: &str, epoch_ms: i64) -> CallResult {
-    let instant = Timestamp::from_millisecond(epoch_ms).map_err(|error| error.to_string())?;
-    let time = Offset::UTC.to_datetime(instant);
+    // Unlike jiff's timestamps, its civil times include all of 9999-12-31, which often means "forever".
+    let epoch = civil::datetime(1970, 1, 1, 0, 0, 0, 0);
+    let time = epoch
+        .checked_add(SignedDuration::from_millis(epoch_ms))
+        .map_err(|_| "The time is out of range")?;
     Ok(Datum::Bigint(match field {
         "YEAR" => time.year().into(),
         "QUARTER" => ((time.month() + 2) / 3).into(),

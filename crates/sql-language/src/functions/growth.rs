@@ -20,7 +20,7 @@ pub fn growth(function: &str) -> Option<Growth> {
         "REPEAT" => {
             |a| heap_bytes(&a[0]).saturating_mul(usize::try_from(integer_arg(a, 1)).unwrap_or(0))
         }
-        "GENERATE_SERIES" => series,
+        "ARRAY_SERIES" | "GENERATE_SERIES" => series,
         "REPLACE" => replace,
         "SPLIT" | "SPLIT_TO_MAP" => split,
         "REGEXP_REPLACE" => |a| {

@@ -54,7 +54,7 @@ fn geo_distance([lat1, lon1, lat2, lon2]: [f64; 4], radius: f64) -> CallResult {
 }
 
 fn register_floating_point(functions: &mut FunctionRegistry) {
-    let unary: [(&str, fn(f64) -> f64); 18] = [
+    let unary: [(&str, fn(f64) -> f64); 17] = [
         ("ACOS", f64::acos),
         ("ASIN", f64::asin),
         ("ATAN", f64::atan),
@@ -66,7 +66,6 @@ fn register_floating_point(functions: &mut FunctionRegistry) {
         ("EXP", f64::exp),
         ("LN", f64::ln),
         ("LOG", f64::ln),
-        ("LOG10", f64::log10),
         ("RADIANS", f64::to_radians),
         ("SIN", f64::sin),
         ("SINH", f64::sinh),
@@ -79,6 +78,10 @@ fn register_floating_point(functions: &mut FunctionRegistry) {
             Ok(Datum::Double(function(double_arg(a, 0))))
         });
     }
+    functions.add_strict("LOG10", "DOUBLE", "DOUBLE", |a| match double_arg(a, 0) {
+        number if number <= 0.0 => Err("The argument of LOG10 must be positive".to_owned()),
+        number => Ok(Datum::Double(number.log10())),
+    });
     let binary: [(&str, fn(f64, f64) -> f64); 3] = [
         ("ATAN2", f64::atan2),
         ("POWER", f64::powf),

@@ -72,7 +72,7 @@ fn register_parts(functions: &mut FunctionRegistry) {
         }
     });
     functions.add_strict("SUBSTR", "STRING, STRING", "STRING", |a| {
-        let pattern = regex(string_arg(a, 1))?;
+        let pattern = regex(&format!("(?s){}", string_arg(a, 1)))?;
         let groups = pattern.captures(string_arg(a, 0)).map_err(|error| error.to_string())?;
         let found = groups.and_then(|groups| groups.get(usize::from(groups.len() > 1)));
         Ok(found.map_or(Datum::Null, |found| Datum::string(found.as_str())))

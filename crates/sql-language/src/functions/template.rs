@@ -110,6 +110,13 @@ pub(super) struct Template<'t> {
 
 impl<'t> Template<'t> {
     pub fn new(source: &'t str) -> Result<Self, String> {
+        let is_numeric =
+            |character: char| "09.,$%+- DFGLMSV".contains(character.to_ascii_uppercase());
+        if source.contains(['0', '9']) && source.chars().all(is_numeric) {
+            return Err(format!(
+                "The template '{source}' is for numbers, but only times are supported. To format a number, cast it to a DECIMAL."
+            ));
+        }
         let mut parts = Vec::new();
         let mut rest = source;
         while let Some(first) = rest.chars().next() {
@@ -173,8 +180,23 @@ impl<'t> Template<'t> {
         text
     }
 
+    /// Rejects a template with a field that can only be formatted.
+    pub fn check_parsable(&self) -> Result<(), String> {
+        for part in &self.parts {
+            if let Part::Field { field, keyword, .. } = part
+                && matches!(field, Field::IsoYear | Field::IsoWeek | Field::Week | Field::DayOfYear)
+            {
+                return Err(format!(
+                    "The pattern {keyword} cannot be parsed. Use YYYY, MM and DD."
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Parses a timestamp. As in PostgreSQL, any separator matches any other.
     pub fn parse(&self, text: &str) -> Result<i64, String> {
+        self.check_parsable()?;
         let parsed = self.parse_fields(text).and_then(|fields| to_timestamp(&fields));
         parsed
             .ok_or_else(|| format!("Failed to parse '{text}' with the template '{}'", self.source))
@@ -270,7 +292,6 @@ impl Field {
         match self {
             Self::Fraction => format!("{digits:0<3}")[..3].parse().ok(),
             Self::Year if width == 2 => Some(value + if value < 70 { 2000 } else { 1900 }),
-            Self::IsoYear | Self::IsoWeek | Self::Week | Self::DayOfYear => None,
             _ => Some(value),
         }
     }

@@ -7,6 +7,7 @@ use super::aggregates::{Collect, nested};
 use super::{CallResult, FunctionRegistry, array_arg, string_arg};
 use crate::datum::Datum;
 use crate::interval::Interval;
+use crate::rules::Collation;
 use crate::types::SqlType;
 
 /// The result type and the implementation for some arguments.
@@ -102,7 +103,7 @@ fn percentile(inputs: &AggregateInputs<'_>, select: fn(&[&Datum], f64) -> Datum)
 /// Returns the values that are not null, in order.
 fn sorted(values: &[Datum], is_descending: bool) -> Vec<&Datum> {
     let mut sorted: Vec<_> = values.iter().filter(|value| !value.is_null()).collect();
-    sorted.sort_unstable();
+    sorted.sort_unstable_by(|left, right| Collation::CodePoint.compare(left, right));
     if is_descending {
         sorted.reverse();
     }

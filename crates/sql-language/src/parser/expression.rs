@@ -5,7 +5,7 @@ use ottla_java::decimal::Decimal;
 use super::syntax::{Arithmetic, Expr, Location, SubqueryKind};
 use super::{Parser, TokenKind};
 use crate::datum::Datum;
-use crate::error::{Error, Result};
+use crate::error::{Error, Result, refuse};
 use crate::time;
 use crate::types::SqlType;
 
@@ -117,6 +117,9 @@ impl Parser<'_> {
                 self.next();
                 self.increase_height()?;
                 inner = Expr::Field(Box::new(inner), self.identifier()?);
+            } else if self.is_next(&["AT", "TIME", "ZONE"]) {
+                let hint = "Use CONVERT_TZ, or the time zone argument of DATE_TRUNC.";
+                return Err(self.unsupported(self.peek().location, "AT TIME ZONE", hint));
             } else {
                 return Ok(inner);
             }
@@ -132,6 +135,11 @@ impl Parser<'_> {
         {
             self.next();
             return Ok(Expr::call("NUMERIC", [value]));
+        }
+        let is_padded = (is_builtin(self, "CHAR") || is_builtin(self, "CHARACTER"))
+            && !self.is_keyword(1, "VARYING");
+        if is_padded {
+            refuse!("A cast to CHAR is not supported. Cast to TEXT, and use RPAD to set a length.");
         }
         let kind = if is_builtin(self, "INTERVAL") {
             self.next();

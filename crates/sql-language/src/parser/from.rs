@@ -107,7 +107,7 @@ impl Parser<'_> {
             ("UNNEST".to_owned(), self.unnest(arrays))
         } else if self.is_next(&["GENERATE_SERIES", "("]) {
             let name = self.identifier()?;
-            let series = Expr::call(&name, self.parenthesized_list()?);
+            let series = Expr::call("ARRAY_SERIES", self.parenthesized_list()?);
             (name, self.unnest(vec![series]))
         } else if self.is_symbol(0, "(") && !self.is_parenthesized_query(0) {
             self.next();

@@ -4,7 +4,7 @@ use super::scope::{Field, Scope};
 use super::{Binder, Selection};
 use crate::datum::Datum;
 use crate::error::Result;
-use crate::parser::syntax::{Comparison, Expr, FromSource, Location};
+use crate::parser::syntax::{Expr, FromSource, Location};
 use crate::standard::error_at;
 use crate::standard::graph::{RelationId, Role, Step, TableFunction};
 use crate::types::SqlType;
@@ -29,9 +29,7 @@ impl Binder<'_> {
             let lengths =
                 named.iter().map(|(_, array)| Expr::call("ARRAY_LENGTH", [array.clone()]));
             let longest = Expr::call("GREATEST", lengths.collect::<Vec<_>>());
-            let is_not_empty = Expr::compare(Comparison::Greater, longest.clone(), bigint(0));
-            let positions = Expr::call("GENERATE_SERIES", [bigint(1), longest]);
-            named.push(("ORDINALITY", Expr::Case(vec![(is_not_empty, positions)], None)));
+            named.push(("ORDINALITY", Expr::call("ARRAY_SERIES", [bigint(1), longest])));
         }
         let mut calls = Vec::new();
         let mut fields = Vec::new();
