@@ -177,7 +177,9 @@ fn failed_expressions_are_reported_in_every_clause() {
         let (mut engine, reported) = reporting_engine();
         let query = run(&mut engine, statement).expect("a query");
         output(&query, [test_record(&("clicks", b"p", r#"{"user_id":0}"#, 0))]);
-        assert_eq!(reported.lock().expect("not poisoned").len(), 1, "{statement}");
+        // A row whose grouping expression fails is also reported as dropped.
+        let expected = if statement.contains("GROUP BY 1 / user_id") { 2 } else { 1 };
+        assert_eq!(reported.lock().expect("not poisoned").len(), expected, "{statement}");
     }
 }
 
