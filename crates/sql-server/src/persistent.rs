@@ -362,9 +362,7 @@ impl QueryHandle {
         if let Some(reporter) = reporter {
             let query = self.query.id.clone();
             streams.set_input_gap_listener(move |gap| {
-                let query = query.clone();
-                let message = gap.to_string();
-                reporter(ProcessingError { query, message, location: None, raw_value: None });
+                reporter(ProcessingError::new(&query, gap.to_string(), None, None));
             })?;
         }
         streams.start()?;

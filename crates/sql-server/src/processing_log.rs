@@ -52,14 +52,14 @@ pub(crate) fn start(
     let drop_time = Arc::clone(&now);
     tokio::spawn(async move {
         while let Some(message) = problems.recv().await {
-            let location = message.record();
+            let location = message.location.as_ref();
             tracing::warn!(
                 query = message.query,
                 topic = location.and_then(|location| location.topic.as_deref()),
                 partition =
                     location.map(|location| location.partition).filter(|one| *one != UNKNOWN),
                 offset = location.map(|location| location.offset),
-                reason = message.dropped().map(|dropped| dropped.reason.name()),
+                reason = message.dropped.map(|dropped| dropped.reason.name()),
                 "{}: {}",
                 summary(&message),
                 message.message
@@ -84,7 +84,7 @@ pub(crate) fn start(
     });
     Arc::new(move |message| {
         let is_logged = message
-            .dropped()
+            .dropped
             .is_none_or(|rows| drop_counters.count(&message.query, rows, drop_time()));
         if is_logged && sender.try_send(message).is_err() {
             dropped.fetch_add(1, Ordering::Relaxed);
@@ -95,7 +95,7 @@ pub(crate) fn start(
 fn summary(error: &ProcessingError) -> &'static str {
     if error.raw_value.is_some() {
         "record skipped"
-    } else if error.dropped().is_some() {
+    } else if error.dropped.is_some() {
         "row dropped"
     } else {
         "problem with a row"
@@ -103,7 +103,7 @@ fn summary(error: &ProcessingError) -> &'static str {
 }
 
 fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
-    let location = error.record().cloned().unwrap_or_default();
+    let location = error.location.clone().unwrap_or_default();
     let cause = || Json::Array(Vec::new());
     let (kind, name, detail) = match &error.raw_value {
         Some(bytes) => {
@@ -120,7 +120,7 @@ fn log_entry(error: &ProcessingError, now: i64, includes_rows: bool) -> Json {
             (0, "deserializationError", detail)
         }
         None => {
-            let has_location = error.record().is_some();
+            let has_location = error.location.is_some();
             let shown = |value: Json| if has_location { value } else { Json::Null };
             let partition = match location.partition {
                 UNKNOWN => Json::Null,

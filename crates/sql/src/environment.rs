@@ -11,6 +11,7 @@ mod timestamps;
 use std::sync::Arc;
 
 use jiff::tz::TimeZone;
+use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::dsl::AutoOffsetReset;
 
 use crate::dropped_rows::{DropReason, DroppedRows};
@@ -18,7 +19,7 @@ use crate::error::refuse;
 use crate::expression::Settings;
 use crate::limits::QueryLimits;
 use crate::parser::syntax::SourceKind;
-use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
+use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation, location_of};
 use crate::schemas::Schemas;
 
 pub(crate) use codecs::has_nullable_value;
@@ -65,6 +66,23 @@ impl QueryEnvironment {
             let dropped = DroppedRows::one(reason);
             reporter(ProcessingError::new(query, message, location, Some(dropped)));
         }
+    }
+
+    /// Makes a topology report the rows that are too late for a `WINDOW` or `WITHIN` clause.
+    pub fn report_late_rows(&self, config: &mut StreamsConfig) {
+        let environment = self.clone();
+        config.on_late_record(Arc::new(move |late| {
+            let message = format!(
+                "Skipping a late row for a window that has closed: the time is {} and the stream \
+                 time is {}",
+                late.timestamp, late.stream_time
+            );
+            // A position in a repartition topic means nothing to the user.
+            let source = late.source.as_ref().filter(|source| {
+                source.topic.as_ref().is_some_and(|topic| !topic.ends_with("-repartition"))
+            });
+            environment.report_dropped(DropReason::Late, message, source.map(location_of));
+        }));
     }
 
     /// Reports a record of a source table that is dropped because its key is null.

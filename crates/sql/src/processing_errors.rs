@@ -34,29 +34,23 @@ pub struct ProcessingError {
     pub query: String,
     /// Error message.
     pub message: String,
-    /// The part of the input that the error affects, or `None` if nothing is known about it.
-    pub location: Option<AffectedInput>,
+    /// The location of the record, if it was read directly from a topic.
+    pub location: Option<RecordLocation>,
+    /// The rows that the query has dropped, if any.
+    pub dropped: Option<DroppedRows>,
     /// The value that could not be deserialized, or `None` for any other error.
     pub raw_value: Option<Bytes>,
 }
 
-/// The part of a query's input that an error affects.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AffectedInput {
-    record: Option<RecordLocation>,
-    dropped: Option<DroppedRows>,
-}
-
 impl ProcessingError {
     /// Creates an error. `dropped` is `None` if the query keeps the row.
-    pub(crate) fn new(
+    pub fn new(
         query: &str,
         message: String,
-        record: Option<RecordLocation>,
+        location: Option<RecordLocation>,
         dropped: Option<DroppedRows>,
     ) -> Self {
-        let location = Some(AffectedInput { record, dropped });
-        Self { query: query.to_owned(), message, location, raw_value: None }
+        Self { query: query.to_owned(), message, location, dropped, raw_value: None }
     }
 
     /// Creates the error for a record that is dropped because it cannot be deserialized.
@@ -69,16 +63,6 @@ impl ProcessingError {
         let dropped = DroppedRows::one(DropReason::Unreadable);
         let error = Self::new(query, message.to_owned(), Some(record), Some(dropped));
         Self { raw_value: Some(value.unwrap_or_default()), ..error }
-    }
-
-    /// Returns the location of the record, if it was read directly from a topic.
-    pub fn record(&self) -> Option<&RecordLocation> {
-        self.location.as_ref()?.record.as_ref()
-    }
-
-    /// Returns the rows that the query has dropped, if any.
-    pub fn dropped(&self) -> Option<DroppedRows> {
-        self.location.as_ref()?.dropped
     }
 }
 

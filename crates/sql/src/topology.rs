@@ -7,7 +7,6 @@ mod aggregate;
 mod client;
 mod flow;
 mod joins;
-mod late_rows;
 mod materialized;
 mod shared_topic;
 mod sink;

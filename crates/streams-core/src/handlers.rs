@@ -21,6 +21,20 @@ pub trait ErrorHandler: Send + Sync {
 /// A shared reference to an exception handler.
 pub type ErrorHandlerRef = Arc<dyn ErrorHandler>;
 
+/// A callback for the records that arrive after one of their windows has closed.
+pub type LateRecordListener = Arc<dyn Fn(&LateRecord) + Send + Sync>;
+
+/// A record that an aggregation has not added to a window, or that may miss matches in a join.
+#[non_exhaustive]
+pub struct LateRecord {
+    /// Origin of the record that was being processed.
+    pub source: Option<RecordMetadata>,
+    /// The record's timestamp.
+    pub timestamp: i64,
+    /// The stream time of the operator.
+    pub stream_time: i64,
+}
+
 /// A record that failed, and why.
 #[non_exhaustive]
 pub struct Failure<'a> {

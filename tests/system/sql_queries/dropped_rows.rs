@@ -173,6 +173,19 @@ async fn both_planners_count_each_reason() {
 }
 
 #[tokio::test]
+async fn join_of_two_streams_counts_rows_whose_window_has_closed() {
+    let sql = SqlNode::start().await;
+    let other = STREAM.replace("STREAM s", "STREAM other").replace("'s'", "'other'");
+    sql.execute(&format!("{STREAM} {other}")).await.expect("creation succeeds");
+    let records = [100, 90, 89, 20].map(|seconds| row("s", Some("a"), seconds));
+    sql.produce(records.into()).await.expect("the write succeeds");
+    let join = "CREATE STREAM joined AS SELECT s.k, other.t FROM s JOIN other \
+                WITHIN 5 SECONDS GRACE PERIOD 5 SECONDS ON s.k = other.k;";
+    let id = sql.start_query(join).await.expect("the query starts");
+    wait_for_samples(&sql, &id, "late=2");
+}
+
+#[tokio::test]
 async fn standard_query_counts_late_rows_and_rows_that_it_cannot_write() {
     let sql = SqlNode::start().await;
     let windows = "CREATE STREAM counts AS SELECT window_end, COUNT(*) AS n \

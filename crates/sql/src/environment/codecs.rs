@@ -78,8 +78,7 @@ impl QueryEnvironment {
                 "The fraction of the number {number} in {subject} was dropped. Declare its column \
                  as DOUBLE or DECIMAL to keep it."
             );
-            let query = query.clone();
-            reporter(ProcessingError { query, message, location: None, raw_value: None });
+            reporter(ProcessingError::new(&query, message, None, None));
         };
         let json = JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped);
         Ok(Arc::new(json.with_truncation_listener(Box::new(report))))

@@ -88,8 +88,7 @@ impl QueryEnvironment {
                      field. Register a schema that has the field, and create the query again.",
                     column.name, sink.format.topic
                 );
-                let query = query.clone();
-                (index, ProcessingError { query, message, location: None, raw_value: None })
+                (index, ProcessingError::new(query, message, None, None))
             })
             .collect();
         if omitted.is_empty() {

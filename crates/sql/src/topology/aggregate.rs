@@ -13,7 +13,6 @@ use ottla_streams_core::serde::SerdeRef;
 use ottla_streams_core::value::Value;
 use ottla_streams_core::windows::{EmitStrategy, Window};
 
-use super::late_rows::counting_additions;
 use super::state::StateSerde;
 use super::used_columns::UsedColumns;
 use super::{StreamOrTable, TopologyBuilder, row_mapper, split_key};
@@ -363,7 +362,6 @@ impl TopologyBuilder<'_> {
                         });
                         let windowed = stream.windowed_by(windows(clause, step.is_final)?);
                         let windowed = windowed.emit_strategy(emit)?;
-                        let adder = counting_additions(adder);
                         windowed.aggregate(initializer, adder, Some(merger), Some(store), None)?
                     }
                 }

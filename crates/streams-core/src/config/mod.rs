@@ -12,7 +12,7 @@ use crate::assignor::TaskAssignorRef;
 use crate::error::{Error, ErrorKind, Result};
 use crate::extractor::{self, TimestampExtractorRef};
 use crate::gate::{GateRef, Gates};
-use crate::handlers::{self, ErrorHandlerRef};
+use crate::handlers::{self, ErrorHandlerRef, LateRecordListener};
 use crate::serde::{self, RecordPart, SerdeChoice, SerdeRef};
 use crate::wrapper::ProcessorWrapperRef;
 
@@ -33,6 +33,7 @@ pub struct StreamsConfig {
     wrappers: BTreeMap<String, ProcessorWrapperRef>,
     assignors: BTreeMap<String, TaskAssignorRef>,
     gates: Option<Gates>,
+    pub(crate) late_record_listener: Option<LateRecordListener>,
 }
 
 /// Values of `topology.optimization`.
@@ -111,6 +112,12 @@ impl StreamsConfig {
     /// Installs gates that check records before tasks write them.
     pub fn guard_topics(&mut self, gates: Gates) {
         self.gates = Some(gates);
+    }
+
+    /// Sets the listener for records that are too late for an aggregation over time or session
+    /// windows, or for a join of two streams.
+    pub fn on_late_record(&mut self, listener: LateRecordListener) {
+        self.late_record_listener = Some(listener);
     }
 
     /// Returns the gate for a topic, if gates are installed.

@@ -38,12 +38,20 @@ pub(crate) use table_store::TableStore;
 pub(crate) use windowed::{Emitter, WindowAggregate};
 
 use crate::error::Result;
+use crate::handlers::LateRecord;
 use crate::task::{Operator, ProcessorContext};
 
 /// Counts a dropped record.
 pub(crate) fn drop_record(context: &mut ProcessorContext<'_>) -> Result<()> {
     context.state.dropped += 1;
     Ok(())
+}
+
+/// Tells the application's listener about a record that is too late for one of its windows.
+fn report_late(context: &ProcessorContext<'_>, timestamp: i64, stream_time: i64) {
+    if let Some(listener) = &context.state.settings.late_record_listener {
+        listener(&LateRecord { source: context.record_metadata(), timestamp, stream_time });
+    }
 }
 
 /// Returns a supplier that creates a new operator for each task.

@@ -1,8 +1,8 @@
 //! Aggregates a stream by key and session window.
 
 use super::aggregate::Fold;
-use super::drop_record;
 use super::windowed::Emitter;
+use super::{drop_record, report_late};
 use crate::error::Result;
 use crate::functions::Combiner;
 use crate::record::{Headers, Record};
@@ -107,6 +107,7 @@ impl Operator for SessionAggregate {
         }
         if window.end < close_time || self.emitter.has_expired(context, window.end)? {
             drop_record(context)?;
+            report_late(context, record.timestamp, self.observed_time.get());
         } else {
             if window != own {
                 for (session, value) in joined {

@@ -6,7 +6,7 @@
 
 use std::sync::{Arc, OnceLock};
 
-use super::drop_record;
+use super::{drop_record, report_late};
 use crate::error::Result;
 use crate::functions::{Combiner, Nullable};
 use crate::record::Record;
@@ -228,6 +228,9 @@ impl Operator for StreamJoin {
         let (before, after) = self.side.match_range();
         let from = (time - before).max(0);
         let to = (time + after).max(0);
+        if to.saturating_add(self.side.windows.grace) < stream_time {
+            report_late(context, time, stream_time);
+        }
         let other = self.other.id(context)?;
         let matches = context.windows(other).fetch_range(key, from, to)?;
         let is_unmatched = matches.is_empty();
@@ -293,6 +296,7 @@ impl Operator for SelfJoin {
         let mut own = if time > stream_time - (before + after + grace) + 1 {
             Some(joined(value, value, time)?)
         } else {
+            report_late(context, time, stream_time);
             None
         };
         for (timestamp, other) in

@@ -1,7 +1,7 @@
 //! Aggregates a stream by key and time window, and implements the emit strategies.
 
 use super::aggregate::Fold;
-use super::drop_record;
+use super::{drop_record, report_late};
 use crate::error::Result;
 use crate::record::Record;
 use crate::store::FlushListener;
@@ -275,12 +275,17 @@ impl Operator for WindowAggregate {
         let before = self.observed_time.get();
         let close_time = self.observed_time.advance(record.timestamp) - self.windows.grace();
         self.emit_expiring(context, &record, before, close_time)?;
+        let mut is_late = false;
         for window in self.windows.windows_for(record.timestamp) {
             if window.end > close_time && !self.emitter.has_expired(context, window.start)? {
                 self.update(context, &record, &key, window)?;
             } else {
                 drop_record(context)?;
+                is_late = true;
             }
+        }
+        if is_late {
+            report_late(context, record.timestamp, self.observed_time.get());
         }
         self.emit_closed(context, &record, close_time)
     }

@@ -11,7 +11,7 @@ use super::observed_times::TaskTimes;
 use super::punctuation::{PunctuationType, Punctuations};
 use super::sink::{Arena, PartitionCount, ProducerRecord};
 use crate::config::StreamsConfig;
-use crate::handlers::ErrorHandlerRef;
+use crate::handlers::{ErrorHandlerRef, LateRecordListener};
 use crate::operators::TimeTracker;
 use crate::record::{Record, RecordContext};
 use crate::store::StoreInstance;
@@ -39,6 +39,7 @@ pub(crate) struct TaskSettings {
     pub partition_count: PartitionCount,
     /// The processor wrapper, if configured.
     pub wrapper: Option<ProcessorWrapperRef>,
+    pub late_record_listener: Option<LateRecordListener>,
 }
 
 pub(crate) struct TaskState {

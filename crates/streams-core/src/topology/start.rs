@@ -56,6 +56,7 @@ impl Topology {
                 || config.get("production.exception.handler").is_some(),
             partition_count: Arc::new(|_| Ok(1)),
             wrapper: config.processor_wrapper()?,
+            late_record_listener: config.late_record_listener.clone(),
         };
         let used = self.used_stores();
         let slot = |store: &&StoreEntry| self.create_store(store, config, settings.cache_size > 0);
