@@ -96,7 +96,7 @@ def start_ottla(binary: str) -> Iterator[Ottla]:
         settings = [f"listeners=PLAINTEXT://{broker}", f"ottla.sql.listener={sql}", f"num.partitions={PARTITIONS}"]
         settings += ["ottla.registry.listener=", "ottla.console.listener="]
         command = [binary, "start", *(argument for setting in settings for argument in ("--override", setting))]
-        with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL) as process:
+        with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
             ottla = Ottla(binary, process, broker, f"http://{sql}")
             try:
                 while process.poll() is None:
