@@ -49,6 +49,10 @@ impl MemoryBudget {
 }
 
 impl Reservation {
+    pub fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+
     /// Sets the reserved amount. Fails if it has grown, and a budget is exceeded. The amount stays
     /// reserved even then, because the caller holds the memory until it has stopped.
     pub fn resize(&self, bytes: usize) -> Result<(), String> {

@@ -138,13 +138,20 @@ impl fmt::Display for SqlType {
             Self::Array(element) => write!(f, "ARRAY<{element}>"),
             Self::Map(key, value) => write!(f, "MAP<{key}, {value}>"),
             Self::Struct(fields) => {
-                let fields: Vec<_> =
-                    fields.iter().map(|(name, field)| format!("`{name}` {field}")).collect();
+                let fields: Vec<_> = fields
+                    .iter()
+                    .map(|(name, field)| format!("{} {field}", quoted(name)))
+                    .collect();
                 write!(f, "STRUCT<{}>", fields.join(", "))
             }
             simple => f.write_str(simple.base_type_name()),
         }
     }
+}
+
+/// Encloses a name in backticks.
+pub fn quoted(name: &str) -> String {
+    format!("`{}`", name.replace('`', "``"))
 }
 
 /// A row's column names and types.
@@ -186,7 +193,7 @@ impl Column {
 
 impl fmt::Display for Column {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "`{}` {}", self.name, self.kind)?;
+        write!(f, "{} {}", quoted(&self.name), self.kind)?;
         match &self.role {
             ColumnRole::Key => f.write_str(" KEY"),
             ColumnRole::Value => Ok(()),
@@ -244,5 +251,8 @@ mod tests {
     fn names_are_found_in_schemas() {
         let schema = "`K` STRING KEY, `S` STRUCT<`A` INTEGER, `B` STRING>, `x``,y` DECIMAL(4, 2)";
         assert_eq!(column_names(schema), ["K", "S", "x`,y"]);
+        let nested = SqlType::Struct(vec![("c`".to_owned(), SqlType::Integer)]);
+        let columns = [Column::value("a`b", nested), Column::value("d", SqlType::Integer)];
+        assert_eq!(column_names(&column_list(&columns)), ["a`b", "d"]);
     }
 }

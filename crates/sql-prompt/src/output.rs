@@ -108,7 +108,9 @@ pub(crate) fn print(text: &str) -> Result<(), ShellError> {
 
 /// Writes a warning to standard error.
 pub(crate) fn warn(message: &str) {
-    report(format_args!("warning: {message}"));
+    for line in message.lines() {
+        report(format_args!("warning: {line}"));
+    }
 }
 
 /// Writes a message to standard error. A server's message can quote the data of a record.

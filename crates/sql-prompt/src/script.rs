@@ -80,7 +80,11 @@ pub(crate) fn script_file(statement: &str) -> Option<&str> {
         let (first, remainder) = rest.split_once(char::is_whitespace)?;
         rest = Some(remainder.trim_start()).filter(|_| first.eq_ignore_ascii_case(word))?;
     }
-    Some(rest.trim_end_matches(';').trim_end().trim_matches('\''))
+    let quoted = rest.strip_prefix('\'').and_then(|rest| rest.split_once('\''));
+    match quoted {
+        Some((file, after)) if skip_comments(after) == ";" => Some(file),
+        _ => Some(rest.trim_end_matches(';').trim_end().trim_matches('\'')),
+    }
 }
 
 impl Position {
@@ -179,6 +183,14 @@ mod tests {
         assert_eq!(texts("SELECT 1 -- one;"), ["SELECT 1 -- one;\n;"]);
         assert_eq!(texts("/* a; */ SELECT 1; -- the end"), ["SELECT 1;"]);
         assert!(texts(" ").is_empty());
+    }
+
+    #[test]
+    fn a_comment_can_follow_the_name_of_a_script() {
+        for text in ["RUN SCRIPT 'a.sql'", "run script 'a.sql' -- it's", "RUN SCRIPT 'a.sql' /**/;"]
+        {
+            assert_eq!(script_file(&texts(text)[0]), Some("a.sql"), "{text}");
+        }
     }
 
     #[test]

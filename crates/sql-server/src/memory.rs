@@ -28,6 +28,13 @@ pub fn query_budget() -> Arc<MemoryBudget> {
     Arc::clone(&BUDGET)
 }
 
+/// Returns the size of each buffer for a query's fetched records or unsent rows. These buffers are
+/// not reserved. They are so small that 100 queries, which is the default limit, with four buffers
+/// each take no more memory than the budget.
+pub(crate) fn buffer_bytes_max() -> usize {
+    (BUDGET.limit() / 400).clamp(1 << 20, 16 << 20)
+}
+
 #[cfg(target_os = "linux")]
 fn physical_bytes() -> Option<u64> {
     let text = std::fs::read_to_string("/proc/meminfo").ok()?;

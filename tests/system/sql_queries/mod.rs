@@ -1,13 +1,19 @@
 //! Results of SQL queries on a real node, with several partitions.
 
 mod backlogs;
+mod crash_warning;
+mod dropped_rows;
 mod generated;
+mod inserts;
+#[cfg(target_os = "linux")]
+mod memory;
 mod notices;
 mod one_time;
 mod output;
 mod pull;
 mod push;
 mod restarts;
+mod scans;
 mod server;
 mod shared_topics;
 mod standard;

@@ -168,6 +168,13 @@ async fn json_fields_become_columns_that_the_declaration_also_reads() {
 }
 
 #[tokio::test]
+async fn array_in_a_field_of_mixed_types_stays_json() {
+    let sql = SqlNode::start().await;
+    topic_with(&sql, "mixed", [r#"{"a":["x, y",null]}"#, r#"{"a":"z"}"#]).await;
+    assert_eq!(answer(&sql, "SELECT a FROM mixed;").await, json!([[r#"["x, y",null]"#], ["z"]]));
+}
+
+#[tokio::test]
 async fn other_data_is_one_column() {
     let sql = SqlNode::start().await;
     let text = "ROWKEY STRING KEY, VALUE STRING";
@@ -264,6 +271,12 @@ async fn columns_come_from_the_registry() {
     let id = register("proto-value", "PROTOBUF", messages).await;
     topic_with(&sql, "proto", [framed(id, &[2, 2, 8, 7])]).await;
     check(&sql, "proto", columns, json!([[null, 7]])).await;
+
+    let messages = "syntax = \"proto3\"; message A { int32 a = 1; } message B { int32 b = 1; }";
+    let id = register("events-value", "PROTOBUF", messages).await;
+    topic_with(&sql, "events", [framed(id, &[2, 2, 8, 7]), framed(id, &[0, 8, 5])]).await;
+    let columns = "ROWKEY STRING KEY, A INTEGER, B INTEGER";
+    check(&sql, "events", columns, json!([[null, null, 7], [null, 5, null]])).await;
 
     let schema = r#"{"type":"object","properties":{"n":{"type":"integer"}}}"#;
     let id = register("json_sr-value", "JSON", schema).await;

@@ -7,8 +7,8 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use super::interrupt::CANCELED;
 use super::memory::TOO_LARGE;
+use super::supervisor::CANCELED;
 use super::{Compiler, Form, Scope, TypedExpr, is_enabled};
 use crate::datum::Datum;
 use crate::rules::{Rules, STANDARD_SETTING};

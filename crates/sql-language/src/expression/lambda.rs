@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::interrupt::check_interrupt;
 use super::memory::MemoryLimit;
+use super::supervisor::check_query;
 use super::{Compiler, Eval, Scope, TypedExpr};
 use crate::datum::Datum;
 use crate::error::{Result, refuse};
@@ -14,7 +14,7 @@ use crate::types::SqlType;
 
 /// Evaluates a lambda with the given arguments. Its result does not count toward the memory limit.
 fn apply(body: &Eval, scope: Scope<'_>, arguments: &[&Datum]) -> CallResult {
-    check_interrupt()?;
+    check_query()?;
     let variables: Vec<_> =
         scope.variables.iter().chain(arguments.iter().copied()).cloned().collect();
     body(Scope { variables: &variables, held_bytes: &scope.held_bytes.clone(), ..scope })

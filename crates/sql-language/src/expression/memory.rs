@@ -6,12 +6,16 @@
 
 use std::sync::Arc;
 
+use super::supervisor::{fail_query, reserve_values};
 use super::{Scope, TypedExpr};
 use crate::datum::{Datum, heap_bytes};
 use crate::types::SqlType;
 
 /// The start of the error for an expression that has exceeded its limit.
 pub(super) const TOO_LARGE: &str = "The computed values are larger than the limit";
+
+/// The size up to which a row's values are not reserved from the server's budget.
+const UNRESERVED_BYTES_MAX: usize = 1 << 20;
 
 /// The maximum size of an expression's values, in bytes.
 #[derive(Clone, Copy)]
@@ -30,6 +34,9 @@ impl MemoryLimit {
                 "{TOO_LARGE} of {} MiB. Check for functions that enlarge a string or an array.",
                 self.0 >> 20
             ));
+        }
+        if total > UNRESERVED_BYTES_MAX {
+            reserve_values(total)?;
         }
         Ok(total)
     }
@@ -56,4 +63,19 @@ impl MemoryLimit {
         };
         TypedExpr { eval: Arc::new(eval), ..inner }
     }
+}
+
+/// Makes an expression fail its client's query, instead of one value, if it exceeds its limit.
+pub fn failing_if_too_large(inner: &TypedExpr) -> TypedExpr {
+    if inner.as_column().is_some() {
+        return inner.clone();
+    }
+    let eval = inner.eval.clone();
+    inner.with_eval(move |scope: Scope<'_>| {
+        eval(scope).inspect_err(|error| {
+            if error.starts_with(TOO_LARGE) {
+                fail_query(error);
+            }
+        })
+    })
 }

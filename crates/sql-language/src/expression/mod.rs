@@ -9,12 +9,12 @@ mod constructors;
 mod dialect;
 mod form;
 mod insert_values;
-mod interrupt;
 mod lambda;
 mod like;
 pub mod memory;
 pub mod operators;
 mod scope;
+mod supervisor;
 mod temporal;
 
 use std::cell::Cell;
@@ -30,10 +30,11 @@ use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
 pub use form::{Call, Form};
-pub use interrupt::{Interrupt, interruptible};
 pub use like::Pattern;
 use memory::MemoryLimit;
+pub use memory::failing_if_too_large;
 pub use scope::{RecordLocation, RecordLocator, RowRef, Scope, UNKNOWN};
+pub use supervisor::Supervisor;
 
 /// An expression as a function of a row.
 pub type Eval = Arc<dyn Fn(Scope<'_>) -> CallResult + Send + Sync>;

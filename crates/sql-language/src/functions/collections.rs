@@ -36,10 +36,22 @@ fn distinct<'a>(values: impl IntoIterator<Item = &'a Datum>) -> Datum {
     Datum::array(values.into_iter().filter(|value| seen.insert((*value).clone())).cloned())
 }
 
+/// Evaluates `value = ANY (array)`, in which NULL is an unknown value.
+fn in_array(arguments: &[Datum]) -> Datum {
+    let value = &arguments[0];
+    let Datum::Array(elements) = &arguments[1] else { return Datum::Null };
+    if !value.is_null() && elements.contains(value) {
+        return Datum::Boolean(true);
+    }
+    let is_unknown = elements.iter().any(|element| value.is_null() || element.is_null());
+    if is_unknown { Datum::Null } else { Datum::Boolean(false) }
+}
+
 fn register_sets(functions: &mut FunctionRegistry) {
     functions.add_lenient("ARRAY_CONTAINS", "ARRAY<T>, T", "BOOLEAN", |a| {
         Ok(Datum::Boolean(array_arg(a, 0).contains(&a[1])))
     });
+    functions.add_lenient("IN_ARRAY", "T, ARRAY<T>", "BOOLEAN", |a| Ok(in_array(a)));
     functions.add_lenient("ARRAY_CONCAT", "ARRAY<T>, ARRAY<T>", "ARRAY<T>", |a| {
         if a[0].is_null() && a[1].is_null() {
             return Ok(Datum::Null);

@@ -1,7 +1,7 @@
 //! A short description of each built-in function, for `DESCRIBE FUNCTION`.
 
 /// Function names and descriptions, sorted by name.
-const DESCRIPTIONS: [(&str, &str); 201] = [
+const DESCRIPTIONS: [(&str, &str); 202] = [
     ("ABS", "Absolute value."),
     ("ACOS", "Arc cosine, in radians."),
     ("ARRAY_AGG", "All values of the group, as an array. Accepts DISTINCT and ORDER BY."),
@@ -132,6 +132,10 @@ const DESCRIPTIONS: [(&str, &str); 201] = [
     (
         "INT_FROM_BYTES",
         "Converts 4 bytes to an INTEGER. The byte order is 'BIG_ENDIAN' or 'LITTLE_ENDIAN'.",
+    ),
+    (
+        "IN_ARRAY",
+        "The same as value = ANY (array). Unlike ARRAY_CONTAINS, it treats NULL as unknown.",
     ),
     ("IS_JSON_STRING", "True if the string is valid JSON."),
     ("JSON_ARRAY_CONTAINS", "True if a JSON array contains the value."),

@@ -46,7 +46,6 @@ pub fn choose_overload(
     arguments: &[Option<SqlType>],
     rules: Rules,
 ) -> Result<(usize, Bindings)> {
-    let is_standard = rules == Rules::Standard;
     let mut candidates = Vec::new();
     for (index, signature) in signatures.iter().enumerate() {
         let Some(params) = signature.expand(arguments.len()) else { continue };
@@ -56,7 +55,7 @@ pub fn choose_overload(
             .zip(arguments)
             .map(|(param, argument)| {
                 let param = &signature.params[*param];
-                let is_narrowed = || is_standard && param.narrows(argument.as_ref());
+                let is_narrowed = || param.narrows(argument.as_ref(), rules);
                 let fit = param.match_argument(argument.as_ref(), &mut bindings);
                 fit.or_else(|| is_narrowed().then_some(ArgumentMatch::Narrowed))
             })
@@ -88,7 +87,7 @@ pub fn choose_overload(
         )));
     };
     candidates.retain(|(rank, ..)| *rank == best);
-    if is_standard {
+    if rules == Rules::Standard {
         // An exact type is better than a double, and a timestamp is better than a date.
         let is_lossy =
             |param: &&ParamType| matches!(param, ParamType::Exact(SqlType::Double | SqlType::Date));

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
+use crate::rules::Rules;
 use crate::types::SqlType;
 
 /// A parameter type, which may be generic.
@@ -179,15 +180,16 @@ impl ParamType {
     }
 
     /// Returns true if the parameter is an integer, and the argument is a wider one, such as a sum.
-    /// A string or a date can also be converted to a time.
-    pub fn narrows(&self, argument: Option<&SqlType>) -> bool {
+    /// A date can also be converted to a timestamp. ksqlDB's rules allow neither, but ksqlDB has no
+    /// interval parameters, so these accept a string under both rules.
+    pub fn narrows(&self, argument: Option<&SqlType>, rules: Rules) -> bool {
         let (Self::Exact(expected), Some(argument)) = (self, argument) else { return false };
-        matches!(
-            (argument, expected),
+        match (argument, expected) {
+            (SqlType::String, SqlType::Interval) => true,
             (SqlType::Bigint | SqlType::Decimal(_, 0), SqlType::Integer | SqlType::Bigint)
-                | (SqlType::String, SqlType::Interval)
-                | (SqlType::Date, SqlType::Timestamp)
-        )
+            | (SqlType::Date, SqlType::Timestamp) => rules == Rules::Standard,
+            _ => false,
+        }
     }
 
     /// Returns how well an argument matches, or `None` if it does not. Null matches every

@@ -111,7 +111,7 @@ pub(super) struct Template<'t> {
 impl<'t> Template<'t> {
     pub fn new(source: &'t str) -> Result<Self, String> {
         let is_numeric =
-            |character: char| "09.,$%+- DFGLMSV".contains(character.to_ascii_uppercase());
+            |character: char| "09.,$%+- DEFGILMNPRSV".contains(character.to_ascii_uppercase());
         if source.contains(['0', '9']) && source.chars().all(is_numeric) {
             return Err(format!(
                 "The template '{source}' is for numbers, but only times are supported. To format a number, cast it to a DECIMAL."

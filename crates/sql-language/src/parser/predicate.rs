@@ -39,17 +39,17 @@ impl Parser<'_> {
         let is_all = self.is_keyword(0, "ALL");
         let tests_membership =
             operator == if is_all { Comparison::NotEqual } else { Comparison::Equal };
-        if is_quantified
-            && tests_membership
-            && self.is_symbol(1, "(")
-            && self.is_keyword(2, "ARRAY")
-            && self.is_symbol(3, "[")
-        {
-            self.position += 4;
-            let items = self.list(Self::expression)?;
-            self.expect_symbol("]")?;
+        let has_array = is_quantified && self.is_symbol(1, "(") && !self.is_parenthesized_query(1);
+        if has_array && tests_membership {
+            self.next();
+            self.expect_symbol("(")?;
+            let array = self.operand(Self::expression)?;
             self.expect_symbol(")")?;
-            return Ok(negated_if(is_all, Expr::In(Box::new(left), items)));
+            let is_member = match array {
+                Expr::Array(items) if !items.is_empty() => Expr::In(Box::new(left), items),
+                array => Expr::call("IN_ARRAY", [left, array]),
+            };
+            return Ok(negated_if(is_all, is_member));
         }
         if !is_quantified || !self.is_parenthesized_query(1) {
             return Ok(Expr::compare(operator, left, self.operand(Self::value_expression)?));

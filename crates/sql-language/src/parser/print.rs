@@ -16,7 +16,7 @@ use crate::stack::ensure_stack;
 
 /// Returns an identifier, quoted with backticks if necessary.
 pub fn quoted(name: &str) -> String {
-    if is_plain_name(name) { name.to_owned() } else { format!("`{}`", name.replace('`', "``")) }
+    if is_plain_name(name) { name.to_owned() } else { crate::types::quoted(name) }
 }
 
 fn list<T: fmt::Display>(items: &[T]) -> String {

@@ -126,9 +126,9 @@ pub(super) async fn terminate(
         let is_match = patterns.iter().any(|pattern| pattern.is_match(topic));
         let is_kept = is_shared || source.is_read_only || read_only.contains(topic);
         let delete = if is_match && !is_kept { " DELETE TOPIC" } else { "" };
-        let name = source.name.replace('`', "``");
+        let name = ottla_sql::types::quoted(&source.name);
         let statement =
-            format!("DROP {} IF EXISTS `{name}`{delete};", source.kind.name().to_uppercase());
+            format!("DROP {} IF EXISTS {name}{delete};", source.kind.name().to_uppercase());
         statements::run(server, &statement, session.clone()).await?;
     }
     Ok(json_response(200, &object([("message", text("Cluster terminated"))])))

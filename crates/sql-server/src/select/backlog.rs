@@ -4,8 +4,7 @@
 use ottla_client::ConsumerRecord;
 use tokio::sync::mpsc;
 
-/// After reading this many bytes of input, a query waits until its client has consumed all rows.
-const UNCONFIRMED_BYTES_MAX: usize = 8 << 20;
+use crate::memory::buffer_bytes_max;
 
 /// Counts the input read since the channel was last empty, to estimate the size of the queued rows.
 #[derive(Default)]
@@ -19,10 +18,10 @@ impl Backlog {
         self.bytes += parts.map(|part| part.len()).sum::<usize>();
     }
 
-    /// Waits until the channel is empty or closed, if the input read since the last wait has
-    /// reached the limit.
+    /// Waits until the channel is empty or closed, if the input read since the last wait fills half
+    /// of a buffer. The next poll can fill the rest.
     pub async fn wait_for_client<T>(&mut self, sender: &mpsc::Sender<T>) {
-        if self.bytes >= UNCONFIRMED_BYTES_MAX {
+        if self.bytes >= buffer_bytes_max() / 2 {
             // The caller notices a closed channel when it sends.
             drop(sender.reserve_many(sender.max_capacity()).await);
             self.bytes = 0;

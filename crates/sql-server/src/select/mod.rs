@@ -27,6 +27,7 @@ use tokio::sync::mpsc;
 
 use crate::error::{ApiError, BAD_REQUEST, QUERY_ENDPOINT};
 use crate::keys;
+use crate::memory::buffer_bytes_max;
 use crate::server::Server;
 use crate::statements::Session;
 use notices::Notices;
@@ -196,6 +197,8 @@ fn consumer_config(server: &Server, config: &StreamsConfig) -> Result<ConsumerCo
     consumer.client.client_id.clone_from(&server.config.client.client_id);
     consumer.group_id = None;
     consumer.group_instance_id = None;
+    let buffer_bytes = i32::try_from(buffer_bytes_max()).unwrap_or(i32::MAX);
+    consumer.fetch_bytes_max = consumer.fetch_bytes_max.min(buffer_bytes);
     consumer.fetch_wait_max = consumer.fetch_wait_max.min(POLL_TIMEOUT);
     Ok(consumer)
 }

@@ -10,11 +10,13 @@ mod tasks;
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use ottla_client::ConsumerRecord;
 use ottla_sql::budget::Reservation;
+use ottla_sql::dropped_rows::{DropReason, DroppedRows};
 use ottla_sql::engine::{ResultRow, RowReceiver};
-use ottla_sql::expression::{Interrupt, interruptible};
+use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
-use ottla_sql::processing_errors::ErrorReporter;
+use ottla_sql::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
@@ -25,6 +27,7 @@ use super::{
     RowStream, push_queries_max,
 };
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
+use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
 pub(super) use inputs::Inputs;
@@ -36,6 +39,8 @@ type Output = Arc<Mutex<VecDeque<ResultRow>>>;
 struct PushExecution {
     server: Arc<Server>,
     inputs: Inputs,
+    /// True to skip records without a key or a value, as ksqlDB's scalable push queries do.
+    skips_nulls: bool,
     tasks: Tasks,
     /// The memory of the tasks' state.
     reservation: Reservation,
@@ -43,7 +48,7 @@ struct PushExecution {
     warnings: WarningCollector,
     reporter: ErrorReporter,
     backlog: Backlog,
-    interrupt: Interrupt,
+    supervisor: Arc<Supervisor>,
     /// Number of rows left before the `LIMIT` is reached.
     rows_left: Option<usize>,
 }
@@ -77,8 +82,7 @@ pub(super) async fn run(
         topology: query.topology.describe().to_string(),
         ..ClientQueryDescription::new(id.clone(), statement)
     };
-    let mut inputs = Inputs::open(server, &query.topics, &query.config).await?;
-    inputs.skips_nulls = query.is_scalable && query.has_key;
+    let inputs = Inputs::open(server, &query.topics, &query.config).await?;
     let counts = inputs.partition_counts();
     let now = server.admin.cluster().now_ms();
     let tasks = run_blocking(move || {
@@ -90,12 +94,14 @@ pub(super) async fn run(
     let (sender, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let client = sender.clone();
     let canceled = registration.cancelled.clone();
+    let is_canceled = move || client.is_closed() || canceled.has_changed().unwrap_or(true);
     let push = PushExecution {
-        interrupt: Arc::new(move || client.is_closed() || canceled.has_changed().unwrap_or(true)),
+        supervisor: Supervisor::new(&query_budget(), is_canceled),
         server: Arc::clone(server),
         inputs,
+        skips_nulls: query.is_scalable && query.has_key,
         tasks,
-        reservation: crate::memory::query_budget().reserve(),
+        reservation: query_budget().reserve(),
         output,
         warnings,
         reporter,
@@ -124,6 +130,9 @@ impl PushExecution {
             // The sender is dropped when the server stops.
             _ = registration.cancelled.changed() => Ok("Query Terminated"),
         };
+        // The supervisor may have noticed the termination first.
+        let is_terminated = registration.cancelled.has_changed().unwrap_or(true);
+        let outcome = if is_terminated { Ok("Query Terminated") } else { outcome };
         // Free the query's state now, because a stalled client may never take the last item.
         drop(self);
         drop(registration);
@@ -149,8 +158,9 @@ impl PushExecution {
             let is_full = || output.lock().len() >= QUEUE_CAPACITY;
             // Functions may take a long time, and schemas may have to be fetched.
             let process = || self.tasks.process(now, &awaited, &is_full);
-            has_more = tokio::task::block_in_place(|| interruptible(&self.interrupt, process))
+            has_more = tokio::task::block_in_place(|| self.supervisor.run(process))
                 .map_err(|error| format!("{error:?}"))?;
+            self.supervisor.check()?;
             self.reservation.resize(self.tasks.state_bytes())?;
             self.send_output(sender).await?;
             tokio::task::yield_now().await;
@@ -169,11 +179,31 @@ impl PushExecution {
         self.inputs
             .update_buffered(|partition| self.tasks.buffered(partition))
             .map_err(|error| error.to_string())?;
-        let records = self.inputs.poll(POLL_TIMEOUT).await.map_err(|error| error.to_string())?;
+        let mut records =
+            self.inputs.poll(POLL_TIMEOUT).await.map_err(|error| error.to_string())?;
+        if self.skips_nulls {
+            records.retain(|record| record.value.is_some() && self.check_key(record));
+        }
         self.inputs.report_gaps(&self.reporter);
         self.backlog.add(&records);
         tokio::task::block_in_place(|| self.tasks.add_records(records))
             .map_err(|error| format!("{error:?}"))
+    }
+
+    /// Returns true if the record has a key, and otherwise reports it as dropped.
+    fn check_key(&self, record: &ConsumerRecord) -> bool {
+        if record.key.is_none() {
+            let location = RecordLocation {
+                topic: Some(record.topic.to_string()),
+                partition: record.partition,
+                offset: record.offset,
+            };
+            let message = "A scalable push query skips records without a key".to_owned();
+            let dropped = DroppedRows::one(DropReason::NullKey);
+            // The reporter adds the query ID.
+            (self.reporter)(ProcessingError::new("", message, Some(location), Some(dropped)));
+        }
+        record.key.is_some()
     }
 
     async fn send_output(&mut self, sender: &mpsc::Sender<ResultItem>) -> Result<(), String> {

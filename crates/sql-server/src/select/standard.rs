@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use ottla_client::TopicPartition;
 use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
+use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use ottla_streams::task::InputRecord;
@@ -26,6 +27,7 @@ use super::{
     ClientQueryDescription, QueryResult, Registration, ResultItem, RowStream, push_queries_max,
 };
 use crate::error::ApiError;
+use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
 use high_watermarks::HighWatermarks;
@@ -71,7 +73,7 @@ pub(super) async fn run(
     let warnings = WarningCollector::default();
     let reporter = warnings.reporter(&id, engine.reporter.take());
     engine.reporter = Some(Arc::clone(&reporter));
-    engine.memory_budget = crate::memory::query_budget();
+    engine.memory_budget = query_budget();
     let sources = query.sources().map(str::to_owned).collect();
     let plan = move || engine.standard_query(&query).map_err(|error| error.message);
     let Some(mut query) = run_blocking(plan).await? else { return Ok(None) };
@@ -92,7 +94,8 @@ pub(super) async fn run(
     let (items, receiver) = mpsc::channel(QUEUE_CAPACITY);
     let client = Client { items, canceled: registration.cancelled.clone(), warnings };
     let watched = client.clone();
-    query.set_interrupt(Arc::new(move || watched.is_canceled() || watched.items.is_closed()));
+    let is_canceled = move || watched.is_canceled() || watched.items.is_closed();
+    query.set_supervisor(Supervisor::new(&query_budget(), is_canceled));
     let execution = execute(Arc::clone(server), query, reader, reporter, client.clone());
     tokio::spawn(async move {
         // The query has its own task, so that a panic cannot look like the end of the result.

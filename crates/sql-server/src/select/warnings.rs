@@ -120,12 +120,12 @@ impl From<&ProcessingError> for Warning {
         if let Some(field) = reported_unknown_field(&error.message) {
             return Self { unknown_fields: [field.to_owned()].into(), ..Self::default() };
         }
-        let first = match error.record() {
+        let first = match &error.location {
             Some(location) => format!("{}: {}", position(location), error.message),
             None => error.message.clone(),
         };
         let mut warning = Self { first, ..Self::default() };
-        match error.dropped() {
+        match error.dropped {
             _ if error.raw_value.is_some() => warning.unreadable_records = 1,
             Some(dropped) if dropped.reason == DropReason::Late => {
                 warning.late_rows = dropped.count

@@ -112,19 +112,45 @@ pub(super) async fn run(
     let records = tokio::task::spawn_blocking(make)
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
+    produce(server, records?).await
+}
+
+/// Produces records, each of which comes with its statement. After a failure, this function waits
+/// for the records in flight, so that the error can say how many were written.
+async fn produce(
+    server: &Server,
+    records: Vec<(InsertedRecord, Arc<str>)>,
+) -> Result<(), ApiError> {
+    let (records, texts): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+    let mut records = records.into_iter();
     let mut in_flight = InFlight::default();
-    let mut texts = VecDeque::new();
-    let mut records = records?.into_iter();
+    let mut finished = 0;
+    let mut written = 0;
+    let mut failure = None;
     loop {
-        if in_flight.remaining_capacity() > 0
-            && let Some((record, text)) = records.next()
+        if failure.is_none()
+            && in_flight.remaining_capacity() > 0
+            && let Some(record) = records.next()
         {
             in_flight.add(server, Ok(record)).await;
-            texts.push_back(text);
             continue;
         }
-        let Some(outcome) = in_flight.next().await else { return Ok(()) };
-        let text = texts.pop_front().unwrap_or_default();
-        outcome.map_err(|error| ApiError::for_statement(error.message, &text))?;
+        match in_flight.next().await {
+            Some(Ok(())) => written += 1,
+            Some(Err(error)) => failure = failure.or(Some((finished, error.message))),
+            None => break,
+        }
+        finished += 1;
     }
+    let Some((index, mut message)) = failure else { return Ok(()) };
+    if texts.len() > 1 {
+        message = format!(
+            "{message}\nRow {} of {} was the first to fail. All rows before it and {} after it \
+             were written.",
+            index + 1,
+            texts.len(),
+            written - index
+        );
+    }
+    Err(ApiError::for_statement(message, &texts[index]))
 }

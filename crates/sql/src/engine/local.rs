@@ -16,8 +16,8 @@ use crate::batch::{Batch, ROWS_MAX};
 use crate::environment::ResetPolicies;
 use crate::error::{Error, Result, refuse};
 use crate::executor::collect::Collector;
-use crate::executor::{LocalQuery, PhysicalPlan, ScanRange, query_budget};
-use crate::expression::{Interrupt, interruptible, is_enabled};
+use crate::executor::{LocalQuery, PhysicalPlan, ScanRange, check_supervisor, query_budget};
+use crate::expression::{Supervisor, is_enabled};
 use crate::parser::syntax::{Query, SourceKind};
 use crate::processing_errors::ErrorReporter;
 use crate::rules::STANDARD_SETTING;
@@ -125,6 +125,7 @@ impl Engine {
         standard::plan_query(query, &planner, QueryMode::OneTime).map_err(|error| match clause {
             // ksqlDB's wording is kept for a statement that needs nothing else.
             None if is_ksqldb_syntax
+                && !standard::has_aggregate(query, &planner)
                 && !standard::uses_standard_construct(query, &planner, QueryMode::OneTime) =>
             {
                 refusal
@@ -176,9 +177,9 @@ impl StandardClientQuery {
         self.local.set_partitions(topic, count);
     }
 
-    /// Makes the running call fail as soon as `interrupt` returns true.
-    pub fn set_interrupt(&mut self, interrupt: Interrupt) {
-        self.local.set_interrupt(interrupt);
+    /// Sets the supervisor, which can make the running call fail.
+    pub fn set_supervisor(&mut self, supervisor: Arc<Supervisor>) {
+        self.local.set_supervisor(supervisor);
     }
 
     /// Returns true if a push query waits for its other topics, so that this topic should be paused.
@@ -253,9 +254,10 @@ impl StandardClientQuery {
         if self.has_reached_limit() {
             return Ok(T::default());
         }
-        let interrupt = Arc::clone(self.local.interrupt());
+        let supervisor = Arc::clone(self.local.supervisor());
         let mut is_stopped = false;
         let mut collect = |batch| {
+            check_supervisor(&supervisor)?;
             self.collector.add(&batch, output)?;
             is_stopped = self.collector.has_reached_limit();
             if is_stopped {
@@ -267,7 +269,8 @@ impl StandardClientQuery {
             }
             Ok(())
         };
-        let outcome = interruptible(&interrupt, || call(&mut self.local, &mut collect));
+        let outcome = supervisor.run(|| call(&mut self.local, &mut collect));
+        check_supervisor(&supervisor)?;
         if is_stopped { Ok(T::default()) } else { outcome }
     }
 }

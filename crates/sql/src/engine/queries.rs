@@ -205,7 +205,7 @@ impl Engine {
         };
         conditions.insert(having, condition);
         builder.environment.install_gates(&topology, &mut config).map_err(to_error)?;
-        builder.report_late_rows(&planned.rows, &mut config);
+        builder.environment.report_late_rows(&mut config);
         let numbers = builder.numbers.take().planned;
         let topic = |name: &String| {
             self.catalog.sources.get(name).map(|source| source.format.topic.clone())

@@ -93,7 +93,7 @@ impl Engine {
         // The query does not write to a topic, so no topic limits apply.
         builder.environment.limits = None;
         builder.deliver(&planned, receiver).map_err(to_error)?;
-        builder.report_late_rows(&planned.rows, &mut config);
+        builder.environment.report_late_rows(&mut config);
         let topology = streams.build().map_err(to_error)?;
         let resets = ResetPolicies::new(&self.settings)?;
         let sources = self.query_sources(query);

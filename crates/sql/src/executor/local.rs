@@ -18,7 +18,7 @@ use crate::budget::{MemoryBudget, Reservation};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::environment::QueryEnvironment;
-use crate::expression::{Interrupt, Settings};
+use crate::expression::{Settings, Supervisor};
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
 use crate::standard::plan::{Plan, QueryMode};
@@ -58,7 +58,7 @@ struct Storage {
     /// The result's key column, if the result is a push query's table with exactly one.
     only_key: Option<usize>,
     has_future_watermark: bool,
-    interrupt: Interrupt,
+    supervisor: Arc<Supervisor>,
     reporting: Option<(String, ErrorReporter)>,
 }
 
@@ -97,20 +97,20 @@ impl LocalQuery {
             own_memory: budget.reserve(),
             only_key: only_key(logical),
             has_future_watermark: false,
-            interrupt: Arc::new(|| false),
+            supervisor: Supervisor::new(&MemoryBudget::unlimited(), || false),
             reporting: environment.reporting.clone(),
         };
         let dataflow = Dataflow::new(Arc::clone(&plan), Stage::Main);
         Ok(Self { plan, inputs, awaited_topics, dataflow, storage })
     }
 
-    /// Makes the query fail after its current batch once `interrupt` returns true.
-    pub fn set_interrupt(&mut self, interrupt: Interrupt) {
-        self.storage.interrupt = interrupt;
+    /// Sets the supervisor, which can make the query fail after its current batch.
+    pub fn set_supervisor(&mut self, supervisor: Arc<Supervisor>) {
+        self.storage.supervisor = supervisor;
     }
 
-    pub fn interrupt(&self) -> &Interrupt {
-        &self.storage.interrupt
+    pub fn supervisor(&self) -> &Arc<Supervisor> {
+        &self.storage.supervisor
     }
 
     /// Returns the source topics. A topic that is read as both kinds counts as a table.
@@ -248,6 +248,11 @@ pub(super) fn reserve(reservation: &Reservation, bytes: usize) -> Result<()> {
     reservation.resize(bytes).map_err(|message| Error::new(ErrorKind::Streams, message))
 }
 
+/// Fails if the query must stop.
+pub(crate) fn check_supervisor(supervisor: &Supervisor) -> Result<()> {
+    supervisor.check().map_err(|message| Error::new(ErrorKind::Streams, message))
+}
+
 struct LocalHost<'a, 'o> {
     storage: &'a mut Storage,
     /// The source records that are being processed.
@@ -291,9 +296,7 @@ impl Host for LocalHost<'_, '_> {
 
     fn check_limits(&self, step: StepId, bytes: usize) -> Result<()> {
         let storage = &*self.storage;
-        if (storage.interrupt)() {
-            return Err(Error::new(ErrorKind::Streams, "The query was canceled."));
-        }
+        check_supervisor(&storage.supervisor)?;
         reserve(&storage.operator_memory[step], bytes)?;
         reserve(&storage.own_memory, storage.state.memory_bytes() + storage.waiting_bytes)
     }

@@ -38,7 +38,7 @@ use std::str::FromStr;
 
 pub use distribution::ResultPartitioner;
 pub use local::LocalQuery;
-pub(crate) use local::query_budget;
+pub(crate) use local::{check_supervisor, query_budget};
 pub(crate) use lowering::LoweredQuery;
 pub(crate) use physical::PhysicalPlan;
 pub use scan_range::ScanRange;

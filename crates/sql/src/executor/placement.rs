@@ -15,9 +15,10 @@ use super::operators::{
 use super::physical::{Action, Content, PhysicalPlan, Stage, StepId};
 use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
 use crate::error::{Result, refuse};
-use crate::expression::Settings;
+use crate::expression::{Settings, failing_if_too_large};
 use crate::parser::syntax::{JoinType, SourceKind};
 use crate::plan::TABLE_FIRST;
+use crate::planner::TableFunctionCall;
 use crate::standard::plan::{
     Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryMode, Rank, Scalar, Scan,
     TimeBounds, Windows,
@@ -134,12 +135,7 @@ impl<'a> Placement<'a> {
             Operation::Project(expressions) => {
                 self.project(node, expressions, id + 1 == self.plan.nodes.len())
             }
-            Operation::TableFunctions(calls) => {
-                let (_, input) = self.input(node, 0);
-                let action = Action::Run(stateless::table_functions(calls, &node.columns));
-                let placed = self.add_node(node, action, &[input.step]);
-                Placed { partitioning: input.partitioning, ..placed }
-            }
+            Operation::TableFunctions(calls) => self.table_functions(node, calls),
             Operation::Union => self.union(node),
             Operation::Aggregate(aggregate) => self.aggregate(node, aggregate),
             Operation::Join(join) => self.join(node, join),
@@ -161,6 +157,20 @@ impl<'a> Placement<'a> {
                 analytic::analytic(spec, input, node)
             }),
         }
+    }
+
+    fn table_functions(&mut self, node: &Node, calls: &[TableFunctionCall]) -> Placed {
+        let mut calls = calls.to_vec();
+        if self.plan.mode == QueryMode::OneTime {
+            // An array that is too large would be NULL, and its rows would be missing.
+            for argument in calls.iter_mut().flat_map(|call| &mut call.arguments) {
+                *argument = failing_if_too_large(argument);
+            }
+        }
+        let (_, input) = self.input(node, 0);
+        let action = Action::Run(stateless::table_functions(&calls, &node.columns));
+        let placed = self.add_node(node, action, &[input.step]);
+        Placed { partitioning: input.partitioning, ..placed }
     }
 
     fn scan(&mut self, node: &Node, scan: &Scan) -> Placed {

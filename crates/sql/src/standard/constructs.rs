@@ -24,7 +24,6 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
         .map(|input| planner.catalog.sources.get(&input.name).map(|source| &**source));
     let sources: Option<Vec<&Source>> = sources.collect();
     let is_accepted = || plan_query(query, planner, mode).is_ok_and(|plan| !repeats_key(&plan));
-    let has_aggregate = calls(query, |name| planner.functions.is_aggregate(name));
     let is_join = !query.joins.is_empty();
     let is_grouped = query.group_by.is_some();
     let Some(sources) = sources else { return false };
@@ -49,8 +48,13 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
             || reads_only_keys
             || has_standard_aggregate
             || has_position
-            || is_grouped && !has_aggregate)
+            || is_grouped && !has_aggregate(query, planner))
             && is_accepted()
+}
+
+/// Returns true if a query calls an aggregate function.
+pub(crate) fn has_aggregate(query: &Query, planner: &Planner<'_>) -> bool {
+    calls(query, |name| planner.functions.is_aggregate(name))
 }
 
 /// Returns true if a persistent query selects a key column twice, which ksqlDB reports as a mistake.

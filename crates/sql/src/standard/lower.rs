@@ -273,9 +273,10 @@ impl PlanBuilder<'_> {
         Ok(self.add(id, operation, vec![left.node, right.node], layout))
     }
 
-    /// Turns a stream into the table of its distinct rows.
+    /// Turns a stream into the table of its distinct rows. Rows without columns stay as they are,
+    /// because an aggregate without groups has a row even if its input has none.
     fn distinct_if_stream(&mut self, input: NodeId) -> NodeId {
-        if self.nodes[input].kind == SourceKind::Table {
+        if self.nodes[input].kind == SourceKind::Table || self.nodes[input].columns.is_empty() {
             return input;
         }
         let columns = self.nodes[input].columns.clone();

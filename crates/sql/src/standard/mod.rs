@@ -34,6 +34,7 @@ mod time;
 mod time_bounds;
 mod windows;
 
+pub(crate) use constructs::has_aggregate;
 pub use constructs::uses_standard_construct;
 pub use plan::*;
 

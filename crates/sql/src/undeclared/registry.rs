@@ -10,7 +10,7 @@ use ottla_registry::schema::protobuf::ProtobufSchema;
 
 use super::ValueLayout;
 use super::names::{KEY_COLUMN, VALUE_COLUMN, columns_for_schema};
-use super::sample::Payloads;
+use super::sample::{Payloads, SchemaUse};
 use crate::error::{Error, Result};
 use crate::formats::registered::{check_distinct, infer, uppercase_fields};
 use crate::formats::{FULL_SCHEMA_NAME, Format, FormatKind, support};
@@ -90,17 +90,23 @@ fn find_candidates(
             SchemaId::Id(id) => schemas.by_id(id.cast_unsigned()),
             SchemaId::Guid(guid) => schemas.try_by_guid(guid).map_err(outage)?,
         };
-        used.extend(found.map(|schema| Candidate::new(schema, usage.message_indexes.as_deref())));
+        used.extend(found.iter().flat_map(|schema| Candidate::for_each_message(schema, usage)));
     }
     let Some(most_frequent) = used.first() else {
         let latest = latest.filter(|_| payloads.count == 0);
-        return Ok(Vec::from_iter(latest.map(|schema| Candidate::new(schema, None))));
+        return Ok(Vec::from_iter(latest.map(|schema| Candidate { schema, message: None })));
     };
     let kind = most_frequent.schema.kind;
-    if let Some(schema) = latest.filter(|latest| latest.kind == kind) {
-        return Ok(vec![Candidate { schema, message: most_frequent.message.clone() }]);
-    }
     used.retain(|candidate| candidate.schema.kind == kind);
+    if let Some(latest) = latest.filter(|latest| latest.kind == kind) {
+        for candidate in &mut used {
+            let upgraded = Candidate { schema: latest.clone(), message: candidate.message.clone() };
+            // The latest schema may no longer have a Protobuf message.
+            if upgraded.message.is_none() || upgraded.root_type().is_ok() {
+                *candidate = upgraded;
+            }
+        }
+    }
     Ok(used)
 }
 
@@ -122,13 +128,21 @@ fn with_folded_fields(kind: SqlType) -> SqlType {
 }
 
 impl Candidate {
-    fn new(schema: RegisteredSchema, message_indexes: Option<&[usize]>) -> Self {
-        let indexes = message_indexes.filter(|_| schema.kind == SchemaType::Protobuf);
-        let message = indexes.and_then(|indexes| {
-            let parsed = ProtobufSchema::parse(&schema.text, &schema.dependencies).ok()?;
-            Some(parsed.message_at(indexes)?.full_name().to_owned())
-        });
-        Self { schema, message }
+    /// Returns a candidate for each Protobuf message that is used, or else one for the schema.
+    fn for_each_message(schema: &RegisteredSchema, usage: &SchemaUse) -> Vec<Self> {
+        let candidate = |message| Self { schema: schema.clone(), message };
+        let mut candidates = Vec::new();
+        if schema.kind == SchemaType::Protobuf
+            && let Ok(parsed) = ProtobufSchema::parse(&schema.text, &schema.dependencies)
+        {
+            let messages = usage.messages.iter().filter_map(|indexes| parsed.message_at(indexes));
+            candidates
+                .extend(messages.map(|message| candidate(Some(message.full_name().to_owned()))));
+        }
+        if candidates.is_empty() {
+            candidates.push(candidate(None));
+        }
+        candidates
     }
 
     fn format_kind(&self) -> FormatKind {

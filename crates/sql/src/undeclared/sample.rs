@@ -1,7 +1,7 @@
 //! Summarizes sampled records. The records themselves are not kept, so the size of a sample has a
 //! fixed limit.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_registry::decoding::Budget;
 use ottla_registry::framing::{Framed, KEY_HEADER, SchemaId, VALUE_HEADER};
@@ -13,6 +13,8 @@ use crate::types::{Columns, SqlType};
 
 /// Maximum number of distinct schema IDs that are counted.
 const SCHEMA_IDS_MAX: usize = 64;
+/// Maximum number of distinct Protobuf messages that are kept for each schema.
+const MESSAGES_MAX: usize = 64;
 
 /// What some of a topic's records have in common.
 #[derive(Default)]
@@ -37,10 +39,11 @@ pub(super) struct Payloads {
 }
 
 /// How the sampled payloads use one schema.
+#[derive(Default)]
 pub(super) struct SchemaUse {
     count: usize,
-    /// The message of the first payload. It is meaningful only if the schema is Protobuf.
-    pub message_indexes: Option<Vec<usize>>,
+    /// The payloads' message indexes. They are meaningful only if the schema is Protobuf.
+    pub messages: BTreeSet<Vec<usize>>,
 }
 
 impl Sample {
@@ -89,11 +92,12 @@ impl Payloads {
         let framed = Framed::read(id_header, bytes).filter(|framed| framed.id != SchemaId::Id(0));
         let Some(framed) = framed else { return };
         self.framed_count += 1;
-        if let Some(known) = self.schemas.get_mut(&framed.id) {
-            known.count += 1;
-        } else if self.schemas.len() < SCHEMA_IDS_MAX {
-            let message_indexes = framed.message().map(|(indexes, _)| indexes);
-            self.schemas.insert(framed.id, SchemaUse { count: 1, message_indexes });
+        if self.schemas.len() < SCHEMA_IDS_MAX || self.schemas.contains_key(&framed.id) {
+            let usage = self.schemas.entry(framed.id).or_default();
+            usage.count += 1;
+            if usage.messages.len() < MESSAGES_MAX {
+                usage.messages.extend(framed.message().map(|(indexes, _)| indexes));
+            }
         }
     }
 

@@ -5,8 +5,10 @@ use std::error::Error;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
+use ottla_sql::budget::MemoryBudget;
 use ottla_sql::datum::Row;
 use ottla_sql::engine::{InsertedRecord, ResultRow};
+use ottla_sql::expression::Supervisor;
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::schemas::MemorySchemas;
@@ -86,7 +88,8 @@ impl Database {
         self.processing_log.try_iter().for_each(drop);
         let mut query = self.engine.standard_query(select)?.ok_or("not a one-time query")?;
         let deadline = Instant::now() + QUERY_TIMEOUT;
-        query.set_interrupt(Arc::new(move || Instant::now() > deadline));
+        let is_overdue = move || Instant::now() > deadline;
+        query.set_supervisor(Supervisor::new(&MemoryBudget::unlimited(), is_overdue));
         let column_count = query.columns.len();
         let topics: Vec<_> = query.topics.iter().map(|topic| topic.name.clone()).collect();
         for topic in &topics {

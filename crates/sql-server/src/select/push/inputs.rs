@@ -33,8 +33,6 @@ pub(in crate::select) struct Inputs {
     topic_ids: BTreeMap<Arc<str>, Uuid>,
     /// True while the priority tables are loading and all other partitions are paused.
     is_loading: bool,
-    /// True to skip records without a key or a value.
-    pub skips_nulls: bool,
     /// Number of unprocessed records at which a partition is paused.
     buffered_max: usize,
     /// How long a task waits for a partition that has no lag (`max.task.idle.ms`), or `None` to
@@ -73,7 +71,6 @@ impl Inputs {
             counts: PartitionCounts::new(),
             topic_ids: BTreeMap::new(),
             is_loading: false,
-            skips_nulls: false,
             buffered_max: usize::try_from(buffered_max).unwrap_or(0).max(1),
             idle: idle_ms.map(|ms| Duration::from_millis(if is_join { ms } else { 0 })),
         };
@@ -241,8 +238,7 @@ impl Inputs {
                 return false;
             };
             input.empty_since = None;
-            let has_null = record.key.is_none() || record.value.is_none();
-            !(self.skips_nulls && has_null)
+            true
         });
         for (partition, input) in &mut self.partitions {
             if let Some(end) = input.backlog_end
@@ -262,6 +258,7 @@ impl Inputs {
                 query: String::new(),
                 message: gap.to_string(),
                 location: None,
+                dropped: None,
                 raw_value: Some(Bytes::new()),
             });
         }

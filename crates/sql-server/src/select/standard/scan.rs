@@ -37,8 +37,6 @@ use crate::server::Server;
 /// the end of a topic.
 const WAIT: Duration = Duration::from_millis(10);
 const POLL_RECORDS: usize = 8192;
-/// Limits the fetched records per broker, which do not count toward the query's memory limit.
-const FETCH_BYTES_MAX: i32 = 16 << 20;
 /// How long a scan must be stalled before it checks whether its topic still exists.
 const DELETION_CHECK_DELAY: Duration = Duration::from_secs(1);
 /// How often a partition's end can move before the scan fails.
@@ -101,7 +99,6 @@ impl Scan {
             offset_reset: OffsetReset::Earliest,
             poll_records_max: POLL_RECORDS,
             fetch_wait_max: WAIT,
-            fetch_bytes_max: config.fetch_bytes_max.min(FETCH_BYTES_MAX),
             ..config
         })?;
         let mut partitions = Vec::new();
@@ -250,7 +247,7 @@ impl Scan {
         if self.stalled_for >= DELETION_CHECK_DELAY
             && self.consumer.cluster().metadata().topic(&self.current.name).is_none()
         {
-            return Err(self.failure("the topic was deleted"));
+            return Err(self.failure("the topic was deleted, so the result is incomplete"));
         }
         match self.current.unfinished().next() {
             Some(partition) if self.stalled_for >= self.stall_timeout => Err(self.failure(format!(

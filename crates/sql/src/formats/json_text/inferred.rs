@@ -185,6 +185,10 @@ impl<'a> Document<'a> {
                 let elements = elements.iter().map(|element| self.read_value(element, target));
                 Some(Datum::Array(elements.collect::<Result<_, _>>()?))
             }
+            // A declared column would drop the quotes of the elements, as ksqlDB does.
+            (Target::Scalar(SqlType::String), Json::Array(_)) => {
+                Some(Datum::string(format!("{value:#}")))
+            }
             (Target::Scalar(kind @ SqlType::String), _) => Some(self.scalars.read(value, kind)?),
             (Target::Scalar(kind), _) => self.scalars.scalar(value, kind),
             _ => None,

@@ -216,7 +216,8 @@ impl Binder<'_> {
             }
             let Some(side) = sides.iter_mut().rfind(|side| self.can_evaluate(part, **side)) else {
                 let construct = "A subquery that reads both sides of an outer join";
-                return unsupported(location, construct, "Move the condition to WHERE.");
+                let hint = "Select the matching pairs in a subquery, and join one side to it.";
+                return unsupported(location, construct, hint);
             };
             let mut value = part.clone();
             *side = self.attach_subqueries(*side, [&mut value])?;

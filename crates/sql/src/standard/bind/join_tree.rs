@@ -3,7 +3,7 @@
 //! Names are resolved in the order of the text. Adjacent inner joins form one node with all their
 //! conditions and those of `WHERE`, so that `join_order` can choose how to pair its inputs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::scope::{Field, Scope};
 use super::{Binder, Computed, Level, Selection};
@@ -99,7 +99,33 @@ impl Binder<'_> {
         let mut terms = conjuncts(condition);
         let implied: Vec<_> = terms.iter().flat_map(implied_terms).collect();
         terms.splice(0..0, implied);
+        terms.extend(self.equalities_through_outer(&terms));
         Ok(terms)
+    }
+
+    /// Returns `b.k = c.k` for `b.k = a.k AND c.k = a.k`, where `a` belongs to an outer query.
+    /// Without it, `b` and `c` would form a cross product.
+    fn equalities_through_outer(&self, terms: &[Expr]) -> Vec<Expr> {
+        let mut first_equal = BTreeMap::new();
+        let mut equalities = Vec::new();
+        for term in terms {
+            let Expr::Compare(Comparison::Equal, left, right) = term else { continue };
+            let ((Expr::Resolved(column), Expr::Outer(outer))
+            | (Expr::Outer(outer), Expr::Resolved(column))) = (&**left, &**right)
+            else {
+                continue;
+            };
+            // Equality is not transitive if a conversion rounds.
+            if self.graph.columns[*column].kind != self.graph.columns[*outer].kind {
+                continue;
+            }
+            let first = *first_equal.entry(*outer).or_insert(*column);
+            if first != *column {
+                let [left, right] = [first, *column].map(Expr::Resolved);
+                equalities.push(Expr::compare(Comparison::Equal, left, right));
+            }
+        }
+        equalities
     }
 
     fn join_chain(&mut self, first: &FromSource, joins: &[JoinClause]) -> Result<Named> {

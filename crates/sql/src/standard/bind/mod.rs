@@ -4,6 +4,7 @@ mod aggregate;
 mod analytic;
 mod decorrelate;
 mod from;
+mod inherited_order;
 mod items;
 mod join;
 mod join_order;

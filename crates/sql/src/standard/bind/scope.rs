@@ -189,6 +189,11 @@ impl Binder<'_> {
                     AggregateExpr::new(name, arguments.collect::<Result<_>>()?, scope.location);
                 Ok(Some(Expr::Aggregate(Box::new(call))))
             }
+            Expr::Over(over) if over.window.is_some() && scope.clause != "SELECT" => unsupported(
+                over.call.location,
+                &format!("A named window in {}", scope.clause),
+                "Select the call with an alias, and use the alias.",
+            ),
             Expr::Over(over) if let Some(window) = &over.window => Err(error_at(
                 over.call.location,
                 format!("The WINDOW clause does not define {window}."),
@@ -204,7 +209,7 @@ impl Binder<'_> {
                     &format!("{name} without OVER"),
                     "Add OVER (ORDER BY ...).",
                 ),
-                "ROLLUP" | "CUBE" => {
+                "ROLLUP" | "CUBE" | "GROUPING" => {
                     unsupported(scope.location, name, "Write one query for each grouping.")
                 }
                 _ => Err(error_at(scope.location, functions.unknown_function_error(name))),

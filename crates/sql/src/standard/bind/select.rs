@@ -1,6 +1,7 @@
 //! Binds the clauses of one `SELECT`, in the order in which SQL evaluates them.
 
 use super::aggregate::window_clause;
+use super::inherited_order::inherit_order;
 use super::items::Item;
 use super::scope::{Field, Scope, check_scalar};
 use super::{Binder, Computed, Level, Selection};
@@ -47,6 +48,9 @@ impl Binder<'_> {
         let has_one_group =
             having.is_some() && query.window.is_none() && !self.graph.is_continuous();
         let is_grouped = has_aggregate || query.group_by.is_some() || has_one_group;
+        for output in outputs.iter_mut().chain(&mut having) {
+            inherit_order(output, &input_order, is_grouped, location)?;
+        }
         if is_grouped {
             relation = self.aggregate(
                 relation,
