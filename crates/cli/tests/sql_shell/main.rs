@@ -1,4 +1,4 @@
-//! What `ottla sql` writes to standard output and standard error, and its exit status.
+//! The output, messages and exit status of `ottla sql`.
 #![cfg(unix)]
 
 mod server;

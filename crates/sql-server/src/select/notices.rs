@@ -19,7 +19,7 @@ use crate::statements::Session;
 /// Messages of one line each.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Notices {
-    /// What was inferred about each undeclared topic.
+    /// A description of the inferred columns of each undeclared topic.
     inferences: Vec<String>,
     /// The ways in which the result may differ from what its author expects.
     cautions: Vec<String>,

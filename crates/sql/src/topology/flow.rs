@@ -37,14 +37,14 @@ pub(super) struct Steps {
     pub conditions: Vec<TypedExpr>,
     /// Expressions for a new key.
     pub keys: Option<Vec<TypedExpr>>,
-    /// What the next step requires of the keys, and where the other rows are reported.
+    /// The next step's requirement for keys, and the reporter for the rows that fail it.
     key_check: Option<(KeyUse, QueryEnvironment)>,
     pub projection: Option<Projection>,
     /// Timestamp extractor for the result.
     pub clock: Option<TimestampReader>,
 }
 
-/// What a record's key is needed for.
+/// The purpose for which a record's key is needed.
 #[derive(Clone, Copy)]
 enum KeyUse {
     /// The key identifies a group, so none of its columns may be null.

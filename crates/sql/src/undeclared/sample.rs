@@ -16,7 +16,7 @@ const SCHEMA_IDS_MAX: usize = 64;
 /// Maximum number of distinct Protobuf messages that are kept for each schema.
 const MESSAGES_MAX: usize = 64;
 
-/// What some of a topic's records have in common.
+/// The common structure of some of a topic's records.
 #[derive(Default)]
 pub struct Sample {
     pub(super) keys: Payloads,

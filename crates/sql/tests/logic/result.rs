@@ -6,7 +6,7 @@ use ottla_sql::datum::{Datum, Row};
 
 use crate::script::{ExpectedRows, Sort};
 
-/// What happens to a number with a fraction in a column of the type `I`.
+/// The treatment of a number with a fraction in a column of the type `I`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Fractions {
     /// The number keeps its fraction, so it differs from every integer.

@@ -224,7 +224,7 @@ pub struct WindowFrame {
     pub end: FrameBound,
 }
 
-/// What the distances in a frame measure.
+/// The unit of the distances in a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameUnit {
     Rows,

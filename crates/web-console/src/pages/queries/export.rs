@@ -59,7 +59,7 @@ pub(super) struct Settings {
     variables: HashMap<String, String>,
 }
 
-/// What a statement means for an export.
+/// The role of a statement in an export.
 #[derive(PartialEq, Eq)]
 enum Role {
     Setting,
