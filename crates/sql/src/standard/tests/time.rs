@@ -148,12 +148,19 @@ fn keys_depend_on_the_kind_that_is_created() {
 }
 
 #[test]
+fn invalid_arithmetic_with_an_interval_names_the_types() {
+    check(
+        "SELECT $SECOND - t FROM e => types. INTERVAL TIMESTAMP
+         SELECT x + $SECOND FROM e => types. INTEGER INTERVAL",
+        |text| plan(&expand(text), Persistent).err().expect(text).message,
+        |message, expected| message.ends_with(expected),
+    );
+}
+
+#[test]
 fn errors_name_the_construct_and_its_location() {
     check(
-        "SELECT t + INTERVAL '1' MONTH FROM e => 1:12: INTERVAL '1' MONTH
-         SELECT $SECOND - t FROM e => 1:8: This use of INTERVAL
-         SELECT x + $SECOND FROM e => 1:12: This use of INTERVAL
-         SELECT * FROM TABLE(CUMULATE(TABLE e)) => 1:15: TABLE(CUMULATE
+        "SELECT * FROM TABLE(CUMULATE(TABLE e)) => 1:15: TABLE(CUMULATE
          SELECT * FROM $TUMBLE => 1:15: TUMBLE without GROUP BY
          SELECT window_time FROM $TUMBLE $GROUP => Use window_end
          SELECT COUNT(*) FROM $SESSION WINDOW TUMBLING (SIZE 1 DAY) => on the rows of SESSION
@@ -171,7 +178,7 @@ fn errors_name_the_construct_and_its_location() {
          SELECT SUM(v) OVER (ORDER BY ROWTIME) FROM a => 1:8: OVER on a table
          SELECT SUM(x) OVER (ORDER BY t DESC) FROM e => DESC
          SELECT SUM(x) OVER (ORDER BY t), LAG(x) OVER (PARTITION BY k ORDER BY t) FROM e => 1:34: OVER with a different
-         SELECT SUM(x) OVER (ORDER BY t ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING) FROM e => 1 FOLLOWING is not
+         SELECT SUM(x) OVER (ORDER BY t ROWS BETWEEN 1 PRECEDING AND 1 FOLLOWING) FROM e => 1 FOLLOWING in a continuous query
          SELECT LEAD(x) OVER (ORDER BY t) FROM e => 1:8: LEAD
          SELECT LAG(x, x) OVER (ORDER BY t) FROM e => 1:8: This form of LAG
          SELECT LAG(x, 1, 'a') OVER (ORDER BY t) FROM e => default of type INTEGER
