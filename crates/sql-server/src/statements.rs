@@ -66,7 +66,7 @@ pub(crate) async fn run(
         return Err(ApiError::new(BAD_REQUEST, "The request has no statement"));
     }
     if insert::has_only_inserts(&parsed) {
-        return insert::run(server, parsed, session).await.map(|()| Vec::new());
+        return insert::run(server, parsed, session).await.map(Vec::from_iter);
     }
     // Statements such as SHOW QUERIES must work even while the cluster is unavailable.
     let needs_topics = parsed.iter().any(|command| matches!(command, Parsed::Statement(_)));
@@ -255,8 +255,7 @@ async fn execute(
                 None
             }
             Statement::InsertValues { .. } => {
-                insert::run(server, vec![command.clone()], session.clone()).await?;
-                None
+                insert::run(server, vec![command.clone()], session.clone()).await?
             }
             Statement::Assert(assertion) => Some(assert::run(server, assertion, session).await?),
             Statement::Terminate(Some(id))

@@ -1,15 +1,18 @@
 //! `INSERT … VALUES`, which converts rows to records and keeps many records in flight at once.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_client::ProducerRecord;
 use ottla_client::producer::Delivery;
 use ottla_sql::engine::InsertedRecord;
 use ottla_sql::expression::Settings;
+use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::Statement;
 
+use super::connectors::warning;
 use super::{Session, is_session_statement};
 use crate::error::{ApiError, SERVER_ERROR};
 use crate::server::{Metastore, Server};
@@ -75,18 +78,20 @@ pub(crate) fn effective_settings(metastore: &Metastore, session: &Session) -> Se
     settings
 }
 
-/// Executes a request's inserts. All records are built before the first is produced.
+/// Executes a request's inserts, and returns the first warning. All records are built before the
+/// first is produced.
 pub(super) async fn run(
     server: &Arc<Server>,
     parsed: Vec<Parsed>,
     mut session: Session,
-) -> Result<(), ApiError> {
+) -> Result<Option<Json>, ApiError> {
     let owned_server = Arc::clone(server);
     let make = move || {
         let metastore = owned_server.metastore();
         let mut settings = effective_settings(&metastore, &session);
         let mut records = Vec::new();
         let mut is_disabled = None;
+        let mut first_warning = None;
         for command in &parsed {
             let Parsed::Statement(parsed) = command else { continue };
             let Statement::InsertValues { target, columns, rows } = &parsed.statement else {
@@ -102,21 +107,27 @@ pub(super) async fn run(
                 records
                     .push((record.map_err(|error| rejection(&error.message))?, Arc::clone(&text)));
             }
+            first_warning = first_warning.or_else(|| {
+                let mut values = rows.iter().flatten();
+                values.find_map(|value| metastore.engine.insert_warning(value, &settings))
+            });
             if !session.is_enabled(&owned_server, "ksql.insert.into.values.enabled") {
                 is_disabled = is_disabled.or_else(|| Some(rejection(DISABLED)));
             }
         }
-        is_disabled.map_or(Ok(records), Err)
+        is_disabled.map_or(Ok((records, first_warning)), Err)
     };
     // Schema lookups may block.
-    let records = tokio::task::spawn_blocking(make)
+    let made = tokio::task::spawn_blocking(make)
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
-    produce(server, records?).await
+    let (records, first_warning) = made?;
+    produce(server, records).await?;
+    Ok(first_warning.map(warning))
 }
 
 /// Produces records, each of which comes with its statement. After a failure, this function waits
-/// for the records in flight, so that the error can say how many were written.
+/// for the records in flight, so that the error can say which were written.
 async fn produce(
     server: &Server,
     records: Vec<(InsertedRecord, Arc<str>)>,
@@ -125,7 +136,7 @@ async fn produce(
     let mut records = records.into_iter();
     let mut in_flight = InFlight::default();
     let mut finished = 0;
-    let mut written = 0;
+    let mut written: Vec<Range<usize>> = Vec::new();
     let mut failure = None;
     loop {
         if failure.is_none()
@@ -136,7 +147,10 @@ async fn produce(
             continue;
         }
         match in_flight.next().await {
-            Some(Ok(())) => written += 1,
+            Some(Ok(())) => match written.last_mut() {
+                Some(last) if last.end == finished => last.end += 1,
+                _ => written.push(finished..finished + 1),
+            },
             Some(Err(error)) => failure = failure.or(Some((finished, error.message))),
             None => break,
         }
@@ -144,13 +158,20 @@ async fn produce(
     }
     let Some((index, mut message)) = failure else { return Ok(()) };
     if texts.len() > 1 {
-        message = format!(
-            "{message}\nRow {} of {} was the first to fail. All rows before it and {} after it \
-             were written.",
-            index + 1,
-            texts.len(),
-            written - index
-        );
+        message = format!("{message}\n{}", describe_written(&written, texts.len()));
     }
     Err(ApiError::for_statement(message, &texts[index]))
+}
+
+/// Lists the written rows by number. A valid row fails too if it shares a batch with a rejected one.
+fn describe_written(written: &[Range<usize>], count: usize) -> String {
+    if written.is_empty() {
+        return format!("None of the {count} rows was written.");
+    }
+    let numbers = |rows: &Range<usize>| match rows.len() {
+        1 => rows.end.to_string(),
+        _ => format!("{} to {}", rows.start + 1, rows.end),
+    };
+    let numbers: Vec<_> = written.iter().map(numbers).collect();
+    format!("Of the {count} rows, only these were written: {}.", numbers.join(", "))
 }
