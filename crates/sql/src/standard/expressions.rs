@@ -39,6 +39,15 @@ pub(super) fn reads_outer(expression: &Expr, columns: &BTreeSet<ColumnId>) -> bo
     expression.any(&|part| matches!(part, Expr::Outer(column) if columns.contains(column)))
 }
 
+/// Returns an expression in which the columns of enclosing queries look like its own.
+pub(super) fn as_resolved(expression: &Expr) -> Expr {
+    let Ok(replaced) = expression.replace::<Infallible>(&mut |part| match part {
+        Expr::Outer(column) => Ok(Some(Expr::Resolved(*column))),
+        _ => Ok(None),
+    });
+    replaced
+}
+
 /// Replaces some columns of an enclosing query with columns of the expression's own query.
 pub(super) fn replace_outer(expression: &Expr, columns: &BTreeMap<ColumnId, ColumnId>) -> Expr {
     let Ok(replaced) = expression.replace::<Infallible>(&mut |part| match part {

@@ -209,6 +209,11 @@ impl Binder<'_> {
                     &format!("{name} without OVER"),
                     "Add OVER (ORDER BY ...).",
                 ),
+                "ANY" | "ALL" | "SOME" => unsupported(
+                    scope.location,
+                    &format!("This use of {name} with an array"),
+                    "Use = ANY, <> ALL, or a subquery with UNNEST.",
+                ),
                 "ROLLUP" | "CUBE" | "GROUPING" => {
                     unsupported(scope.location, name, "Write one query for each grouping.")
                 }

@@ -48,8 +48,10 @@ impl Binder<'_> {
         let has_one_group =
             having.is_some() && query.window.is_none() && !self.graph.is_continuous();
         let is_grouped = has_aggregate || query.group_by.is_some() || has_one_group;
-        for output in outputs.iter_mut().chain(&mut having) {
-            inherit_order(output, &input_order, is_grouped, location)?;
+        if !self.graph.is_continuous() {
+            for output in outputs.iter_mut().chain(&mut having) {
+                *output = inherit_order(output, &input_order, is_grouped, location);
+            }
         }
         if is_grouped {
             relation = self.aggregate(

@@ -7,6 +7,7 @@ use crate::error::Result;
 use crate::parser::syntax::{
     Arithmetic, Comparison, Expr, Location, WindowFunction, WindowKind, Within,
 };
+use crate::standard::expressions::as_resolved;
 use crate::standard::graph::{ColumnId, Role, Step};
 use crate::standard::keys::without_duplicates;
 use crate::standard::plan::{TimeColumn, Windows};
@@ -121,7 +122,8 @@ impl Binder<'_> {
         let is_time =
             |id: &ColumnId| matches!(self.graph.columns[*id].role, Role::Time | Role::WindowBound);
         let is_timestamp = |value| self.graph.type_of(value) == Ok(Some(SqlType::Timestamp));
-        difference(first, second).is_some_and(|(columns, _)| columns.iter().all(is_time))
+        difference(&as_resolved(first), &as_resolved(second))
+            .is_some_and(|(columns, _)| columns.iter().all(is_time))
             && is_timestamp(first) != is_timestamp(second)
     }
 

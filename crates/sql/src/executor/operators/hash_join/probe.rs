@@ -95,7 +95,7 @@ impl<'a> Probe<'a> {
             *self.has_match(LEFT, pair[LEFT]) = true;
             *self.has_match(RIGHT, pair[RIGHT]) = true;
         }
-        if join.output != JoinOutput::Pairs {
+        if join.output != JoinOutput::Pairs || pairs.is_empty() {
             return Ok(());
         }
         context.emit(self.gather(&pairs, |_| true))
