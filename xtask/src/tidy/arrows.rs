@@ -340,6 +340,7 @@ const ARROWS: &[(&str, &[&str])] = &[
         &[
             "audit",
             "time",
+            "world",
             "java",
             "settings",
             "text-files",

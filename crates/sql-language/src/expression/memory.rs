@@ -14,9 +14,6 @@ use crate::types::SqlType;
 /// The start of the error for an expression that has exceeded its limit.
 pub(super) const TOO_LARGE: &str = "The computed values are larger than the limit";
 
-/// The size up to which a row's values are not reserved from the server's budget.
-const UNRESERVED_BYTES_MAX: usize = 1 << 20;
-
 /// The maximum size of an expression's values, in bytes.
 #[derive(Clone, Copy)]
 pub struct MemoryLimit(pub usize);
@@ -35,9 +32,7 @@ impl MemoryLimit {
                 self.0 >> 20
             ));
         }
-        if total > UNRESERVED_BYTES_MAX {
-            reserve_values(total)?;
-        }
+        reserve_values(total)?;
         Ok(total)
     }
 

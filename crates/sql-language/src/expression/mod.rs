@@ -34,7 +34,7 @@ pub use like::Pattern;
 use memory::MemoryLimit;
 pub use memory::failing_if_too_large;
 pub use scope::{RecordLocation, RecordLocator, RowRef, Scope, UNKNOWN};
-pub use supervisor::Supervisor;
+pub use supervisor::{Supervisor, reserve_values};
 
 /// An expression as a function of a row.
 pub type Eval = Arc<dyn Fn(Scope<'_>) -> CallResult + Send + Sync>;

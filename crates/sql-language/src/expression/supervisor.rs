@@ -13,6 +13,8 @@ use crate::budget::{MemoryBudget, Reservation};
 pub(super) const CANCELED: &str = "The query was canceled.";
 /// A function may hold this many copies of a value while it builds and converts it.
 const VALUE_COPIES: usize = 3;
+/// The unit of reservations. Smaller values are not reserved.
+const RESERVATION_STEP: usize = 1 << 20;
 
 thread_local! {
     static CURRENT: RefCell<Option<Arc<Supervisor>>> = const { RefCell::new(None) };
@@ -70,8 +72,16 @@ pub(super) fn check_query() -> Result<(), String> {
     checked.unwrap_or(Ok(())).map_err(|_| CANCELED.to_owned())
 }
 
-/// Reserves the memory for values that are about to be held, or else stops the thread's query.
-pub(super) fn reserve_values(bytes: usize) -> Result<(), String> {
+/// Reserves the memory for temporary values until the running work ends, or else stops the thread's
+/// query.
+#[inline]
+pub fn reserve_values(bytes: usize) -> Result<(), String> {
+    if bytes > RESERVATION_STEP { reserve_large_values(bytes) } else { Ok(()) }
+}
+
+fn reserve_large_values(bytes: usize) -> Result<(), String> {
+    // Rounding avoids an update of the shared budget for every row.
+    let bytes = bytes - bytes % RESERVATION_STEP;
     CURRENT.with_borrow(|current| {
         let Some(current) = current else { return };
         let needed = bytes.saturating_mul(VALUE_COPIES).max(current.values.bytes());

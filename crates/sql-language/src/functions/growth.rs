@@ -33,6 +33,9 @@ pub fn growth(function: &str) -> Option<Growth> {
         "REGEXP_SPLIT_TO_ARRAY" => {
             |a| regex_matches(string_arg(a, 0), string_arg(a, 1), ELEMENT_BYTES, 0)
         }
+        "TO_JSON_STRING" => {
+            |a| if heap_bytes(&a[0]) > SMALL_BYTES / 16 { escaped(&a[0]) } else { 0 }
+        }
         "EXTRACTJSONFIELD" | "IS_JSON_STRING" => parsed_json,
         _ if function.starts_with("JSON_") => parsed_json,
         _ => return None,
@@ -81,6 +84,19 @@ fn regex_matches(text: &str, pattern: &str, fixed_bytes: usize, copies: usize) -
         captures.iter().flatten().map(|group| group.as_str().len()).max().unwrap_or(0)
     });
     longest_groups.map(per_match).fold(0, usize::saturating_add)
+}
+
+/// Returns the length of a value's strings in JSON, where a control character takes six bytes.
+fn escaped(value: &Datum) -> usize {
+    match value {
+        Datum::String(text) => text.len() + 5 * text.bytes().filter(|byte| *byte < b' ').count(),
+        Datum::Array(elements) => elements.iter().map(escaped).sum(),
+        Datum::Map(entries) => {
+            entries.iter().map(|(key, value)| escaped(key) + escaped(value)).sum()
+        }
+        Datum::Struct(fields) => fields.iter().map(|(_, value)| escaped(value)).sum(),
+        _ => heap_bytes(value),
+    }
 }
 
 fn parsed_json(arguments: &[Datum]) -> usize {

@@ -17,6 +17,7 @@ use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use ottla_streams::task::InputRecord;
 use ottla_streams::{Error, ErrorKind, to_input_record};
+use ottla_world::Worker;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -98,12 +99,25 @@ pub(super) async fn run(
     query.set_supervisor(Supervisor::new(&query_budget(), is_canceled));
     let execution = execute(Arc::clone(server), query, reader, reporter, client.clone());
     tokio::spawn(async move {
-        // The query has its own task, so that a panic cannot look like the end of the result.
-        let outcome = tokio::spawn(execution).await;
+        // The query runs separately, so that a panic cannot look like the end of the result.
+        let outcome = if is_push {
+            tokio::spawn(execution).await.map_err(|error| error.to_string())
+        } else {
+            run_on_new_thread(execution).await
+        };
         let outcome = outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}")));
         client.end(outcome, is_push, registration).await;
     });
     Ok(Some(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver) }))
+}
+
+/// Runs a query on its own thread. The allocator keeps freed memory for the thread that allocated it,
+/// and hands it to the next new thread. Queries on changing threads would each leave memory behind.
+async fn run_on_new_thread(
+    execution: impl Future<Output = Outcome> + Send + 'static,
+) -> Result<Outcome, String> {
+    let worker = Worker::spawn("sql-query", execution).map_err(|error| error.to_string())?;
+    worker.finished().await.ok_or_else(|| "its thread panicked".to_owned())
 }
 
 async fn execute(

@@ -14,7 +14,7 @@ use crate::datum::{Datum, Row, heap_bytes};
 use crate::expression::cast::convert_by;
 use crate::expression::memory::MemoryLimit;
 use crate::expression::operators::{calculate, satisfies};
-use crate::expression::{Call, Form, Pattern, Scope, TypedExpr};
+use crate::expression::{Call, Form, Pattern, Scope, TypedExpr, reserve_values};
 use crate::functions::CallResult;
 use crate::parser::syntax::{Arithmetic, Comparison};
 use crate::rules::Rules;
@@ -59,7 +59,8 @@ pub fn evaluate(
     let mut result = Vector::with_capacity(result_type(expression), batch.len());
     let mut computed_bytes = 0;
     for row in rows {
-        if result.memory_bytes().max(computed_bytes) > HELD_BYTES_MAX {
+        let bytes = result.memory_bytes().max(computed_bytes);
+        if bytes > HELD_BYTES_MAX || reserve_values(bytes).is_err() {
             return None;
         }
         if evaluator.has_failed[row] {
@@ -431,7 +432,9 @@ impl Evaluator<'_> {
     }
 
     fn hold(&self, bytes: usize) {
-        self.held_bytes.set(self.held_bytes.get().saturating_add(bytes));
+        let held = self.held_bytes.get().saturating_add(bytes);
+        let is_reserved = held <= HELD_BYTES_MAX && reserve_values(held).is_ok();
+        self.held_bytes.set(if is_reserved { held } else { usize::MAX });
     }
 
     /// Returns true if the intermediate values are too large. All values are then meaningless.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::gather;
 use super::value::{IntegerKind, SmallDecimal, ValueRef};
-use crate::datum::Datum;
+use crate::datum::{self, Datum};
 use crate::stored::value_len;
 use crate::types::SqlType;
 
@@ -253,6 +253,17 @@ impl Vector {
         self.nulls.len() + values
     }
 
+    /// Estimates the size of the values when they are stored, which is less than their memory if they
+    /// are nested.
+    pub fn stored_bytes(&self) -> usize {
+        match &self.values {
+            Values::Datums { datums, .. } => {
+                datums.chunk_by(is_same_allocation).map(|same| value_len(&same[0])).sum()
+            }
+            _ => self.memory_bytes(),
+        }
+    }
+
     /// Appends an entry that has no compact representation.
     fn push_datum(&mut self, value: ValueRef<'_>) {
         let value = value.to_datum();
@@ -260,14 +271,21 @@ impl Vector {
             // A table function repeats an array for each element. Measuring every repetition would
             // take quadratic time.
             if !datums.last().is_some_and(|last| is_same_allocation(last, &value)) {
-                *heap_bytes += value_len(&value);
+                *heap_bytes = heap_bytes.saturating_add(datum_bytes(&value));
             }
             datums.push(value);
         } else {
             let datums: Vec<_> = (0..self.len()).map(|row| self.get(row)).chain([value]).collect();
-            let heap_bytes = datums.iter().map(value_len).sum();
+            let heap_bytes = datums.iter().map(datum_bytes).sum();
             self.values = Values::Datums { datums, heap_bytes };
         }
+    }
+}
+
+fn datum_bytes(value: &Datum) -> usize {
+    match value {
+        Datum::Array(_) | Datum::Map(_) | Datum::Struct(_) => datum::heap_bytes(value),
+        _ => value_len(value),
     }
 }
 

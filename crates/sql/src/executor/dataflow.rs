@@ -295,7 +295,12 @@ impl Context for StepContext<'_> {
         if batch.is_empty() {
             return Ok(());
         }
-        if self.plan.limits_rows && batch.memory_bytes() > BATCH_BYTES_MAX {
+        let stored_bytes =
+            || batch.columns.iter().map(|column| column.stored_bytes()).sum::<usize>();
+        if self.plan.limits_rows
+            && batch.memory_bytes() > BATCH_BYTES_MAX
+            && (batch.len() > 1 || stored_bytes() > BATCH_BYTES_MAX)
+        {
             return self.emit_halves(batch);
         }
         self.has_emitted = true;

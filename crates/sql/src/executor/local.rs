@@ -18,7 +18,7 @@ use crate::budget::{MemoryBudget, Reservation};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::environment::QueryEnvironment;
-use crate::expression::{Settings, Supervisor};
+use crate::expression::{Settings, Supervisor, reserve_values};
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
 use crate::standard::plan::{Plan, QueryMode};
@@ -26,6 +26,8 @@ use crate::standard::plan::{Plan, QueryMode};
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
 /// Streams are paused when the rows that wait for a table take this fraction of the memory limit.
 const WAITING_DIVISOR: usize = 32;
+/// The size at which records form a batch. Decoded arrays can be twenty times as large.
+const DECODED_TOGETHER_BYTES: usize = 512 << 10;
 /// The default of `message.timestamp.after.max.ms`, beyond which a persistent query skips a record.
 const FUTURE_MS: i64 = 3_600_000;
 const FUTURE_HINT: &str = "The watermark is more than an hour in the future. Check the input for a \
@@ -154,9 +156,17 @@ impl LocalQuery {
         let Some(first) = records.first() else { return Ok(()) };
         self.storage.has_future_watermark = self.dataflow.watermark() > now + FUTURE_MS;
         let input = self.inputs.get_mut(&*first.topic).expect("the query reads the topic");
-        let mut host = LocalHost { storage: &mut self.storage, records, output };
-        input.read(records, backlog, now, &mut self.dataflow, &mut host)?;
-        self.dataflow.check_limits(&host)
+        reserve_values(records.iter().map(record_bytes).sum())
+            .map_err(|error| Error::new(ErrorKind::Streams, error))?;
+        let mut rest = records;
+        while !rest.is_empty() {
+            let records = take_batch(&mut rest);
+            let backlog = backlog.map(|backlog| backlog + rest.len() as i64);
+            let mut host = LocalHost { storage: &mut self.storage, records, output };
+            input.read(records, backlog, now, &mut self.dataflow, &mut host)?;
+            self.dataflow.check_limits(&host)?;
+        }
+        Ok(())
     }
 
     /// Emits everything that a push query can emit, given each partition's backlog. Returns true if
@@ -220,6 +230,21 @@ impl LocalQuery {
         while self.dataflow.advance(&mut host)? {}
         Ok(())
     }
+}
+
+fn record_bytes(record: &InputRecord) -> usize {
+    record.key.iter().chain(&record.value).map(|bytes| bytes.len()).sum()
+}
+
+/// Removes and returns the first records, which are decoded together.
+fn take_batch<'r>(records: &mut &'r [InputRecord]) -> &'r [InputRecord] {
+    let mut bytes = 0;
+    let is_full = |record| {
+        bytes += record_bytes(record);
+        bytes >= DECODED_TOGETHER_BYTES
+    };
+    let count = records.iter().position(is_full).map_or(records.len(), |last| last + 1);
+    records.split_off(..count).expect("the count is in range")
 }
 
 fn only_key(plan: &Plan) -> Option<usize> {

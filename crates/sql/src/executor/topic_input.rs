@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use ottla_streams_core::Result;
 use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::dataflow::{Dataflow, Host};
 use super::physical::{PhysicalPlan, StepId};
@@ -11,6 +11,7 @@ use super::progress::{Frontier, PartitionClock, Progress};
 use super::source::SourceReader;
 use crate::dropped_rows::DroppedRows;
 use crate::environment::QueryEnvironment;
+use crate::expression::reserve_values;
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
 
@@ -96,6 +97,8 @@ impl TopicInput {
         let Some((first, last)) = records.first().zip(records.last()) else { return Ok(()) };
         for scan in &mut self.scans {
             let mut batch = scan.reader.read(records, now)?;
+            reserve_values(batch.memory_bytes())
+                .map_err(|error| Error::new(ErrorKind::Streams, error))?;
             if scan.kind == SourceKind::Table {
                 // The next operator needs the partition to decide which row is the latest.
                 batch.origins = vec![last.partition.cast_unsigned(); batch.len()];

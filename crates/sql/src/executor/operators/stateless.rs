@@ -9,8 +9,8 @@ use crate::batch::{Batch, BatchBuilder, ValueRef, Vector, evaluate};
 use crate::datum::Row;
 use crate::datum::heap_bytes;
 use crate::executor::operator::{Context, Operator, OperatorFactory};
-use crate::expression::TypedExpr;
 use crate::expression::memory::MemoryLimit;
+use crate::expression::{TypedExpr, reserve_values};
 use crate::planner::TableFunctionCall;
 use crate::standard::plan::Scalar;
 use crate::types::Columns;
@@ -173,6 +173,7 @@ fn evaluate_all<'e>(
         if expression.as_column().is_none() {
             bytes += column_bytes(&column);
         }
+        reserve_values(bytes).map_err(|error| Error::new(ErrorKind::Streams, error))?;
         if bytes > COMPUTED_BYTES_MAX {
             if batch.len() > 1 {
                 return Ok(None);
