@@ -11,8 +11,8 @@ mod random;
 mod rows;
 
 use super::suite::{Metrics, Suite};
-use anyhow::Result;
-use broker::Broker;
+use anyhow::{Context, Result};
+use broker::{Broker, Run};
 use flink::Flink;
 use query::{Engine, QUERIES, Query};
 use rows::Rows;
@@ -34,6 +34,10 @@ struct CpuSeconds {
 pub fn queries(suite: &mut Suite) -> Result<()> {
     let events = if suite.is_smoke { SMOKE_EVENTS } else { EVENTS };
     let broker = Broker::start(&suite.tools)?;
+    if suite.tools.compares_builds() {
+        broker.load(events)?;
+        return QUERIES.iter().try_for_each(|query| compare_builds(suite, &broker, query));
+    }
     one_time::compare(suite, &broker, events)?;
     broker.load(events)?;
     let mut flink = Flink::start(&suite.tools)?;
@@ -59,17 +63,38 @@ fn compare(suite: &mut Suite, broker: &Broker, flink: &mut Flink, query: &Query)
             Engine::Ottla => ottla::run(&suite.tools, broker, query, &run)?,
             Engine::Flink => flink.run(broker, query, &run)?,
         };
-        let rows = Rows::parse(&broker.consume(&run.results_topic())?, query.changelog())?;
-        broker.delete_topics(&run)?;
-        match &expected {
-            Some(expected) => rows.ensure_equal(expected)?,
-            None => {
-                println!("  X3 {}: {} result rows", query.name, rows.count());
-                expected = Some(rows);
-            }
-        }
+        finish_run(broker, query, &run, &mut expected)?;
         metrics(broker, query, &cpu)
     })
+}
+
+/// Measures a query on two builds of Ottla, whose results must be equal too.
+fn compare_builds(suite: &mut Suite, broker: &Broker, query: &Query) -> Result<()> {
+    let mut expected = None;
+    suite.pairs(query.name, |suite, side| {
+        let binary = suite.tools.ottla_binary(side).context("a side has no Ottla binary")?;
+        let run = Run { binary: binary.to_owned(), ..broker.begin_run()? };
+        let cpu = ottla::run(&suite.tools, broker, query, &run)?;
+        finish_run(broker, query, &run, &mut expected)?;
+        metrics(broker, query, &cpu)
+    })
+}
+
+/// Compares a run's rows with those of the first run, and deletes its topics.
+fn finish_run(
+    broker: &Broker,
+    query: &Query,
+    run: &Run,
+    expected: &mut Option<Rows>,
+) -> Result<()> {
+    let rows = Rows::parse(&broker.consume(&run.results_topic())?, query.changelog())?;
+    broker.delete_topics(run)?;
+    if let Some(expected) = expected {
+        return rows.ensure_equal(expected);
+    }
+    println!("  X3 {}: {} result rows", query.name, rows.count());
+    *expected = Some(rows);
+    Ok(())
 }
 
 fn metrics(broker: &Broker, query: &Query, cpu: &CpuSeconds) -> Result<Metrics> {

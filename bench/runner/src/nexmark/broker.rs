@@ -27,6 +27,8 @@ const ESCAPED_KEYS: &str =
 pub struct Run {
     /// A unique string that occurs in the names of all of the run's topics and groups.
     pub id: String,
+    /// The binary that runs the SQL server.
+    pub binary: PathBuf,
 }
 
 impl Run {
@@ -92,7 +94,7 @@ impl Broker {
     /// Allocates a run and creates its output topic.
     pub fn begin_run(&self) -> Result<Run> {
         self.runs.set(self.runs.get() + 1);
-        let run = Run { id: format!("run{:05}", self.runs.get()) };
+        let run = Run { id: format!("run{:05}", self.runs.get()), binary: self.binary.clone() };
         self.create_topic(&run.results_topic())?;
         Ok(run)
     }

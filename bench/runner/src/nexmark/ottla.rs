@@ -60,7 +60,7 @@ pub fn start_with(
         directory.join("sql.properties"),
         settings(broker, run, &address, &directory, extra),
     )?;
-    let mut command = Command::new(&tools.binary);
+    let mut command = Command::new(&run.binary);
     command.args(["sql-server", "sql.properties"]).args(options).current_dir(&directory);
     Process::spawn(&mut command, &directory, &address)
 }
