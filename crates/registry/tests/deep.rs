@@ -118,6 +118,7 @@ fn cpu_time_ns() -> u64 {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "slow; `cargo xtask test` runs it")]
 fn protobuf_schemas_are_parsed_in_linear_time() {
     const FEW: usize = 5_000;
     if !std::path::Path::new(THREAD_TIMES).exists() {

@@ -20,6 +20,7 @@ fn fixed_seeds_pass() {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "slow; `cargo xtask test` runs it")]
 fn a_seed_has_the_same_hash_with_and_without_logging() {
     assert_passes("--seed 13 --seeds 3 --check-determinism --log debug", "3 passed, 0 failed");
 }

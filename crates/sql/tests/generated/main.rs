@@ -47,6 +47,7 @@ fn timed_queries_equal_sqlite() {
 }
 
 #[test]
+#[cfg_attr(not(debug_assertions), ignore = "slow; `cargo xtask test` runs it")]
 fn a_crash_at_any_flush_boundary_keeps_the_guarantee() {
     check_all(small_cases(DEFAULT_SEEDS, Case::new), check_boundaries);
 }

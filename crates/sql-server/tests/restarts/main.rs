@@ -1,18 +1,13 @@
 //! Tests for server restarts: without a registry, alongside other servers, and with commands from
 //! earlier releases.
 
-#[path = "cases/rest/cluster.rs"]
+#[path = "../../../sql/tests/cases/rest/cluster.rs"]
 #[allow(dead_code, reason = "the cases need more of it")]
 mod cluster;
-#[path = "restarts/push.rs"]
 mod push;
-#[path = "restarts/repairs.rs"]
 mod repairs;
-#[path = "restarts/replacements.rs"]
 mod replacements;
-#[path = "restarts/standard.rs"]
 mod standard;
-#[path = "restarts/topics.rs"]
 mod topics;
 
 use std::net::TcpListener;
