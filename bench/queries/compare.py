@@ -25,7 +25,7 @@ from typing import Any
 import duckdb  # type: ignore[import-not-found, unused-ignore]
 
 sys.path.append(str(Path(__file__).resolve().parents[2] / "crates/sql/tests/logic"))
-import postgres  # type: ignore[import-not-found, unused-ignore]  # noqa: E402
+import postgres  # type: ignore[import-not-found, unused-ignore]
 
 PARTITIONS = 4
 # A quotient has 16 or more digits in PostgreSQL, and may be a DOUBLE or have another scale in Ottla.
