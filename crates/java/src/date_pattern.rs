@@ -11,7 +11,8 @@ pub use read::{Parsed, Zone, read_zone};
 pub use write::ZonedTime;
 
 const ERAS: [&str; 2] = ["BC", "AD"];
-const MONTHS: [&str; 12] = [
+/// The English names of the months.
+pub const MONTHS: [&str; 12] = [
     "January",
     "February",
     "March",
@@ -25,7 +26,8 @@ const MONTHS: [&str; 12] = [
     "November",
     "December",
 ];
-const WEEKDAYS: [&str; 7] =
+/// The English names of the weekdays, starting with Sunday.
+pub const WEEKDAYS: [&str; 7] =
     ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 
 /// The supported `DateTimeFormatter` letters with their maximum repeat counts. Rarely used fields

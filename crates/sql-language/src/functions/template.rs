@@ -3,25 +3,10 @@
 use std::fmt::Write as _;
 
 use ottla_java::calendar::{DateTime, days, days_in_month};
+use ottla_java::date_pattern::{MONTHS, WEEKDAYS};
 
 use crate::time::DAY;
 
-const MONTHS: [&str; 12] = [
-    "January",
-    "February",
-    "March",
-    "April",
-    "May",
-    "June",
-    "July",
-    "August",
-    "September",
-    "October",
-    "November",
-    "December",
-];
-const WEEKDAYS: [&str; 7] =
-    ["Sunday", "Monday", "Tuesday", "Wednesday", "Thursday", "Friday", "Saturday"];
 /// The length to which the full names of months and weekdays are padded.
 const NAME_WIDTH: usize = 9;
 /// The length of an abbreviated name.
