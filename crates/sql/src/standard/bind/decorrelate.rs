@@ -7,7 +7,7 @@
 //! aggregates and ranks also partition by them. See Neumann and Kemper, "Unnesting Arbitrary
 //! Queries" (2015).
 //!
-//! Where the subquery equates each outer column with one of its own values, those values replace
+//! If the subquery equates each outer column with an inner expression, the inner expressions replace
 //! the domain. That adds rows for values outside the domain, which no outer row matches.
 
 use std::collections::{BTreeMap, BTreeSet};
