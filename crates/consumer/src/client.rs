@@ -220,6 +220,11 @@ impl Consumer {
         self.positions.is_quiet = true;
     }
 
+    /// Changes `fetch.max.wait.ms` for the requests that have not been sent yet.
+    pub fn set_fetch_wait_max(&mut self, wait: Duration) {
+        self.config.fetch_wait_max = wait;
+    }
+
     /// Returns the ID of the topic that the partition's position is in. Directly after a poll, all
     /// of the partition's records in that poll come from this topic. Returns `None` if there is no
     /// position, or if the brokers have no topic IDs.

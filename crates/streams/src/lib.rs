@@ -34,6 +34,7 @@
 //! - `topics`: repartition and changelog topics in the cluster
 //! - `progress`, `sources`, `gaps`: what the application knows about its source topics
 //! - `predecessor`: removal of the group members that a crash left behind
+//! - `completeness`: confirmation that a consumer has read all records up to some time
 //! - `global`: global stores
 //! - `listeners`: callbacks for restoration progress
 //! - `state_dir`: persistent stores
@@ -44,6 +45,7 @@
 mod abort;
 mod application;
 mod batch_settings;
+mod completeness;
 mod errors;
 mod gaps;
 mod global;
@@ -65,6 +67,8 @@ mod thread;
 mod topics;
 mod warnings;
 
+#[doc(hidden)]
+pub use completeness::Completeness;
 pub use gaps::InputGap;
 pub use listeners::{StandbyUpdateListener, StateRestoreListener, SuspendReason};
 pub use metadata::{KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};

@@ -4,9 +4,9 @@
 //! produce any number of rows, so the executor itself waits while the client's queue is full.
 
 mod compaction;
-mod high_watermarks;
 mod scan;
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use ottla_streams::task::InputRecord;
-use ottla_streams::{Error, ErrorKind, to_input_record};
+use ottla_streams::{Completeness, Error, ErrorKind, to_input_record};
 use ottla_world::Worker;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
@@ -31,7 +31,6 @@ use crate::error::ApiError;
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
-use high_watermarks::HighWatermarks;
 use scan::Scan;
 pub(crate) use scan::ScanProgress;
 
@@ -146,7 +145,7 @@ async fn push(
     reporter: &ErrorReporter,
     client: &Client,
 ) -> Outcome {
-    let mut high_watermarks = watch_partitions(&mut query, &inputs);
+    let mut completeness = watch_partitions(&mut query, &inputs);
     let mut has_more = false;
     while !query.has_reached_limit() {
         inputs.pause_blocked(|topic| query.is_blocked(topic)).map_err(|error| error.to_string())?;
@@ -154,19 +153,17 @@ async fn push(
         let mut records = inputs.poll(timeout).await.map_err(|error| error.to_string())?;
         inputs.report_gaps(reporter);
         let now = server.admin.cluster().now_ms();
-        high_watermarks.refresh(&server.admin, inputs.cluster(), now);
+        completeness.refresh(&server.admin, inputs.cluster(), &Handle::current());
         // The partition counts must be at least as recent as the high watermarks.
         if inputs.update_partitions().await.map_err(|error| error.to_string())? {
-            high_watermarks = watch_partitions(&mut query, &inputs);
+            completeness = watch_partitions(&mut query, &inputs);
             records.retain(|record| inputs.contains(&record.topic_partition()));
         }
         let records: Vec<_> = records.into_iter().map(to_input_record).collect();
-        for (key, time_ms) in
-            high_watermarks.confirmed_times(|partition| inputs.position(partition))
-        {
-            query.set_confirmed_at(&key.topic, key.partition, time_ms);
+        for (key, confirmation) in completeness.confirm(|partition| inputs.position(partition)) {
+            query.confirm(&key.topic, key.partition, confirmation);
         }
-        let backlogs = inputs.backlogs(|partition| high_watermarks.get(partition));
+        let backlogs = inputs.backlogs(|partition| completeness.high_watermark(partition));
         let backlog = |topic: &str, partition: i32| {
             backlogs.get(&TopicPartition::new(topic, partition)).copied()
         };
@@ -181,16 +178,18 @@ async fn push(
     Ok("Limit Reached")
 }
 
-/// Sets the query's partition counts, and returns a new tracker for their high watermarks.
-fn watch_partitions(query: &mut StandardClientQuery, inputs: &Inputs) -> HighWatermarks {
-    let mut high_watermarks = HighWatermarks::default();
+/// Sets the query's partition counts, and returns a new tracker for their completeness.
+fn watch_partitions(query: &mut StandardClientQuery, inputs: &Inputs) -> Completeness {
+    let mut partitions = BTreeSet::new();
     for (topic, count) in inputs.partition_counts() {
         query.set_partitions(&topic, count);
         if query.needs_completeness(&topic) {
-            high_watermarks.watch(&topic, count);
+            partitions.extend((0..count).map(|index| TopicPartition::new(&topic[..], index)));
         }
     }
-    high_watermarks
+    let mut completeness = Completeness::default();
+    completeness.watch(partitions);
+    completeness
 }
 
 async fn one_time(

@@ -5,7 +5,11 @@ use ottla_client::admin::NewPartitions;
 use super::topics::{create, delete, wait_until, write};
 use super::*;
 
-fn server<'c>(cluster: &'c Cluster, directory: &str, settings: &[(&str, &str)]) -> TestServer<'c> {
+pub(super) fn server<'c>(
+    cluster: &'c Cluster,
+    directory: &str,
+    settings: &[(&str, &str)],
+) -> TestServer<'c> {
     let mut config = cluster.config("standard_", "", directory);
     config.registry_url = None;
     config
@@ -15,7 +19,7 @@ fn server<'c>(cluster: &'c Cluster, directory: &str, settings: &[(&str, &str)]) 
 }
 
 /// Waits until a pull query returns exactly these rows, which are sorted as text.
-fn wait_for_rows(sql: &TestServer<'_>, query: &str, expected: &str) {
+pub(super) fn wait_for_rows(sql: &TestServer<'_>, query: &str, expected: &str) {
     let start = Instant::now();
     loop {
         let (status, response) = sql.request("/query", &body(query));

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use ottla_streams_core::StreamsConfig;
 use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::Confirmation;
 
 use super::environment::read_committed;
 use super::select::unsupported_pull_clause;
@@ -193,8 +194,8 @@ impl StandardClientQuery {
     }
 
     /// Sets the wall-clock time as of which a partition is known to be fully read.
-    pub fn set_confirmed_at(&mut self, topic: &str, partition: i32, time_ms: i64) {
-        self.local.set_confirmed_at(topic, partition, time_ms);
+    pub fn confirm(&mut self, topic: &str, partition: i32, confirmation: Confirmation) {
+        self.local.confirm(topic, partition, confirmation);
     }
 
     /// Returns true if the result is complete because of its `LIMIT`. Further input is ignored.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::Confirmation;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::dataflow::{Dataflow, Host};
@@ -139,9 +140,9 @@ impl LocalQuery {
     }
 
     /// Sets the wall-clock time as of which a partition is known to be fully read.
-    pub fn set_confirmed_at(&mut self, topic: &str, partition: i32, time_ms: i64) {
+    pub fn confirm(&mut self, topic: &str, partition: i32, confirmation: Confirmation) {
         if let Some(input) = self.inputs.get_mut(topic) {
-            input.confirmed_at.insert(partition, time_ms);
+            input.confirmations.insert(partition, confirmation);
         }
     }
 

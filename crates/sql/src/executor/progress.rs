@@ -4,15 +4,20 @@
 //! progress also has two wall-clock times: when the rows that were delivered are known to have
 //! existed, and up to when everything that existed has been delivered. An operator that must not
 //! overtake another input waits until that input is complete as of the time when its own rows were
-//! known. Senders repeat their progress, so receivers do not store it.
+//! known.
 
 use std::collections::VecDeque;
 use std::ops::Range;
+
+use ottla_streams_core::task::batch::Confirmation;
 
 /// Limits the watermarks that wait for an idle partition that is unavailable.
 const UNCONFIRMED_MAX: usize = 32;
 /// How long a fetch may take to reveal a record that the broker already has.
 const FETCH_DELAY_MS: i64 = 50;
+/// How long producers may retry after a leader has failed. This is librdkafka's default for
+/// `delivery.timeout.ms`, and more than Java's.
+const RETRY_PERIOD_MS: i64 = 5 * 60 * 1000;
 
 /// How far an input has progressed. All times are in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -108,6 +113,10 @@ pub(super) struct PartitionClock {
     /// A time as of which the partition is complete if it has no backlog a fetch later.
     checked_at: Option<i64>,
     silent_since: Option<i64>,
+    /// When the last record was read.
+    read_at: Option<i64>,
+    /// Whether a healthy leader has confirmed that the partition was silent for the idle timeout.
+    is_confirmed_idle: bool,
 }
 
 impl PartitionClock {
@@ -119,6 +128,8 @@ impl PartitionClock {
             position: 0,
             checked_at: None,
             silent_since: None,
+            read_at: None,
+            is_confirmed_idle: false,
         }
     }
 
@@ -139,6 +150,8 @@ impl PartitionClock {
         progress.watermark = times.iter().copied().fold(progress.watermark, i64::max);
         progress.is_idle = false;
         self.silent_since = Some(now);
+        self.read_at = Some(now);
+        self.is_confirmed_idle = false;
         match self.known_end {
             Some(end) if offsets.end <= end => return,
             Some(_) => {
@@ -151,11 +164,26 @@ impl PartitionClock {
     }
 
     /// Notes the current backlog. With `idle_ms` below zero, the partition never becomes idle.
-    pub fn on_tick(&mut self, backlog: Option<i64>, idle_ms: i64, now: i64) {
+    ///
+    /// If the leader of an active partition fails, its producers cannot write. The partition then
+    /// stays active until it has another record, or until the producers have given up.
+    pub fn on_tick(
+        &mut self,
+        backlog: Option<i64>,
+        confirmation: Option<Confirmation>,
+        idle_ms: i64,
+        now: i64,
+    ) {
         let checked_at = *self.checked_at.get_or_insert(now);
-        let silence_ms = now - *self.silent_since.get_or_insert(now);
+        let idle_at = self.silent_since.get_or_insert(now).saturating_add(idle_ms);
         let is_drained = backlog == Some(0);
-        self.progress.is_idle = is_drained && idle_ms >= 0 && silence_ms >= idle_ms;
+        let failed_at = confirmation.and_then(|confirmation| confirmation.leader_failed_at);
+        let awaits_retries = !self.is_confirmed_idle
+            && failed_at > self.read_at
+            && failed_at.is_some_and(|time| now - time < RETRY_PERIOD_MS);
+        self.progress.is_idle = is_drained && idle_ms >= 0 && now >= idle_at && !awaits_retries;
+        self.is_confirmed_idle |= self.progress.is_idle
+            && confirmation.is_none_or(|confirmation| confirmation.complete_at >= idle_at);
         if self.progress.known_at == i64::MIN {
             // An earlier owner of the partition may have delivered records until now.
             self.progress.known_at = now;
@@ -165,6 +193,10 @@ impl PartitionClock {
             self.checked_at = Some(now);
             self.known_end = None;
         }
+    }
+
+    pub fn has_unconfirmed_idleness(&self) -> bool {
+        self.progress.is_idle && !self.is_confirmed_idle
     }
 }
 
@@ -208,6 +240,25 @@ mod tests {
         clock.on_records(&[7], 20..31, Some(40), 3000);
         assert_eq!(clock.progress.complete_at, 1000 - FETCH_DELAY_MS);
         assert_eq!(clock.progress.known_at, 3000);
+    }
+
+    #[test]
+    fn a_failed_leader_keeps_only_an_active_partition_from_becoming_idle() {
+        let is_idle = |clock: &mut PartitionClock, leader_failed_at, now| {
+            let confirmation = Confirmation { complete_at: now, leader_failed_at };
+            clock.on_tick(Some(0), Some(confirmation), 10_000, now);
+            clock.progress.is_idle
+        };
+        let mut active = PartitionClock::new(-1);
+        active.on_records(&[5], 0..1, Some(0), 1000);
+        let mut idle = active.clone();
+        assert!(is_idle(&mut idle, None, 11_000));
+        assert!(is_idle(&mut idle, Some(15_000), 20_000));
+
+        assert!(!is_idle(&mut active, Some(15_000), 20_000));
+        assert!(is_idle(&mut active.clone(), Some(15_000), 15_000 + RETRY_PERIOD_MS));
+        active.on_records(&[6], 1..2, Some(0), 30_000);
+        assert!(is_idle(&mut active, Some(15_000), 40_000));
     }
 
     #[test]

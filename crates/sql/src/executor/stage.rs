@@ -8,7 +8,7 @@ use ottla_streams_core::task::batch::{BatchContext, BatchProcessor};
 use super::dataflow::{Dataflow, Host};
 use super::operator::State;
 use super::shuffle::{Inbox, Outbox};
-use super::status::StatusTracker;
+use super::status::{Holder, StatusTracker};
 use super::topic_input::{TopicInput, report_row};
 use super::topology::ResultWriter;
 use crate::batch::Batch;
@@ -52,6 +52,8 @@ pub(super) struct StageProcessor {
     /// Whether such a stage has results left to emit. It takes no input until then, or its state
     /// would grow with a backlog, and its watermark would not reach the later operators.
     is_emitting: bool,
+    /// Whether the source partition's confirmation must be kept up to date.
+    awaits_completeness: bool,
 }
 
 impl StageProcessor {
@@ -69,14 +71,23 @@ impl StageProcessor {
             next_release_at: i64::MIN,
             status,
             is_emitting: false,
+            awaits_completeness: true,
         }
     }
 
     fn refresh_status(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
-        let (Some(status), StageInput::Shuffles(inbox)) = (&mut self.status, &self.input) else {
-            return Ok(());
+        let StageInput::Shuffles(inbox) = &self.input else { return Ok(()) };
+        let is_drained = inbox.check_backlog(context);
+        let Some(status) = &mut self.status else { return Ok(()) };
+        let now = context.now();
+        let holder = || {
+            let holder = inbox.holder(&self.dataflow)?;
+            // The last heartbeat stays valid until a newer one is awaited.
+            let is_current = is_drained && !inbox.awaits_heartbeats();
+            let reported_at = holder.reported_at.map(|time| if is_current { now } else { time });
+            Some(Holder { reported_at, ..holder })
         };
-        status.refresh(context.partition(), context.now(), || inbox.holder(&self.dataflow), context)
+        status.refresh(context.partition(), now, holder, context)
     }
 
     fn postpone_commit(&mut self, has_backlog: bool, now: i64) {
@@ -103,8 +114,12 @@ impl StageProcessor {
 
 impl BatchProcessor for StageProcessor {
     fn init(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
-        if let StageInput::Topic(topic) = &mut self.input {
-            topic.add_partition(context.partition(), context.partition_time(0));
+        match &mut self.input {
+            StageInput::Topic(topic) => {
+                topic.add_partition(context.partition(), context.partition_time(0));
+                topic.trusts_confirmations = true;
+            }
+            StageInput::Shuffles(inbox) => inbox.request_heartbeats(context),
         }
         self.refresh_status(context)
     }
@@ -130,7 +145,7 @@ impl BatchProcessor for StageProcessor {
             }
             StageInput::Shuffles(inbox) => {
                 let mut host = self.output.host(&[], context);
-                let received = inbox.receive(records, &mut self.dataflow, &mut host)?;
+                let received = inbox.receive(records, now, &mut self.dataflow, &mut host)?;
                 if received.has_rows {
                     self.postpone_commit(received.has_backlog, now);
                 }
@@ -146,7 +161,9 @@ impl BatchProcessor for StageProcessor {
         let mut is_drained = false;
         if let StageInput::Topic(topic) = &mut self.input {
             let backlog = context.backlog(0);
-            topic.complete_at = context.complete_at(0);
+            if let Some(confirmation) = context.confirmation(0) {
+                topic.confirmations.insert(context.partition(), confirmation);
+            }
             topic.tick(&|_| backlog, now, &mut self.dataflow);
             is_drained = backlog == Some(0);
         }
@@ -158,6 +175,8 @@ impl BatchProcessor for StageProcessor {
         };
         self.end_turn(context)?;
         self.output.outbox.send_heartbeats(&self.dataflow, context)?;
+        self.awaits_completeness = self.output.outbox.owes_completeness(now)
+            || matches!(&self.input, StageInput::Topic(topic) if topic.has_unconfirmed_idleness());
         let has_release = self.dataflow.has_released_rows
             && self.next_release_at <= now
             && self.dataflow.has_deferred();
@@ -200,6 +219,10 @@ impl BatchProcessor for StageProcessor {
 
     fn needs_completeness(&self) -> bool {
         matches!(self.input, StageInput::Topic(_)) && self.output.outbox.is_awaited()
+    }
+
+    fn awaits_completeness(&self) -> bool {
+        self.awaits_completeness && self.needs_completeness()
     }
 }
 

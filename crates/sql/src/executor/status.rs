@@ -50,7 +50,7 @@ pub struct Holder {
     pub partition: i32,
     /// Why the watermark waits for the partition.
     pub reason: HoldReason,
-    /// The wall-clock time at which the last processed heartbeat was sent.
+    /// The wall-clock time as of which the partition's last heartbeat is known to be valid.
     pub reported_at: Option<i64>,
 }
 

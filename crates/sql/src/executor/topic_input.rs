@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::Confirmation;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
 use super::dataflow::{Dataflow, Host};
@@ -21,11 +22,10 @@ pub(super) struct TopicInput {
     scans: Vec<ScanInput>,
     idle_ms: i64,
     delay_ms: i64,
-    /// The wall-clock time as of which each partition is confirmed to be fully read. Without a
-    /// confirmation, the backlog alone decides.
-    pub confirmed_at: BTreeMap<i32, i64>,
-    /// The wall-clock time as of which the topic is confirmed to be fully read, whatever its backlog.
-    pub complete_at: Option<i64>,
+    /// Each partition's last confirmation. Without a confirmation, the backlog alone decides.
+    pub confirmations: BTreeMap<i32, Confirmation>,
+    /// Whether a confirmation covers only processed records, so that the backlog does not matter.
+    pub trusts_confirmations: bool,
 }
 
 #[derive(Clone)]
@@ -53,8 +53,8 @@ impl TopicInput {
             scans,
             idle_ms: plan.idle_ms,
             delay_ms: plan.delay_ms,
-            confirmed_at: BTreeMap::new(),
-            complete_at: None,
+            confirmations: BTreeMap::new(),
+            trusts_confirmations: false,
         })
     }
 
@@ -83,6 +83,12 @@ impl TopicInput {
     pub fn time(&self) -> i64 {
         let clocks = self.scans.iter().flat_map(|scan| scan.clocks.values());
         clocks.map(|clock| clock.progress.watermark).min().unwrap_or(-1)
+    }
+
+    /// Returns true if a partition seems idle, but its leader has not confirmed that yet.
+    pub fn has_unconfirmed_idleness(&self) -> bool {
+        let mut clocks = self.scans.iter().flat_map(|scan| scan.clocks.values());
+        clocks.any(PartitionClock::has_unconfirmed_idleness)
     }
 
     /// Processes records of one partition, which `backlog` more records follow.
@@ -121,11 +127,14 @@ impl TopicInput {
         for scan in &mut self.scans {
             let mut parts = Vec::with_capacity(scan.clocks.len());
             for (partition, clock) in &mut scan.clocks {
-                clock.on_tick(backlog(*partition), self.idle_ms, now);
+                let confirmation = self.confirmations.get(partition).copied();
+                clock.on_tick(backlog(*partition), confirmation, self.idle_ms, now);
                 let watermark = clock.progress.watermark.saturating_sub(self.delay_ms);
-                let confirmed_at = self.confirmed_at.get(partition).copied().unwrap_or(i64::MAX);
-                let by_backlog = clock.progress.complete_at.min(confirmed_at);
-                let complete_at = self.complete_at.unwrap_or(by_backlog);
+                let complete_at = match confirmation {
+                    Some(confirmation) if self.trusts_confirmations => confirmation.complete_at,
+                    Some(confirmation) => confirmation.complete_at.min(clock.progress.complete_at),
+                    None => clock.progress.complete_at,
+                };
                 parts.push(Progress { watermark, complete_at, ..clock.progress });
             }
             dataflow.set_progress(scan.step, scan.frontier.combine(&parts));

@@ -10,7 +10,7 @@ use ottla_streams_core::{Result, StreamsConfig, Topology};
 
 use super::dataflow::Dataflow;
 use super::physical::{PhysicalPlan, Stage};
-use super::shuffle::{Inbox, Outbox};
+use super::shuffle::{Demand, Inbox, Outbox};
 use super::stage::{StageInput, StageOutput, StageProcessor};
 use super::status::{QueryMonitor, StatusTracker};
 use super::topic_input::TopicInput;
@@ -69,6 +69,7 @@ impl PhysicalPlan {
         let task_count = if has_state { self.partitions } else { 0 };
         let monitor = QueryMonitor::new(task_count, self.uses_watermark());
         let plan = Arc::new(self.clone());
+        let demand = Arc::new(Demand::default());
         let mut topology = Topology::new();
         let repartition_topics: BTreeSet<_> =
             (0..self.shuffles.len()).map(|shuffle| self.repartition_topic(shuffle)).collect();
@@ -79,16 +80,21 @@ impl PhysicalPlan {
             let input = TopicInput::new(self, topic, environment)?;
             let reset = environment.resets.for_kind(input.kind());
             let new_input = move || StageInput::Topic(input.clone());
+            let source = Stage::Source(index);
             let mut stage =
-                batch_stage(&plan, Stage::Source(index), new_input, environment, &sink, &monitor);
+                batch_stage(&plan, source, new_input, environment, &sink, &monitor, &demand);
             stage.inputs.push((topic.clone(), Some(reset)));
             topology.add_batch_stage(stage)?;
         }
         if !repartition_topics.is_empty() {
-            let shared = Arc::clone(&plan);
-            let new_input = move || StageInput::Shuffles(Inbox::new(Arc::clone(&shared)));
+            let shared_plan = Arc::clone(&plan);
+            let shared_demand = Arc::clone(&demand);
+            let new_input = move || {
+                let inbox = Inbox::new(Arc::clone(&shared_plan), Arc::clone(&shared_demand));
+                StageInput::Shuffles(inbox)
+            };
             let mut stage =
-                batch_stage(&plan, Stage::Main, new_input, environment, &sink, &monitor);
+                batch_stage(&plan, Stage::Main, new_input, environment, &sink, &monitor, &demand);
             stage.inputs.extend(repartition_topics.into_iter().map(|topic| (topic, None)));
             if has_state {
                 stage.state = Some(STATE_STORE.to_owned());
@@ -115,6 +121,7 @@ fn batch_stage(
     environment: &QueryEnvironment,
     sink: &ResultSink,
     monitor: &QueryMonitor,
+    demand: &Arc<Demand>,
 ) -> BatchStage {
     let mut outputs: Vec<String> = Vec::new();
     let mut add_output = |topic: String| {
@@ -131,12 +138,18 @@ fn batch_stage(
     let result_output = has_result.then(|| add_output(sink.topic.clone()));
 
     let plan = Arc::clone(plan);
+    let demand = Arc::clone(demand);
     let new_writer = Arc::clone(&sink.writer);
     let reporting = environment.reporting.clone();
     let monitor = (stage == Stage::Main && monitor.uses_watermark).then(|| monitor.clone());
     let supplier = move || -> Box<dyn BatchProcessor> {
         let output = StageOutput {
-            outbox: Outbox::new(Arc::clone(&plan), stage, shuffle_outputs.clone()),
+            outbox: Outbox::new(
+                Arc::clone(&plan),
+                stage,
+                shuffle_outputs.clone(),
+                Arc::clone(&demand),
+            ),
             result: result_output.map(|output| (new_writer(), output)),
             reporting: reporting.clone(),
             has_uncommitted: false,

@@ -4,23 +4,28 @@
 //! memory and the duration of its transactions, the thread sends the output and checks whether to
 //! commit after every batch.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt as _;
 use ottla_client::TopicPartition;
 use ottla_streams_core::Result;
 use ottla_streams_core::task::{PartitionCount, TaskId};
 use tokio::time::Instant;
 
-use super::completeness::Completeness;
 use super::tasks::Turn;
 use super::worker::Worker;
+use crate::completeness::Completeness;
 
 /// Maximum number of batches for each input in one turn. This is enough for the largest poll.
 const BATCHES_PER_TURN: usize = 5;
 /// Maximum time between the ticks of a stage that has deferred results.
 pub(super) const DEFERRED_TICK_INTERVAL: Duration = Duration::from_millis(25);
+/// A thread that has had nothing to do for this long is idle.
+const IDLE_AFTER: Duration = Duration::from_secs(2);
+/// The minimum timeout of an idle thread's polls and fetches. A record ends both at once.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state that a thread with batch stages keeps between turns.
 #[derive(Default)]
@@ -29,12 +34,43 @@ pub(super) struct BatchScheduler {
     paused_at: HashMap<TopicPartition, Instant>,
     /// True while the tasks wait for a commit that a rebalance delays.
     pub awaits_commit: bool,
-    pub completeness: Completeness,
+    completeness: Completeness,
     /// The first offset that each input has left in its buffer, and since when.
     waiting: HashMap<(TopicPartition, i64), Instant>,
+    /// Since when the thread has had no records, and no task has waited for anything.
+    quiet_since: Option<Instant>,
+}
+
+impl BatchScheduler {
+    /// Forgets the thread's tasks, but not the failures of their partitions' leaders.
+    pub fn reset(&mut self) {
+        let mut completeness = std::mem::take(&mut self.completeness);
+        completeness.watch(BTreeSet::new());
+        *self = Self { completeness, ..Self::default() };
+    }
+
+    /// Ends the thread's idleness.
+    pub fn set_busy(&mut self) {
+        self.quiet_since = None;
+    }
 }
 
 impl Worker<'_> {
+    /// Returns the timeout for the next poll, and gives the consumer's fetches a matching timeout.
+    pub fn adapt_timeouts(&mut self) -> Duration {
+        let settings = &self.application.settings;
+        let is_idle = self.batch.quiet_since.is_some_and(|since| since.elapsed() >= IDLE_AFTER);
+        let minimum = if is_idle { IDLE_TIMEOUT } else { Duration::ZERO };
+        // A fetch must return well before its request times out.
+        let fetch_minimum = minimum.min(settings.consumer.client.request_timeout / 2);
+        self.consumer.set_fetch_wait_max(settings.consumer.fetch_wait_max.max(fetch_minimum));
+        if settings.threads > 1 && self.shared.tasks.lock().need_completeness() {
+            // Another thread's records can make this thread's progress awaited.
+            return settings.poll_timeout;
+        }
+        settings.poll_timeout.max(minimum)
+    }
+
     /// Gives each task a turn and sends the output to the producer.
     pub async fn process_batches(&mut self) -> Result<()> {
         self.set_batch_lags();
@@ -51,7 +87,37 @@ impl Worker<'_> {
             }
         }
         self.track_blocked_inputs();
+        self.track_idleness();
         Ok(())
+    }
+
+    /// Tells the stages that need it up to which time they have read their inputs.
+    fn confirm_completeness(&mut self) {
+        let mut tasks = self.shared.tasks.lock();
+        let completeness = &mut self.batch.completeness;
+        completeness.watch(tasks.partitions_to_confirm());
+        let application = self.application;
+        completeness.refresh(&application.admin, self.consumer.cluster(), &application.runtime);
+        let confirmations = completeness.confirm(|partition| {
+            let position = self.consumer.position(partition).now_or_never()?.ok()?;
+            Some(tasks.next_batch_offset(partition).unwrap_or(position))
+        });
+        for (partition, confirmation) in confirmations {
+            tasks.confirm(&partition, confirmation);
+        }
+    }
+
+    fn track_idleness(&mut self) {
+        let mut tasks = self.shared.tasks.lock();
+        let is_quiet = self.is_assigned
+            && !self.waits_for_state
+            && !self.consumer.is_rebalancing()
+            && self.handle.lagging_since().is_none()
+            && tasks.are_idle()
+            && !tasks.have_deferred()
+            && tasks.partitions_to_confirm().is_empty();
+        let since = self.batch.quiet_since.unwrap_or_else(Instant::now);
+        self.batch.quiet_since = is_quiet.then_some(since);
     }
 
     fn track_blocked_inputs(&mut self) {

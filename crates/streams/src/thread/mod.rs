@@ -6,7 +6,6 @@
 mod assignment;
 mod backlog;
 mod batch;
-mod completeness;
 mod membership;
 mod offset_metadata;
 mod ordered;

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use ottla_client::admin::{OffsetAndMetadata, TopicOffset};
 use ottla_client::{ConsumerRecord, TopicPartition, Uuid};
 use ottla_streams_core::metrics::number;
+use ottla_streams_core::task::batch::Confirmation;
 use ottla_streams_core::task::{
     InputRecord, ObservedTimes, ProducerRecord, PunctuationType, Task, TaskId,
 };
@@ -494,16 +495,21 @@ impl TaskManager {
         task.next_batch_offset(&partition.topic).filter(|_| task.has_batch_stages())
     }
 
-    /// Returns the partitions of the running tasks that need to know how complete their input is.
+    /// Returns true if any running task ever needs to know how complete its input is.
+    pub fn need_completeness(&mut self) -> bool {
+        self.running().any(|task| task.task.needs_completeness())
+    }
+
+    /// Returns the partitions of the running tasks that are waiting to know how complete their input is.
     pub fn partitions_to_confirm(&mut self) -> BTreeSet<TopicPartition> {
-        let tasks = self.running().filter(|task| task.task.needs_completeness());
+        let tasks = self.running().filter(|task| task.task.awaits_completeness());
         tasks.flat_map(|task| task.partitions.iter().cloned()).collect()
     }
 
-    /// Tells a partition's task the wall-clock time as of which it has read all records.
-    pub fn set_complete_at(&mut self, partition: &TopicPartition, time: i64) {
+    /// Tells a partition's task how much of the partition it has read.
+    pub fn confirm(&mut self, partition: &TopicPartition, confirmation: Confirmation) {
         if let Some(task) = self.owner_mut(partition) {
-            task.task.set_complete_at(&partition.topic, time);
+            task.task.confirm(&partition.topic, confirmation);
         }
     }
 

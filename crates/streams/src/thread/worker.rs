@@ -204,7 +204,7 @@ impl<'a> Worker<'a> {
     async fn join(&mut self) -> Result<()> {
         self.shared.tasks.lock().clear();
         self.backlog = Backlog::default();
-        self.batch = BatchScheduler::default();
+        self.batch.reset();
         *self.handle.blocked_since.lock() = None;
         self.clear_in_flight();
         self.is_assigned = false;
@@ -360,7 +360,7 @@ impl<'a> Worker<'a> {
             || self.ordered.as_ref().is_some_and(|each| !each.has_progressed);
         let has_work = self.restorer.is_restoring_active()
             || !is_blocked && self.shared.tasks.lock().have_work();
-        let poll_timeout = self.application.settings.poll_timeout;
+        let poll_timeout = self.adapt_timeouts();
         let timeout = if has_work {
             Duration::ZERO
         } else if self.shared.tasks.lock().have_deferred() {
@@ -372,6 +372,9 @@ impl<'a> Worker<'a> {
         let Some(polled) = self.poll(timeout).await? else { return Ok(()) };
         let records =
             if let PollEvent::Records(records) = &polled { records.len() as u64 } else { 0 };
+        if records > 0 || is_paused || !self.restorer.is_idle() {
+            self.batch.set_busy();
+        }
         self.handle.meters.poll.record(1, records, started_at.elapsed(), self.now());
         if let Some(error) = self.shared.error.lock().take() {
             return Err(error);

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_streams_core::task::InputRecord;
+use ottla_streams_core::task::batch::BatchContext;
 use ottla_streams_core::{Error, ErrorKind, Result};
 
-use super::SEQUENCE_KEY;
 use super::message::{Body, Message, read_row};
+use super::{Demand, SEQUENCE_KEY};
 use crate::batch::BatchBuilder;
 use crate::executor::dataflow::{Dataflow, Host};
 use crate::executor::operator::State;
@@ -22,6 +23,7 @@ pub(in crate::executor) struct Inbox {
     channels: Vec<Channel>,
     /// The last sequence number of each sender.
     sequences: BTreeMap<i32, Counter>,
+    demand: Arc<Demand>,
 }
 
 /// The receiving end of a shuffle.
@@ -47,7 +49,7 @@ pub(in crate::executor) struct Received {
 }
 
 impl Inbox {
-    pub fn new(plan: Arc<PhysicalPlan>) -> Self {
+    pub fn new(plan: Arc<PhysicalPlan>, demand: Arc<Demand>) -> Self {
         let channels = plan.shuffles.iter().map(|shuffle| Channel {
             rows: BatchBuilder::new(&plan.steps[shuffle.receiver].columns),
             origins: Vec::new(),
@@ -56,13 +58,51 @@ impl Inbox {
             senders: 1,
             frontier: (plan.steps[shuffle.sender].stage != Stage::Main).then(Frontier::default),
         });
-        Self { channels: channels.collect(), sequences: BTreeMap::new(), plan }
+        Self { channels: channels.collect(), sequences: BTreeMap::new(), plan, demand }
+    }
+
+    /// Asks all senders for a heartbeat, if any operator waits for them.
+    pub fn request_heartbeats(&self, context: &mut BatchContext<'_>) {
+        let plan = &self.plan;
+        if !plan.shuffles.iter().any(|shuffle| plan.steps[shuffle.sender].needs_progress) {
+            return;
+        }
+        // The request must not wait in the topic of a lookup join. Those topics are sorted first.
+        let shuffle = plan.shuffles.iter().position(|shuffle| shuffle.waits_for.is_none());
+        let shuffle = shuffle.expect("the table of a lookup join is shuffled");
+        let input = context.input_count() - 1;
+        let body = Body::Rows { sequence: 0, known_at: i64::MIN, has_backlog: false, rows: &[] };
+        let request = Message { shuffle, sender: context.partition(), body }.encode();
+        for receiver in 0..plan.partitions {
+            context.send_to_peer(input, receiver, request.clone());
+        }
+    }
+
+    /// Returns true if the task has processed all of its input, and tells the source tasks so.
+    pub fn check_backlog(&self, context: &BatchContext<'_>) -> bool {
+        let is_drained = (0..context.input_count()).all(|input| context.backlog(input) == Some(0));
+        if is_drained {
+            self.demand.set_observed(context.now());
+        }
+        is_drained
+    }
+
+    /// Returns true if any sender owes a heartbeat.
+    pub fn awaits_heartbeats(&self) -> bool {
+        let shuffles = self.channels.iter().zip(&self.plan.shuffles);
+        let awaited =
+            shuffles.filter(|(_, shuffle)| self.plan.steps[shuffle.sender].needs_progress);
+        let heartbeats = awaited.flat_map(|(channel, _)| channel.heartbeats.values());
+        let parts: Vec<_> = heartbeats.map(|heartbeat| heartbeat.progress).collect();
+        let lowest = Progress::lowest(&parts);
+        lowest.complete_at < lowest.known_at
     }
 
     /// Processes records, up to the first one whose rows must wait for a table.
     pub fn receive(
         &mut self,
         records: &[InputRecord],
+        now: i64,
         dataflow: &mut Dataflow,
         host: &mut dyn Host,
     ) -> Result<Received> {
@@ -73,6 +113,11 @@ impl Inbox {
             let Message { shuffle, sender, body } = message
                 .filter(|message| message.shuffle < self.channels.len())
                 .ok_or_else(|| malformed_record(record))?;
+            self.demand.raise(match body {
+                Body::Heartbeat { progress, .. } => progress.known_at,
+                Body::Rows { rows: [], .. } => now,
+                Body::Rows { known_at, .. } => known_at,
+            });
             match body {
                 Body::Heartbeat { senders, progress } => {
                     let channel = &mut self.channels[shuffle];
@@ -82,6 +127,7 @@ impl Inbox {
                         .insert(sender, Heartbeat { progress, sent_at: record.timestamp });
                     has_heartbeats = true;
                 }
+                Body::Rows { rows: [], .. } => {}
                 Body::Rows { known_at, .. } if dataflow.must_wait(shuffle, known_at) => break,
                 Body::Rows { sequence, .. } if !self.is_new(sender, sequence, host.state())? => {}
                 Body::Rows { known_at, has_backlog, mut rows, .. } => {

@@ -8,7 +8,8 @@
 //!             session_lag_ms:i64, unless it is zero
 //! ```
 //!
-//! Numbers of a fixed size are big-endian.
+//! Numbers of a fixed size are big-endian. A `rows` message without a row is a receiver's request
+//! for heartbeats.
 
 use bytes::{Buf, BufMut, Bytes};
 

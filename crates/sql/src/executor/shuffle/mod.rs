@@ -8,10 +8,12 @@
 //! completes after a crash. They have sequence numbers, and each receiver stores the last number
 //! of each sender with its own state, so it applies them once. All other rows are sent at once.
 
+mod demand;
 mod inbox;
 mod message;
 mod outbox;
 
+pub(super) use demand::Demand;
 pub(super) use inbox::Inbox;
 pub(super) use outbox::Outbox;
 

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 use ottla_streams_core::task::batch::{BatchContext, OutputRecord};
 
-use super::SEQUENCE_KEY;
 use super::message::{Body, Message, write_row};
+use super::{Demand, SEQUENCE_KEY};
 use crate::batch::Batch;
 use crate::executor::dataflow::Dataflow;
 use crate::executor::distribution::partition_for;
 use crate::executor::physical::{Content, PhysicalPlan, Stage};
+use crate::executor::progress::Progress;
 use crate::executor::state::Counter;
 
 /// The size at which a record is complete.
@@ -22,7 +23,8 @@ const HEARTBEAT_INTERVAL_MIN_MS: i64 = 200;
 const HEARTBEAT_INTERVAL_MAX_MS: i64 = 5000;
 /// The lower limit instead, if a watermark has advanced or an idle partition has confirmed its silence.
 const WATERMARK_INTERVAL_MIN_MS: i64 = 40;
-/// The interval if the receivers need progress only to forget a table's old deletions.
+/// The interval if the receivers need progress only to forget a table's old deletions. That can wait
+/// while the query is idle.
 const CLEANUP_HEARTBEAT_INTERVAL_MS: i64 = 10 * 60 * 1000;
 const SEQUENCES_PER_MS: i64 = 1 << 16;
 
@@ -38,12 +40,20 @@ pub(in crate::executor) struct Outbox {
     /// Whether changes are waiting for the commit, which a heartbeat must not overtake.
     has_held_changes: bool,
     last_heartbeat_at: Option<i64>,
-    /// The watermark in each of the last heartbeats, with the completeness of an idle source.
-    sent_watermarks: Vec<(i64, Option<i64>)>,
+    /// The progress in each of the last heartbeats.
+    sent_progress: Vec<Progress>,
+    /// The number of senders in those heartbeats.
+    sent_senders: i32,
+    demand: Arc<Demand>,
 }
 
 impl Outbox {
-    pub fn new(plan: Arc<PhysicalPlan>, stage: Stage, outputs: BTreeMap<usize, usize>) -> Self {
+    pub fn new(
+        plan: Arc<PhysicalPlan>,
+        stage: Stage,
+        outputs: BTreeMap<usize, usize>,
+        demand: Arc<Demand>,
+    ) -> Self {
         Self {
             plan,
             stage,
@@ -53,7 +63,9 @@ impl Outbox {
             sequence: Counter::new(&SEQUENCE_KEY),
             has_held_changes: false,
             last_heartbeat_at: None,
-            sent_watermarks: Vec::new(),
+            sent_progress: Vec::new(),
+            sent_senders: 0,
+            demand,
         }
     }
 
@@ -66,6 +78,7 @@ impl Outbox {
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
         self.known_at = known_at;
+        self.demand.raise(known_at);
         let partitions = self.plan.partitions;
         let mut buffers = self.buffers.remove(&shuffle).unwrap_or_default();
         buffers.resize(partitions as usize, Vec::new());
@@ -105,6 +118,12 @@ impl Outbox {
         self.outputs.keys().any(|shuffle| self.needs_progress(*shuffle))
     }
 
+    /// Returns true if a receiver may be waiting for a source task to confirm more of its input.
+    pub fn owes_completeness(&self, now: i64) -> bool {
+        let complete_at = Progress::lowest(&self.sent_progress).complete_at;
+        self.stage != Stage::Main && self.is_awaited() && self.demand.exceeds(complete_at, now)
+    }
+
     /// Tells all receivers the dataflow's progress, if any needs it and a heartbeat is due.
     pub fn send_heartbeats(
         &mut self,
@@ -122,33 +141,56 @@ impl Outbox {
         };
         let now = context.now();
         let progress = |shuffle: &usize| dataflow.progress(plan.shuffles[*shuffle].sender);
-        let watermarks = self.heartbeat_shuffles().map(progress).map(|progress| {
-            let is_idle_source = progress.is_idle && self.stage != Stage::Main;
-            (progress.watermark, is_idle_source.then_some(progress.complete_at))
-        });
-        let watermarks: Vec<_> = watermarks.collect();
+        let progress: Vec<_> = self.heartbeat_shuffles().map(progress).collect();
         let interval_ms = if self.is_awaited() {
+            if !self.owes_completeness(now) && !self.has_news(&progress, senders) {
+                return Ok(());
+            }
             let pairs = i64::from(senders) * i64::from(plan.partitions);
-            let has_advanced = watermarks != self.sent_watermarks && plan.uses_watermark();
+            let has_advanced = plan.uses_watermark() && self.advances_watermark(&progress);
             let min_ms =
                 if has_advanced { WATERMARK_INTERVAL_MIN_MS } else { HEARTBEAT_INTERVAL_MIN_MS };
             pairs.clamp(min_ms, HEARTBEAT_INTERVAL_MAX_MS)
         } else {
             self.last_heartbeat_at.get_or_insert(now);
+            if !self.demand.is_active(now) {
+                return Ok(());
+            }
             CLEANUP_HEARTBEAT_INTERVAL_MS
         };
         if self.last_heartbeat_at.is_some_and(|last| (last..last + interval_ms).contains(&now)) {
             return Ok(());
         }
-        for shuffle in self.heartbeat_shuffles() {
-            let progress = progress(shuffle);
+        for (shuffle, &progress) in self.heartbeat_shuffles().zip(&progress) {
+            self.demand.raise(progress.known_at);
             for receiver in 0..plan.partitions {
                 self.send(*shuffle, receiver, Body::Heartbeat { senders, progress }, context)?;
             }
         }
         self.last_heartbeat_at = Some(now);
-        self.sent_watermarks = watermarks;
+        self.sent_progress = progress;
+        self.sent_senders = senders;
         Ok(())
+    }
+
+    /// Returns true if the progress differs from the last heartbeats. A source task's completeness
+    /// does not count, because it follows the clock.
+    fn has_news(&self, progress: &[Progress], senders: i32) -> bool {
+        let news = |progress: &Progress| match self.stage {
+            Stage::Source(_) => Progress { complete_at: i64::MIN, ..*progress },
+            Stage::Main => *progress,
+        };
+        senders != self.sent_senders
+            || !progress.iter().map(news).eq(self.sent_progress.iter().map(news))
+    }
+
+    /// Returns true if the progress has a new watermark, or a new confirmation of an idle source.
+    fn advances_watermark(&self, progress: &[Progress]) -> bool {
+        let position = |progress: &Progress| {
+            let is_idle_source = progress.is_idle && self.stage != Stage::Main;
+            (progress.watermark, is_idle_source.then_some(progress.complete_at))
+        };
+        !progress.iter().map(position).eq(self.sent_progress.iter().map(position))
     }
 
     /// Completes the outbox's part of a commit.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use super::journal::RESERVED_PREFIX;
 use super::journal_format::RecordView;
-use super::{MESSAGE_BYTES_SETTING, OutputRecord};
+use super::{Confirmation, MESSAGE_BYTES_SETTING, OutputRecord};
 use crate::error::{Error, Result};
 use crate::gate::GateRef;
 use crate::record::{RecordContext, RecordMetadata, check_timestamp};
@@ -104,7 +104,17 @@ impl BatchContext<'_> {
     /// those of open transactions. Returns `None` if the runtime does not confirm this, as in a test
     /// driver, whose [`backlog`](Self::backlog) is always current.
     pub fn complete_at(&self, input: usize) -> Option<i64> {
-        self.queues[self.queue(input)?].input.complete_at
+        Some(self.confirmation(input)?.complete_at)
+    }
+
+    /// Like [`complete_at`](Self::complete_at), but also describes the partition's leader.
+    pub fn confirmation(&self, input: usize) -> Option<Confirmation> {
+        self.queues[self.queue(input)?].input.confirmation
+    }
+
+    /// Returns the number of the stage's inputs.
+    pub fn input_count(&self) -> usize {
+        self.layout.inputs.len()
     }
 
     /// Returns the time that was last set or committed for an input, or -1.
@@ -220,6 +230,19 @@ impl BatchContext<'_> {
             None => self.state.produced.push(record),
         }
         Ok(true)
+    }
+
+    /// Sends a value to a task of the same stage, through an input that is a repartition topic.
+    pub fn send_to_peer(&mut self, input: usize, partition: i32, value: Bytes) {
+        self.state.produced.push(ProducerRecord {
+            topic: Arc::clone(&self.layout.inputs[input].1),
+            partition: Some(partition),
+            partition_by: None,
+            key: None,
+            value: Some(value),
+            timestamp: Some(self.state.wall_clock),
+            headers: Vec::new(),
+        });
     }
 
     /// Asks the topic's gate about a record without sending it. A rejected record counts as dropped.

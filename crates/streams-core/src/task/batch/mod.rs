@@ -66,10 +66,25 @@ pub trait BatchProcessor: Send {
     /// have left the task. Heartbeats are not data.
     fn has_deferred(&self) -> bool;
 
-    /// Returns true if the processor uses [`BatchContext::complete_at`], which costs requests.
+    /// Returns true if the processor uses [`BatchContext::confirmation`].
     fn needs_completeness(&self) -> bool {
         false
     }
+
+    /// Returns true while the confirmation must be kept up to date, which costs requests.
+    fn awaits_completeness(&self) -> bool {
+        self.needs_completeness()
+    }
+}
+
+/// The result of checking an input partition with its leader. Times are wall-clock times.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Confirmation {
+    /// All records that existed at this time have been consumed, including those of open
+    /// transactions.
+    pub complete_at: i64,
+    /// When the leader last failed or changed. Producers may still be retrying older records.
+    pub leader_failed_at: Option<i64>,
 }
 
 /// The definition of a batch stage.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use super::{BatchContext, BatchProcessor, Journal, RECORDS_MAX, StageLayout};
+use super::{BatchContext, BatchProcessor, Confirmation, Journal, RECORDS_MAX, StageLayout};
 use crate::error::Result;
 use crate::task::queue::RecordQueue;
 use crate::task::{InputRecord, ProducerRecord, Task};
@@ -39,8 +39,7 @@ pub(crate) struct InputState {
     flow: Flow,
     /// The number of leading records that have been copied out of their fetch buffers.
     copied: usize,
-    /// See [`BatchContext::complete_at`].
-    pub(super) complete_at: Option<i64>,
+    pub(super) confirmation: Option<Confirmation>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -90,15 +89,22 @@ impl Task {
         self.buffered(topic).next().map(|record| record.offset)
     }
 
-    /// Returns true if a batch stage depends on [`set_complete_at`](Self::set_complete_at).
+    /// Returns true if a batch stage depends on [`confirm`](Self::confirm).
     pub fn needs_completeness(&self) -> bool {
         self.stages.iter().any(|stage| stage.processor.needs_completeness())
     }
 
-    /// Sets the value of [`BatchContext::complete_at`] for an input.
-    pub fn set_complete_at(&mut self, topic: &str, time: i64) {
+    /// Returns true if a batch stage is waiting for a newer confirmation.
+    pub fn awaits_completeness(&self) -> bool {
+        self.stages.iter().any(|stage| stage.processor.awaits_completeness())
+    }
+
+    /// Updates [`BatchContext::confirmation`] for an input. Its completeness never decreases.
+    pub fn confirm(&mut self, topic: &str, new: Confirmation) {
         for queue in self.queues.iter_mut().filter(|queue| *queue.topic == *topic) {
-            queue.input.complete_at = Some(time);
+            let old = queue.input.confirmation.unwrap_or(new);
+            let complete_at = new.complete_at.max(old.complete_at);
+            queue.input.confirmation = Some(Confirmation { complete_at, ..new });
         }
     }
 
