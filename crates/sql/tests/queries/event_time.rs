@@ -52,6 +52,25 @@ fn push_query_reads_future_rows_and_explains_the_late_rows_that_follow() {
 }
 
 #[test]
+fn deduplication_passes_a_late_row_unless_its_key_has_a_result() {
+    let (mut engine, reported) = reporting_engine();
+    let statement = "CREATE STREAM r AS SELECT page, user_id FROM
+        (SELECT *, ROW_NUMBER() OVER (PARTITION BY page ORDER BY ROWTIME) rn FROM clicks) WHERE rn = 1;";
+    let query = run(&mut engine, statement).expect("a query");
+    let mut driver = TopologyTestDriver::new(&query.topology, &query.config, 0).expect("a driver");
+    let rows = [("a", 10), ("b", 20), ("c", 5), ("c", 6), ("a", 4), ("b", 3), ("d", 30)];
+    for (page, second) in rows {
+        let record = (Some(Bytes::from(page)), Some(Bytes::from("{}")));
+        driver.pipe_input("clicks", record, second * 1000, Vec::new()).expect("a record");
+        driver.advance_wall_clock_time(1000_i64).expect("the watermark is sent");
+    }
+    let times: Vec<_> = driver.read_output("R").iter().map(|record| record.timestamp).collect();
+    assert_eq!(times, [Some(10_000), Some(5000), Some(3000)]);
+    let reported = reported.lock().expect("not poisoned");
+    assert!(matches!(&reported[..], [only] if only.contains("the time is 4000")), "{reported:?}");
+}
+
+#[test]
 fn table_history_outlives_a_long_session_and_then_expires() {
     let statement = "CREATE STREAM r AS SELECT COUNT(DISTINCT name) n
         FROM TABLE(SESSION(TABLE clicks PARTITION BY page, DESCRIPTOR(ROWTIME), INTERVAL '2' SECOND)) c

@@ -2,7 +2,8 @@
 //!
 //! A row is a *candidate* if it is earlier than all rows that its partition has had. A candidate is
 //! emitted if it is still the earliest when the frontier passes it. Any earlier row is late from
-//! then on, so a partition's entry need not record that its row was emitted.
+//! then on, so a partition's entry need not record that its row was emitted. If a candidate is behind
+//! the frontier and its partition has no row yet, it is emitted at once.
 //!
 //! # Stored encoding
 //!
@@ -17,7 +18,7 @@ use std::sync::Arc;
 use ottla_streams_core::Result;
 
 use super::changes::Output;
-use super::timed::{Budget, TimeQueue, Watermark};
+use super::timed::{Budget, TimeQueue, Watermark, row_time};
 use crate::batch::Batch;
 use crate::datum::Datum;
 use crate::executor::entries::{Entries, Entry, malformed_state};
@@ -52,27 +53,47 @@ struct FirstRow {
     output: Output,
 }
 
+impl FirstRow {
+    /// Completes the output row whose input columns have been pushed.
+    fn end_row(&mut self, timestamp: i64, context: &mut dyn Context) -> Result<()> {
+        if self.rank.has_number {
+            self.output.rows.push(Datum::Bigint(1));
+        }
+        self.output.rows.end_row(1, timestamp);
+        self.output.emit_if_full(context)
+    }
+}
+
 impl Operator for FirstRow {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
+        let watermark = self.watermark.get(context)?;
+        let frontier = self.time.frontier(watermark);
         let mut partition = Vec::new();
         let mut candidate = Vec::new();
         for row in 0..batch.len() {
-            let Some(time) = self.watermark.admit(context, self.time, &batch, row)? else {
-                continue;
-            };
+            let time = row_time(self.time, &batch, row);
             partition.clear();
             batch.write_key(row, &self.rank.partition, &mut partition);
-            if self.earliest.get(context, &partition)?.0.is_some_and(|earliest| earliest <= time) {
+            match self.earliest.get(context, &partition)?.0 {
+                Some(earliest) if earliest <= time => continue,
+                Some(earliest) if earliest < frontier => {
+                    context.report_late(batch.weights[row], time, watermark);
+                    continue;
+                }
+                _ => self.earliest.change(context, &partition)?.0 = Some(time),
+            }
+            if time < frontier {
+                self.output.rows.push_columns(&batch, row);
+                self.end_row(batch.times[row], context)?;
                 continue;
             }
-            self.earliest.change(context, &partition)?.0 = Some(time);
             candidate.clear();
             write_varint(batch.times[row], &mut candidate);
             write_bytes(&partition, &mut candidate);
             batch.write_row(row, &mut candidate);
             self.candidates.push(context, time, &candidate)?;
         }
-        Ok(())
+        self.output.emit(context)
     }
 
     fn advance(&mut self, inputs: &[Progress], context: &mut dyn Context) -> Result<bool> {
@@ -87,11 +108,7 @@ impl Operator for FirstRow {
             let partition = read_bytes(&mut rest).ok_or_else(malformed_state)?;
             if self.earliest.get(context, partition)?.0 == Some(time) {
                 self.output.rows.push_encoded(rest)?;
-                if self.rank.has_number {
-                    self.output.rows.push(Datum::Bigint(1));
-                }
-                self.output.rows.end_row(1, timestamp);
-                self.output.emit_if_full(context)?;
+                self.end_row(timestamp, context)?;
             }
         }
         self.output.emit(context)?;
@@ -163,7 +180,7 @@ mod tests {
             let has_number = rng.one_in(2);
             let mut driver = driver(time, has_number);
             let mut keys = BTreeSet::new();
-            check_against_model(&mut driver, &rng, time, |mut rows| {
+            check_against_model(&mut driver, &rng, time, false, |mut rows| {
                 rows.retain(|(row, ..)| keys.insert(row[KEY]));
                 for (row, ..) in &mut rows {
                     row.extend(has_number.then_some(1));

@@ -56,8 +56,7 @@ impl Watermark {
         row: usize,
     ) -> Result<Option<i64>> {
         let watermark = self.get(context)?;
-        // NULL sorts lowest.
-        let time = batch.columns[column.column].get(row).as_i64().unwrap_or(i64::MIN);
+        let time = row_time(column, batch, row);
         if time < column.frontier(watermark) {
             context.report_late(batch.weights[row], time, watermark);
             return Ok(None);
@@ -73,6 +72,11 @@ impl Watermark {
             _ => Ok(()),
         }
     }
+}
+
+/// Returns a row's time. NULL sorts lowest.
+pub(super) fn row_time(column: TimeColumn, batch: &Batch, row: usize) -> i64 {
+    batch.columns[column.column].get(row).as_i64().unwrap_or(i64::MIN)
 }
 
 /// Bounds the work of one call to `advance`, so that the task can commit and evict in between.

@@ -209,7 +209,7 @@ mod tests {
             };
             let output = stream(WIDTH + usize::from(rank.has_number));
             let mut driver = Driver::new(window_rank(&rank, time, &output));
-            check_against_model(&mut driver, &rng, time, |rows| model(&rank, rows));
+            check_against_model(&mut driver, &rng, time, true, |rows| model(&rank, rows));
             assert_eq!(driver.stored_entries(), 1);
         }
     }

@@ -126,7 +126,7 @@ fn random_frames_match_a_full_computation_and_bounded_ranges_expire() {
         let expires = rng.one_in(3);
         let calls: Vec<_> = (0..rng.below(6)).map(|_| random_call(&rng, expires)).collect();
         let mut driver = driver(time, &calls);
-        check_against_model(&mut driver, &rng, time, |rows| append_results(&calls, rows));
+        check_against_model(&mut driver, &rng, time, true, |rows| append_results(&calls, rows));
         if expires {
             assert_eq!(driver.stored_entries(), 1, "only the watermark remains");
         }

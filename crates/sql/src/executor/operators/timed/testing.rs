@@ -43,6 +43,7 @@ pub(in crate::executor::operators) fn check_against_model(
     driver: &mut Driver,
     rng: &SimRng,
     time: TimeColumn,
+    sends_late_rows: bool,
     model: impl FnOnce(Vec<Change>) -> Vec<Change>,
 ) {
     let keys = rng.pick(&[1, 3, 30]);
@@ -62,11 +63,12 @@ pub(in crate::executor::operators) fn check_against_model(
         }
         let row = vec![row_time, nullable(rng, keys), value, id];
         let change = (row, rng.pick(&[1, 1, 1, 3]), rng.between(0, 2));
-        driver.send(0, [change.clone()]);
-        if row_time < time.frontier(watermark) {
-            late_rows += 1;
-        } else {
+        if row_time >= time.frontier(watermark) {
+            driver.send(0, [change.clone()]);
             on_time.extend(copies(change));
+        } else if sends_late_rows {
+            driver.send(0, [change]);
+            late_rows += 1;
         }
         if rng.one_in(5) {
             driver.interrupt(rng);
