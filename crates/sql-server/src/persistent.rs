@@ -4,7 +4,9 @@
 //! failed query is restarted with exponential backoff.
 
 mod crash;
+mod leftovers;
 mod partitioning;
+mod ranges;
 mod tasks;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -12,9 +14,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use ottla_client::Admin;
 use ottla_client::admin::TopicRef;
-use ottla_sql::engine::PersistentQuery;
+use ottla_client::{Admin, ConsumerConfig, Producer};
+use ottla_sql::engine::{Leftovers, PersistentQuery};
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 use ottla_streams::{Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, State};
 use parking_lot::Mutex;
@@ -22,6 +24,7 @@ use tokio::sync::watch;
 
 use crate::drop_counters::DropCounters;
 use crate::legacy::QueryTraces;
+pub(crate) use leftovers::find_leftovers;
 pub(crate) use partitioning::PartitioningCheck;
 pub(crate) use tasks::StatefulTask;
 
@@ -79,6 +82,8 @@ pub(crate) struct QueryHandle {
     pub statement: String,
     /// A query whose join misses matches keeps running, but reports its state as `ERROR`.
     pub partitioning: PartitioningCheck,
+    /// The rows of an earlier query that this query deletes, unless it writes their keys again.
+    pub leftovers: Option<Leftovers>,
     desired_state: watch::Sender<DesiredState>,
     /// True once the first run has stored its start offsets or has ended.
     has_started: watch::Sender<bool>,
@@ -98,11 +103,13 @@ impl QueryHandle {
         statement: String,
         backoff: (Duration, Duration),
         partitioning: PartitioningCheck,
+        leftovers: Option<Leftovers>,
     ) -> Arc<Self> {
         Arc::new(Self {
             query,
             statement,
             partitioning,
+            leftovers,
             desired_state: watch::Sender::new(DesiredState::Run),
             has_started: watch::Sender::new(false),
             has_stopped: watch::Sender::new(false),
@@ -122,6 +129,7 @@ impl QueryHandle {
             query,
             statement,
             partitioning: PartitioningCheck::default(),
+            leftovers: None,
             desired_state: watch::Sender::new(DesiredState::Run),
             has_started: watch::Sender::new(true),
             has_stopped: watch::Sender::new(false),
@@ -140,6 +148,7 @@ impl QueryHandle {
     pub fn start(
         self: &Arc<Self>,
         admin: Admin,
+        producer: Producer,
         queries: Arc<Queries>,
         replaced: Option<Arc<Self>>,
         reporter: Option<ErrorReporter>,
@@ -154,6 +163,7 @@ impl QueryHandle {
             tokio::select! {
                 () = running.supervise(&admin, reporter) => {}
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
+                never = running.delete_leftovers(&admin, &producer) => match never {},
             }
             drop(counter_guard);
             running.has_started.send_replace(true);
@@ -401,14 +411,23 @@ impl QueryHandle {
         errors.push_front(QueryError { time, message, needs_rebuild });
     }
 
-    /// Deletes the local state stores. A query that failed or never ran cannot delete them itself.
-    fn remove_stores(&self) {
+    /// Returns the settings of the query's consumer. Invalid settings make the query itself fail.
+    fn consumer_config(&self) -> Option<ConsumerConfig> {
+        ottla_streams::main_consumer_config(&self.query.config).ok()
+    }
+
+    fn state_directory(&self) -> PathBuf {
         let config = &self.query.config;
         let stores = config
             .get("state.dir")
             .map(PathBuf::from)
             .unwrap_or_else(|| std::env::temp_dir().join("kafka-streams"));
-        let directory = stores.join(config.application_id());
+        stores.join(config.application_id())
+    }
+
+    /// Deletes the local state stores. A query that failed or never ran cannot delete them itself.
+    fn remove_stores(&self) {
+        let directory = self.state_directory();
         if directory.exists()
             && let Err(error) = std::fs::remove_dir_all(&directory)
         {

@@ -570,8 +570,15 @@ fn new_query(
     let backoff = backoff.map(|key| keys::millis(&metastore.engine.settings, key)).into();
     let id = query.id.clone();
     let statement = format!("{};", statement.trim_end_matches(';'));
+    // A replacement that continues its predecessor's state also continues its deletions.
+    let inherited = || {
+        let replaced = state.queries.lock().get(&id).cloned()?;
+        let is_same = replaced.query.config.application_id() == query.config.application_id();
+        replaced.leftovers.clone().filter(|_| is_same)
+    };
+    let leftovers = plan.query.as_ref().and_then(|plan| plan.leftovers.clone()).or_else(inherited);
     let running = match error {
-        None => QueryHandle::new(query, statement, backoff, partitioning),
+        None => QueryHandle::new(query, statement, backoff, partitioning, leftovers),
         Some(error) => {
             tracing::warn!(query = id, error, "query cannot run");
             QueryHandle::placeholder(query, statement, error)

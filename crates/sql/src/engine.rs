@@ -8,6 +8,7 @@ mod create;
 mod dialect;
 mod environment;
 mod explain;
+mod lifetimes;
 mod local;
 mod notices;
 mod omissions;
@@ -58,7 +59,7 @@ pub use planning::{ExecutedPlan, PlanError};
 pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, InputTopic};
-pub use statement_plan::{PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
+pub use statement_plan::{Leftovers, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 pub use topic_filter::{TopicFilter, processing_log_topic};
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams

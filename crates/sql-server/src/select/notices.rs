@@ -3,7 +3,8 @@
 //! Notices are sent as warnings, which a client must request. A query's latest warning supersedes
 //! its earlier ones, so every warning repeats the notices.
 
-use ottla_sql::engine::replacement_warning;
+use ottla_sql::Engine;
+use ottla_sql::engine::{StatementPlan, replacement_warning};
 use ottla_sql::json::Json;
 use ottla_sql::parser::syntax::{Query, Statement};
 use ottla_sql::undeclared::InferredSource;
@@ -69,7 +70,28 @@ pub(crate) async fn for_persistent_query(
     Notices { cautions: Vec::from_iter(message), ..Notices::default() }
 }
 
+/// Returns the warnings about how long a new query's rows live. `engine` has the catalog before the
+/// statement.
+pub(crate) async fn for_lifetimes(
+    engine: &Engine,
+    session: &Session,
+    statement: &Statement,
+    plan: StatementPlan,
+) -> Vec<String> {
+    let mut engine = engine.clone();
+    session.apply_to(&mut engine);
+    let statement = statement.clone();
+    run_blocking(move || Ok(engine.lifetime_warnings(&statement, &plan))).await.unwrap_or_default()
+}
+
 impl Notices {
+    /// Adds sentences to the last caution, so that a statement has a single message.
+    pub fn and(mut self, sentences: Vec<String>) -> Self {
+        let sentences: Vec<_> = self.cautions.pop().into_iter().chain(sentences).collect();
+        self.cautions.extend((!sentences.is_empty()).then(|| sentences.join(" ")));
+        self
+    }
+
     pub fn for_inferred(sources: &[InferredSource]) -> Self {
         let inferences = sources.iter().map(|source| source.notice.clone()).collect();
         Self { inferences, ..Self::default() }

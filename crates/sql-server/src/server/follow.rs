@@ -215,7 +215,9 @@ impl Server {
     pub(super) fn launch(&self, query: &Arc<QueryHandle>, replaced: Option<Arc<QueryHandle>>) {
         let reporter = self.initial_metastore.engine.reporter.clone();
         let queries = Arc::clone(&self.state.queries);
-        query.start(self.admin.clone(), queries, replaced, reporter, self.drop_counters.clone());
+        let admin = self.admin.clone();
+        let producer = self.producer.clone();
+        query.start(admin, producer, queries, replaced, reporter, self.drop_counters.clone());
     }
 
     /// Waits for the schema registry to become available, then plans the statements that need it.

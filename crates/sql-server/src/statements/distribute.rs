@@ -23,6 +23,7 @@ use crate::commands::{ALTER_SYSTEM, Command, CommandPlan};
 use crate::error::{ApiError, BAD_STATEMENT, SERVER_ERROR};
 use crate::json::{number, object, text};
 use crate::keys;
+use crate::persistent::find_leftovers;
 use crate::select::notices::{self, Notices};
 use crate::server::{Server, VOID};
 
@@ -88,6 +89,7 @@ pub(super) async fn build_command(
             let message = format!("Could not read the versions of the key schema: {reason}");
             ApiError::for_statement(message, &parsed.text)
         })?;
+        let deletes_leftovers = engine.deletes_leftovers(&parsed.statement);
         let mut dry_run = engine.clone();
         dry_run.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
         plan = plan_statement(dry_run, parsed).await?;
@@ -108,6 +110,10 @@ pub(super) async fn build_command(
                 engine.topics.extend(topics.clone());
                 plan = plan_statement(engine, parsed).await?;
             }
+        }
+        if deletes_leftovers && let (Some(query), Some(sink)) = (&mut plan.query, &plan.source) {
+            server.wait_for_writers(&sink.format.topic).await;
+            query.leftovers = Some(find_leftovers(&server.admin, &sink.format.topic).await?);
         }
     }
     if let Some(query) = &mut plan.query {
@@ -205,7 +211,10 @@ pub(super) async fn run(
     };
     let warnings = match (&query, command) {
         (Some(id), Parsed::Statement(parsed)) => {
-            notices::for_persistent_query(server, session, id, &parsed.statement).await
+            let plan = written.planned.and_then(|planned| planned.plan.ok()).unwrap_or_default();
+            let statement = &parsed.statement;
+            let lifetimes = notices::for_lifetimes(&before.engine, session, statement, plan).await;
+            notices::for_persistent_query(server, session, id, statement).await.and(lifetimes)
         }
         _ => Notices::default(),
     };

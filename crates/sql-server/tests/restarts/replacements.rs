@@ -1,6 +1,7 @@
 //! Tests for what a query inherits from its source and from the query that it replaces.
 
 use ottla_client::admin::{ConfigResource, ConfigResourceKind, DescribeConfigsOptions};
+use ottla_client::{Consumer, ConsumerConfig, TopicPartition};
 
 use super::*;
 
@@ -97,4 +98,64 @@ fn rows_from_an_earlier_filter_are_deleted() {
         sql.stop();
     }
     cluster.stop();
+}
+
+#[test]
+fn a_rebuilt_table_loses_only_its_leftover_rows() {
+    let cluster = Cluster::start();
+    for (service, guarantee) in [("once_", "exactly_once_v2"), ("least_", "at_least_once")] {
+        let mut config = cluster.config(service, "http://127.0.0.1:9", service);
+        config.settings.insert("processing.guarantee".to_owned(), guarantee.to_owned());
+        let mut sql = TestServer::new(&cluster, config);
+        let table = |name: &str, rest: &str| {
+            format!("CREATE OR REPLACE TABLE {name} AS SELECT v, COUNT(*) AS n FROM {rest};")
+        };
+        sql.run(&format!(
+            "CREATE STREAM s (k INT KEY, v INT) WITH (KAFKA_TOPIC='{service}', VALUE_FORMAT='JSON', PARTITIONS=2);
+             CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='{service}', VALUE_FORMAT='JSON');
+             {} {} {}
+             INSERT INTO s VALUES (1, 1); INSERT INTO s VALUES (2, 2); INSERT INTO s VALUES (3, 3);",
+            table("standard", "t GROUP BY 1"),
+            table("ksqldb", "t GROUP BY v"),
+            table("kept", "s GROUP BY 1"),
+        ));
+        let keys = |name: &str| format!("SELECT SUM(v) FROM {name};");
+        for name in ["standard", "ksqldb", "kept"] {
+            sql.wait_for(&keys(name), "[6]");
+        }
+        sql.run("TERMINATE ALL;");
+        let response = sql.run(&table("kept", "s WHERE v > 1 GROUP BY 1")).to_string();
+        assert!(response.contains("keeps the earlier rows"), "{response}");
+        for (name, group) in [("standard", "1"), ("ksqldb", "v")] {
+            let response = sql.run(&table(name, &format!("t WHERE v > 1 GROUP BY {group}")));
+            assert!(!response.to_string().contains("earlier rows"), "{response}");
+        }
+        for name in ["STANDARD", "KSQLDB"] {
+            sql.wait_for(&keys(name), "[5]");
+            let topic = format!("{service}{name}");
+            assert_eq!(deleted_keys(&cluster, &topic), [vec![0, 0, 0, 1]]);
+        }
+        sql.wait_for(&keys("kept"), "[6]");
+        sql.stop();
+    }
+    cluster.stop();
+}
+
+/// Returns the keys of a topic's tombstones.
+fn deleted_keys(cluster: &Cluster, topic: &str) -> Vec<Vec<u8>> {
+    cluster.runtime.block_on(async {
+        let mut consumer =
+            Consumer::new(ConsumerConfig::new(&cluster.broker, None)).expect("valid");
+        let partitions = [0, 1].map(|index| TopicPartition::new(topic, index));
+        consumer.assign(&partitions).await.expect("assigned");
+        consumer.seek_to_beginning(&partitions).expect("assigned");
+        let mut records = Vec::new();
+        for (partition, end) in consumer.end_offsets(&partitions).await.expect("offsets") {
+            while consumer.position(&partition).await.expect("a position") < end {
+                records.extend(consumer.poll(POLL_INTERVAL).await.expect("records"));
+            }
+        }
+        let tombstones = records.into_iter().filter(|record| record.value.is_none());
+        tombstones.filter_map(|record| Some(record.key?.to_vec())).collect()
+    })
 }

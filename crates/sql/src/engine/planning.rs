@@ -112,6 +112,7 @@ impl Engine {
                 writes,
                 node_numbers: numbers,
                 standard,
+                leftovers: None,
             });
             plan.schemas = recording.schemas();
         }

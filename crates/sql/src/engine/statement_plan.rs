@@ -78,6 +78,17 @@ pub struct QueryPlan {
     pub node_numbers: BTreeMap<String, u32>,
     /// The layout of a standard query, or `None` for a ksqlDB query.
     pub standard: Option<StandardLayout>,
+    /// If present, the server deletes these rows unless the query writes their keys again.
+    pub leftovers: Option<Leftovers>,
+}
+
+/// The records that a table's topic had before a new query started to rebuild the table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Leftovers {
+    /// The ID of the topic.
+    pub topic_id: String,
+    /// The end offset of each partition.
+    pub end_offsets: Vec<i64>,
 }
 
 /// The layout of a standard query's state and internal topics.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use ottla_registry::schema::{Dependency, SchemaType};
 
-use super::{PlanVersion, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
+use super::{Leftovers, PlanVersion, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
@@ -131,7 +131,20 @@ fn query_json(query: &QueryPlan) -> Json {
             object([("tasks", number(layout.tasks)), ("stateHash", hash)]),
         ));
     }
+    if let (Json::Object(members), Some(leftovers)) = (&mut json, &query.leftovers) {
+        let topic_id = ("topicId", text(&leftovers.topic_id));
+        let end_offsets = ("endOffsets", list(&leftovers.end_offsets, number));
+        members.push(("leftovers".to_owned(), object([topic_id, end_offsets])));
+    }
     json
+}
+
+fn leftovers_from_json(json: &Json) -> DecodeResult<Leftovers> {
+    let offsets = member(json, "endOffsets")?.elements().iter();
+    Ok(Leftovers {
+        topic_id: string_member(json, "topicId")?,
+        end_offsets: offsets.map(|end| integer(end, "an offset")).collect::<DecodeResult<_>>()?,
+    })
 }
 
 fn layout_from_json(json: &Json) -> DecodeResult<StandardLayout> {
@@ -150,6 +163,7 @@ fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
         writes: string_member(json, "writes")?,
         node_numbers: number_map(json.get("numbers"))?,
         standard: json.get("standard").map(layout_from_json).transpose()?,
+        leftovers: json.get("leftovers").map(leftovers_from_json).transpose()?,
     })
 }
 
@@ -431,6 +445,7 @@ mod tests {
                 writes: "Clicks".to_owned(),
                 node_numbers: [("join-0".to_owned(), 12)].into(),
                 standard: Some(StandardLayout { tasks: 4, state_hash: Some("0f".to_owned()) }),
+                leftovers: Some(Leftovers { topic_id: "id".to_owned(), end_offsets: vec![0, 9] }),
             }),
             schemas: PlannedSchemas {
                 subjects: [("clicks-key".to_owned(), 7)].into(),
