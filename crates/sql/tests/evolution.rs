@@ -222,3 +222,63 @@ fn added_protobuf_message_named_like_a_oneof_is_null_in_older_records() {
     let new = "string card = 1; Inner kind_0 = 2; message Inner { string card = 1; }";
     assert_eq!(read_older_protobuf("string card = 1;", new), "=a");
 }
+
+#[test]
+fn missing_avro_fields_are_found_by_alias_or_get_their_default() {
+    let record = |name: &str, fields: &str| {
+        format!(r#"{{"type":"record","name":"{name}","fields":[{fields}]}}"#)
+    };
+    let old_inner = record("I", r#"{"name":"a","type":"int"}"#);
+    let new_inner = record(
+        "I",
+        r#"{"name":"b","type":"long","aliases":["a"]},{"name":"c","type":"string","default":"x"}"#,
+    );
+    let old = record("R", &format!(r#"{{"name":"i","type":["null",{old_inner}]}}"#));
+    let new = record(
+        "R",
+        &format!(
+            r#"{{"name":"j","aliases":["i"],"type":["null",{new_inner}]}},
+               {{"name":"day","type":{{"type":"int","logicalType":"date"}},"default":1}},
+               {{"name":"price","default":"\u0001\u0000",
+                 "type":{{"type":"bytes","logicalType":"decimal","precision":4,"scale":2}}}},
+               {{"name":"either","type":["int","string"],"default":7}},
+               {{"name":"list","type":{{"type":"array","items":"double"}},"default":[1.5]}},
+               {{"name":"none","type":["null","int"],"default":null}}"#
+        ),
+    );
+    let codec = codec_for(SchemaType::Avro, &[&old, &new], None);
+    assert_eq!(
+        leaves(codec.read(&add_framing(1, &[2, 10]))),
+        "/B=5 /C=x =1970-01-02 =2.56 /INT=7 =1.5"
+    );
+
+    let renamed = record("R", r#"{"name":"y","type":"int","aliases":["x"]}"#);
+    let versions = [&avro_record(r#""int""#)[..], &renamed];
+    let codec = codec_for(SchemaType::Avro, &versions, Some(SqlType::Integer));
+    assert_eq!(leaves(codec.read(&add_framing(2, &[10]))), "=5", "a writer newer than its column");
+}
+
+#[test]
+fn missing_protobuf_fields_are_found_by_number_or_are_unset() {
+    let old = r#"syntax = "proto3"; message R { int32 a = 1; int32 gone = 2; }"#;
+    let new = r#"syntax = "proto3";
+        message R { int64 b = 1; string reused = 2; int32 added = 3; optional int32 absent = 4; }"#;
+    let codec = codec_for(SchemaType::Protobuf, &[old, new], None);
+    assert_eq!(leaves(codec.read(&add_framing(1, &[0, 8, 5, 16, 6]))), "=5 = =0");
+}
+
+#[test]
+fn a_widened_value_matters_only_if_its_column_is_used() {
+    let protobuf = r#"syntax = "proto3"; message R { int64 x = 1; }"#;
+    let json = r#"{"type":"object","properties":{"x":{"type":"integer"}}}"#;
+    for (kind, schema, data) in [
+        (SchemaType::Avro, &avro_record(r#""long""#)[..], &b"\x80\x80\x80\x80\x40"[..]),
+        (SchemaType::Protobuf, protobuf, b"\0\x08\x80\x80\x80\x80\x40"),
+        (SchemaType::Json, json, br#"{"x":8589934592}"#),
+    ] {
+        let codec = codec_for(kind, &[schema], Some(SqlType::Integer));
+        let read = |is_used| codec.read_used(None, &add_framing(1, data), &[is_used]);
+        assert!(read(true).is_err(), "{schema}");
+        assert_eq!(read(false), Ok(Row::new()), "{schema}");
+    }
+}

@@ -2,6 +2,7 @@
 
 mod decode;
 mod encode;
+mod evolution;
 mod unions;
 
 use std::collections::HashMap;
@@ -171,13 +172,28 @@ impl AvroCodec {
         })
     }
 
+    fn read_columns(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> std::result::Result<Row, String> {
+        let framed = parse_framing(id, bytes)?;
+        let reader = self.reader(framed.id)?;
+        let resolution = reader.resolution.as_deref();
+        let value = decode(&reader.schema, resolution, framed.data(), self.top_level_bytes)?;
+        let mut budget = Budget::for_input(bytes.len());
+        datum_to_row(value, &self.columns, is_used, self.is_unwrapped, self.encoding, &mut budget)
+    }
+
     fn reader(&self, id: SchemaId) -> std::result::Result<Arc<ReaderSchema>, String> {
         let mut readers = self.readers.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(reader) = readers.get(&id) {
             return Ok(reader.clone());
         }
         let schema = parse(&find(&*self.schemas, id)?)?;
-        let resolution = unions::resolve(&schema, &self.columns, self.is_unwrapped);
+        let current = self.writer.as_ref().map_or(&schema, |(_, current)| current);
+        let resolution = unions::resolve(&schema, current, &self.columns, self.is_unwrapped);
         let reader = Arc::new(ReaderSchema { schema, resolution });
         readers.insert(id, reader.clone());
         Ok(reader)
@@ -210,21 +226,17 @@ impl Codec for AvroCodec {
     }
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
-        let framed = parse_framing(id, bytes)?;
-        let reader = self.reader(framed.id)?;
-        let value = decode(
-            &reader.schema,
-            reader.resolution.as_deref(),
-            framed.data(),
-            self.top_level_bytes,
-        )?;
-        datum_to_row(
-            value,
-            &self.columns,
-            self.is_unwrapped,
-            self.encoding,
-            &mut Budget::for_input(bytes.len()),
-        )
+        self.read_columns(id, bytes, &|_| true)
+    }
+
+    fn read_used(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        used: &[bool],
+    ) -> std::result::Result<Row, String> {
+        let row = self.read_columns(id, bytes, &|index| used[index])?;
+        Ok(if used.contains(&true) { row } else { Row::new() })
     }
 }
 

@@ -71,7 +71,7 @@ pub trait Codec: Send + Sync {
     }
 
     /// Deserializes a row and sets its unused columns to null. The row is empty if no column is
-    /// used. Unused columns are still validated.
+    /// used. Unused columns are still validated, unless the format has schemas that can evolve.
     fn read_used(
         &self,
         id: Option<&[u8]>,

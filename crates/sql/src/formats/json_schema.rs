@@ -66,7 +66,8 @@ impl JsonSchemaCodec {
         Ok(Self {
             unions: model.filter(has_unions),
             json: JsonCodec::new(layout.columns.to_vec(), layout.is_unwrapped)
-                .with_exact_integers(),
+                .with_exact_integers()
+                .ignoring_unused_columns(),
             writer,
             validator: OnceLock::new(),
             write_error,
@@ -74,6 +75,23 @@ impl JsonSchemaCodec {
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
+    }
+
+    fn read_columns(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> std::result::Result<Row, String> {
+        let framed = parse_framing(id, bytes)?;
+        let Some(model) = self.reader(framed.id)? else {
+            return self.json.parse_used_columns(framed.data(), is_used);
+        };
+        let mut budget = Budget::for_json(framed.data())?;
+        let document = Json::parse_exact(framed.data())?;
+        let mut scales = Scales::new();
+        find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
+        self.json.document_to_row(&document, &scales, budget, is_used)
     }
 
     /// Rejects a schema whose rules must be executed on read. Returns the schema's model if it is
@@ -136,15 +154,17 @@ impl Codec for JsonSchemaCodec {
     }
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> std::result::Result<Row, String> {
-        let framed = parse_framing(id, bytes)?;
-        let Some(model) = self.reader(framed.id)? else {
-            return self.json.parse_row(framed.data());
-        };
-        let mut budget = Budget::for_json(framed.data())?;
-        let document = Json::parse_exact(framed.data())?;
-        let mut scales = Scales::new();
-        find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
-        self.json.document_to_row(&document, &scales, budget)
+        self.read_columns(id, bytes, &|_| true)
+    }
+
+    fn read_used(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        used: &[bool],
+    ) -> std::result::Result<Row, String> {
+        let row = self.read_columns(id, bytes, &|index| used[index])?;
+        Ok(if used.contains(&true) { row } else { Row::new() })
     }
 }
 

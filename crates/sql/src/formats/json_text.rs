@@ -48,6 +48,7 @@ pub struct JsonCodec {
     /// The text that precedes each column's value in an object.
     member_prefixes: Vec<String>,
     truncates_fractions: bool,
+    validates_unused: bool,
     on_truncation: Option<TruncationListener>,
 }
 
@@ -63,6 +64,7 @@ impl JsonCodec {
             flat,
             member_prefixes,
             truncates_fractions: true,
+            validates_unused: true,
             on_truncation: None,
         }
     }
@@ -70,6 +72,11 @@ impl JsonCodec {
     /// Rejects a fraction in an integer column. By default, the fraction is dropped, as in ksqlDB.
     pub(super) fn with_exact_integers(self) -> Self {
         Self { truncates_fractions: false, ..self }
+    }
+
+    /// Accepts any value in an unused column. By default, the value must fit, as in ksqlDB.
+    pub(super) fn ignoring_unused_columns(self) -> Self {
+        Self { validates_unused: false, ..self }
     }
 
     /// Calls `listener` for each row in which a used column loses a fraction.
@@ -127,13 +134,14 @@ impl JsonCodec {
         document: &Json,
         scales: &Scales,
         budget: Budget,
+        is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
         let mut reader = Reader::new(scales, budget, self.truncates_fractions);
-        self.read_columns(document, &mut reader, &|_| true)
+        self.read_columns(document, &mut reader, is_used)
     }
 
     /// Parses a JSON document into a row and sets unused columns to null.
-    fn parse_used_columns(
+    pub(super) fn parse_used_columns(
         &self,
         text: &[u8],
         is_used: &dyn Fn(usize) -> bool,
@@ -158,6 +166,9 @@ impl JsonCodec {
         reader: &mut Reader<'_>,
         is_used: &dyn Fn(usize) -> bool,
     ) -> Result<Row, String> {
+        if self.is_unwrapped && !self.validates_unused && !is_used(0) {
+            return Ok(vec![Datum::Null]);
+        }
         if self.is_unwrapped {
             return Ok(vec![reader.read(document, &self.columns[0].1)?]);
         }
@@ -173,7 +184,8 @@ impl JsonCodec {
         for (index, (name, kind)) in self.columns.iter().enumerate() {
             let is_used = is_used(index);
             // An unused column is read only to validate it, and a STRING is always valid.
-            let value = (is_used || *kind != SqlType::String).then(|| member(members, name));
+            let is_validated = self.validates_unused && *kind != SqlType::String;
+            let value = (is_used || is_validated).then(|| member(members, name));
             let earlier = reader.truncated.take();
             let value = value.flatten().map(|value| reader.read(value, kind)).transpose()?;
             reader.truncated = earlier.or(reader.truncated.take().filter(|_| is_used));

@@ -2,6 +2,7 @@
 
 mod client_schema;
 mod describe;
+mod evolution;
 mod oneof;
 mod values;
 
@@ -29,8 +30,9 @@ use crate::types::SqlType;
 use crate::version::PlanVersion;
 pub use client_schema::client_schema;
 pub use describe::generate_schema;
+use evolution::ReaderFields;
 use oneof::StructNames;
-use values::{decode, encode};
+use values::{ReaderView, decode, encode};
 
 type CodecResult<T> = std::result::Result<T, String>;
 
@@ -78,7 +80,7 @@ pub fn infer(
 /// Codec for the `PROTOBUF` and `PROTOBUF_NOSR` formats.
 pub struct ProtobufCodec {
     columns: Vec<(String, SqlType)>,
-    structs: StructNames,
+    view: ReaderView,
     name: Option<String>,
     encoding: TextEncoding,
     writer: Option<(Option<u32>, MessageDescriptor)>,
@@ -101,6 +103,7 @@ impl ProtobufCodec {
             find_message(&schema, name).map_err(Error::new)
         };
         let mut reader = None;
+        let mut readers = HashMap::new();
         let writer = match format.kind {
             FormatKind::ProtobufNosr => {
                 let columns = &widen_columns(layout.columns);
@@ -111,22 +114,56 @@ impl ProtobufCodec {
                 Some(schema) => {
                     write_error.clone_from(&schema.restrictions.writes);
                     let parsed = parse(&schema).map_err(Error::new)?;
-                    Some((Some(schema.id), find_message(&parsed, name).map_err(Error::new)?))
+                    let message = find_message(&parsed, name).map_err(Error::new)?;
+                    if schema.restrictions.reads.is_none() {
+                        // Records with this schema then have the same descriptors, and lack nothing.
+                        readers.insert(SchemaId::Id(schema.id.cast_signed()), Arc::new(parsed));
+                    }
+                    Some((Some(schema.id), message))
                 }
                 None => None,
             },
         };
+        let current = writer.as_ref().map(|(_, message)| message);
+        let view = ReaderView {
+            structs: StructNames::new(layout.columns, current),
+            fields: ReaderFields::new(layout.columns, current.filter(|_| reader.is_none())),
+        };
         Ok(Self {
             columns: layout.columns.to_vec(),
-            structs: StructNames::new(layout.columns, writer.as_ref().map(|(_, message)| message)),
+            view,
             name: name.map(str::to_owned),
             encoding: TextEncoding::for_format(format),
             writer,
             reader,
             write_error,
             schemas: schemas.clone(),
-            readers: Mutex::default(),
+            readers: Mutex::new(readers),
         })
+    }
+
+    fn read_columns(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> CodecResult<Row> {
+        let (message, body) = match &self.reader {
+            Some(message) => (message.clone(), &bytes[..]),
+            None => {
+                let framed = parse_framing(id, bytes)?;
+                let schema = self.reader(framed.id)?;
+                let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
+                let message = match &self.name {
+                    Some(name) => find_message(&schema, Some(name))?,
+                    None => schema.message_at(&indexes).ok_or("an unknown message")?,
+                };
+                (message, body)
+            }
+        };
+        let value = decode(&decode_message(message, body)?, &self.view);
+        let mut budget = Budget::for_input(bytes.len());
+        datum_to_row(value, &self.columns, is_used, false, self.encoding, &mut budget)
     }
 
     fn reader(&self, id: SchemaId) -> CodecResult<Arc<ProtobufSchema>> {
@@ -180,27 +217,12 @@ impl Codec for ProtobufCodec {
     }
 
     fn read_with_id(&self, id: Option<&[u8]>, bytes: &Bytes) -> CodecResult<Row> {
-        let (message, body) = match &self.reader {
-            Some(message) => (message.clone(), &bytes[..]),
-            None => {
-                let framed = parse_framing(id, bytes)?;
-                let schema = self.reader(framed.id)?;
-                let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
-                let message = match &self.name {
-                    Some(name) => find_message(&schema, Some(name))?,
-                    None => schema.message_at(&indexes).ok_or("an unknown message")?,
-                };
-                (message, body)
-            }
-        };
-        let value = decode(&decode_message(message, body)?, &self.structs);
-        datum_to_row(
-            value,
-            &self.columns,
-            false,
-            self.encoding,
-            &mut Budget::for_input(bytes.len()),
-        )
+        self.read_columns(id, bytes, &|_| true)
+    }
+
+    fn read_used(&self, id: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> CodecResult<Row> {
+        let row = self.read_columns(id, bytes, &|index| used[index])?;
+        Ok(if used.contains(&true) { row } else { Row::new() })
     }
 }
 
@@ -225,7 +247,7 @@ pub fn decode_with(schemas: &dyn Schemas, framed: Framed<'_>) -> CodecResult<Dat
     let schema = schemas::find(schemas, framed.id)?;
     let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
     let message = parse(&schema)?.message_at(&indexes).ok_or("an unknown message")?;
-    Ok(decode(&decode_message(message, body)?, &StructNames::default()))
+    Ok(decode(&decode_message(message, body)?, &ReaderView::default()))
 }
 
 /// Encodes a message's index in its file: 0 for the first message, and otherwise the index count

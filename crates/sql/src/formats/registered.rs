@@ -271,7 +271,7 @@ pub(crate) fn writer_schema(
 
 /// Converts a deserialized value to a column's type. Matches field names case-insensitively, and
 /// fails if a value does not fit.
-fn adapt(
+pub(super) fn adapt(
     value: Datum,
     kind: &SqlType,
     encoding: TextEncoding,
@@ -342,21 +342,24 @@ pub(super) fn member<'f>(fields: &'f [(Arc<str>, Datum)], name: &str) -> Option<
     exact.or_else(same).map(|(_, value)| value)
 }
 
-/// Converts a deserialized value to a row.
+/// Converts a deserialized value to a row. An unused column is null, so its value need not fit.
 pub(super) fn datum_to_row(
     value: Datum,
     columns: &[(String, SqlType)],
+    is_used: &dyn Fn(usize) -> bool,
     is_unwrapped: bool,
     encoding: TextEncoding,
     budget: &mut Budget,
 ) -> std::result::Result<Vec<Datum>, String> {
     match value {
-        Datum::Struct(fields) if !is_unwrapped => columns
-            .iter()
-            .map(|(name, kind)| {
-                adapt(member(&fields, name).cloned().unwrap_or_default(), kind, encoding, budget)
-            })
-            .collect(),
+        Datum::Struct(fields) if !is_unwrapped => {
+            let column = |(index, (name, kind)): (usize, &(String, SqlType))| {
+                let value = is_used(index).then(|| member(&fields, name)).flatten();
+                adapt(value.cloned().unwrap_or_default(), kind, encoding, budget)
+            };
+            columns.iter().enumerate().map(column).collect()
+        }
+        _ if columns.len() == 1 && !is_used(0) => Ok(vec![Datum::Null]),
         value if columns.len() == 1 => Ok(vec![adapt(value, &columns[0].1, encoding, budget)?]),
         _ => Err("expected a record with fields".to_owned()),
     }

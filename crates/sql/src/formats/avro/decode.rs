@@ -7,10 +7,11 @@ use num_bigint::BigInt;
 use ottla_registry::decoding::Checked;
 use ottla_registry::model::{Meaning, TimeUnit};
 use ottla_registry::schema::avro::binary::{Node, Reader, Text, TopLevelBytes, Value};
-use ottla_registry::schema::avro::{AvroSchema, Primitive};
+use ottla_registry::schema::avro::{AvroSchema, Primitive, TypeId};
 
 use super::super::exact;
 use super::super::registered::{decimal, member};
+use super::evolution::Substitute;
 use super::unions::Resolution;
 use super::{decimal_scale, meaning};
 use crate::datum::Datum;
@@ -60,25 +61,15 @@ fn content(
     Ok(match node.read()? {
         Value::Null => Datum::Null,
         Value::Boolean(flag) => Datum::Boolean(flag),
-        Value::Int(number) => match meaning(schema, id) {
-            Some(Meaning::Date) => Datum::Date(number),
-            Some(Meaning::Time(TimeUnit::Milliseconds)) => Datum::Time(number),
-            _ => Datum::Integer(number),
-        },
-        Value::Long(number) => match meaning(schema, id) {
-            Some(Meaning::Timestamp(TimeUnit::Milliseconds)) => Datum::Timestamp(number),
-            Some(meaning) if resolution.is_some_and(|resolution| resolution.is_temporal) => {
-                temporal(number, meaning).unwrap_or(Datum::Bigint(number))
-            }
-            _ => Datum::Bigint(number),
-        },
+        Value::Int(number) => int_datum(schema, id, number),
+        Value::Long(number) => {
+            let is_temporal = resolution.is_some_and(|resolution| resolution.is_temporal);
+            long_datum(schema, id, number, is_temporal)
+        }
         Value::Float(number) => Datum::Double(number.into()),
         Value::Double(number) => Datum::Double(number),
         Value::Bytes(bytes) if promoted() == Some(Primitive::String) => string(Text(bytes))?,
-        Value::Bytes(bytes) => match decimal_scale(schema, id) {
-            Some(scale) => decimal(BigInt::from_signed_bytes_be(bytes), scale),
-            None => Datum::Bytes(Bytes::copy_from_slice(bytes)),
-        },
+        Value::Bytes(bytes) => bytes_datum(schema, id, bytes),
         Value::String(Text(bytes)) if promoted() == Some(Primitive::Bytes) => {
             Datum::Bytes(Bytes::copy_from_slice(bytes))
         }
@@ -98,12 +89,43 @@ fn content(
             entries.collect(|key, node| Ok((string(key)?, datum(schema, node, part(0))?)))?,
         ),
         Value::Record(fields) => {
-            let fields = fields.collect(|index, name, node| {
+            let mut fields = fields.collect(|index, name, node| {
                 Ok((Arc::from(name), datum(schema, node, part(index))?))
             })?;
+            for (name, substitute) in resolution.iter().flat_map(|one| &one.substitutes) {
+                let value = match substitute {
+                    Substitute::Field(index) => &fields[*index].1,
+                    Substitute::Default(value) => value,
+                };
+                fields.push((Arc::clone(name), value.clone()));
+            }
             Datum::Struct(fields.into())
         }
     })
+}
+
+pub(super) fn int_datum(schema: &AvroSchema, id: TypeId, number: i32) -> Datum {
+    match meaning(schema, id) {
+        Some(Meaning::Date) => Datum::Date(number),
+        Some(Meaning::Time(TimeUnit::Milliseconds)) => Datum::Time(number),
+        _ => Datum::Integer(number),
+    }
+}
+
+/// `is_temporal` is true if the column is a date or time.
+pub(super) fn long_datum(schema: &AvroSchema, id: TypeId, number: i64, is_temporal: bool) -> Datum {
+    match meaning(schema, id) {
+        Some(Meaning::Timestamp(TimeUnit::Milliseconds)) => Datum::Timestamp(number),
+        Some(meaning) if is_temporal => temporal(number, meaning).unwrap_or(Datum::Bigint(number)),
+        _ => Datum::Bigint(number),
+    }
+}
+
+pub(super) fn bytes_datum(schema: &AvroSchema, id: TypeId, bytes: &[u8]) -> Datum {
+    match decimal_scale(schema, id) {
+        Some(scale) => decimal(BigInt::from_signed_bytes_be(bytes), scale),
+        None => Datum::Bytes(Bytes::copy_from_slice(bytes)),
+    }
 }
 
 /// Converts a time or timestamp to milliseconds.
@@ -122,7 +144,7 @@ fn string(text: Text<'_>) -> Checked<Datum> {
     text.to_str().map(Datum::string)
 }
 
-fn map_entry(entry: &Datum) -> Option<(Datum, Datum)> {
+pub(super) fn map_entry(entry: &Datum) -> Option<(Datum, Datum)> {
     let Datum::Struct(fields) = entry else { return None };
     Some((member(fields, "key")?.clone(), member(fields, "value")?.clone()))
 }

@@ -12,13 +12,14 @@ use std::sync::Arc;
 
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, Record, TypeId};
 
+use super::evolution::{Evolution, Substitute};
 use crate::datum::Datum;
 use crate::types::SqlType;
 
 type Field = (String, SqlType);
 
 /// How a type's values are read into a column. A type has no resolution unless it involves a branch
-/// struct (a struct with a field per branch) or a `long` in a date or time column.
+/// struct (a struct with a field per branch), a `long` in a date or time column, or a substitute.
 #[derive(Default)]
 pub struct Resolution {
     /// The field that holds the value, if the column is a branch struct.
@@ -27,6 +28,8 @@ pub struct Resolution {
     pub decode_as: Option<Primitive>,
     /// True if the column is a date or time. Other columns read microseconds as a plain number.
     pub is_temporal: bool,
+    /// The values for the struct's fields that a record lacks.
+    pub(super) substitutes: Vec<(Arc<str>, Substitute)>,
     /// The resolutions for a record's fields, a union's branches, or the items in an array or map.
     parts: Vec<Option<Arc<Resolution>>>,
 }
@@ -42,13 +45,16 @@ impl Resolution {
     }
 }
 
-/// Resolves a writer schema against the key or value columns.
+/// Resolves a writer schema against the key or value columns and the reader's schema.
 pub fn resolve(
     schema: &AvroSchema,
+    reader: &AvroSchema,
     columns: &[Field],
     is_unwrapped: bool,
 ) -> Option<Arc<Resolution>> {
-    let mut resolver = Resolver { schema, resolved: HashMap::new(), fitting: HashMap::new() };
+    let evolution = Evolution::new(schema, reader);
+    let mut resolver =
+        Resolver { schema, evolution, resolved: HashMap::new(), fitting: HashMap::new() };
     match columns {
         [(_, column)] if is_unwrapped => resolver.resolve(schema.root(), column),
         // A single column accepts any non-record value, regardless of the column's name.
@@ -60,6 +66,7 @@ pub fn resolve(
 /// paths.
 struct Resolver<'a> {
     schema: &'a AvroSchema,
+    evolution: Evolution<'a>,
     resolved: HashMap<(TypeId, *const SqlType), Option<Arc<Resolution>>>,
     fitting: HashMap<(TypeId, *const SqlType), bool>,
 }
@@ -110,14 +117,22 @@ impl Resolver<'_> {
         for (branch, target) in branches.iter().zip(targets) {
             let kind = schema.kind(*branch);
             parts.push(match (target, kind) {
+                (Some((name, SqlType::Struct(fields))), Kind::Record(_, record)) => {
+                    let resolution = self.resolve_record(*branch, record, fields);
+                    Some(Arc::new(Resolution { field: Some(name.clone()), ..resolution }))
+                }
                 (Some((name, column)), _) => Some(Arc::new(Resolution {
                     field: Some(name.clone()),
                     decode_as: text_promotion(kind, name),
                     is_temporal: column.is_temporal(),
+                    substitutes: Vec::new(),
                     parts: self.parts(*branch, column),
                 })),
                 (None, Kind::Record(_, record)) => {
-                    Resolution::from_parts(self.record_parts(record, fields))
+                    let resolution = self.resolve_record(*branch, record, fields);
+                    let is_needed = !resolution.substitutes.is_empty()
+                        || resolution.parts.iter().any(Option::is_some);
+                    is_needed.then(|| Arc::new(resolution))
                 }
                 // If the struct has no field for this branch, all of its fields stay null.
                 (None, _) if has_branches => {
@@ -140,7 +155,6 @@ impl Resolver<'_> {
             (Kind::Union(branches), _) => {
                 branches.iter().map(|branch| self.resolve(*branch, column)).collect()
             }
-            (Kind::Record(_, record), SqlType::Struct(fields)) => self.record_parts(record, fields),
             (Kind::Record(_, record), SqlType::Map(_, value)) => {
                 record.fields.iter().map(|declared| self.resolve(declared.schema, value)).collect()
             }
@@ -159,12 +173,22 @@ impl Resolver<'_> {
         }
     }
 
-    fn record_parts(&mut self, record: &Record, fields: &[Field]) -> Vec<Option<Arc<Resolution>>> {
-        let parts = record.fields.iter().map(|declared| {
-            let (_, column) = field(fields, &declared.name)?;
+    fn resolve_record(&mut self, id: TypeId, record: &Record, fields: &[Field]) -> Resolution {
+        let mut columns: Vec<_> =
+            record.fields.iter().map(|declared| field(fields, &declared.name)).collect();
+        let mut substitutes = Vec::new();
+        for target @ (name, column) in fields {
+            let Some(substitute) = self.evolution.substitute(id, name, column) else { continue };
+            if let Substitute::Field(index) = substitute {
+                columns[index].get_or_insert(target);
+            }
+            substitutes.push((Arc::from(&name[..]), substitute));
+        }
+        let parts = record.fields.iter().zip(columns).map(|(declared, target)| {
+            let (_, column) = target?;
             self.resolve(declared.schema, column)
         });
-        parts.collect()
+        Resolution { parts: parts.collect(), substitutes, ..Resolution::default() }
     }
 
     /// Returns true if a struct holds the fields of the union's record branches.
@@ -227,7 +251,11 @@ impl Resolver<'_> {
 }
 
 /// Returns the field that holds a given branch in a branch struct.
-fn branch_field<'f>(schema: &AvroSchema, id: TypeId, fields: &'f [Field]) -> Option<&'f Field> {
+pub(super) fn branch_field<'f>(
+    schema: &AvroSchema,
+    id: TypeId,
+    fields: &'f [Field],
+) -> Option<&'f Field> {
     let kind = schema.kind(id);
     let named = field(fields, kind.simple_name()).filter(|(_, column)| match (kind, column) {
         (Kind::Record(..), SqlType::Struct(_)) => true,
@@ -348,7 +376,7 @@ fn type_count(schema: &AvroSchema, branches: &[TypeId]) -> usize {
 }
 
 /// Returns the field with this name, or else one whose name differs only in case.
-fn field<'f>(fields: &'f [Field], name: &str) -> Option<&'f Field> {
+pub(super) fn field<'f>(fields: &'f [Field], name: &str) -> Option<&'f Field> {
     let exact = fields.iter().find(|(field, _)| field == name);
     exact.or_else(|| fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name)))
 }

@@ -14,10 +14,18 @@ use protox::prost_reflect::{
 use super::super::exact;
 use super::super::registered::{check_members, decimal, member};
 use super::super::text_encoding::TextEncoding;
+use super::evolution::{MissingField, ReaderFields};
 use super::oneof::{StructNames, oneofs};
 use super::{COLLECTION, CodecResult, LIST_VALUE};
 use crate::datum::Datum;
 use crate::time::DAY;
+
+/// The parts of the columns and of the reader's schema that affect how a writer's message is read.
+#[derive(Default)]
+pub(super) struct ReaderView {
+    pub structs: StructNames,
+    pub fields: ReaderFields,
+}
 
 /// Returns the meaning of a well-known message.
 fn meaning(message: &MessageDescriptor) -> Option<Meaning> {
@@ -245,7 +253,7 @@ fn integer_field(message: &DynamicMessage, name: &str) -> i64 {
 
 /// Converts a message to a value. A date or time that is out of range becomes a plain number, which
 /// no date or time column accepts.
-pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
+pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
     let descriptor = message.descriptor();
     let part = |name: &str| integer_field(message, name);
     let int32 = |number: i64| i32::try_from(number).unwrap_or_default();
@@ -276,27 +284,34 @@ pub(super) fn decode(message: &DynamicMessage, structs: &StructNames) -> Datum {
             return descriptor
                 .fields()
                 .next()
-                .map_or(Datum::Null, |field| datum(&field, &message.get_field(&field), structs));
+                .map_or(Datum::Null, |field| datum(&field, &message.get_field(&field), reader));
         }
         _ => {}
     }
     let column = |field: FieldDescriptor| {
         let is_absent = field.supports_presence() && !message.has_field(&field);
-        let value = if is_absent {
-            Datum::Null
-        } else {
-            datum(&field, &message.get_field(&field), structs)
-        };
+        let value =
+            if is_absent { Datum::Null } else { datum(&field, &message.get_field(&field), reader) };
         (Arc::<str>::from(field.name()), value)
     };
-    let unions = structs
+    let unions = reader
+        .structs
         .members(&descriptor)
         .into_iter()
         .filter(|(_, fields)| fields.iter().any(|field| message.has_field(field)))
         .map(|(name, fields)| {
             (Arc::from(name), Datum::Struct(fields.into_iter().map(column).collect()))
         });
-    Datum::Struct(descriptor.fields().map(column).chain(unions).collect())
+    let substitute = |MissingField { field, renamed }| {
+        let value = match renamed {
+            Some(renamed) => column(renamed).1,
+            None if field.supports_presence() => Datum::Null,
+            None => datum(field, &Value::default_value_for_field(field), reader),
+        };
+        (Arc::from(field.name()), value)
+    };
+    let missing = reader.fields.missing_from(&descriptor).into_iter().map(substitute);
+    Datum::Struct(descriptor.fields().map(column).chain(unions).chain(missing).collect())
 }
 
 /// Converts an unsigned number, which is a decimal if it is too large for a `BIGINT`.
@@ -304,7 +319,7 @@ fn unsigned(number: u64) -> Datum {
     i64::try_from(number).map_or_else(|_| Datum::Decimal(Decimal::new(number, 0)), Datum::Bigint)
 }
 
-fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum {
+fn datum(field: &FieldDescriptor, value: &Value, reader: &ReaderView) -> Datum {
     match value {
         Value::Bool(value) => Datum::Boolean(*value),
         Value::I32(number) => Datum::Integer(*number),
@@ -323,11 +338,11 @@ fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum
             _ => Datum::Integer(*number),
         },
         Value::Message(message) => match collection(&message.descriptor()) {
-            Some(field) => datum(&field, &message.get_field(&field), structs),
-            None => decode(message, structs),
+            Some(field) => datum(&field, &message.get_field(&field), reader),
+            None => decode(message, reader),
         },
         Value::List(elements) => {
-            Datum::array(elements.iter().map(|value| datum(field, value, structs)))
+            Datum::array(elements.iter().map(|value| datum(field, value, reader)))
         }
         Value::Map(entries) => {
             let field = match field.kind() {
@@ -343,7 +358,7 @@ fn datum(field: &FieldDescriptor, value: &Value, structs: &StructNames) -> Datum
                 MapKey::U64(number) => unsigned(*number),
             };
             Datum::map(
-                entries.iter().map(|(name, value)| (key(name), datum(&field, value, structs))),
+                entries.iter().map(|(name, value)| (key(name), datum(&field, value, reader))),
             )
         }
     }

@@ -1,0 +1,78 @@
+//! Supplies the fields that a writer's message lacks.
+//!
+//! The reader's schema is the version that was the latest when the query was planned. As in Protobuf,
+//! a field is identified by its number, so it can be renamed, and a missing field is read as unset.
+
+use std::collections::{HashMap, HashSet};
+
+use protox::prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+
+use crate::types::SqlType;
+
+/// The fields of the reader's messages that have the name of a column or of a struct's field.
+#[derive(Default)]
+pub(super) struct ReaderFields {
+    /// By the full name of their message.
+    messages: HashMap<String, (MessageDescriptor, Vec<FieldDescriptor>)>,
+}
+
+/// A reader's field whose name the writer's message lacks.
+pub(super) struct MissingField<'a> {
+    pub field: &'a FieldDescriptor,
+    /// The same field under the writer's name.
+    pub renamed: Option<FieldDescriptor>,
+}
+
+impl ReaderFields {
+    /// `current` is a message from the reader's schema.
+    pub fn new(columns: &[(String, SqlType)], current: Option<&MessageDescriptor>) -> Self {
+        let Some(current) = current else { return Self::default() };
+        let mut names = HashSet::new();
+        let mut pending: Vec<_> = columns.iter().collect();
+        while let Some((name, column)) = pending.pop() {
+            names.insert(name.to_uppercase());
+            let mut innermost = column;
+            while let SqlType::Array(element) | SqlType::Map(_, element) = innermost {
+                innermost = element;
+            }
+            if let SqlType::Struct(fields) = innermost {
+                pending.extend(fields);
+            }
+        }
+        let messages = current.parent_pool().all_messages().map(|message| {
+            let fields = message.fields().filter(|one| names.contains(&one.name().to_uppercase()));
+            let fields = fields.collect();
+            (message.full_name().to_owned(), (message, fields))
+        });
+        Self { messages: messages.collect() }
+    }
+
+    pub fn missing_from(&self, written: &MessageDescriptor) -> Vec<MissingField<'_>> {
+        let found = self.messages.get(written.full_name());
+        let Some((reader, fields)) = found.filter(|(reader, _)| reader != written) else {
+            return Vec::new();
+        };
+        let is_missing = |field: &&FieldDescriptor| {
+            written.get_field_by_name(field.name()).is_none()
+                && !written.fields().any(|other| other.name().eq_ignore_ascii_case(field.name()))
+        };
+        let missing = fields.iter().filter(is_missing).map(|field| {
+            // An incompatible version can reuse a number for another field.
+            let is_same = |other: &FieldDescriptor| {
+                reader.get_field_by_name(other.name()).is_none() && are_compatible(field, other)
+            };
+            MissingField { field, renamed: written.get_field(field.number()).filter(is_same) }
+        });
+        missing.collect()
+    }
+}
+
+fn are_compatible(one: &FieldDescriptor, other: &FieldDescriptor) -> bool {
+    let have_same_type = match (one.kind(), other.kind()) {
+        (Kind::Message(_), Kind::Message(_))
+        | (Kind::Enum(_), Kind::Enum(_))
+        | (Kind::Int32 | Kind::Int64, Kind::Int32 | Kind::Int64) => true,
+        (one, other) => one == other,
+    };
+    have_same_type && one.is_list() == other.is_list() && one.is_map() == other.is_map()
+}
