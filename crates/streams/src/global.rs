@@ -19,7 +19,7 @@ use tokio::sync::watch;
 use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::state::State;
-use crate::state_dir::{OpenError, Positions, TaskState, TopicIds};
+use crate::state_dir::{OpenError, Positions, TaskState, TopicIds, topic_with_expired_tombstones};
 use crate::task_timeout::TaskTimeout;
 use crate::thread::to_input_record;
 use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
@@ -282,7 +282,7 @@ impl<'a> GlobalThread<'a> {
             .collect();
         let checked_image = reader.consumer.cluster().metadata();
         let topics = application.global.topic_ids(&checked_image);
-        let positions = open_state(application, &topics, &start_offsets, &end_offsets)?;
+        let positions = open_state(application, &topics, &start_offsets, &end_offsets).await?;
         let options = TaskOptions {
             id: TaskId::new(-1, -1),
             wall_clock: reader.consumer.cluster().now_ms(),
@@ -339,7 +339,13 @@ impl<'a> GlobalThread<'a> {
             }
         }
         let state = global.state.lock().clone();
-        state.map_or(Ok(()), |state| state.write(changes, &positions))
+        let Some(state) = state else { return Ok(()) };
+        state.write(changes, &positions)?;
+        let consumer = &self.reader.consumer;
+        if consumer.assignment().iter().all(|partition| consumer.lag(partition) == Some(0)) {
+            state.set_current_at(consumer.cluster().now_ms())?;
+        }
+        Ok(())
     }
 }
 
@@ -377,8 +383,9 @@ impl GlobalThread<'_> {
 }
 
 /// Opens the persistent stores and returns the offsets at which to resume reading. Deletes the
-/// local state if it does not match the topics, which happens when a topic was recreated.
-fn open_state(
+/// local state if it does not match the topics, which happens when a topic was recreated, or if it
+/// may have missed tombstones.
+async fn open_state(
     application: &Application,
     topics: &TopicIds,
     start_offsets: &Positions,
@@ -423,6 +430,24 @@ fn open_state(
                 && end_offsets.get(partition).is_some_and(|end| position <= end)
         };
         if state.matches_topic_ids(topics)? && positions.iter().all(is_in_range) {
+            let now = application.admin.cluster().now_ms();
+            let current_at = state.current_at()?.filter(|_| !positions.is_empty()).unwrap_or(now);
+            let behind = positions.iter().filter(|(key, position)| **position < end_offsets[*key]);
+            let behind = behind.map(|(partition, _)| &*partition.topic).collect();
+            let age_ms = now - current_at;
+            if let Some(topic) =
+                topic_with_expired_tombstones(&application.admin, behind, age_ms).await?
+            {
+                tracing::warn!(
+                    topic,
+                    "local state of global stores is older than delete.retention.ms and may have \
+                     missed deletions; deleting and restoring it"
+                );
+                drop(state);
+                delete()?;
+                continue;
+            }
+            state.set_current_at(current_at)?;
             state.save_topic_ids(topics)?;
             *application.global.state.lock() = Some(Arc::new(state));
             return Ok(positions);

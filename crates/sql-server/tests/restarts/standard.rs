@@ -290,3 +290,36 @@ fn join_follows_the_partition_count_of_its_sources() {
     sql.stop();
     cluster.stop();
 }
+
+#[test]
+fn local_state_is_discarded_only_if_it_may_have_missed_tombstones() {
+    let cluster = Cluster::start();
+    let settings = [("ksql.streams.topic.delete.retention.ms", "1")];
+    let mut first = server(&cluster, "first", &settings);
+    first.run(
+        "CREATE TABLE t (k INT PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='t', VALUE_FORMAT='JSON', PARTITIONS=1);
+         CREATE TABLE totals AS SELECT SUM(v) AS total FROM t;
+         INSERT INTO t VALUES (1, 10);",
+    );
+    wait_for_rows(&first, "SELECT total FROM totals;", "[10]");
+    first.stop();
+    let state_dir = &first.config.settings["state.dir"];
+    let query_dir = std::fs::read_dir(state_dir).expect("a directory").next().expect("a query");
+    let marker = query_dir.expect("an entry").path().join("1_0").join("marker");
+    std::fs::write(&marker, "").expect("the task has a directory");
+
+    first.start();
+    wait_for_rows(&first, "SELECT total FROM totals;", "[10]");
+    first.stop();
+    assert!(marker.exists(), "the changelog has not grown");
+
+    let mut second = server(&cluster, "second", &settings);
+    second.run("INSERT INTO t VALUES (1, 20);");
+    wait_for_rows(&second, "SELECT total FROM totals;", "[20]");
+    second.stop();
+    first.start();
+    wait_for_rows(&first, "SELECT total FROM totals;", "[20]");
+    first.stop();
+    assert!(!marker.exists());
+    cluster.stop();
+}

@@ -13,7 +13,7 @@ use std::fs::File;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 use ottla_client::{TopicPartition, Uuid};
@@ -43,12 +43,18 @@ pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 
 /// Sentinel partition number under which a topic's ID is stored in the positions keyspace.
 const TOPIC_ID_PARTITION: i32 = -1;
+/// The key of [`TaskState::current_at`] in that keyspace. It is too short for a position.
+const CURRENT_AT_KEY: &[u8] = b"t";
+/// The saved time can be this much too early, which only makes the state look older.
+const CURRENT_AT_PRECISION_MS: i64 = 1000;
 
 pub(crate) struct TaskState {
     options: EngineOptions,
     directory: PathBuf,
     /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
     offset_sum: Mutex<(i64, Instant)>,
+    /// The last value that [`set_current_at`](Self::set_current_at) has saved.
+    saved_current_at: Mutex<i64>,
     database: Database,
     stores: BTreeMap<Arc<str>, StoreRows>,
     /// Stores whose keyspace did not exist before the database was opened.
@@ -102,7 +108,17 @@ impl TaskState {
                 .collect::<fjall::Result<_>>()?;
             let directory = directory.to_owned();
             let offset_sum = Mutex::new((0, Instant::now()));
-            Ok(Self { options, directory, offset_sum, database, stores, new_stores, positions })
+            let saved_current_at = Mutex::new(i64::MIN);
+            Ok(Self {
+                options,
+                directory,
+                offset_sum,
+                saved_current_at,
+                database,
+                stores,
+                new_stores,
+                positions,
+            })
         };
         open().map_err(|error| match error {
             fjall::Error::Locked => OpenError::Locked,
@@ -191,6 +207,28 @@ impl TaskState {
             batch.insert(&self.positions, topic_key(topic), &id.as_bytes()[..]);
         }
         if batch.is_empty() { Ok(()) } else { batch.commit().map_err(|error| store_error(&error)) }
+    }
+
+    /// Returns a wall-clock time at which the stores had all records of their changelogs. For state
+    /// from an earlier release, this is the time of its last use.
+    pub fn current_at(&self) -> Result<Option<i64>> {
+        let saved = self.positions.get(CURRENT_AT_KEY).map_err(|error| store_error(&error))?;
+        let saved = saved.and_then(|bytes| bytes[..].try_into().ok()).map(i64::from_be_bytes);
+        Ok(saved.or_else(|| {
+            let used_at = self.directory.join(OFFSET_SUM).metadata().ok()?.modified().ok()?;
+            used_at.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok()
+        }))
+    }
+
+    /// Saves [`current_at`](Self::current_at). The positions as of that time must have been written.
+    pub fn set_current_at(&self, time_ms: i64) -> Result<()> {
+        let mut saved = self.saved_current_at.lock();
+        if time_ms < saved.saturating_add(CURRENT_AT_PRECISION_MS) {
+            return Ok(());
+        }
+        *saved = time_ms;
+        let written = self.positions.insert(CURRENT_AT_KEY, &time_ms.to_be_bytes()[..]);
+        written.map_err(|error| store_error(&error))
     }
 
     /// Atomically writes changes and the resulting positions.

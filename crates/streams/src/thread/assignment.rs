@@ -18,7 +18,9 @@ use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::progress::{self, Start};
 use crate::state::ThreadState;
-use crate::state_dir::{EngineOptions, OpenError, Positions, TaskState, TopicIds};
+use crate::state_dir::{
+    EngineOptions, OpenError, Positions, TaskState, TopicIds, topic_with_expired_tombstones,
+};
 use crate::task_assignor::ReceivedAssignment;
 use crate::{batch_settings, topics};
 
@@ -198,6 +200,7 @@ impl Worker<'_> {
         }
         let committed = self.offsets_to_resume(partitions.iter().cloned().collect()).await?;
         let uncommitted = without_offset(partitions.iter().cloned().collect(), &committed);
+        let opened_at = self.now();
         let Some(found) = self.open_state(id, &task, &changelogs).await? else { return Ok(None) };
         // The consumer reports a recreated source topic that doubles as a changelog.
         let logged = changelogs.iter().filter(|(_, changelog)| !self.reads(changelog));
@@ -212,6 +215,7 @@ impl Worker<'_> {
         let positions = found.changelogs.iter().map(Changelog::first_position).collect();
         self.restorer.register(id, found.changelogs, role).await?;
         let mut task = LocalTask::new(task, partitions, role, changelogs, found.state, positions);
+        task.set_opened_at(opened_at);
         task.resume_from(&committed);
         self.shared.tasks.lock().add(id, task);
         self.handle.meters.task_created.record(1, 0, Duration::ZERO, self.now());
@@ -304,6 +308,28 @@ impl Worker<'_> {
                 && let Some(changelogs) =
                     self.restorer.find_ranges(changelogs, &positions, &limits).await?
             {
+                // State without positions is restored from the beginning.
+                let now = self.now();
+                let current_at = state.current_at()?.filter(|_| !positions.is_empty());
+                let current_at = current_at.unwrap_or(now);
+                if let Some(topic) =
+                    self.expired_changelog(&changelogs, &positions, now - current_at).await?
+                {
+                    if can_be_restored {
+                        tracing::warn!(
+                            thread = self.handle.name(), task = %id, topic,
+                            "local state is older than delete.retention.ms and may have missed deletions; deleting and restoring it"
+                        );
+                        drop(state);
+                        delete()?;
+                        continue;
+                    }
+                    tracing::warn!(
+                        thread = self.handle.name(), task = %id, topic,
+                        "local state is older than delete.retention.ms and may have missed deletions; keeping it because a store has no changelog"
+                    );
+                }
+                state.set_current_at(current_at)?;
                 state.save_topic_ids(&topics)?;
                 return Ok(Some(LocalState { state: Some(state), changelogs }));
             }
@@ -314,6 +340,22 @@ impl Worker<'_> {
             drop(state);
             delete()?;
         }
+    }
+
+    /// Returns a changelog that may have lost tombstones after the positions of state with this age.
+    async fn expired_changelog(
+        &self,
+        changelogs: &[Changelog],
+        positions: &Positions,
+        age_ms: i64,
+    ) -> Result<Option<String>> {
+        // A transaction's marker follows the position of its last record.
+        let markers = i64::from(self.application.settings.exactly_once);
+        let behind = changelogs.iter().filter(|changelog| changelog.remaining() > markers);
+        let behind: Vec<_> = behind.map(|changelog| changelog.first_position().0).collect();
+        let resumed = behind.iter().filter(|partition| positions.contains_key(partition));
+        let topics = resumed.map(|partition| &*partition.topic).collect();
+        topic_with_expired_tombstones(&self.application.admin, topics, age_ms).await
     }
 
     fn engine_options(&self, id: TaskId, task: &Task) -> EngineOptions {

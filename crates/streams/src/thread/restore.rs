@@ -43,6 +43,11 @@ impl Changelog {
     pub fn first_position(&self) -> (TopicPartition, i64) {
         (self.partition.clone(), self.start)
     }
+
+    /// Returns the number of offsets to restore.
+    pub fn remaining(&self) -> i64 {
+        self.end.map_or(0, |end| end - self.start)
+    }
 }
 
 /// Reads the changelogs of tasks that are not running.
@@ -313,11 +318,14 @@ impl Restorer {
             let end = self.changelogs.get(partition).and_then(|(_, changelog)| changelog.end);
             *position = end.map_or(*position, |end| end.min(*position));
         }
+        let owner =
+            |(partition, _): &(TopicPartition, u64)| Some(self.changelogs.get(partition)?.0);
+        let received: BTreeSet<_> = applied.iter().filter_map(owner).collect();
         for (partition, records) in applied {
             let next = positions.get(&partition).copied().unwrap_or_default();
             self.notify_batch(&partition, next, records);
         }
-        self.save(tasks, positions)
+        self.save(tasks, positions, &received)
     }
 
     /// Notifies the listeners of a restored batch.
@@ -335,8 +343,13 @@ impl Restorer {
     }
 
     /// Finishes fully restored changelogs. Writes a task's buffered rows to disk if it is done or a
-    /// size or age limit is reached.
-    fn save(&mut self, tasks: &mut TaskManager, positions: &Positions) -> Result<()> {
+    /// size or age limit is reached. `received` has the tasks that have new records.
+    fn save(
+        &mut self,
+        tasks: &mut TaskManager,
+        positions: &Positions,
+        received: &BTreeSet<TaskId>,
+    ) -> Result<()> {
         let owners: BTreeSet<_> = self.changelogs.values().map(|(owner, _)| *owner).collect();
         let is_done = |partition: &TopicPartition, (_, changelog): &mut (TaskId, Changelog)| {
             changelog.end.is_some_and(|end| positions[partition] >= end)
@@ -356,6 +369,13 @@ impl Restorer {
         for owner in owners {
             let is_restored = !self.is_restoring(owner);
             let Some(task) = tasks.get_mut(owner) else { continue };
+            if task.role == TaskRole::Standby
+                && received.contains(&owner)
+                && self.lag(owner) == Some(0)
+            {
+                // A lag of 0 can be outdated, unless records have just arrived.
+                task.current_at = Some(self.consumer.cluster().now_ms());
+            }
             let own = self.changelogs.values().filter(|(id, _)| *id == owner);
             let left = own.filter_map(|(_, changelog)| {
                 Some(changelog.end? - positions[&changelog.partition])

@@ -117,6 +117,11 @@ pub(crate) struct LocalTask {
     state: Option<TaskState>,
     /// Number of changelog records left to restore.
     pub records_to_restore: i64,
+    /// When the stores were last known to have all records of their changelogs, apart from those
+    /// that an active task is restoring.
+    pub current_at: Option<i64>,
+    /// The wall-clock time and the instant at which the local state was opened.
+    opened_at: Option<(i64, Instant)>,
 }
 
 impl LocalTask {
@@ -142,9 +147,18 @@ impl LocalTask {
             positions,
             state,
             records_to_restore: 0,
+            current_at: None,
+            opened_at: None,
         };
         local.set_partitions(partitions);
         local
+    }
+
+    /// Notes that the local state was opened at this wall-clock time. An active task restores
+    /// everything that existed then.
+    pub fn set_opened_at(&mut self, time_ms: i64) {
+        self.opened_at = Some((time_ms, Instant::now()));
+        self.current_at = (self.role != TaskRole::Standby).then_some(time_ms);
     }
 
     /// Replaces the task's input partitions.
@@ -279,7 +293,17 @@ impl LocalTask {
                 changes.push((store, changed));
             }
         }
-        state.write(changes, &written)
+        if self.role == TaskRole::Running && !changes.is_empty() {
+            // A commit without changes does not prove that the task still belongs to this thread.
+            self.current_at = self.opened_at.map(|(time_ms, instant)| {
+                time_ms + i64::try_from(instant.elapsed().as_millis()).unwrap_or(0)
+            });
+        }
+        state.write(changes, &written)?;
+        match self.current_at {
+            Some(time_ms) if self.role != TaskRole::Restoring => state.set_current_at(time_ms),
+            _ => Ok(()),
+        }
     }
 }
 
