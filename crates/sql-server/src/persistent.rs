@@ -6,6 +6,7 @@
 mod crash;
 mod leftovers;
 mod partitioning;
+mod placement;
 mod ranges;
 mod tasks;
 
@@ -160,8 +161,11 @@ impl QueryHandle {
                 replaced.wait_until_stopped().await;
             }
             let counter_guard = drop_counters.register(&running.query.id);
+            let config = running.consumer_config();
+            let placement = &running.partitioning.placement;
             tokio::select! {
-                () = running.supervise(&admin, reporter) => {}
+                () = running.supervise(&admin, reporter.clone()) => {}
+                never = placement.watch(&admin, config, &running.query.id, reporter.clone()) => match never {},
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
                 never = running.delete_leftovers(&admin, &producer) => match never {},
             }

@@ -488,8 +488,8 @@ impl Server {
                 let id = query.id.clone();
                 let cause = wait.map(|wait| wait.cause);
                 let error = cause.or(error.map(|error| error.message));
-                let topics = metastore.engine.mispartitioned_topics(&id);
-                let partitioning = PartitioningCheck::new(topics, &command.properties);
+                let partitioning =
+                    PartitioningCheck::new(&metastore.engine, &id, &command.properties);
                 let running = new_query(state, *query, error, &parsed.text, partitioning, plan);
                 self.start_query(state, &running, starts_queries);
                 let message = match &parsed.statement {

@@ -43,7 +43,7 @@ use crate::functions::{FunctionContext, FunctionRegistry};
 use crate::limits::{CompressedSize, LimitsLookup};
 use crate::parser::syntax::{AssertionTarget, Parsed, SourceKind, Statement};
 use crate::parser::{parse, substitute};
-use crate::plan::QueryShape;
+use crate::plan::{JoinInputs, QueryShape};
 use crate::processing_errors::{ErrorReporter, HANDLER};
 pub use crate::row::{ResultRow, RowOutput};
 use crate::rules::Rules;
@@ -207,6 +207,7 @@ struct QueryLayout {
     conditions: BTreeMap<String, Option<TypedExpr>>,
     /// Source topics for any of the query's joins whose sides are not co-partitioned.
     mispartitioned_topics: Vec<String>,
+    join_inputs: Vec<JoinInputs>,
     is_stateless: bool,
 }
 

@@ -10,6 +10,9 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use ottla_client::{Admin, Error};
+use ottla_sql::Engine;
+
+use super::placement::PlacementCheck;
 
 /// Interval between checks. A topic may be recreated with more partitions.
 const CHECK_INTERVAL: Duration = Duration::from_secs(60);
@@ -22,12 +25,15 @@ pub(crate) struct PartitioningCheck {
     /// The session properties for the query's statement, which a repair must set again.
     pub properties: BTreeMap<String, String>,
     failed_topic: OnceLock<String>,
+    /// Checks the joins that are co-partitioned only if the producers cooperate.
+    pub placement: PlacementCheck,
 }
 
 impl PartitioningCheck {
-    pub fn new(topics: &[String], properties: &BTreeMap<String, String>) -> Self {
+    pub fn new(engine: &Engine, query: &str, properties: &BTreeMap<String, String>) -> Self {
         Self {
-            topics: topics.to_vec(),
+            topics: engine.mispartitioned_topics(query).to_vec(),
+            placement: PlacementCheck::new(engine.join_inputs(query)),
             properties: properties.clone(),
             failed_topic: OnceLock::new(),
         }

@@ -39,7 +39,11 @@ pub(super) fn cause(server: &Server, running: &QueryHandle) -> Option<String> {
     if running.needs_rebuild() {
         return Some(format!("{} {}", running.cause()?, repair(None)));
     }
-    let Some(topic) = running.partitioning.failed_topic() else { return running.cause() };
+    let Some(topic) = running.partitioning.failed_topic() else {
+        return running
+            .cause()
+            .or_else(|| running.partitioning.placement.warning().map(str::to_owned));
+    };
     let repair = repair(Some(topic));
     let mut cause = format!(
         "The query runs but misses matches: an earlier release planned a join that is not co-partitioned with the topic {topic}. \

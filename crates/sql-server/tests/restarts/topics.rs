@@ -226,3 +226,33 @@ fn stop_without_output_topic(guarantee: &str) {
     sql.stop();
     cluster.stop();
 }
+
+#[test]
+fn a_join_reports_a_key_in_an_unexpected_partition() {
+    let cluster = Cluster::start();
+    let mut sql = TestServer::new(&cluster, cluster.config("key_", "http://127.0.0.1:9", "key"));
+    let with =
+        |topic: &str| format!("WITH (KAFKA_TOPIC='{topic}', VALUE_FORMAT='JSON', PARTITIONS=2)");
+    sql.run(&format!(
+        "CREATE STREAM s (k INT KEY, v INT) {}; CREATE TABLE t (k INT PRIMARY KEY, v INT) {};",
+        with("s"),
+        with("t")
+    ));
+    // Both producers have the same partitioner, which is not Java's.
+    let partition = 1 - ottla_client::wire::murmur2::partition_for_key(&[0, 0, 0, 1], 2);
+    write(&cluster, "t", partition, 1);
+    write(&cluster, "s", partition, 1);
+    sql.run(
+        "CREATE STREAM agreed AS SELECT s.k, t.v FROM s JOIN t ON s.k = t.k;
+         CREATE STREAM rekeyed AS SELECT s.v, t.v FROM s JOIN t ON s.v = t.k;",
+    );
+    wait_until(|| sql.queries()[1].1.is_some(), "the misplaced key is not reported");
+    let queries = sql.queries();
+    assert!(
+        queries[1].1.as_ref().is_some_and(|cause| cause.contains("partitioner")),
+        "{queries:?}"
+    );
+    assert_eq!(queries[0].1, None);
+    sql.stop();
+    cluster.stop();
+}

@@ -8,6 +8,7 @@ use ottla_streams_core::topology::{PartitionCounts, TaskPlan};
 
 use super::{Engine, PersistentQuery};
 use crate::error::{Error, Result, refuse};
+use crate::plan::JoinInputs;
 
 impl Engine {
     /// Returns the source topics for any of a query's joins whose sides are not co-partitioned.
@@ -15,6 +16,11 @@ impl Engine {
     /// more than one partition.
     pub fn mispartitioned_topics(&self, id: &str) -> &[String] {
         self.layouts.get(id).map_or(&[], |layout| &layout.mispartitioned_topics)
+    }
+
+    /// Returns the inputs of the query's joins that depend on a producer's partitioner.
+    pub fn join_inputs(&self, id: &str) -> &[JoinInputs] {
+        self.layouts.get(id).map_or(&[], |layout| &layout.join_inputs)
     }
 
     /// Rejects a query that joins topics with different partition counts.

@@ -247,6 +247,7 @@ impl Engine {
                 version,
                 conditions,
                 mispartitioned_topics,
+                join_inputs: planned.rows.join_inputs(),
                 is_stateless: has_no_state(planned),
             },
         );

@@ -26,7 +26,9 @@ use crate::planner::{Planner, TableFunctionCall};
 use crate::types::{Column, Columns};
 use crate::version::PlanVersion;
 
-pub use partitioning::{Partitioning, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
+pub use partitioning::{
+    JoinInputs, Partitioning, REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST,
+};
 pub(crate) use query::Target;
 pub(crate) use shape::QueryShape;
 

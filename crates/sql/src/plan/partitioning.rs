@@ -84,6 +84,27 @@ impl Partitioning {
     }
 }
 
+/// The inputs of a join, which must all put a key into the same partition.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct JoinInputs {
+    /// The topics that are joined as their producers partitioned them, unless their keys are windowed.
+    pub topics: Vec<String>,
+    /// Whether the query itself partitions an input, with Java's default partitioner.
+    pub has_repartitioned_input: bool,
+}
+
+impl JoinInputs {
+    fn add(&mut self, side: &Relation) {
+        match &*side.step {
+            Step::Source(source) if source.format.window.is_some() => {}
+            Step::Source(source) => self.topics.push(source.format.topic.clone()),
+            Step::Repartition { .. } | Step::Rekey(..) => self.has_repartitioned_input = true,
+            Step::ForeignKeyJoin { left, .. } => self.add(left),
+            step => step.inputs().into_iter().for_each(|input| self.add(input)),
+        }
+    }
+}
+
 /// The two sides of a key-based join.
 pub(super) struct Copartitioned {
     pub left: Relation,
@@ -266,6 +287,23 @@ impl Relation {
             _ => {}
         }
         topics
+    }
+
+    /// Returns the inputs of each join that depends on a producer's partitioner.
+    pub(crate) fn join_inputs(&self) -> Vec<JoinInputs> {
+        let mut joins: Vec<_> =
+            self.step.inputs().into_iter().flat_map(Self::join_inputs).collect();
+        let mut inputs = JoinInputs::default();
+        match &*self.step {
+            Step::Join { .. } => inputs.add(self),
+            Step::ForeignKeyJoin { right, .. } => {
+                inputs.add(right);
+                inputs.has_repartitioned_input = true;
+            }
+            _ => {}
+        }
+        joins.extend((!inputs.topics.is_empty()).then_some(inputs));
+        joins
     }
 
     /// Returns true if a stream looks up rows in a table.
