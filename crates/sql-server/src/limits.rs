@@ -18,6 +18,7 @@ const MAX_MESSAGE_BYTES: &str = "max.message.bytes";
 const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
 const CLEANUP_POLICY: &str = "cleanup.policy";
+const RETENTION: &str = "retention.ms";
 const COMPRESSION_TYPE: &str = "compression.type";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const VALIDATION_MODE: &str = "ottla.schema.validation.mode";
@@ -90,6 +91,7 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     TIMESTAMP_BEFORE_MAX,
                     TIMESTAMP_TYPE,
                     CLEANUP_POLICY,
+                    RETENTION,
                     COMPRESSION_TYPE,
                     VALIDATION_MODE,
                 ]
@@ -128,6 +130,11 @@ async fn refresh_loop(admin: Admin, cache: Weak<LimitsCache>) {
                     topic
                         .limits
                         .set_compacted(policy.is_some_and(|policy| policy.contains("compact")));
+                    let expires = policy.is_some_and(|policy| policy.contains("delete"));
+                    let retention_ms = effective_limit(entries, RETENTION);
+                    topic
+                        .limits
+                        .set_retention_ms((expires && retention_ms >= 0).then_some(retention_ms));
                     set_validation(&topic.limits, entries);
                 }
                 // The topic does not exist yet, or this server is not authorized to describe its

@@ -19,6 +19,9 @@ const PRODUCER_OVERHEAD_BYTES: i64 = 21;
 const TOPIC_CODECS: [&str; 6] = ["producer", UNCOMPRESSED, "gzip", "snappy", "lz4", "zstd"];
 const UNCOMPRESSED: &str = "uncompressed";
 
+/// A record is about to expire when less than this fraction of its topic's retention is left.
+const REMAINING_RETENTION_DIVISOR: i64 = 10;
+
 /// A topic's known limits. They may change while queries run.
 #[derive(Debug)]
 pub struct TopicLimits {
@@ -28,6 +31,8 @@ pub struct TopicLimits {
     future_ms_max: AtomicI64,
     /// How far a record's timestamp may be in the past, in milliseconds.
     past_ms_max: AtomicI64,
+    /// The age of a timestamp at which retention deletes its record, in milliseconds.
+    retention_ms: AtomicI64,
     is_compacted: AtomicBool,
     /// Whether the broker validates the content of keys against their schema.
     validates_keys: AtomicBool,
@@ -43,6 +48,7 @@ impl Default for TopicLimits {
             bytes: AtomicI64::new(i64::MAX),
             future_ms_max: AtomicI64::new(i64::MAX),
             past_ms_max: AtomicI64::new(i64::MAX),
+            retention_ms: AtomicI64::new(i64::MAX),
             is_compacted: AtomicBool::new(false),
             validates_keys: AtomicBool::new(false),
             validates_values: AtomicBool::new(false),
@@ -62,6 +68,11 @@ impl TopicLimits {
     /// Sets how many milliseconds a timestamp may be in the past.
     pub fn set_past_ms_max(&self, past_ms_max: i64) {
         self.past_ms_max.store(past_ms_max, Ordering::Relaxed);
+    }
+
+    /// Sets the age of a timestamp at which its record is deleted, if timestamps decide that.
+    pub fn set_retention_ms(&self, retention_ms: Option<i64>) {
+        self.retention_ms.store(retention_ms.unwrap_or(i64::MAX), Ordering::Relaxed);
     }
 
     /// Sets whether the topic is compacted, and therefore requires keys.
@@ -214,6 +225,14 @@ impl RecordLimits {
             .or_else(|| self.topic.past_error(timestamp, now))
             .or_else(|| self.size_error(key_bytes, value_bytes, headers))
             .or_else(|| self.compressed_size_error(record, content))
+    }
+
+    /// Returns the topic's retention if a record with this timestamp is about to expire.
+    pub fn expiring_retention_ms(&self, timestamp: i64, now: i64) -> Option<i64> {
+        let retention_ms = self.topic.retention_ms.load(Ordering::Relaxed);
+        let lifetime_ms = retention_ms - retention_ms / REMAINING_RETENTION_DIVISOR;
+        let is_expiring = now.saturating_sub(timestamp) > lifetime_ms;
+        is_expiring.then_some(retention_ms)
     }
 
     /// Returns the reason if a record with these key and value sizes is too large before compression.

@@ -1,6 +1,7 @@
 //! Gates for a query's output topics. A gate reports and skips records that its topic would reject.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
 
 use ottla_streams_core::error::{Error, ErrorKind, Result};
 use ottla_streams_core::gate::{Gate, LeavingRecord};
@@ -13,10 +14,15 @@ use crate::limits::RecordLimits;
 use crate::processing_errors::RecordLocation;
 use crate::processing_errors::location_of;
 
+/// The minimum time between a query's warnings about results that are about to expire.
+const EXPIRY_WARNING_INTERVAL_MS: i64 = 10 * 60 * 1000;
+
 struct TopicGate {
     topic: String,
     limits: RecordLimits,
     environment: QueryEnvironment,
+    /// When the query may warn about expiring results again. `None` for an internal topic.
+    next_warning_at: Option<Arc<AtomicI64>>,
 }
 
 impl QueryEnvironment {
@@ -37,12 +43,16 @@ impl QueryEnvironment {
             );
         }
         let environment = self.clone();
+        let internal_prefix = format!("{}-", config.application_id());
+        let next_warning_at = Arc::new(AtomicI64::new(i64::MIN));
         config.guard_topics(Arc::new(move |topic| {
             let limits = limits.as_ref().map(|limits| limits.for_topic(topic)).unwrap_or_default();
             Arc::new(TopicGate {
                 topic: topic.to_owned(),
                 limits,
                 environment: environment.clone(),
+                next_warning_at: (!topic.starts_with(&internal_prefix))
+                    .then(|| Arc::clone(&next_warning_at)),
             })
         }));
         Ok(())
@@ -78,13 +88,37 @@ impl QueryEnvironment {
     }
 }
 
+impl TopicGate {
+    /// Warns about a result that its topic accepts, but may delete at the next retention check.
+    fn check_expiry(&self, record: &LeavingRecord<'_>) {
+        let LeavingRecord { timestamp, now, .. } = *record;
+        if let Some(next_warning_at) = &self.next_warning_at
+            && let Some(retention_ms) = self.limits.expiring_retention_ms(timestamp, now)
+            && record.value_bytes.is_some()
+            && next_warning_at.load(Ordering::Relaxed) <= now
+        {
+            next_warning_at.store(now + EXPIRY_WARNING_INTERVAL_MS, Ordering::Relaxed);
+            let message = format!(
+                "A result in {} is about to expire: its timestamp is {timestamp}, and the topic's \
+                 retention is {retention_ms} ms. To keep such results, raise the topic's retention.ms, \
+                 or create it with RETENTION_MS=-1.",
+                self.topic
+            );
+            self.environment.report(message, record.source.map(location_of));
+        }
+    }
+}
+
 impl Gate for TopicGate {
     fn takes(&self, record: &LeavingRecord<'_>) -> bool {
         self.takes_content(record, &Vec::new)
     }
 
     fn takes_content(&self, record: &LeavingRecord<'_>, content: &dyn Fn() -> Vec<u8>) -> bool {
-        let Some(cause) = self.limits.rejection(record, content) else { return true };
+        let Some(cause) = self.limits.rejection(record, content) else {
+            self.check_expiry(record);
+            return true;
+        };
         self.environment.report_unwritten(
             DropReason::Unwritable,
             &self.topic,

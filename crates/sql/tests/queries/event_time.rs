@@ -136,3 +136,27 @@ fn only_standard_rows_without_a_key_stay_in_the_partition_of_their_task() {
         assert_eq!(driver.read_output("R")[0].partition, partition, "{select}");
     }
 }
+
+#[test]
+fn results_that_are_about_to_expire_draw_one_warning() {
+    for select in
+        ["* FROM clicks", "* FROM clicks PARTITION BY user_id", "* FROM (SELECT * FROM clicks)"]
+    {
+        let (mut engine, reported) = reporting_engine();
+        engine.limits = Some(Arc::new(|_| {
+            let limits = TopicLimits::default();
+            limits.set_retention_ms(Some(1000));
+            Arc::new(limits)
+        }));
+        let query =
+            run(&mut engine, &format!("CREATE STREAM r AS SELECT {select};")).expect("a query");
+        let mut driver =
+            TopologyTestDriver::new(&query.topology, &query.config, 5000).expect("a driver");
+        for (timestamp, warnings) in [(4500, 0), (4050, 1), (0, 1)] {
+            let record = (Some(Bytes::from("a")), Some(Bytes::from("{}")));
+            driver.pipe_input("clicks", record, timestamp, Vec::new()).expect("a record");
+            let reported = reported.lock().expect("not poisoned");
+            assert_eq!(reported.len(), warnings, "{select}: {reported:?}");
+        }
+    }
+}
