@@ -97,8 +97,10 @@ pub(super) async fn build_command(
             (&plan.source, topics::properties(&parsed.statement))
         {
             let effects = &session.effects;
-            topics =
-                topics::ensure_topic(server, &engine, parsed, source, properties, effects).await?;
+            let expires =
+                plan.query.as_ref().is_some_and(|query| query.window_retention_ms.is_some());
+            let topic = topics::TopicRequest { source, properties, expires };
+            topics = topics::ensure_topic(server, &engine, parsed, topic, effects).await?;
             // As in ksqlDB, create the topic before registering its schemas, because topic creation
             // can be rejected.
             let format = &source.format;
@@ -111,6 +113,7 @@ pub(super) async fn build_command(
                 plan = plan_statement(engine, parsed).await?;
             }
         }
+        topics::confirm_window_retention(server, &mut plan).await?;
         if deletes_leftovers && let (Some(query), Some(sink)) = (&mut plan.query, &plan.source) {
             server.wait_for_writers(&sink.format.topic).await;
             query.leftovers = Some(find_leftovers(&server.admin, &sink.format.topic).await?);

@@ -7,7 +7,7 @@ use ottla_client::admin::{CreateTopicsOptions, NewTopic};
 use ottla_client::{Error, ErrorCode};
 use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
-use ottla_sql::engine::TopicSize;
+use ottla_sql::engine::{StatementPlan, TopicSize};
 use ottla_sql::parser::property;
 use ottla_sql::parser::syntax::{Parsed, Properties, SourceKind, Statement};
 
@@ -15,6 +15,16 @@ use crate::error::{ApiError, BAD_STATEMENT};
 use crate::server::Server;
 
 const RETENTION: &str = "retention.ms";
+const CLEANUP_POLICY: &str = "cleanup.policy";
+
+/// The topic that a statement needs.
+#[derive(Clone, Copy)]
+pub(super) struct TopicRequest<'a> {
+    pub source: &'a Source,
+    pub properties: &'a Properties,
+    /// Whether a table's rows expire although its keys are not windowed.
+    pub expires: bool,
+}
 
 /// Returns the `WITH` clause of a statement that creates a stream or table.
 pub(super) fn properties(statement: &Statement) -> Option<&Properties> {
@@ -31,10 +41,10 @@ pub(super) async fn ensure_topic(
     server: &Server,
     engine: &Engine,
     parsed: &Parsed,
-    source: &Source,
-    properties: &Properties,
+    request: TopicRequest<'_>,
     effects: &Effects,
 ) -> Result<BTreeMap<String, TopicSize>, ApiError> {
+    let TopicRequest { source, properties, .. } = request;
     let existing = server.topics().await?;
     let topic = &source.format.topic;
     // A queries file runs at every startup, so its statements must survive changes to the topic.
@@ -50,7 +60,7 @@ pub(super) async fn ensure_topic(
             let input = input
                 .map(|input| &input.format.topic[..])
                 .filter(|input| existing.contains_key(*input));
-            create_topic(server, &parsed.statement, source, input, properties, effects).await
+            create_topic(server, &parsed.statement, request, input, effects).await
         }
     };
     let size = size.map_err(|error| ApiError {
@@ -58,6 +68,33 @@ pub(super) async fn ensure_topic(
         ..ApiError::for_statement(error.message, &parsed.text)
     })?;
     Ok([(topic.clone(), size)].into())
+}
+
+/// Keeps a plan's windows from expiring unless they also expire from the topic. A table from an
+/// earlier release, or on an existing topic, keeps its rows.
+pub(super) async fn confirm_window_retention(
+    server: &Server,
+    plan: &mut StatementPlan,
+) -> Result<(), Error> {
+    let (Some(query), Some(sink)) = (&mut plan.query, &plan.source) else { return Ok(()) };
+    if query.window_retention_ms.is_none() {
+        return Ok(());
+    }
+    let configs = match ottla_state_topic::configs(
+        &server.admin,
+        &sink.format.topic,
+        &[CLEANUP_POLICY],
+    )
+    .await
+    {
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => BTreeMap::new(),
+        configs => configs?,
+    };
+    let policy = configs.get(CLEANUP_POLICY).map_or("", String::as_str);
+    query
+        .window_retention_ms
+        .take_if(|_| !policy.contains("compact") || !policy.contains("delete"));
+    Ok(())
 }
 
 /// Rejects a replacement that asks for other topic settings, because it does not change the topic.
@@ -107,17 +144,17 @@ async fn check_unchanged(
 async fn create_topic(
     server: &Server,
     statement: &Statement,
-    source: &Source,
+    request: TopicRequest<'_>,
     input: Option<&str>,
-    properties: &Properties,
     effects: &Effects,
 ) -> Result<TopicSize, ApiError> {
-    let policy = match (source.kind, source.format.window) {
-        (SourceKind::Stream, _) => "delete",
-        (SourceKind::Table, None) => "compact",
-        (SourceKind::Table, Some(_)) => "compact,delete",
+    let TopicRequest { source, properties, expires } = request;
+    let policy = match source.kind {
+        SourceKind::Stream => "delete",
+        SourceKind::Table if expires || source.format.window.is_some() => "compact,delete",
+        SourceKind::Table => "compact",
     };
-    let mut configs = BTreeMap::from([("cleanup.policy".to_owned(), policy.to_owned())]);
+    let mut configs = BTreeMap::from([(CLEANUP_POLICY.to_owned(), policy.to_owned())]);
     if let Some(retention) = property(properties, "RETENTION_MS") {
         configs.insert(RETENTION.to_owned(), retention.to_string());
     } else if let Some(input) = input.filter(|_| policy != "compact") {

@@ -323,3 +323,37 @@ fn local_state_is_discarded_only_if_it_may_have_missed_tombstones() {
     assert!(!marker.exists());
     cluster.stop();
 }
+
+#[test]
+fn windows_expire_only_from_a_new_table_with_a_retention() {
+    let cluster = Cluster::start();
+    let mut sql = server(&cluster, "first", &[("ottla.sql.watermark.delay.ms", "0")]);
+    let windows = "AS SELECT window_start, window_end, SUM(k) AS total
+        FROM TABLE(TUMBLE(TABLE s, DESCRIPTOR(t), INTERVAL '1' SECOND)) GROUP BY 1, 2;";
+    let response = sql.run(&format!(
+        "CREATE STREAM s (k INT KEY, t BIGINT) WITH (KAFKA_TOPIC='s', VALUE_FORMAT='JSON', PARTITIONS=1, TIMESTAMP='t');
+         CREATE TABLE expiring WITH (RETENTION_MS=5000) {windows}
+         CREATE TABLE kept {windows}
+         CREATE TABLE old (k INT PRIMARY KEY, v INT) WITH (KAFKA_TOPIC='old', VALUE_FORMAT='JSON', PARTITIONS=1);
+         DROP TABLE old;
+         INSERT INTO s VALUES (1, 100); INSERT INTO s VALUES (2, 8100);"
+    ));
+    assert!(!response.to_string().contains("expire"), "{response}");
+    let response =
+        sql.run(&format!("CREATE TABLE old WITH (KAFKA_TOPIC='old', RETENTION_MS=5000) {windows}"));
+    assert!(response.to_string().contains("RETENTION_MS does not"), "{response}");
+    let response = sql.run(
+        "CREATE STREAM firsts AS SELECT k, t
+             FROM (SELECT *, ROW_NUMBER() OVER (PARTITION BY k ORDER BY t) AS rn FROM s) WHERE rn = 1;",
+    );
+    assert!(response.to_string().contains("never expires"), "{response}");
+    wait_for_rows(&sql, "SELECT total FROM expiring;", "[1]");
+    sql.stop();
+    sql.start();
+    sql.run("INSERT INTO s VALUES (3, 9100); INSERT INTO s VALUES (4, 10100);");
+    wait_for_rows(&sql, "SELECT total FROM expiring;", "[2] [3]");
+    wait_for_rows(&sql, "SELECT total FROM kept;", "[1] [2] [3]");
+    wait_for_rows(&sql, "SELECT total FROM old;", "[1] [2] [3]");
+    sql.stop();
+    cluster.stop();
+}

@@ -19,13 +19,15 @@ pub(super) struct PlanningContext {
     pub replay: Option<Replay>,
 }
 
-/// The names that a stored plan assigns to its query.
+/// The names and the retention that a stored plan assigns to its query.
 #[derive(Clone, Default)]
 pub(super) struct Replay {
     /// `None` in plans from earlier releases, which derive it from the query ID.
     pub application_id: Option<String>,
     /// The numbers in the names of state stores and internal topics.
     pub node_numbers: BTreeMap<String, u32>,
+    /// See [`QueryPlan::window_retention_ms`](super::QueryPlan::window_retention_ms).
+    pub window_retention_ms: Option<i64>,
 }
 
 impl Engine {

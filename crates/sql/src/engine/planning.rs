@@ -6,6 +6,7 @@ use std::sync::Arc;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use super::context::{PlanningContext, Replay};
+use super::lifetimes::declared_retention_ms;
 use super::sink::{fit_to_sink, schema_mismatch};
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
 use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome};
@@ -13,7 +14,6 @@ use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
 use crate::expression::is_enabled;
-use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Parsed, Query, SourceKind, Statement};
 use crate::plan::{PlannedQuery, TABLE_FIRST};
 use crate::rules::{Rules, STANDARD_SETTING};
@@ -104,6 +104,8 @@ impl Engine {
                 None => layout.map_or(self.context.version, |layout| layout.version),
             };
             plan.rules = running.map_or(plan.rules, |running| running.rules);
+            let window_retention_ms =
+                standard.as_ref().and_then(|_| self.window_retention_ms(&parsed.statement));
             plan.query = Some(QueryPlan {
                 application_id: Some(query.config.application_id().to_owned()),
                 id: query.id,
@@ -113,6 +115,7 @@ impl Engine {
                 node_numbers: numbers,
                 standard,
                 leftovers: None,
+                window_retention_ms,
             });
             plan.schemas = recording.schemas();
         }
@@ -195,6 +198,7 @@ impl Engine {
         let replay = plan.query.as_ref().map(|query| Replay {
             application_id: query.application_id.clone(),
             node_numbers: query.node_numbers.clone(),
+            window_retention_ms: query.window_retention_ms,
         });
         let context = PlanningContext {
             version: plan.version,
@@ -256,9 +260,7 @@ impl Engine {
             Statement::CreateAs(create) => &create.properties,
             _ => return,
         };
-        match property(properties, "RETENTION_MS")
-            .and_then(|value| value.to_string().trim().parse().ok())
-        {
+        match declared_retention_ms(properties) {
             Some(retention) => self.declared_retention_ms.insert(name.to_owned(), retention),
             None => self.declared_retention_ms.remove(name),
         };

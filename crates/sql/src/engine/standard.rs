@@ -9,8 +9,8 @@ use super::explain::STANDARD_HEADING;
 use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
-use crate::executor::PhysicalPlan;
 use crate::executor::result::result_sink;
+use crate::executor::{PhysicalPlan, with_expiry};
 use crate::expression::is_enabled;
 use crate::parser::quoted;
 use crate::parser::syntax::{Query, SourceKind};
@@ -170,6 +170,9 @@ impl Engine {
         config.set("application.id", &application_id[..]);
         let environment = self.environment(&id)?;
         let result = result_sink(&plan, sink, &environment).map_err(to_error)?;
+        let retention_ms =
+            self.context.replay.as_ref().and_then(|replay| replay.window_retention_ms);
+        let result = with_expiry(result, &plan, retention_ms);
         physical.apply_defaults(&mut config);
         let (topology, monitor) = physical.topology(&environment, result).map_err(to_error)?;
         environment.install_gates(&topology, &mut config).map_err(to_error)?;

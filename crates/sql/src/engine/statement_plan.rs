@@ -80,6 +80,8 @@ pub struct QueryPlan {
     pub standard: Option<StandardLayout>,
     /// If present, the server deletes these rows unless the query writes their keys again.
     pub leftovers: Option<Leftovers>,
+    /// How long a standard query's table keeps its final windows, if they expire.
+    pub window_retention_ms: Option<i64>,
 }
 
 /// The records that a table's topic had before a new query started to rebuild the table.

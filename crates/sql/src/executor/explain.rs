@@ -169,7 +169,9 @@ pub(super) fn describe_state(plan: &Plan, node: &Node) -> &'static str {
         Operation::IntervalJoin(..) => "the rows that can still be matched",
         Operation::AssignWindows { .. } => "the rows of open sessions",
         Operation::WindowRank(..) => "the candidates of open windows",
-        Operation::FirstRow(..) => "one entry per partition, and rows that wait for the watermark",
+        Operation::FirstRow(..) => {
+            "one entry per partition, which never expires, and rows that wait for the watermark"
+        }
         Operation::Over(_) => "each partition's frames, and rows that wait for the watermark",
         Operation::Lookup(..) => {
             "the table's rows, with the versions that the stream may still need"

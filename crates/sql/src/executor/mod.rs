@@ -33,6 +33,7 @@ mod testing;
 mod topic_input;
 mod topology;
 mod watermarks;
+mod window_expiry;
 
 use std::str::FromStr;
 
@@ -44,6 +45,7 @@ pub(crate) use physical::PhysicalPlan;
 pub use scan_range::ScanRange;
 pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus};
 pub(crate) use topology::{ResultSink, ResultWriter};
+pub(crate) use window_expiry::with_expiry;
 
 use crate::error::{Error, Result};
 use crate::expression::Settings;

@@ -136,6 +136,9 @@ fn query_json(query: &QueryPlan) -> Json {
         let end_offsets = ("endOffsets", list(&leftovers.end_offsets, number));
         members.push(("leftovers".to_owned(), object([topic_id, end_offsets])));
     }
+    if let (Json::Object(members), Some(retention_ms)) = (&mut json, query.window_retention_ms) {
+        members.push(("windowRetentionMs".to_owned(), number(retention_ms)));
+    }
     json
 }
 
@@ -164,6 +167,7 @@ fn query_from_json(json: &Json) -> DecodeResult<QueryPlan> {
         node_numbers: number_map(json.get("numbers"))?,
         standard: json.get("standard").map(layout_from_json).transpose()?,
         leftovers: json.get("leftovers").map(leftovers_from_json).transpose()?,
+        window_retention_ms: json.get("windowRetentionMs").and_then(Json::as_i64),
     })
 }
 
@@ -445,6 +449,7 @@ mod tests {
                 writes: "Clicks".to_owned(),
                 node_numbers: [("join-0".to_owned(), 12)].into(),
                 standard: Some(StandardLayout { tasks: 4, state_hash: Some("0f".to_owned()) }),
+                window_retention_ms: Some(1000),
                 leftovers: Some(Leftovers { topic_id: "id".to_owned(), end_offsets: vec![0, 9] }),
             }),
             schemas: PlannedSchemas {
