@@ -19,7 +19,9 @@ use ottla_client::admin::TopicRef;
 use ottla_client::{Admin, ConsumerConfig, Producer};
 use ottla_sql::engine::{Leftovers, PersistentQuery};
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
-use ottla_streams::{Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, State};
+use ottla_streams::{
+    Discontinuity, Error, ErrorKind, InputGap, KafkaStreams, State, StreamsConfig,
+};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -421,12 +423,7 @@ impl QueryHandle {
     }
 
     fn state_directory(&self) -> PathBuf {
-        let config = &self.query.config;
-        let stores = config
-            .get("state.dir")
-            .map(PathBuf::from)
-            .unwrap_or_else(|| std::env::temp_dir().join("kafka-streams"));
-        stores.join(config.application_id())
+        state_root(&self.query.config).join(self.query.config.application_id())
     }
 
     /// Deletes the local state stores. A query that failed or never ran cannot delete them itself.
@@ -490,6 +487,12 @@ impl QueryHandle {
         }
         tracing::warn!(query = %self.query.id, group = application, "could not delete the query's committed offsets");
     }
+}
+
+/// Returns the directory that has a subdirectory for each query.
+pub(crate) fn state_root(config: &StreamsConfig) -> PathBuf {
+    let configured = config.get("state.dir").map(PathBuf::from);
+    configured.unwrap_or_else(|| std::env::temp_dir().join("kafka-streams"))
 }
 
 /// Returns true if `topic` is an internal topic of `application`.

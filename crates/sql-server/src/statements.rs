@@ -10,6 +10,7 @@ mod connectors;
 mod describe;
 mod distribute;
 mod dropped_rows;
+mod headless;
 pub(crate) mod insert;
 mod queries;
 mod repair;
@@ -31,14 +32,13 @@ use ottla_sql::parser::syntax::Statement;
 use ottla_sql::schemas::DryRunSchemas;
 use ottla_sql::{Engine, StatementOutcome};
 
-use crate::error::{
-    ApiError, BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, SERVER_ERROR, StartError,
-};
+use crate::error::{ApiError, BAD_REQUEST, COMMAND_TIMEOUT, QUERY_ENDPOINT, SERVER_ERROR};
 use crate::json::{object, text};
 use crate::keys;
 use crate::server::Server;
 pub(crate) use access::check_readable;
 use audit::Change;
+pub(crate) use headless::run_file;
 pub(crate) use session::{PARTITIONS, SKIPS_FORWARDING, Session};
 
 /// How long to wait for the command in a request's `commandSequenceNumber`.
@@ -106,41 +106,6 @@ pub(crate) async fn run(
         }
     }
     Ok(results)
-}
-
-/// Executes the statements in `ksql.queries.file`. A `SET` applies to the statements that follow
-/// it.
-pub(crate) async fn run_file(server: &Arc<Server>) -> Result<(), StartError> {
-    let Some(path) = &server.config.queries_file else { return Ok(()) };
-    let reason = || format!("cannot run the statements of {}", path.display());
-    let text = std::fs::read_to_string(path)
-        .map_err(|error| StartError::new(reason(), error).hint("specify a readable file"))?;
-    let to_error = |error: ApiError| StartError::new(reason(), error.message);
-    let mut session = Session::default();
-    for statement in session.parse(server, &text).map_err(to_error)? {
-        let topics = server.topics().await.map_err(|error| StartError::new(reason(), error))?;
-        let (dry_run_engine, parsed) =
-            dry_run(server, vec![statement], topics, &session).await.map_err(to_error)?;
-        for statement in &parsed {
-            if let Parsed::Statement(parsed) = statement
-                && is_session_statement(&parsed.statement)
-            {
-                session.apply(&parsed.statement).map_err(to_error)?;
-                continue;
-            }
-            let command = distribute::build_command(server, statement, &session, &dry_run_engine)
-                .await
-                .map_err(to_error)?;
-            let owned_server = Arc::clone(server);
-            let plan =
-                command.planned.clone().and_then(|planned| planned.plan.ok()).unwrap_or_default();
-            let applied = tokio::task::spawn_blocking(move || owned_server.apply(&command, &plan))
-                .await
-                .map_err(|error| StartError::new(reason(), error))?;
-            applied.map_err(|message| StartError::new(reason(), message))?;
-        }
-    }
-    Ok(())
 }
 
 /// Checks that the statements are valid and authorized.

@@ -60,6 +60,7 @@ pub use properties::property_names;
 pub use pull::PullQuery;
 pub use select::{ClientQuery, InputTopic};
 pub use statement_plan::{Leftovers, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
+pub use statement_plan::{columns_from_json, columns_to_json};
 pub use topic_filter::{TopicFilter, processing_log_topic};
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams

@@ -4,6 +4,7 @@
 #[path = "../../../sql/tests/cases/rest/cluster.rs"]
 #[allow(dead_code, reason = "the cases need more of it")]
 mod cluster;
+mod headless;
 mod idle;
 mod push;
 mod repairs;

@@ -17,6 +17,7 @@ use crate::rules::Rules;
 use crate::schemas::RegisteredSchema;
 use crate::time::UTC;
 use crate::version::PlanVersion;
+pub use json::{columns_from_json, columns_to_json};
 pub(super) use registry::{PlannedRegistry, RecordingRegistry};
 
 pub(super) const KSQL_OUTPUT_TOPIC_NAME_PREFIX: &str = "ksql.output.topic.name.prefix";

@@ -235,7 +235,7 @@ fn source_json(source: &Source) -> Json {
     let mut members = vec![
         ("name", text(&source.name)),
         ("type", text(source.kind.name())),
-        ("columns", list(&source.columns, column_json)),
+        ("columns", columns_to_json(&source.columns)),
         ("topic", text(topic)),
         ("partitions", number(source.partitions)),
         ("replicas", number(source.replicas)),
@@ -256,7 +256,6 @@ fn source_json(source: &Source) -> Json {
 
 fn source_from_json(json: &Json) -> DecodeResult<Source> {
     let optional = |name: &str| json.get(name).and_then(Json::as_str).map(str::to_owned);
-    let columns = member(json, "columns")?.elements().iter().map(column_from_json);
     Ok(Source {
         name: string_member(json, "name")?,
         kind: match &string_member(json, "type")?[..] {
@@ -264,7 +263,7 @@ fn source_from_json(json: &Json) -> DecodeResult<Source> {
             "table" => SourceKind::Table,
             other => return Err(format!("{other} is neither a stream nor a table")),
         },
-        columns: columns.collect::<DecodeResult<_>>()?,
+        columns: columns_from_json(member(json, "columns")?)?,
         format: TopicFormat {
             topic: string_member(json, "topic")?,
             key: format_from_json(member(json, "keyFormat")?)?,
@@ -309,6 +308,16 @@ fn format_from_json(json: &Json) -> DecodeResult<Format> {
     let kind =
         FormatKind::from_name(&string_member(json, "format")?).map_err(|error| error.message)?;
     Ok(Format { kind, properties: string_map(json.get("properties")) })
+}
+
+/// Serializes columns as a stored plan does.
+pub fn columns_to_json(columns: &[Column]) -> Json {
+    list(columns, column_json)
+}
+
+/// Parses the output of [`columns_to_json`].
+pub fn columns_from_json(json: &Json) -> DecodeResult<Vec<Column>> {
+    json.elements().iter().map(column_from_json).collect()
 }
 
 fn column_json(column: &Column) -> Json {

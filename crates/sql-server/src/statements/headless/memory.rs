@@ -1,0 +1,170 @@
+//! Stores the columns that a headless server has inferred.
+//!
+//! They are kept in a compacted topic, so that they outlive the state directory and are the same on
+//! all servers. A server that may not use that topic keeps them in its state directory instead. Both
+//! hold JSON arrays of columns, in the format of stored plans.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use ottla_client::admin::{IsolationLevel, NewTopic};
+use ottla_client::{Error, ErrorCode, ProducerRecord};
+use ottla_sql::engine::{columns_from_json, columns_to_json};
+use ottla_sql::json::Json;
+use ottla_sql::types::Column;
+use ottla_state_topic::StateTopic;
+use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
+
+use crate::error::{ApiError, SERVER_ERROR};
+use crate::persistent::state_root;
+use crate::server::Server;
+
+const REPLICAS: i16 = 3;
+const POLL_TIMEOUT: Duration = Duration::from_millis(100);
+
+/// The stored columns. They are loaded on first use, so a file that infers nothing leaves no trace.
+pub(super) struct ColumnMemory<'a> {
+    server: &'a Server,
+    loaded: Mutex<Option<Loaded>>,
+}
+
+struct Loaded {
+    /// `None` if the server may not use the topic.
+    topic: Option<StateTopic>,
+    entries: BTreeMap<String, Json>,
+}
+
+impl<'a> ColumnMemory<'a> {
+    pub fn new(server: &'a Server) -> Self {
+        Self { server, loaded: Mutex::default() }
+    }
+
+    pub async fn get(&self, key: &str) -> Result<Option<Vec<Column>>, ApiError> {
+        let columns = self.load().await?.entries.get(key).map(columns_from_json).transpose();
+        columns.map_err(|cause| self.error(&cause))
+    }
+
+    pub async fn set(&self, key: String, columns: Vec<Column>) -> Result<(), ApiError> {
+        let mut loaded = self.load().await?;
+        let json = columns_to_json(&columns);
+        if loaded.entries.insert(key.clone(), json.clone()).as_ref() == Some(&json) {
+            return Ok(());
+        }
+        if let Some(topic) = &loaded.topic {
+            let record = ProducerRecord::new(topic.name.clone(), json.to_string()).with_key(key);
+            match topic.write(&self.server.producer, vec![record]).await {
+                Err(error) if is_denied(&error) => self.warn_about_denial(&error),
+                written => return Ok(written.map(drop)?),
+            }
+            loaded.topic = None;
+        }
+        let entries = Json::Object(loaded.entries.clone().into_iter().collect());
+        // A server without a writable state directory can still run stateless queries.
+        if let Err(error) = self.write_file(&entries.to_string()) {
+            tracing::warn!(%error, file = %self.file().display(), "cannot remember inferred columns");
+        }
+        Ok(())
+    }
+
+    async fn load(&self) -> Result<MappedMutexGuard<'_, Loaded>, ApiError> {
+        let mut guard = self.loaded.lock().await;
+        let loaded = match guard.take() {
+            Some(loaded) => loaded,
+            None => {
+                let mut entries = self.read_file()?;
+                let topic = match self.read_topic(&mut entries).await {
+                    Err(error) if is_denied(&error) => {
+                        self.warn_about_denial(&error);
+                        None
+                    }
+                    topic => Some(topic?),
+                };
+                Loaded { topic, entries }
+            }
+        };
+        Ok(MutexGuard::map(guard, |slot| slot.insert(loaded)))
+    }
+
+    async fn read_topic(&self, entries: &mut BTreeMap<String, Json>) -> Result<StateTopic, Error> {
+        let admin = &self.server.admin;
+        let name = self.name();
+        let image = admin.cluster().metadata_of_all().await?;
+        if image.topic(&name).is_none() {
+            let replicas = ottla_state_topic::cap_replication_factor(admin, REPLICAS).await?;
+            let new = NewTopic {
+                name: name.clone(),
+                partitions: Some(1),
+                replication_factor: Some(replicas),
+                configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
+                ..NewTopic::default()
+            };
+            ottla_state_topic::create(admin, new).await?;
+        }
+        let client = self.server.config.client.clone();
+        let topic = StateTopic::find(admin, &name, client, IsolationLevel::ReadCommitted).await?;
+        let ends = topic.end_offsets(IsolationLevel::ReadCommitted).await?;
+        let mut reader = topic.reader().await?;
+        for partition in &topic.partitions {
+            while reader.position(partition).await? < ends[&partition.partition] {
+                for record in reader.poll(POLL_TIMEOUT).await? {
+                    let Some(key) = record.key_str() else { continue };
+                    match record.value_str().and_then(|text| Json::parse_exact(text).ok()) {
+                        Some(json) => entries.insert(key.to_owned(), json),
+                        None => entries.remove(key),
+                    };
+                }
+            }
+        }
+        Ok(topic)
+    }
+
+    fn read_file(&self) -> Result<BTreeMap<String, Json>, ApiError> {
+        let Ok(text) = std::fs::read_to_string(self.file()) else { return Ok(BTreeMap::new()) };
+        let json = Json::parse_exact(&text).map_err(|cause| self.error(&cause))?;
+        Ok(json.members().iter().cloned().collect())
+    }
+
+    fn write_file(&self, text: &str) -> std::io::Result<()> {
+        let file = self.file();
+        std::fs::create_dir_all(file.parent().expect("the file is in the state directory"))?;
+        let temporary = file.with_extension("tmp");
+        std::fs::write(&temporary, text)?;
+        std::fs::File::open(&temporary)?.sync_all()?;
+        std::fs::rename(temporary, file)
+    }
+
+    fn name(&self) -> String {
+        format!("_confluent-ksql-{}_inferred_columns", self.server.config.service_id())
+    }
+
+    fn file(&self) -> PathBuf {
+        let config = self.server.metastore().engine.client_config();
+        state_root(&config).join(format!("{}.json", self.name()))
+    }
+
+    fn warn_about_denial(&self, error: &Error) {
+        tracing::warn!(
+            topic = self.name(), %error,
+            "cannot use the topic for inferred columns; keeping them in the state directory instead"
+        );
+    }
+
+    fn error(&self, cause: &str) -> ApiError {
+        ApiError::new(
+            SERVER_ERROR,
+            format!("The stored columns in {} are invalid: {cause}", self.name()),
+        )
+    }
+}
+
+fn is_denied(error: &Error) -> bool {
+    matches!(
+        error.code(),
+        Some(
+            ErrorCode::TopicAuthorizationFailed
+                | ErrorCode::ClusterAuthorizationFailed
+                | ErrorCode::PolicyViolation
+        )
+    )
+}
