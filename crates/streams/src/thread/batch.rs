@@ -25,7 +25,9 @@ pub(super) const DEFERRED_TICK_INTERVAL: Duration = Duration::from_millis(25);
 /// A thread that has had nothing to do for this long is idle.
 const IDLE_AFTER: Duration = Duration::from_secs(2);
 /// The minimum timeout of an idle thread's polls and fetches. A record ends both at once.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The same for a thread whose stages report their progress, and so notice timeouts of their inputs.
+const IDLE_PROGRESS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The state that a thread with batch stages keeps between turns.
 #[derive(Default)]
@@ -60,11 +62,13 @@ impl Worker<'_> {
     pub fn adapt_timeouts(&mut self) -> Duration {
         let settings = &self.application.settings;
         let is_idle = self.batch.quiet_since.is_some_and(|since| since.elapsed() >= IDLE_AFTER);
-        let minimum = if is_idle { IDLE_TIMEOUT } else { Duration::ZERO };
+        let reports_progress = is_idle && self.shared.tasks.lock().need_completeness();
+        let idle_timeout = if reports_progress { IDLE_PROGRESS_TIMEOUT } else { IDLE_TIMEOUT };
+        let minimum = if is_idle { idle_timeout } else { Duration::ZERO };
         // A fetch must return well before its request times out.
         let fetch_minimum = minimum.min(settings.consumer.client.request_timeout / 2);
         self.consumer.set_fetch_wait_max(settings.consumer.fetch_wait_max.max(fetch_minimum));
-        if settings.threads > 1 && self.shared.tasks.lock().need_completeness() {
+        if settings.threads > 1 && reports_progress {
             // Another thread's records can make this thread's progress awaited.
             return settings.poll_timeout;
         }
@@ -87,7 +91,9 @@ impl Worker<'_> {
             }
         }
         self.track_blocked_inputs();
-        self.track_idleness();
+        // A long poll could make an open transaction time out.
+        let is_in_transaction = self.shared.output.lock().await.is_in_transaction();
+        self.track_idleness(is_in_transaction);
         Ok(())
     }
 
@@ -107,9 +113,10 @@ impl Worker<'_> {
         }
     }
 
-    fn track_idleness(&mut self) {
+    fn track_idleness(&mut self, is_in_transaction: bool) {
         let mut tasks = self.shared.tasks.lock();
         let is_quiet = self.is_assigned
+            && !is_in_transaction
             && !self.waits_for_state
             && !self.consumer.is_rebalancing()
             && self.handle.lagging_since().is_none()

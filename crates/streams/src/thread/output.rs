@@ -355,6 +355,10 @@ impl RecordCollector {
         self.flush().await
     }
 
+    pub fn is_in_transaction(&self) -> bool {
+        self.in_transaction
+    }
+
     pub fn written(&self) -> &Positions {
         &self.written
     }
