@@ -51,8 +51,7 @@ const CURRENT_AT_PRECISION_MS: i64 = 1000;
 pub(crate) struct TaskState {
     options: EngineOptions,
     directory: PathBuf,
-    /// Sum of the positions, and when it was last written to the `OFFSET_SUM` file.
-    offset_sum: Mutex<(i64, Instant)>,
+    last_write: Mutex<LastWrite>,
     /// The last value that [`set_current_at`](Self::set_current_at) has saved.
     saved_current_at: Mutex<i64>,
     database: Database,
@@ -60,6 +59,15 @@ pub(crate) struct TaskState {
     /// Stores whose keyspace did not exist before the database was opened.
     new_stores: BTreeSet<Arc<str>>,
     positions: Keyspace,
+}
+
+/// The positions that are on disk, which an idle task does not write again.
+struct LastWrite {
+    positions: Positions,
+    offset_sum: i64,
+    /// The content of the `OFFSET_SUM` file, if it was written since the state was opened.
+    saved_sum: Option<i64>,
+    saved_at: Instant,
 }
 
 /// The reason why a task's state could not be opened.
@@ -107,12 +115,17 @@ impl TaskState {
                 })
                 .collect::<fjall::Result<_>>()?;
             let directory = directory.to_owned();
-            let offset_sum = Mutex::new((0, Instant::now()));
+            let last_write = Mutex::new(LastWrite {
+                positions: Positions::new(),
+                offset_sum: 0,
+                saved_sum: None,
+                saved_at: Instant::now(),
+            });
             let saved_current_at = Mutex::new(i64::MIN);
             Ok(Self {
                 options,
                 directory,
-                offset_sum,
+                last_write,
                 saved_current_at,
                 database,
                 stores,
@@ -183,7 +196,7 @@ impl TaskState {
         if !batch.is_empty() {
             batch.commit().map_err(|error| store_error(&error))?;
         }
-        self.offset_sum.lock().0 = positions.values().sum();
+        self.last_write.lock().offset_sum = positions.values().sum();
         Ok(positions)
     }
 
@@ -242,18 +255,22 @@ impl TaskState {
             let Some(rows) = self.stores.get(&store) else { continue };
             rows.write(&self.database, &self.options, &mut batch, changes)?;
         }
-        for (partition, offset) in positions {
-            batch.insert(&self.positions, position_key(partition), &offset.to_be_bytes()[..]);
+        let mut last = self.last_write.lock();
+        if *positions != last.positions {
+            for (partition, offset) in positions {
+                batch.insert(&self.positions, position_key(partition), &offset.to_be_bytes()[..]);
+            }
         }
-        if batch.is_empty() {
-            return Ok(());
+        if !batch.is_empty() {
+            batch.commit().map_err(|error| store_error(&error))?;
+            last.positions.clone_from(positions);
+            last.offset_sum = positions.values().sum();
         }
-        batch.commit().map_err(|error| store_error(&error))?;
-        let mut saved = self.offset_sum.lock();
-        saved.0 = positions.values().sum();
-        if saved.1.elapsed() >= OFFSET_SUM_INTERVAL {
-            saved.1 = Instant::now();
-            save_offset_sum(&self.directory, saved.0);
+        if last.saved_sum != Some(last.offset_sum) && last.saved_at.elapsed() >= OFFSET_SUM_INTERVAL
+        {
+            last.saved_sum = Some(last.offset_sum);
+            last.saved_at = Instant::now();
+            save_offset_sum(&self.directory, last.offset_sum);
         }
         Ok(())
     }
@@ -266,7 +283,7 @@ impl TaskState {
 
 impl Drop for TaskState {
     fn drop(&mut self) {
-        save_offset_sum(&self.directory, self.offset_sum.lock().0);
+        save_offset_sum(&self.directory, self.last_write.lock().offset_sum);
     }
 }
 
@@ -361,6 +378,17 @@ mod tests {
             state.rows("names").expect("a store").get(&Bytes::from_static(b"b")).expect("readable"),
             None
         );
+    }
+
+    #[test]
+    fn unchanged_positions_are_not_written_again() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let state = TaskState::open(directory.path(), &[]).expect("opened");
+        let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
+        state.write(Vec::new(), &positions).expect("written");
+        let bytes = state.approximate_bytes();
+        state.write(Vec::new(), &positions).expect("written");
+        assert_eq!(state.approximate_bytes(), bytes);
     }
 
     #[test]
