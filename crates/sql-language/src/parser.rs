@@ -22,6 +22,7 @@ pub mod syntax;
 mod time;
 mod types;
 mod unsupported;
+mod view;
 
 use std::collections::HashMap;
 

@@ -6,7 +6,7 @@ use rustyline::hint::Hinter;
 use rustyline::validate::Validator;
 use rustyline::{Context, Helper, Result};
 
-const KEYWORDS: [&str; 103] = [
+const KEYWORDS: [&str; 109] = [
     "ALL",
     "AND",
     "ARRAY",
@@ -42,6 +42,7 @@ const KEYWORDS: [&str; 103] = [
     "EXTENDED",
     "FILTER",
     "FINAL",
+    "FOR SYSTEM_TIME AS OF",
     "FROM",
     "FULL",
     "FUNCTIONS",
@@ -65,6 +66,7 @@ const KEYWORDS: [&str; 103] = [
     "LIKE",
     "LIMIT",
     "MAP",
+    "MATERIALIZED VIEW",
     "MINUTE",
     "NOT",
     "NULL",
@@ -94,6 +96,7 @@ const KEYWORDS: [&str; 103] = [
     "STREAMS",
     "STRING",
     "STRUCT",
+    "SUBSCRIBE",
     "TABLE",
     "TABLES",
     "TERMINATE",
@@ -104,6 +107,9 @@ const KEYWORDS: [&str; 103] = [
     "UNBOUNDED PRECEDING",
     "UNION ALL",
     "VALUES",
+    "VIEW",
+    "VIEWS",
+    "WATERMARK FOR",
     "WHERE",
     "WINDOW",
     "WINDOW_END",

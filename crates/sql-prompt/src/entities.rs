@@ -7,9 +7,22 @@ use ottla_sql_language::json::Json;
 use crate::output::line_width;
 
 /// Entities displayed as tables: the entity type, the field that holds the items, and the columns.
-const LISTS: [(&str, &str, &[(&str, &str)]); 12] = [
+const LISTS: [(&str, &str, &[(&str, &str)]); 13] = [
     ("streams", "streams", SOURCES),
     ("tables", "tables", SOURCES),
+    (
+        "views",
+        "views",
+        &[
+            ("Name", "name"),
+            ("Type", "type"),
+            ("Status", "status"),
+            ("Lag", "lag"),
+            ("State bytes", "stateBytes"),
+            ("Skipped", "skippedRows"),
+            ("Late", "lateRows"),
+        ],
+    ),
     (
         "queries",
         "queries",
@@ -195,7 +208,7 @@ fn statistics(description: &Json) -> String {
     }
 }
 
-/// Formats the statistics in a list of extended descriptions.
+/// Formats the statistics in a list of extended descriptions, and the remarks in a list of views.
 fn listed_statistics(entity: &Json) -> String {
     let list = |name| entity.get(name).map_or(&[][..], Json::elements);
     let mut text: String = list("sourceDescriptions").iter().map(statistics).collect();
@@ -203,7 +216,17 @@ fn listed_statistics(entity: &Json) -> String {
     {
         text += &format!("\nQuery {}\n{}", member(query, "id"), statistics(query));
     }
+    text.extend(view_remarks(entity).map(|remark| remark + "\n"));
     text
+}
+
+/// Returns a line for each view that needs attention or that waits for a partition.
+fn view_remarks(entity: &Json) -> impl Iterator<Item = String> {
+    entity.get("views").map_or(&[][..], Json::elements).iter().flat_map(|view| {
+        [("", "cause"), ("Held back by ", "heldBackBy")].into_iter().filter_map(|(start, name)| {
+            Some(format!("{}: {start}{}", member(view, "name"), view.get(name)?.as_str()?))
+        })
+    })
 }
 
 /// Formats a response entity that is not a [`status`].
@@ -221,6 +244,9 @@ pub(crate) fn format_entity(entity: &Json) -> String {
             let source = entity.get("sourceDescription").cloned().unwrap_or(Json::Null);
             let mut text = format!("{} {}\n", member(&source, "type"), member(&source, "name"));
             text += &fields(&source);
+            if source.get("topic").is_none() {
+                return format!("{text}{}\n", member(&source, "statement"));
+            }
             text += &format!(
                 "topic {} ({} partitions), keys {}, values {}\n",
                 member(&source, "topic"),

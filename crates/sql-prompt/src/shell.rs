@@ -18,9 +18,10 @@ use crate::session::Session;
 
 const HELP: &str = "Statements end with a semicolon and may span several lines. Ctrl-C stops a query, and Ctrl-D exits.
 
-  SHOW STREAMS; SHOW TABLES; SHOW QUERIES; SHOW TOPICS; SHOW FUNCTIONS;
-  DESCRIBE name;  PRINT topic FROM BEGINNING;  SELECT * FROM name EMIT CHANGES;
+  SHOW TOPICS; SHOW VIEWS; SHOW STREAMS; SHOW TABLES; SHOW QUERIES; SHOW FUNCTIONS;
   SELECT item, COUNT(*) FROM name GROUP BY item ORDER BY 2 DESC LIMIT 10;
+  CREATE MATERIALIZED VIEW sold AS SELECT item, COUNT(*) AS n FROM name GROUP BY item;
+  SUBSCRIBE sold;  DESCRIBE name;  PRINT topic FROM BEGINNING;
 
   help                    shows this help
   output FORMAT           sets the output format: table, json, csv or spreadsheet

@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_sql::dropped_rows::{DropReason, DroppedRows};
+use ottla_sql::engine::VIEW_QUERY_PREFIX;
+use ottla_sql::processing_errors::ProcessingError;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 /// Number of log entries per query and reason that are written without a limit.
 const UNLIMITED_ENTRIES: u64 = 1000;
@@ -15,7 +18,11 @@ const ENTRY_INTERVAL_MS: u64 = 1000;
 
 /// The counters of all queries, by query ID. Clones share their state.
 #[derive(Clone, Default)]
-pub(crate) struct DropCounters(Arc<Mutex<BTreeMap<String, QueryDrops>>>);
+pub(crate) struct DropCounters {
+    drops: Arc<Mutex<BTreeMap<String, QueryDrops>>>,
+    /// For each view's query, the first error that has made it incomplete.
+    pub omissions: watch::Sender<BTreeMap<String, String>>,
+}
 
 pub(crate) type QueryDrops = BTreeMap<DropReason, DropCounter>;
 
@@ -38,14 +45,14 @@ pub(crate) struct CounterGuard {
 impl DropCounters {
     /// Starts counting a query's dropped rows from zero.
     pub fn register(&self, query: &str) -> CounterGuard {
-        self.0.lock().insert(query.to_owned(), QueryDrops::new());
+        self.drops.lock().insert(query.to_owned(), QueryDrops::new());
         CounterGuard { counters: self.clone(), query: query.to_owned() }
     }
 
     /// Counts dropped rows if their query is registered. Returns false if they must not be logged,
     /// because the query drops too many.
     pub fn count(&self, query: &str, dropped: DroppedRows, now_ms: i64) -> bool {
-        let mut queries = self.0.lock();
+        let mut queries = self.drops.lock();
         let Some(drops) = queries.get_mut(query) else { return true };
         let counter = drops.entry(dropped.reason).or_default();
         counter.rows = counter.rows.saturating_add(dropped.count);
@@ -59,19 +66,33 @@ impl DropCounters {
         is_logged
     }
 
+    /// Keeps an error if it is the first one to make a view incomplete.
+    pub fn check_omission(&self, error: &ProcessingError) {
+        if error.query.starts_with(VIEW_QUERY_PREFIX) && error.makes_view_incomplete() {
+            self.omissions.send_if_modified(|omissions| {
+                let is_first = !omissions.contains_key(&error.query);
+                if is_first {
+                    omissions.insert(error.query.clone(), error.message.clone());
+                }
+                is_first
+            });
+        }
+    }
+
     /// Returns a query's counters. A reason for which it has dropped nothing has no counter.
     pub fn for_query(&self, query: &str) -> QueryDrops {
-        self.0.lock().get(query).cloned().unwrap_or_default()
+        self.drops.lock().get(query).cloned().unwrap_or_default()
     }
 
     /// Returns the counters of all queries, by query ID.
     pub fn all(&self) -> BTreeMap<String, QueryDrops> {
-        self.0.lock().clone()
+        self.drops.lock().clone()
     }
 }
 
 impl Drop for CounterGuard {
     fn drop(&mut self) {
-        self.counters.0.lock().remove(&self.query);
+        self.counters.drops.lock().remove(&self.query);
+        self.counters.omissions.send_if_modified(|all| all.remove(&self.query).is_some());
     }
 }

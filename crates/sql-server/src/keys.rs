@@ -19,6 +19,12 @@ pub static SERVER_KEYS: &[Key] = &[
         .rule(Rule::AnyItems)
         .or("http://localhost:8088"),
     Key::new(
+        crate::views::DISK_FREE_MIN,
+        Long,
+        "Free space in state.dir below which materialized views with state pause. The default is 5% of the disk, but at most 1 GiB.",
+    )
+    .rule(Rule::AtLeast(0)),
+    Key::new(
         "ksql.advertised.listener",
         Text,
         "Address at which the other servers reach this one.",
@@ -231,14 +237,14 @@ pub static QUERY_KEYS: &[Key] = &[
     Key::new(
         WATERMARK_DELAY,
         Long,
-        "How far a standard query's watermark stays behind the highest event time. A GRACE PERIOD replaces it.",
+        "How far a standard query's watermark stays behind the highest event time. A GRACE PERIOD or a declared WATERMARK replaces it.",
     )
     .or("1000")
     .rule(Rule::AtLeast(0)),
     Key::new(
         WATERMARK_IDLE,
         Long,
-        "Time after which a fully read, silent partition no longer holds back a standard query's watermark. -1 means never.",
+        "Time after which a fully read, silent partition no longer holds back a standard query's watermark. -1 means never, which is the default for a stream with a declared WATERMARK.",
     )
     .or("10000")
     .rule(Rule::AtLeast(-1)),

@@ -46,6 +46,7 @@ mod select;
 mod server;
 mod start;
 mod statements;
+mod views;
 
 pub use config::SqlConfig;
 pub use error::StartError;

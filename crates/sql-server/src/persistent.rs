@@ -27,7 +27,8 @@ use tokio::sync::watch;
 
 use crate::drop_counters::DropCounters;
 use crate::legacy::QueryTraces;
-pub(crate) use leftovers::find_leftovers;
+use crate::views::ViewState;
+pub(crate) use leftovers::{find_leftovers, topic_id};
 pub(crate) use partitioning::PartitioningCheck;
 pub(crate) use tasks::StatefulTask;
 
@@ -87,7 +88,14 @@ pub(crate) struct QueryHandle {
     pub partitioning: PartitioningCheck,
     /// The rows of an earlier query that this query deletes, unless it writes their keys again.
     pub leftovers: Option<Leftovers>,
+    pub view: ViewState,
+    /// When this server learned of the query, in milliseconds since the Unix epoch.
+    pub created_at_ms: i64,
+    /// When the query last continued after a pause or a failure.
+    pub starts: watch::Sender<i64>,
     desired_state: watch::Sender<DesiredState>,
+    /// Why this server has paused its tasks of the query, whatever the desired state is.
+    disk_shortage: Mutex<Option<String>>,
     /// True once the first run has stored its start offsets or has ended.
     has_started: watch::Sender<bool>,
     has_stopped: watch::Sender<bool>,
@@ -108,12 +116,25 @@ impl QueryHandle {
         partitioning: PartitioningCheck,
         leftovers: Option<Leftovers>,
     ) -> Arc<Self> {
-        Arc::new(Self {
+        Arc::new(Self { leftovers, ..Self::unstarted(query, statement, backoff, partitioning) })
+    }
+
+    fn unstarted(
+        query: PersistentQuery,
+        statement: String,
+        backoff: (Duration, Duration),
+        partitioning: PartitioningCheck,
+    ) -> Self {
+        Self {
             query,
             statement,
             partitioning,
-            leftovers,
+            leftovers: None,
+            view: ViewState::default(),
+            created_at_ms: now_ms(),
+            starts: watch::Sender::default(),
             desired_state: watch::Sender::new(DesiredState::Run),
+            disk_shortage: Mutex::default(),
             has_started: watch::Sender::new(false),
             has_stopped: watch::Sender::new(false),
             streams: Mutex::default(),
@@ -121,7 +142,7 @@ impl QueryHandle {
             shown_watermark: Mutex::default(),
             is_placeholder: false,
             backoff,
-        })
+        }
     }
 
     /// Creates a placeholder for a query that cannot run. Its group and state stores are kept until
@@ -129,18 +150,9 @@ impl QueryHandle {
     pub fn placeholder(query: PersistentQuery, statement: String, cause: String) -> Arc<Self> {
         let backoff = (Duration::ZERO, Duration::ZERO);
         let running = Self {
-            query,
-            statement,
-            partitioning: PartitioningCheck::default(),
-            leftovers: None,
-            desired_state: watch::Sender::new(DesiredState::Run),
             has_started: watch::Sender::new(true),
-            has_stopped: watch::Sender::new(false),
-            streams: Mutex::default(),
-            errors: Mutex::default(),
-            shown_watermark: Mutex::default(),
             is_placeholder: true,
-            backoff,
+            ..Self::unstarted(query, statement, backoff, PartitioningCheck::default())
         };
         running.record_error(cause, false);
         Arc::new(running)
@@ -169,7 +181,7 @@ impl QueryHandle {
                 () = running.supervise(&admin, reporter.clone()) => {}
                 never = placement.watch(&admin, config, &running.query.id, reporter.clone()) => match never {},
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
-                never = running.delete_leftovers(&admin, &producer) => match never {},
+                never = running.delete_table_leftovers(&admin, &producer) => match never {},
             }
             drop(counter_guard);
             running.has_started.send_replace(true);
@@ -187,6 +199,24 @@ impl QueryHandle {
 
     pub fn is_paused(&self) -> bool {
         *self.desired_state.borrow() == DesiredState::Pause
+    }
+
+    pub fn disk_shortage(&self) -> Option<String> {
+        self.disk_shortage.lock().clone()
+    }
+
+    /// Pauses this server's tasks for a reason, or lets them continue.
+    pub fn set_disk_shortage(&self, reason: Option<String>) {
+        match &reason {
+            Some(reason) => tracing::error!(query = %self.query.id, reason, "query paused"),
+            None => tracing::info!(query = %self.query.id, "disk space is available again"),
+        }
+        *self.disk_shortage.lock() = reason;
+        self.desired_state.send_modify(|_| {});
+    }
+
+    fn must_pause(&self) -> bool {
+        self.is_paused() || self.disk_shortage.lock().is_some()
     }
 
     pub fn resume(&self) {
@@ -266,6 +296,9 @@ impl QueryHandle {
 
     /// Returns why the query is blocked or has failed, or `None` if it is running normally.
     pub fn cause(&self) -> Option<String> {
+        if let Some(shortage) = self.disk_shortage() {
+            return Some(shortage);
+        }
         if *self.desired_state.borrow() != DesiredState::Pause && self.has_failed() {
             return self.errors.lock().front().map(|error| error.message.clone());
         }
@@ -290,7 +323,7 @@ impl QueryHandle {
 
     /// Returns the state's name for API responses.
     pub fn state(&self) -> &'static str {
-        if self.is_paused() {
+        if self.must_pause() {
             return "PAUSED";
         }
         if self.has_failed() || self.partitioning.failed_topic().is_some() {
@@ -369,10 +402,13 @@ impl QueryHandle {
     ) -> ottla_streams::Result<()> {
         let streams = KafkaStreams::new(&self.query.topology, self.query.config.clone())?;
         match last.take() {
-            Some(last) => streams.continue_from(&last),
+            Some(last) => {
+                streams.continue_from(&last);
+                self.starts.send_replace(now_ms());
+            }
             None => crash::warn_about_repeated_rows(admin, &self.query, &streams).await,
         }
-        if *desired_states.borrow() == DesiredState::Pause {
+        if self.must_pause() {
             streams.pause();
         }
         if let Some(reporter) = reporter {
@@ -395,9 +431,13 @@ impl QueryHandle {
             }
             let desired_state = *desired_states.borrow_and_update();
             match desired_state {
-                DesiredState::Run => streams.resume(),
-                DesiredState::Pause => streams.pause(),
                 DesiredState::Stop | DesiredState::Terminate => break,
+                _ if self.must_pause() => streams.pause(),
+                _ if streams.is_paused() => {
+                    self.starts.send_replace(now_ms());
+                    streams.resume();
+                }
+                _ => {}
             }
         }
         if !streams.close(CLOSE_TIMEOUT).await {
@@ -410,11 +450,9 @@ impl QueryHandle {
     }
 
     fn record_error(&self, message: String, needs_rebuild: bool) {
-        let time = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let mut errors = self.errors.lock();
         errors.truncate(ERRORS_MAX - 1);
-        let time = i64::try_from(time).unwrap_or(i64::MAX);
-        errors.push_front(QueryError { time, message, needs_rebuild });
+        errors.push_front(QueryError { time: now_ms(), message, needs_rebuild });
     }
 
     /// Returns the settings of the query's consumer. Invalid settings make the query itself fail.
@@ -503,6 +541,12 @@ fn owns_topic(application: &str, topic: &str, live_applications: &[String]) -> b
     let matches = |id: &str| topic.strip_prefix(id).is_some_and(|rest| rest.starts_with('-'));
     matches(application)
         && !live_applications.iter().any(|other| other.len() > application.len() && matches(other))
+}
+
+/// Returns the milliseconds since the Unix epoch.
+pub(crate) fn now_ms() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+    i64::try_from(now).unwrap_or(i64::MAX)
 }
 
 /// Returns an error and its chain of causes.

@@ -83,6 +83,7 @@ pub(crate) fn start(
         }
     });
     Arc::new(move |message| {
+        drop_counters.check_omission(&message);
         let is_logged = message
             .dropped
             .is_none_or(|rows| drop_counters.count(&message.query, rows, drop_time()));

@@ -7,13 +7,15 @@ mod follow;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use ottla_audit::Resource;
 use ottla_client::admin::DescribeClusterOptions;
 use ottla_client::{Admin, Cluster, Error, Producer, ProducerConfig};
 use ottla_http_client::HttpClient;
-use ottla_sql::engine::{ExecutedPlan, PersistentQuery, StatementPlan, TopicSize};
+use ottla_sql::engine::{
+    ExecutedPlan, PersistentQuery, StatementPlan, TopicSize, VIEW_QUERY_PREFIX,
+};
 use ottla_sql::functions::FunctionContext;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
@@ -33,11 +35,12 @@ use crate::legacy::WaitReason;
 use crate::limits;
 use crate::overrides;
 use crate::peers::{self, Peers};
-use crate::persistent::{PartitioningCheck, Queries, QueryHandle};
+use crate::persistent::{PartitioningCheck, Queries, QueryHandle, now_ms};
 use crate::processing_log;
 use crate::schemas;
 use crate::select::ClientQueries;
 use crate::statements;
+use crate::views;
 use changes::Snapshot;
 
 /// Number of command outcomes kept for waiting requests.
@@ -101,21 +104,39 @@ impl ServiceState {
         Arc::clone(&self.metastore.read())
     }
 
-    /// Terminates a query permanently.
-    fn terminate(&self, running: &Arc<QueryHandle>) {
+    /// Terminates a query permanently. During a replay, it has not been started.
+    fn remove_query(&self, id: &str, is_started: bool) {
+        let Some(running) = self.queries.lock().remove(id) else { return };
+        if !is_started {
+            return self.terminated.lock().push(running);
+        }
         let mut terminating = self.terminating.lock();
         terminating.retain(|_, running| running.strong_count() > 0);
-        terminating.insert(running.query.id.clone(), Arc::downgrade(running));
+        terminating.insert(running.query.id.clone(), Arc::downgrade(&running));
         running.terminate();
     }
 
+    /// Returns the terminated queries that may still be writing to a topic, oldest first.
+    fn terminating_writers(&self, topic: &str) -> Vec<Arc<QueryHandle>> {
+        let mut writers: Vec<_> =
+            self.terminating.lock().values().filter_map(Weak::upgrade).collect();
+        writers.retain(|running| running.query.sink_topic == topic);
+        writers.sort_by_key(|running| running.created_at_ms);
+        writers
+    }
+
+    /// Changes the query with this ID or of the view with this name, or else all queries.
     fn for_each_query(
         &self,
         id: Option<&str>,
         change: impl Fn(&QueryHandle),
     ) -> Result<(), String> {
+        let metastore = self.metastore();
+        let view = id.and_then(|name| metastore.engine.catalog.sources.get(name));
+        let view_query =
+            view.filter(|view| view.view.is_some()).and_then(|view| view.query.as_deref());
         let queries = self.queries.lock();
-        match id {
+        match id.filter(|id| queries.contains_key(*id)).or(view_query).or(id) {
             None => queries.values().for_each(|running| change(running)),
             Some(id) => match queries.get(id) {
                 Some(running) => change(running),
@@ -259,8 +280,10 @@ impl Server {
         });
         *started_server = Some(Arc::clone(&server));
         peers::start(&server);
+        server.background_tasks.lock().push(tokio::spawn(views::guard_disk(Arc::clone(&server))));
         let (Some(log), Some(mut consumer)) = (&server.log, consumer) else {
             statements::run_file(&server).await?;
+            views::follow_new(&server);
             return Ok(server);
         };
         let end = log.end_offset().await.map_err(failed)?;
@@ -275,7 +298,7 @@ impl Server {
         if waits {
             background_tasks.push(tokio::spawn(Arc::clone(&server).plan_pending()));
         }
-        *server.background_tasks.lock() = background_tasks;
+        server.background_tasks.lock().extend(background_tasks);
         Ok(server)
     }
 
@@ -331,9 +354,7 @@ impl Server {
 
     /// Waits until terminated queries have stopped writing to a topic on every server.
     pub async fn wait_for_writers(&self, topic: &str) {
-        let terminating: Vec<_> =
-            self.state.terminating.lock().values().filter_map(Weak::upgrade).collect();
-        for running in terminating.iter().filter(|running| running.query.sink_topic == topic) {
+        for running in self.state.terminating_writers(topic) {
             running.wait_until_stopped().await;
         }
     }
@@ -470,19 +491,22 @@ impl Server {
         };
         let named = parsed.statement.source();
         let existed = named.and_then(|name| metastore.engine.catalog.sources.get(name).cloned());
+        let has_name = named.is_some_and(|name| metastore.engine.catalog.type_name(name).is_some());
         let ExecutedPlan { outcome, error, .. } =
             metastore.engine.execute_plan(parsed, plan).map_err(|error| error.message)?;
         if let Some(name) = named {
             metastore.waiting.remove(name);
             metastore.waiting.extend(wait.clone().map(|wait| (name.to_owned(), wait)));
             let text = format!("{};", parsed.text);
-            match (&parsed.statement, existed.is_some()) {
-                (Statement::Drop { .. }, _) => drop(metastore.statements.remove(name)),
+            match (&parsed.statement, has_name) {
+                (Statement::Drop { .. } | Statement::DropView { .. }, _) => {
+                    metastore.statements.remove(name);
+                }
                 (statement, true) if !replaces(statement) => {}
                 _ => drop(metastore.statements.insert(name.to_owned(), text)),
             }
         }
-        let message = success_message(&parsed.statement, existed.is_some());
+        let message = success_message(&parsed.statement, has_name);
         match outcome {
             StatementOutcome::Query(query) => {
                 let id = query.id.clone();
@@ -491,6 +515,10 @@ impl Server {
                 let partitioning =
                     PartitioningCheck::new(&metastore.engine, &id, &command.properties);
                 let running = new_query(state, *query, error, &parsed.text, partitioning, plan);
+                let replaced = existed.as_ref().filter(|source| source.view.is_some());
+                if let Some(old_id) = replaced.and_then(|view| view.query.as_ref()) {
+                    state.remove_query(old_id, starts_queries);
+                }
                 self.start_query(state, &running, starts_queries);
                 let message = match &parsed.statement {
                     Statement::Create(_) => message,
@@ -499,15 +527,7 @@ impl Server {
                 return Ok(CommandOutcome::new("SUCCESS", message, Some(id)));
             }
             StatementOutcome::Terminate(ids) => {
-                for id in &ids {
-                    if let Some(running) = state.queries.lock().remove(id) {
-                        if starts_queries {
-                            state.terminate(&running)
-                        } else {
-                            state.terminated.lock().push(running)
-                        }
-                    }
-                }
+                ids.iter().for_each(|id| state.remove_query(id, starts_queries));
                 if let [id] = &ids[..]
                     && matches!(parsed.statement, Statement::Terminate(_))
                 {
@@ -529,8 +549,13 @@ impl Server {
     /// Adds a query in place of any query with the same ID, and starts it if `starts` is true.
     fn start_query(&self, state: &ServiceState, running: &Arc<QueryHandle>, starts: bool) {
         let id = running.query.id.clone();
-        let terminating =
-            state.terminating.lock().remove(&id).and_then(|terminating| terminating.upgrade());
+        let terminating = state.terminating.lock().remove(&id).and_then(|old| old.upgrade());
+        // A view's replacement has another ID, but must not write together with its predecessor.
+        let terminating = terminating.or_else(|| {
+            let sink = &running.query.sink_topic;
+            let is_view = running.query.id.starts_with(VIEW_QUERY_PREFIX);
+            state.terminating_writers(sink).pop().filter(|_| is_view)
+        });
         let replaced = state.queries.lock().insert(id, Arc::clone(running));
         if let Some(replaced) = &replaced {
             replaced.stop();
@@ -602,6 +627,7 @@ fn replaces(statement: &Statement) -> bool {
     match statement {
         Statement::Create(create) => create.or_replace,
         Statement::CreateAs(create) => create.or_replace,
+        Statement::CreateView(create) => create.or_replace && !create.if_not_exists,
         _ => false,
     }
 }
@@ -621,6 +647,12 @@ fn success_message(statement: &Statement, existed: bool) -> String {
             let kind = create.kind.name();
             format!("{}{} created", kind[..1].to_uppercase(), &kind[1..])
         }
+        Statement::CreateView(create) if existed && create.if_not_exists => {
+            format!("`{}` already exists.", create.name)
+        }
+        Statement::CreateView(_) => "View created".to_owned(),
+        Statement::DropView { name, .. } if existed => format!("View `{name}` was dropped."),
+        Statement::DropView { name, .. } => format!("View `{name}` does not exist."),
         Statement::Drop { name, .. } => format!("Source `{name}` does not exist."),
         Statement::Alter { kind, .. } => {
             let kind = kind.name();
@@ -637,12 +669,8 @@ fn success_message(statement: &Statement, existed: bool) -> String {
 
 fn function_context(admin: &Admin) -> FunctionContext {
     let random = Arc::clone(admin.cluster().random());
-    let now = || {
-        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        i64::try_from(now).unwrap_or(i64::MAX)
-    };
     FunctionContext {
-        now: Arc::new(now),
+        now: Arc::new(now_ms),
         random: Arc::new(move || {
             let mut bytes = [0; 8];
             random.fill(&mut bytes);

@@ -19,6 +19,7 @@ mod show;
 mod statistics;
 mod topics;
 mod undeclared;
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,6 +72,7 @@ pub(crate) async fn run(
     // Statements such as SHOW QUERIES must work even while the cluster is unavailable.
     let needs_topics = parsed.iter().any(|command| matches!(command, Parsed::Statement(_)));
     let topics = if needs_topics { server.topics().await? } else { BTreeMap::new() };
+    views::infer_inputs(server, &parsed, &mut session).await?;
     let changes: Vec<Option<Change>> = parsed.iter().map(Change::from_statement).collect();
     let (dry_run_engine, parsed) = match validate(server, parsed, topics, &session).await {
         Ok(validated) => validated,
@@ -272,6 +274,7 @@ async fn handle_request(
         Request::Describe { name, is_extended } => {
             describe::source(server, session, name, *is_extended).await
         }
+        Request::Views => Ok(views::show(server, session).await),
         Request::DescribeFunction(name) => describe::function(server, name),
         Request::CreateConnector { .. }
         | Request::DropConnector { .. }

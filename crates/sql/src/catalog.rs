@@ -1,4 +1,6 @@
-//! The catalog of streams, tables and custom types.
+//! The catalog of streams, tables, views and custom types.
+
+mod views;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,6 +9,7 @@ use crate::formats::Format;
 use crate::parser::CustomTypes;
 use crate::parser::syntax::SourceKind;
 use crate::types::{Column, ColumnRole, SqlType};
+pub use views::{MaterializedView, PlainView, ViewKey};
 
 /// Window type of a source with windowed keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -56,7 +59,7 @@ pub struct TopicFormat {
     pub window: Option<KeyWindow>,
 }
 
-/// A stream or a table.
+/// A stream, a table or a materialized view.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Source {
     /// Name of the stream or table.
@@ -69,7 +72,12 @@ pub struct Source {
     pub format: TopicFormat,
     /// Timestamp column, or `None` to use the record's timestamp.
     pub timestamp: Option<TimestampColumn>,
-    /// Whether the source was created with `CREATE SOURCE`, which makes it read-only.
+    /// The delay in a stream's `WATERMARK` clause.
+    pub watermark_delay_ms: Option<i64>,
+    /// Present for a materialized view. Its value has all selected columns, so a key column that
+    /// is selected occurs twice in `columns`.
+    pub view: Option<MaterializedView>,
+    /// Whether only its own query can write to the source, as for `CREATE SOURCE` and for views.
     pub is_read_only: bool,
     /// ID of the query that populates the source, if any.
     pub query: Option<String>,
@@ -94,6 +102,16 @@ pub fn is_reserved(name: &str) -> bool {
 }
 
 impl Source {
+    /// Returns the lowercase name of the source's type for messages.
+    pub fn type_name(&self) -> &'static str {
+        if self.view.is_some() { "materialized view" } else { self.kind.name() }
+    }
+
+    /// Returns the columns that queries can read, in the order of `SELECT *`.
+    pub fn visible_columns(&self) -> impl Iterator<Item = &Column> {
+        self.columns.iter().filter(|column| self.view.is_none() || column.role != ColumnRole::Key)
+    }
+
     /// Returns the key columns.
     pub fn key(&self) -> impl Iterator<Item = &Column> {
         self.columns.iter().filter(|column| column.role == ColumnRole::Key)
@@ -130,11 +148,13 @@ impl Source {
     }
 }
 
-/// The streams, tables and types that statements have created.
+/// The streams, tables, views and types that statements have created.
 #[derive(Clone, Debug, Default)]
 pub struct Catalog {
-    /// Streams and tables.
+    /// Streams, tables and materialized views.
     pub sources: BTreeMap<String, Arc<Source>>,
+    /// The views that are not materialized. No source has the same name as one of them.
+    pub plain_views: BTreeMap<String, Arc<PlainView>>,
     /// Custom types.
     pub types: CustomTypes,
 }

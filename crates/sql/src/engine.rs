@@ -27,15 +27,16 @@ mod time_order;
 mod topic_filter;
 mod values;
 mod versions;
+mod views;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use bytes::Bytes;
 use ottla_streams_core::{StreamsConfig, Topology};
 
 use crate::budget::MemoryBudget;
-use crate::catalog::Catalog;
+use crate::catalog::{Catalog, Source};
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
 use crate::expression::{Settings, TypedExpr};
@@ -62,6 +63,7 @@ pub use select::{ClientQuery, InputTopic};
 pub use statement_plan::{Leftovers, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
 pub use statement_plan::{columns_from_json, columns_to_json};
 pub use topic_filter::{TopicFilter, processing_log_topic};
+pub use views::QUERY_PREFIX as VIEW_QUERY_PREFIX;
 
 /// Prefixes of the SQL server's own settings, which are not passed to the queries' Streams
 /// applications.
@@ -137,7 +139,7 @@ pub enum StatementOutcome {
 pub struct RunningQuery {
     /// The query's group ID.
     pub application_id: String,
-    /// Streams and tables that the query reads.
+    /// Streams, tables and views that the query reads.
     pub reads: Vec<String>,
     /// Stream or table that the query writes to.
     pub writes: String,
@@ -149,6 +151,8 @@ pub struct RunningQuery {
     pub standard: Option<StandardLayout>,
     /// Everything that determines a standard query's rows, to recognize an unchanged replacement.
     definition: String,
+    /// The columns that the query reads from each materialized view.
+    used_columns: BTreeMap<String, BTreeSet<String>>,
     /// Whether the query drops rows that are too far behind its watermark.
     uses_watermark: bool,
     /// The rules for the query's expressions.
@@ -160,6 +164,8 @@ pub struct RunningQuery {
 pub struct Engine {
     /// Streams, tables and types.
     pub catalog: Catalog,
+    /// The topics that a new view may read without a declaration, by their names in its query.
+    pub inferred: BTreeMap<String, Arc<Source>>,
     /// Function registry.
     pub functions: FunctionRegistry,
     /// Session settings.
@@ -217,6 +223,7 @@ impl Engine {
     pub fn new(schemas: Arc<dyn Schemas>, function_context: FunctionContext) -> Self {
         let mut engine = Self {
             catalog: Catalog::default(),
+            inferred: BTreeMap::new(),
             functions: FunctionRegistry::new(&function_context),
             settings: Settings::new(),
             topics: BTreeMap::new(),
@@ -286,6 +293,8 @@ impl Engine {
         match &parsed.statement {
             Statement::Create(create) => self.create(create),
             Statement::CreateAs(create) => self.create_as(create),
+            Statement::CreateView(create) => self.create_view(create, &parsed.text),
+            Statement::DropView { name, if_exists } => self.drop_view(name, *if_exists),
             Statement::InsertSelect { target, location, properties, query } => {
                 self.insert_select(target, *location, properties, query)
             }

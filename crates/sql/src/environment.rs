@@ -111,6 +111,9 @@ pub(crate) struct ResetPolicies {
 }
 
 impl ResetPolicies {
+    pub const EARLIEST: Self =
+        Self { streams: AutoOffsetReset::Earliest, tables: AutoOffsetReset::Earliest };
+
     /// Reads the policies from a session's settings. By default, streams start at the latest offset
     /// and tables at the earliest.
     pub fn new(settings: &Settings) -> crate::error::Result<Self> {

@@ -49,8 +49,15 @@ impl Planner<'_> {
 
     /// Looks up a stream or table.
     pub(crate) fn find_source(&self, name: &str) -> Result<&Arc<Source>> {
+        if self.catalog.plain_views.contains_key(name) {
+            refuse!(
+                "{name} is a view, which a ksqlDB statement cannot read. Use SELECT without EMIT, \
+                 SUBSCRIBE or CREATE MATERIALIZED VIEW."
+            );
+        }
         self.catalog.sources.get(name).ok_or_else(|| {
-            let names = self.catalog.sources.keys().map(String::as_str);
+            let names = self.catalog.sources.keys().chain(self.catalog.plain_views.keys());
+            let names = names.map(String::as_str);
             let hint =
                 nearest(name, names).map(|suggestion| format!("\nDid you mean {suggestion}?"));
             Error::new(format!("{name} does not exist.{}", hint.unwrap_or_default()))

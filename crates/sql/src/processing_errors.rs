@@ -53,6 +53,12 @@ impl ProcessingError {
         Self { query: query.to_owned(), message, location, dropped, raw_value: None }
     }
 
+    /// Returns true if the error makes a view differ from a one-time query on the same records.
+    pub fn makes_view_incomplete(&self) -> bool {
+        self.dropped.is_some_and(|dropped| dropped.reason == DropReason::Unwritable)
+            || crate::formats::json_text::reports_unfit_value(&self.message)
+    }
+
     /// Creates the error for a record that is dropped because it cannot be deserialized.
     pub(crate) fn unreadable(
         query: &str,

@@ -113,6 +113,8 @@ impl InferredSource {
                 window: None,
             },
             timestamp: None,
+            watermark_delay_ms: None,
+            view: None,
             is_read_only: true,
             query: None,
             partitions: topic.partitions,

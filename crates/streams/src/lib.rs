@@ -75,6 +75,8 @@ pub use metadata::{KeyQueryMetadata, LagInfo, StreamsMetadata, ThreadMetadata};
 pub use ottla_client::TopicPartition;
 pub use ottla_client::consumer::Discontinuity;
 pub use ottla_streams_core::*;
+#[doc(hidden)]
+pub use progress::{Entry as ProgressEntry, topic_name as progress_topic};
 pub use queries::*;
 pub use settings::{KEY_PREFIXES, main_consumer_config};
 pub use state::State;

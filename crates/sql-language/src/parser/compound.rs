@@ -125,7 +125,8 @@ impl Parser<'_> {
         if !self.eat_keywords(&["NOT", "MATERIALIZED"]) {
             self.eat_keyword("MATERIALIZED");
         }
-        Ok(NamedQuery { name, columns, query: self.parenthesized_query()?, location })
+        let query = self.parenthesized_query()?;
+        Ok(NamedQuery { name, columns, query, location, is_view: false })
     }
 
     fn set_operations(&mut self) -> Result<Query> {

@@ -77,6 +77,7 @@ impl Parser<'_> {
         if self.is_symbol(0, "(") {
             return Err(self.unexpected());
         }
+        source.as_of = self.system_time()?;
         let mut doubtful = None;
         // Joins in parentheses keep the aliases of their sources.
         let is_joined = matches!(source.body, FromBody::Joined(..));
@@ -89,6 +90,9 @@ impl Parser<'_> {
         }
         if self.is_symbol(0, "(") && self.is_identifier(1) {
             source.columns = self.column_names()?;
+        }
+        if source.as_of.is_none() {
+            source.as_of = self.system_time()?;
         }
         self.reject_unsupported_clause()?;
         Ok((source, doubtful))

@@ -1,7 +1,7 @@
 //! Finds the sources and the constructs that a parsed query uses.
 
 use super::syntax::{
-    Expr, FromBody, FromSource, JoinClause, JoinForm, Location, Query, SelectItem,
+    Emit, Expr, FromBody, FromSource, JoinClause, JoinForm, Location, Query, SelectItem,
 };
 
 impl Query {
@@ -39,6 +39,7 @@ impl Query {
             _ if !input.columns.is_empty() => {
                 Some(("A column list after an alias", input.location))
             }
+            _ if input.as_of.is_some() => Some(("FOR SYSTEM_TIME", input.location)),
             FromBody::Named => None,
             FromBody::Absent => Some(("SELECT without FROM", input.location)),
             FromBody::Subquery(_) => Some(("A subquery", input.location)),
@@ -68,11 +69,18 @@ impl Query {
                 });
             });
         }
-        found
+        self.is_subscription()
+            .then_some(("SUBSCRIBE", self.location))
+            .or(found)
             .or(self.with.first().map(|named| ("WITH", named.location)))
             .or(self.distinct.then_some(("SELECT DISTINCT", self.location)))
             .or(self.order_by.first().map(|item| ("ORDER BY", item.location)))
             .or(self.offset.map(|_| ("OFFSET", self.location)))
+    }
+
+    /// Returns true for the query of a `SUBSCRIBE` statement.
+    pub fn is_subscription(&self) -> bool {
+        matches!(self.emit, Some(Emit::Subscription { .. }))
     }
 
     /// Returns true if the query's own `FROM` clause has several sources.

@@ -322,6 +322,9 @@ impl fmt::Display for FromSource {
                 f.write_str(")")?;
             }
         }
+        if let Some(time) = &self.as_of {
+            write!(f, " FOR SYSTEM_TIME AS OF {time}")?;
+        }
         if !self.alias.is_empty() {
             write!(f, " {}", quoted(&self.alias))?;
         }
@@ -421,7 +424,10 @@ impl Query {
             write!(f, "\nORDER BY {}", list(&self.order_by))?;
         }
         match self.emit {
-            Some(Emit::Final) => f.write_str("\nEMIT FINAL")?,
+            Some(Emit::Final | Emit::Subscription { is_final: true, .. }) => {
+                f.write_str("\nEMIT FINAL")?;
+            }
+            Some(Emit::Subscription { .. }) => {}
             None if is_exact => {}
             _ => f.write_str("\nEMIT CHANGES")?,
         }

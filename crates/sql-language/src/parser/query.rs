@@ -127,6 +127,7 @@ impl Parser<'_> {
                 matches!(self.peek_nth(index + 1).kind, TokenKind::Integer | TokenKind::Symbol("-"))
             }
             "FETCH" => is_before(&["FIRST", "NEXT"]),
+            "FOR" => is_before(&["SYSTEM_TIME"]),
             "USING" => is_before(&["("]),
             _ => false,
         }

@@ -41,6 +41,8 @@ pub enum Request {
         /// `EXTENDED`
         is_extended: bool,
     },
+    /// `SHOW VIEWS`
+    Views,
     /// `SHOW QUERIES`
     Queries {
         /// `EXTENDED`
@@ -239,6 +241,7 @@ impl Parser<'_> {
         Ok(match () {
             () if self.eat_keyword("STREAMS") => sources(self, SourceKind::Stream),
             () if self.eat_keyword("TABLES") => sources(self, SourceKind::Table),
+            () if self.eat_keyword("VIEWS") => Request::Views,
             () if self.eat_keyword("QUERIES") => {
                 Request::Queries { is_extended: is_extended(self) }
             }
@@ -262,8 +265,8 @@ impl Parser<'_> {
             () if self.eat_keywords(&["CONNECTOR", "PLUGINS"]) => Request::ConnectorPlugins,
             () => {
                 return Err(self.expected_error(
-                    "{'STREAMS', 'TABLES', 'QUERIES', 'TOPICS', 'FUNCTIONS', 'PROPERTIES', 'TYPES', 'VARIABLES', \
-                     'CONNECTORS'}",
+                    "{'STREAMS', 'TABLES', 'VIEWS', 'QUERIES', 'TOPICS', 'FUNCTIONS', 'PROPERTIES', \
+                     'TYPES', 'VARIABLES', 'CONNECTORS'}",
                 ));
             }
         })

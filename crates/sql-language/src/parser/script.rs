@@ -23,8 +23,9 @@ pub fn check_size(text: &str) -> Result<()> {
 
 /// Returns true if a statement starts like a query, even if it does not parse.
 pub fn is_query(text: &str) -> bool {
+    const KEYWORDS: [&str; 4] = ["SELECT", "SUBSCRIBE", "VALUES", "WITH"];
     scan(text).find(|token| token.kind != TokenKind::Symbol("(")).is_some_and(
-        |token| matches!(&token.kind, TokenKind::Word(word) if ["SELECT", "WITH", "VALUES"].contains(&&word[..])),
+        |token| matches!(&token.kind, TokenKind::Word(word) if KEYWORDS.contains(&&word[..])),
     )
 }
 

@@ -4,7 +4,7 @@ use ottla_java::similar::nearest;
 
 use super::syntax::{
     Assertion, AssertionTarget, ColumnDefinition, Constraint, CreateAs, CreateSource, Expr,
-    Location, Parsed, Properties, SourceKind, Statement,
+    Location, Parsed, Properties, SourceKind, Statement, Watermark,
 };
 
 use super::{Parser, TokenKind};
@@ -28,6 +28,7 @@ pub const STATEMENTS: &[&str] = &[
     "SELECT",
     "SET",
     "SHOW",
+    "SUBSCRIBE",
     "TERMINATE",
     "UNDEFINE",
     "UNSET",
@@ -60,6 +61,7 @@ impl Parser<'_> {
             "DROP" => self.drop(),
             "ALTER" => self.alter(),
             "ASSERT" => self.assert(),
+            "SUBSCRIBE" => Ok(Statement::Select(Box::new(self.subscribe()?))),
             "SET" => {
                 self.next();
                 let key = self.string_literal()?;
@@ -134,21 +136,18 @@ impl Parser<'_> {
             self.types.entry(name.clone()).or_insert_with(|| kind.clone());
             return Ok(Statement::CreateType { name, if_not_exists, kind });
         }
+        if let Some(is_materialized) = self.view_keywords() {
+            return self.create_view(or_replace, is_materialized);
+        }
         let is_source = self.eat_keyword("SOURCE");
         let kind = self.source_kind()?;
         let if_not_exists = self.eat_keywords(&["IF", "NOT", "EXISTS"]);
         let name = self.identifier()?;
-        let elements = if self.eat_symbol("(") {
-            let elements = self.list(|parser| parser.column(kind))?;
-            if !self.eat_symbol(")") {
-                return Err(self.expected_error("{',', ')'}"));
-            }
-            elements
-        } else {
-            Vec::new()
-        };
+        let has_elements = self.eat_symbol("(");
+        let (elements, watermark) =
+            if has_elements { self.elements(kind)? } else { (Vec::new(), None) };
         let properties = self.properties()?;
-        if elements.is_empty() && !is_source && self.eat_keyword("AS") {
+        if !has_elements && !is_source && self.eat_keyword("AS") {
             let query = self.query()?;
             let create = CreateAs { kind, name, or_replace, if_not_exists, properties, query };
             return Ok(Statement::CreateAs(Box::new(create)));
@@ -160,8 +159,28 @@ impl Parser<'_> {
             if_not_exists,
             is_source,
             elements,
+            watermark,
             properties,
         }))
+    }
+
+    /// Parses the columns and the watermark of a stream or table, and the closing parenthesis.
+    fn elements(&mut self, kind: SourceKind) -> Result<(Vec<ColumnDefinition>, Option<Watermark>)> {
+        let mut columns = Vec::new();
+        let mut watermark = None;
+        self.list(|parser| {
+            let location = parser.peek().location;
+            if !parser.is_watermark_next() {
+                columns.push(parser.column(kind)?);
+            } else if watermark.replace(parser.watermark()?).is_some() {
+                return Err(parser.error_at(location, "A stream can have only one WATERMARK."));
+            }
+            Ok(())
+        })?;
+        if !self.eat_symbol(")") {
+            return Err(self.expected_error("{',', ')'}"));
+        }
+        Ok((columns, watermark))
     }
 
     fn column(&mut self, source: SourceKind) -> Result<ColumnDefinition> {
@@ -193,7 +212,7 @@ impl Parser<'_> {
     }
 
     /// Parses an optional `WITH` clause.
-    fn properties(&mut self) -> Result<Properties> {
+    pub(super) fn properties(&mut self) -> Result<Properties> {
         if !self.eat_keyword("WITH") {
             return Ok(Vec::new());
         }
@@ -240,6 +259,11 @@ impl Parser<'_> {
         if self.eat_keyword("TYPE") {
             let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
             return Ok(Statement::DropType { if_exists, name: self.identifier()? });
+        }
+        if self.view_keywords().is_some() {
+            let if_exists = self.eat_keywords(&["IF", "EXISTS"]);
+            let name = self.identifier()?;
+            return Ok(Statement::DropView { name, if_exists });
         }
         let kind = self.source_kind()?;
         let if_exists = self.eat_keywords(&["IF", "EXISTS"]);

@@ -67,6 +67,8 @@ pub struct FromSource {
     /// Location of the name, the subquery or the first `UNION`.
     pub location: Location,
     pub body: FromBody,
+    /// The time in `FOR SYSTEM_TIME AS OF`.
+    pub as_of: Option<Expr>,
 }
 
 /// The relation that a [`FromSource`] reads.
@@ -144,6 +146,8 @@ pub struct NamedQuery {
     pub query: Query,
     /// Location of the name.
     pub location: Location,
+    /// Whether this is the definition of a view, which the engine has added to the clause.
+    pub is_view: bool,
 }
 
 /// A `JOIN` clause, which joins a source to the preceding sources.
@@ -212,6 +216,13 @@ pub enum Emit {
     Changes,
     /// The final result for each window.
     Final,
+    /// `SUBSCRIBE`: the current rows, and then their changes.
+    Subscription {
+        /// Maximum number of rows and changes to return.
+        limit: Option<i64>,
+        /// Whether the subscribed query has `EMIT FINAL`.
+        is_final: bool,
+    },
 }
 
 /// A query.
@@ -308,7 +319,31 @@ pub struct CreateSource {
     pub is_source: bool,
     /// Declared columns. If empty, the columns are inferred from the schema registry.
     pub elements: Vec<ColumnDefinition>,
+    pub watermark: Option<Watermark>,
     pub properties: Properties,
+}
+
+/// `WATERMARK FOR column AS column - INTERVAL …`
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Watermark {
+    pub column: String,
+    pub delay_ms: i64,
+}
+
+/// `CREATE VIEW` or `CREATE MATERIALIZED VIEW`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CreateView {
+    pub name: String,
+    /// `MATERIALIZED`
+    pub is_materialized: bool,
+    /// `OR REPLACE`
+    pub or_replace: bool,
+    /// `IF NOT EXISTS`
+    pub if_not_exists: bool,
+    /// The names that replace those of the leading columns.
+    pub columns: Vec<String>,
+    pub properties: Properties,
+    pub query: Query,
 }
 
 /// `CREATE … AS SELECT`.
@@ -332,6 +367,14 @@ pub enum Statement {
     Create(CreateSource),
     /// `CREATE STREAM | TABLE name AS SELECT …`
     CreateAs(Box<CreateAs>),
+    /// `CREATE [MATERIALIZED] VIEW name AS SELECT …`
+    CreateView(Box<CreateView>),
+    /// `DROP [MATERIALIZED] VIEW name`
+    DropView {
+        name: String,
+        /// `IF EXISTS`
+        if_exists: bool,
+    },
     /// `INSERT INTO name SELECT …`
     InsertSelect {
         target: String,
@@ -387,7 +430,7 @@ pub enum Statement {
     Define(String, String),
     /// `UNDEFINE name`
     Undefine(String),
-    /// `SELECT …`, pull or push.
+    /// `SELECT …`, pull or push, or `SUBSCRIBE …`.
     Select(Box<Query>),
     /// `TERMINATE queryId | ALL`
     Terminate(Option<String>),
@@ -405,19 +448,21 @@ impl Statement {
     pub fn query(&self) -> Option<&Query> {
         match self {
             Self::CreateAs(create) => Some(&create.query),
+            Self::CreateView(create) if create.is_materialized => Some(&create.query),
             Self::InsertSelect { query, .. } => Some(query),
             _ => None,
         }
     }
-}
 
-impl Statement {
-    /// Returns the name of the stream or table that the statement creates, alters or drops.
+    /// Returns the name of the stream, table or view that the statement creates, alters or drops.
     pub fn source(&self) -> Option<&str> {
         match self {
             Self::Create(create) => Some(&create.name),
             Self::CreateAs(create) => Some(&create.name),
-            Self::Alter { name, .. } | Self::Drop { name, .. } => Some(name),
+            Self::CreateView(create) => Some(&create.name),
+            Self::Alter { name, .. } | Self::Drop { name, .. } | Self::DropView { name, .. } => {
+                Some(name)
+            }
             _ => None,
         }
     }

@@ -10,10 +10,9 @@ use crate::error::{Error, Result};
 const RANK_HINT: &str = "Select ROW_NUMBER() in a subquery, and filter it in the outer WHERE.";
 
 /// The first tokens, the name and the hint of each unsupported clause.
-const CLAUSES: [([&str; 2], &str, &str); 4] = [
+const CLAUSES: [([&str; 2], &str, &str); 3] = [
     (["DISTINCT", "ON"], "DISTINCT ON", RANK_HINT),
     (["QUALIFY", "ROW_NUMBER"], "QUALIFY", RANK_HINT),
-    (["FOR", "SYSTEM_TIME"], "FOR SYSTEM_TIME", "A stream joins a table as of each row's time."),
     (["MATCH_RECOGNIZE", "("], "MATCH_RECOGNIZE", "Use a join or an aggregate."),
 ];
 

@@ -95,7 +95,17 @@ pub(super) fn is_valid_property(config: &SqlConfig, key: &str) -> Result<Respons
     }
 }
 
-/// Terminates all queries and drops all streams and tables. The body lists the topics to delete.
+/// Returns a view that no plain view reads.
+fn unused_view(server: &Server) -> Option<String> {
+    let metastore = server.metastore();
+    let catalog = &metastore.engine.catalog;
+    let materialized = catalog.sources.values().filter(|source| source.view.is_some());
+    let mut names = catalog.plain_views.keys().chain(materialized.map(|view| &view.name));
+    names.find(|name| catalog.plain_views_reading(name).is_empty()).cloned()
+}
+
+/// Terminates all queries and drops all streams, tables and views. The body lists the topics to
+/// delete, in addition to those that the views have created.
 pub(super) async fn terminate(
     server: &Arc<Server>,
     body: &Json,
@@ -118,6 +128,10 @@ pub(super) async fn terminate(
     }
     let read_only = TopicFilter::read_only(&server.config.settings)
         .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
+    while let Some(name) = unused_view(server) {
+        let statement = format!("DROP VIEW {};", ottla_sql::types::quoted(&name));
+        statements::run(server, &statement, session.clone()).await?;
+    }
     let mut sources: Vec<_> = server.metastore().engine.catalog.sources.values().cloned().collect();
     while let Some(source) = sources.pop() {
         let topic = &source.format.topic;

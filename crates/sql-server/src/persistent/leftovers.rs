@@ -9,12 +9,13 @@ mod ledger;
 use std::convert::Infallible;
 use std::time::Duration;
 
-use ottla_client::{Admin, ConsumerConfig, Error, ErrorCode, Producer, TopicPartition};
-use ottla_sql::engine::Leftovers;
+use ottla_client::{Admin, Error, ErrorCode, Producer, TopicPartition};
+use ottla_sql::engine::{Leftovers, VIEW_QUERY_PREFIX};
 use ottla_streams::State;
 
 use super::QueryHandle;
-use super::ranges::{self, Offsets, Ranges, end_offsets};
+use super::ranges::{self, Ranges, end_offsets};
+use crate::views::offsets::Offsets;
 use ledger::Ledger;
 
 /// A file in the query's state directory that spares a restarted server from reading the topic again.
@@ -34,21 +35,28 @@ pub(crate) async fn find_leftovers(admin: &Admin, topic: &str) -> Result<Leftove
     Ok(Leftovers { topic_id, end_offsets })
 }
 
-async fn topic_id(admin: &Admin, topic: &str) -> Result<String, Error> {
+pub(crate) async fn topic_id(admin: &Admin, topic: &str) -> Result<String, Error> {
     let image = admin.cluster().metadata_from_several(&[topic]).await?;
     let found = image.topic(topic).ok_or(ErrorCode::UnknownTopicOrPartition)?;
     Ok(found.topic_id.to_string())
 }
 
 impl QueryHandle {
-    /// Deletes the leftover rows, if the query has any, and then never returns.
-    pub(super) async fn delete_leftovers(&self, admin: &Admin, producer: &Producer) -> Infallible {
+    /// Deletes a table's leftover rows, if it has any, and then never returns. A view deletes its
+    /// leftover rows while it catches up.
+    pub(super) async fn delete_table_leftovers(
+        &self,
+        admin: &Admin,
+        producer: &Producer,
+    ) -> Infallible {
         let done_file = self.state_directory().join(DONE_FILE);
-        if let Some(leftovers) = &self.leftovers
-            && !done_file.exists()
-            && let Some(config) = self.consumer_config()
-        {
-            while let Err(error) = self.correct_topic(leftovers, admin, producer, &config).await {
+        let is_view = self.query.id.starts_with(VIEW_QUERY_PREFIX);
+        if self.leftovers.is_some() && !is_view && !done_file.exists() {
+            let attempt = || async {
+                self.wait_until_caught_up(admin).await?;
+                self.delete_leftovers(admin, producer).await
+            };
+            while let Err(error) = attempt().await {
                 tracing::warn!(query = %self.query.id, %error, "cannot delete the rows that the replaced query left, will retry");
                 tokio::time::sleep(RETRY_BACKOFF).await;
             }
@@ -59,14 +67,11 @@ impl QueryHandle {
         std::future::pending().await
     }
 
-    async fn correct_topic(
-        &self,
-        leftovers: &Leftovers,
-        admin: &Admin,
-        producer: &Producer,
-        config: &ConsumerConfig,
-    ) -> Result<(), Error> {
-        self.wait_until_caught_up(admin).await?;
+    /// Deletes the leftover rows that the query has not written again so far.
+    pub async fn delete_leftovers(&self, admin: &Admin, producer: &Producer) -> Result<(), Error> {
+        let (Some(leftovers), Some(config)) = (&self.leftovers, &self.consumer_config()) else {
+            return Ok(());
+        };
         let topic = &self.query.sink_topic[..];
         let starts = (0..).zip(&leftovers.end_offsets);
         let mut positions: Offsets =

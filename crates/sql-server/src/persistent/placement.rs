@@ -15,7 +15,8 @@ use ottla_client::{Admin, ConsumerConfig, Error};
 use ottla_sql::plan::{JoinInputs, REPARTITION_SOURCES};
 use ottla_sql::processing_errors::{ErrorReporter, ProcessingError};
 
-use super::ranges::{self, Offsets, end_offsets};
+use super::ranges::{self, end_offsets};
+use crate::views::offsets::Offsets;
 
 /// The interval between samples doubles within these limits.
 const INTERVAL_MIN: Duration = Duration::from_secs(1);

@@ -4,24 +4,23 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
-use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::admin::IsolationLevel;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Admin, Consumer, ConsumerConfig, ConsumerRecord, Error, TopicPartition};
+
+use crate::views::offsets::{Offsets, high_watermarks};
 
 /// How long a poll or a fetch waits. The records already exist.
 const WAIT: Duration = Duration::from_millis(50);
 const FETCH_BYTES_MAX: i32 = 1 << 20;
 
-pub(crate) type Offsets = BTreeMap<TopicPartition, i64>;
 pub(super) type Ranges = BTreeMap<TopicPartition, Range<i64>>;
 
 /// Returns the end offsets of the topics' partitions, which include open transactions.
 pub(crate) async fn end_offsets(admin: &Admin, topics: &[&str]) -> Result<Offsets, Error> {
     let image = admin.cluster().metadata_from_several(topics).await?;
-    let partitions = topics.iter().flat_map(|topic| image.partitions_of(topic));
-    let queries: Vec<_> = partitions.map(|partition| (partition, OffsetSpec::Latest)).collect();
-    let listed = admin.list_offsets(&queries, IsolationLevel::ReadUncommitted).await?;
-    listed.into_iter().map(|(partition, end)| Ok((partition, end?.offset))).collect()
+    let partitions: Vec<_> = topics.iter().flat_map(|topic| image.partitions_of(topic)).collect();
+    high_watermarks(admin, &partitions).await
 }
 
 /// Passes the committed records in the ranges to `visit`. Waits for open transactions.

@@ -11,6 +11,7 @@ mod running;
 mod standard;
 mod table;
 mod undeclared;
+mod views;
 mod warnings;
 
 use std::sync::Arc;
@@ -34,8 +35,9 @@ use notices::Notices;
 pub(crate) use print::PrintedTopic;
 use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
-use standard::ScanProgress;
+pub(crate) use standard::{ScanProgress, is_intact};
 pub(crate) use undeclared::infer_sources;
+use views::AwaitedViews;
 use warnings::Warning;
 
 /// Maximum number of rows queued for a client.
@@ -99,6 +101,8 @@ pub(crate) struct QueryResult {
     pub id: String,
     pub columns: Vec<Column>,
     pub rows: RowStream,
+    /// Whether every response format must show deletions.
+    pub is_subscription: bool,
 }
 
 /// The streaming output of `SELECT` or `PRINT`.
@@ -169,7 +173,11 @@ async fn select(
     session: &Session,
 ) -> Result<QueryResult, ApiError> {
     // ksqlDB's paths come first, so that a key lookup is planned only once.
-    let started = if query.emit.is_some() {
+    let views = AwaitedViews::new(server, query.sources());
+    let must_wait = !session.skips_forwarding && !matches!(views.pending(server), Ok(None));
+    let started = if must_wait || query.is_subscription() {
+        Err(ApiError::new(BAD_REQUEST, "The statement needs standard SQL."))
+    } else if query.emit.is_some() {
         push::run(server, query.clone(), text, session.clone()).await
     } else if server.metastore().engine.reads_table(query) {
         pull::run(server, query.clone(), text, session.clone()).await

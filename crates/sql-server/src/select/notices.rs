@@ -11,6 +11,7 @@ use ottla_sql::undeclared::InferredSource;
 
 use super::infer_sources;
 use super::push::run_blocking;
+use super::views::AwaitedViews;
 use super::warnings::Warning;
 use crate::error::ApiError;
 use crate::json::{object, strings, text};
@@ -32,12 +33,17 @@ pub(crate) async fn prepare(
     query: &Query,
     session: &mut Session,
 ) -> Result<Notices, ApiError> {
-    let names: Vec<_> = query.sources().collect();
+    let metastore = server.metastore();
+    let expanded = metastore.engine.catalog.expand_views(query);
+    let names: Vec<_> = expanded.sources().collect();
     session.inferred = infer_sources(server, session, &names).await?;
     let mut notices = Notices::for_inferred(&session.inferred);
+    if !session.skips_forwarding {
+        notices.cautions = AwaitedViews::new(server, names).warnings(server).await;
+    }
     if session.allows_standard(server) {
         notices.cautions.extend(replacement_warning(query).map(str::to_owned));
-        if query.emit.is_some() {
+        if query.emit.is_some() && !query.is_subscription() {
             let mut engine = server.metastore().engine.clone();
             session.apply_to(&mut engine);
             let query = query.clone();
@@ -56,6 +62,18 @@ pub(crate) async fn for_persistent_query(
     statement: &Statement,
 ) -> Notices {
     let mut engine = server.metastore().engine.clone();
+    if let Statement::CreateView(create) = statement {
+        session.apply_to(&mut engine);
+        let view = engine.catalog.sources.get(&create.name).and_then(|view| view.view.as_ref());
+        let is_read = |input: &&InferredSource| {
+            view.is_some_and(|view| view.inferred.contains(&input.source))
+        };
+        let inferences = session.view_inputs.iter().filter(is_read);
+        let inferences = inferences.map(|input| input.notice.clone()).collect();
+        let create = create.clone();
+        let cautions = run_blocking(move || Ok(engine.view_warnings(&create))).await;
+        return Notices { inferences, cautions: cautions.unwrap_or_default() };
+    }
     let time_order = engine.query_warnings(id);
     let Some(query) = statement.query().filter(|_| session.allows_standard(server)) else {
         return Notices { cautions: Vec::from_iter(time_order), ..Notices::default() };

@@ -66,6 +66,7 @@ pub(crate) struct Encoder {
     /// Whether each item is immediately followed by its separator, so that a line-based client need
     /// not wait for the next item.
     is_live: bool,
+    is_subscription: bool,
     extras: Extras,
     notices: Notices,
     protobuf: Option<CodecRef>,
@@ -81,8 +82,15 @@ impl Encoder {
     ) -> (Self, String) {
         let is_live = matches!(result.rows, RowStream::Live(_) | RowStream::LiveGroups(_));
         let notices = Notices::default();
-        let mut encoder =
-            Self { response_format, is_live, extras, notices, protobuf: None, has_ended: false };
+        let mut encoder = Self {
+            response_format,
+            is_live,
+            is_subscription: result.is_subscription,
+            extras,
+            notices,
+            protobuf: None,
+            has_ended: false,
+        };
         let id = text(&result.id);
         let head = match response_format {
             ResponseFormat::Objects => {
@@ -158,8 +166,10 @@ impl Encoder {
         }
         let json = match (item, self.response_format) {
             (ResultItem::Row(row), ResponseFormat::Lines | ResponseFormat::Array) => values(row),
-            // These formats cannot mark a deletion, so ksqlDB omits it.
-            (ResultItem::Deletion(_), ResponseFormat::Lines | ResponseFormat::Array) => {
+            // ksqlDB's clients expect no deletions in these formats.
+            (ResultItem::Deletion(_), ResponseFormat::Lines | ResponseFormat::Array)
+                if !self.is_subscription =>
+            {
                 return String::new();
             }
             (ResultItem::Row(row) | ResultItem::Deletion(row), _) => match self.row_content(row) {
@@ -253,7 +263,7 @@ mod tests {
 
     fn encode(response_format: ResponseFormat, rows: RowStream, items: &[ResultItem]) -> String {
         let columns = vec![Column::key("K", SqlType::String), Column::value("N", SqlType::Bigint)];
-        let result = QueryResult { id: "q".to_owned(), columns, rows };
+        let result = QueryResult { id: "q".to_owned(), columns, rows, is_subscription: false };
         let (mut encoder, mut text) = Encoder::begin(response_format, &result, Extras::default());
         items.iter().for_each(|item| text += &encoder.encode_item(item));
         text + encoder.end()
@@ -262,7 +272,8 @@ mod tests {
     #[test]
     fn progress_is_sent_only_on_request() {
         let rows = RowStream::LiveGroups(tokio::sync::mpsc::channel(1).1);
-        let result = QueryResult { id: "q".to_owned(), columns: Vec::new(), rows };
+        let result =
+            QueryResult { id: "q".to_owned(), columns: Vec::new(), rows, is_subscription: false };
         let item = ResultItem::Progress(crate::select::ScanProgress { read: 1, total: 4 });
         let encode = |progress| {
             let extras = Extras { warnings: true, progress };

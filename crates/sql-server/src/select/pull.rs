@@ -90,7 +90,12 @@ pub(super) async fn run(
     tokio::spawn(pull.run(result));
     let outcome = has_started.await.unwrap_or_else(|_| Err("The reader has failed".to_owned()));
     outcome.map_err(|error| ApiError::new(SERVER_ERROR, error))?;
-    Ok(QueryResult { id, columns: query.columns.clone(), rows: RowStream::Table(receiver) })
+    Ok(QueryResult {
+        id,
+        columns: query.columns.clone(),
+        rows: RowStream::Table(receiver),
+        is_subscription: false,
+    })
 }
 
 /// Tracks which partitions have been read.

@@ -109,7 +109,12 @@ pub(super) async fn run(
         rows_left: query.limit,
     };
     tokio::spawn(push.run(sender, registration));
-    Ok(QueryResult { id, columns: query.columns, rows: RowStream::Live(receiver) })
+    Ok(QueryResult {
+        id,
+        columns: query.columns,
+        rows: RowStream::Live(receiver),
+        is_subscription: false,
+    })
 }
 
 /// Runs a step that may block, for example on a request to the schema registry.

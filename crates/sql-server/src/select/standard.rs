@@ -6,31 +6,34 @@
 mod compaction;
 mod scan;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
-use ottla_sql::engine::{ResultRow, RowOutput, StandardClientQuery};
+use ottla_sql::engine::{InputTopic, ResultRow, RowOutput, StandardClientQuery};
+use ottla_sql::executor::ScanRange;
 use ottla_sql::expression::Supervisor;
 use ottla_sql::parser::syntax::Query;
 use ottla_sql::processing_errors::ErrorReporter;
 use ottla_streams::task::InputRecord;
-use ottla_streams::{Completeness, Error, ErrorKind, to_input_record};
+use ottla_streams::{Completeness, Error, ErrorKind, StreamsConfig, to_input_record};
 use ottla_world::Worker;
 use tokio::runtime::Handle;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::push::{Inputs, run_blocking};
+use super::views::{AwaitedViews, watch_definitions};
 use super::warnings::WarningCollector;
 use super::{
     ClientQueryDescription, QueryResult, Registration, ResultItem, RowStream, push_queries_max,
 };
-use crate::error::ApiError;
+use crate::error::{ApiError, BAD_REQUEST};
 use crate::memory::query_budget;
 use crate::server::Server;
 use crate::statements::Session;
+pub(crate) use compaction::is_intact;
 use scan::Scan;
 pub(crate) use scan::ScanProgress;
 
@@ -58,8 +61,30 @@ enum Reader {
     OneTime(Scan),
 }
 
+/// How a query gets its reader.
+enum Start {
+    Now(Box<Reader>),
+    AfterCatchUp { views: AwaitedViews, is_push: bool },
+}
+
+impl Reader {
+    async fn open(
+        server: &Server,
+        topics: &[InputTopic],
+        ranges: &BTreeMap<String, ScanRange>,
+        config: &StreamsConfig,
+        is_push: bool,
+    ) -> Result<Self, ApiError> {
+        Ok(if is_push {
+            Self::Push(Inputs::open(server, topics, config).await?)
+        } else {
+            Self::OneTime(Scan::open(server, topics, ranges, config).await?)
+        })
+    }
+}
+
 /// Starts a query, or returns `None` if it does not run on the batch executor. The query's start offsets,
-/// and a one-time query's end offsets, are fixed when this returns.
+/// and a one-time query's end offsets, are fixed when this returns, unless it waits for a view.
 pub(super) async fn run(
     server: &Arc<Server>,
     query: Query,
@@ -74,14 +99,20 @@ pub(super) async fn run(
     let reporter = warnings.reporter(&id, engine.reporter.take());
     engine.reporter = Some(Arc::clone(&reporter));
     engine.memory_budget = query_budget();
-    let sources = query.sources().map(str::to_owned).collect();
+    let is_subscription = query.is_subscription();
+    let sources: Vec<_> =
+        engine.catalog.expand_views(&query).sources().map(str::to_owned).collect();
     let plan = move || engine.standard_query(&query).map_err(|error| error.message);
     let Some(mut query) = run_blocking(plan).await? else { return Ok(None) };
-    let reader = if is_push {
-        Reader::Push(Inputs::open(server, &query.topics, &query.config).await?)
+    let views = AwaitedViews::new(server, sources.iter().map(String::as_str));
+    let pending = views.pending(server).map_err(|message| ApiError::new(BAD_REQUEST, message))?;
+    let start = if pending.is_some() && (is_subscription || !is_push) {
+        Start::AfterCatchUp { views, is_push }
     } else {
-        Reader::OneTime(Scan::open(server, &query.topics, &query.ranges, &query.config).await?)
+        let reader = Reader::open(server, &query.topics, &query.ranges, &query.config, is_push);
+        Start::Now(Box::new(reader.await?))
     };
+    let view_change = watch_definitions(server, &sources);
     let columns = query.columns.clone();
     let description = ClientQueryDescription {
         columns: columns.clone(),
@@ -96,7 +127,13 @@ pub(super) async fn run(
     let watched = client.clone();
     let is_canceled = move || watched.is_canceled() || watched.items.is_closed();
     query.set_supervisor(Supervisor::new(&query_budget(), is_canceled));
-    let execution = execute(Arc::clone(server), query, reader, reporter, client.clone());
+    let execution = execute(Arc::clone(server), query, start, reporter, client.clone());
+    let execution = async move {
+        tokio::select! {
+            outcome = execution => outcome,
+            reason = view_change => Err(reason),
+        }
+    };
     tokio::spawn(async move {
         // The query runs separately, so that a panic cannot look like the end of the result.
         let outcome = if is_push {
@@ -107,7 +144,7 @@ pub(super) async fn run(
         let outcome = outcome.unwrap_or_else(|error| Err(format!("The query failed: {error}")));
         client.end(outcome, is_push, registration).await;
     });
-    Ok(Some(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver) }))
+    Ok(Some(QueryResult { id, columns, rows: RowStream::LiveGroups(receiver), is_subscription }))
 }
 
 /// Runs a query on its own thread. The allocator keeps freed memory for the thread that allocated it,
@@ -122,11 +159,22 @@ async fn run_on_new_thread(
 async fn execute(
     server: Arc<Server>,
     query: StandardClientQuery,
-    reader: Reader,
+    start: Start,
     reporter: ErrorReporter,
     client: Client,
 ) -> Outcome {
     let read = async {
+        let reader = match start {
+            Start::Now(reader) => *reader,
+            Start::AfterCatchUp { views, is_push } => {
+                while let Some(progress) = views.wait(&server).await? {
+                    client.send(vec![ResultItem::Progress(progress)]).await?;
+                }
+                let reader =
+                    Reader::open(&server, &query.topics, &query.ranges, &query.config, is_push);
+                reader.await.map_err(|error| error.message)?
+            }
+        };
         match reader {
             Reader::Push(inputs) => push(&server, query, inputs, &reporter, &client).await,
             Reader::OneTime(scan) => one_time(&server, query, scan, &client).await,
@@ -167,11 +215,12 @@ async fn push(
         let backlog = |topic: &str, partition: i32| {
             backlogs.get(&TopicPartition::new(topic, partition)).copied()
         };
+        let is_loading = query.starts_with_snapshot && !inputs.has_read_backlog();
         let step = |output: &mut RowOutput<'_>| {
             for run in records.chunk_by(is_same_partition) {
                 query.process(run, backlog(&run[0].topic, run[0].partition), now, output)?;
             }
-            query.tick(&backlog, now, output)
+            if is_loading { Ok(false) } else { query.tick(&backlog, now, output) }
         };
         has_more = client.compute(step).await?;
     }

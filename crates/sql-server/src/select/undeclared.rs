@@ -26,7 +26,7 @@ pub(crate) async fn infer_sources(
 ) -> Result<Vec<InferredSource>, ApiError> {
     let metastore = server.metastore();
     let is_declared = |name: &str| {
-        metastore.engine.catalog.sources.contains_key(name) || metastore.waiting.contains_key(name)
+        metastore.engine.catalog.type_name(name).is_some() || metastore.waiting.contains_key(name)
     };
     let undeclared: Vec<_> = names.iter().copied().filter(|name| !is_declared(name)).collect();
     if undeclared.is_empty() || !session.allows_standard(server) {

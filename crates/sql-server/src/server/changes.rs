@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_audit::Resource;
+use ottla_sql::catalog::Source;
 
 use super::{Metastore, ServiceState};
 use crate::persistent::QueryHandle;
@@ -25,7 +26,7 @@ impl Snapshot {
         Self { metastore, queries: queries.iter().map(entry).collect() }
     }
 
-    /// Returns the streams, tables, types, settings and queries that differ in `after`.
+    /// Returns the streams, tables, views, types, settings and queries that differ in `after`.
     pub(super) fn changes_until(&self, after: &Self) -> Vec<Resource> {
         let old = &self.metastore.engine;
         let new = &after.metastore.engine;
@@ -35,15 +36,26 @@ impl Snapshot {
         };
         for (name, source) in &new.catalog.sources {
             match old.catalog.sources.get(name) {
-                None => add(source.kind.name(), name, "create"),
-                Some(known) if known != source => add(source.kind.name(), name, "replace"),
+                None => add(resource_kind(source), name, "create"),
+                Some(known) if known != source => add(resource_kind(source), name, "replace"),
                 Some(_) => {}
             }
         }
         for (name, source) in &old.catalog.sources {
             if !new.catalog.sources.contains_key(name) {
-                add(source.kind.name(), name, "drop");
+                add(resource_kind(source), name, "drop");
             }
+        }
+        for (name, view) in &new.catalog.plain_views {
+            match old.catalog.plain_views.get(name) {
+                None => add("view", name, "create"),
+                Some(known) if known != view => add("view", name, "replace"),
+                Some(_) => {}
+            }
+        }
+        let dropped = old.catalog.plain_views.keys();
+        for name in dropped.filter(|name| !new.catalog.plain_views.contains_key(*name)) {
+            add("view", name, "drop");
         }
         for (from, to, change) in [(new, old, "create"), (old, new, "drop")] {
             let names = from.catalog.types.keys();
@@ -69,4 +81,8 @@ impl Snapshot {
         }
         changes
     }
+}
+
+fn resource_kind(source: &Source) -> &'static str {
+    if source.view.is_some() { "view" } else { source.kind.name() }
 }

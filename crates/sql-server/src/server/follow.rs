@@ -12,6 +12,7 @@ use crate::commands::{ALTER_SYSTEM, Command, CommandLog};
 use crate::history::{History, HistoryEntry, RecordEffect};
 use crate::legacy::{self, Evidence, PlanDecision, WaitReason};
 use crate::persistent::{self, QueryHandle};
+use crate::views;
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long to wait for a command before checking that the cluster is still reachable.
@@ -85,6 +86,7 @@ impl Server {
         if let Err(error) = executed.await {
             tracing::error!(%error, offset = record.offset, "panic while executing a statement");
         }
+        views::follow_new(self);
         self.end.store(history.end, Ordering::SeqCst);
     }
 
@@ -104,6 +106,7 @@ impl Server {
         self.start_queries(&mut queries);
         *self.state.metastore.write() = state.metastore();
         *self.state.queries.lock() = queries;
+        views::follow_new(self);
         let mut terminated = std::mem::take(&mut *state.terminated.lock());
         terminated.retain(|terminated| {
             let application_id = terminated.query.config.application_id();

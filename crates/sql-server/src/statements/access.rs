@@ -12,6 +12,7 @@ use ottla_sql::engine::TopicFilter;
 use ottla_sql::parser::request::Command as Parsed;
 use ottla_sql::parser::syntax::Statement;
 
+use super::distribute::topic_to_delete;
 use crate::error::{ApiError, FORBIDDEN_TOPIC};
 use crate::server::Server;
 
@@ -20,8 +21,7 @@ const PAGE_SIZE: i32 = 2000;
 
 /// Rejects the deletion of a read-only topic.
 pub(super) fn check_deletable(engine: &Engine, statement: &Statement) -> Result<(), String> {
-    let Statement::Drop { name, deletes_topic: true, .. } = statement else { return Ok(()) };
-    let source = engine.catalog.sources.get(name);
+    let source = topic_to_delete(statement, engine);
     source.map_or(Ok(()), |source| check(engine, "delete", &source.format.topic))
 }
 
@@ -96,6 +96,11 @@ fn required_operations(engine: &Engine, statements: &[Parsed]) -> BTreeSet<(Stri
             Statement::CreateAs(create) => (create.query.sources().collect(), Some(&create.name)),
             Statement::InsertSelect { target, query, .. } => {
                 (query.sources().collect(), Some(target))
+            }
+            Statement::CreateView(create) if create.is_materialized => {
+                let query = engine.running.values().find(|query| query.writes == create.name);
+                let reads = query.into_iter().flat_map(|query| &query.reads);
+                (reads.map(String::as_str).collect(), Some(&create.name))
             }
             _ => continue,
         };

@@ -48,6 +48,8 @@ impl Change {
         let (verb, kind, name) = match statement {
             Statement::Create(create) => ("create", create.kind.name(), create.name.as_str()),
             Statement::CreateAs(create) => ("create", create.kind.name(), create.name.as_str()),
+            Statement::CreateView(create) => ("create", "view", create.name.as_str()),
+            Statement::DropView { name, .. } => ("drop", "view", name.as_str()),
             Statement::InsertSelect { target, .. } => ("insert", "stream", target.as_str()),
             Statement::Drop { kind, name, .. } => ("drop", kind.name(), name.as_str()),
             Statement::Alter { kind, name, .. } => ("alter", kind.name(), name.as_str()),

@@ -10,7 +10,7 @@ use ottla_sql::catalog::Source;
 use ottla_sql::engine::Explanation;
 use ottla_sql::functions::description as description_of;
 use ottla_sql::json::Json;
-use ottla_sql::parser::syntax::{Parsed, SourceKind, Statement};
+use ottla_sql::parser::syntax::{Parsed, Statement};
 
 use super::queries::{self, ListedQuery};
 use super::show::query_entry;
@@ -29,6 +29,9 @@ pub(super) async fn source(
     is_extended: bool,
 ) -> Result<Json, ApiError> {
     let metastore = server.metastore();
+    if let Some(view) = metastore.engine.catalog.plain_views.get(name) {
+        return super::views::describe_plain(server, session, view).await;
+    }
     let Some(source) = metastore.engine.catalog.sources.get(name) else {
         if let Some(wait) = metastore.waiting.get(name) {
             let message = format!("'{name}' is not known yet: {}", wait.cause);
@@ -74,7 +77,7 @@ pub(super) async fn description(
     });
     let size = server.topics().await?.get(&source.format.topic).copied();
     let summaries = if is_extended { offsets(server, source).await? } else { Vec::new() };
-    let kind = if source.kind == SourceKind::Stream { "STREAM" } else { "TABLE" };
+    let kind = source.type_name().to_uppercase();
     let time = source.timestamp.as_ref().map_or("", |timestamp| &timestamp.name);
     let creators: Vec<String> = source
         .query
@@ -93,7 +96,7 @@ pub(super) async fn description(
         ("windowType", Json::text_or_null(source.format.window.map(|window| window.name()))),
         ("readQueries", reads),
         ("writeQueries", writes),
-        ("fields", Json::Array(source.columns.iter().map(field).collect())),
+        ("fields", fields(source)),
         ("type", text(kind)),
         ("timestamp", text(time)),
         (
@@ -113,6 +116,14 @@ pub(super) async fn description(
         ("clusterStatistics", Json::Array(Vec::new())),
         ("clusterErrorStats", Json::Array(Vec::new())),
     ]))
+}
+
+fn fields(source: &Source) -> Json {
+    // A view's value repeats the selected columns of its key.
+    let columns = source.visible_columns();
+    let columns =
+        columns.map(|column| source.key().find(|key| key.name == column.name).unwrap_or(column));
+    Json::Array(columns.map(field).collect())
 }
 
 fn writes_to(server: &Server, running: &QueryHandle, source: &Source) -> bool {
@@ -249,12 +260,7 @@ pub(super) fn query(
                 sink.and_then(|sink| sink.format.window).map(|window| window.name()),
             ),
         ),
-        (
-            "fields",
-            Json::Array(
-                sink.map(|sink| sink.columns.iter().map(field).collect()).unwrap_or_default(),
-            ),
-        ),
+        ("fields", sink.map_or(Json::Array(Vec::new()), |sink| fields(sink))),
         ("sources", strings(engine_query.map(|query| query.reads.clone()).unwrap_or_default())),
         ("sinks", strings(sink.map(|sink| sink.name.clone()))),
         ("topology", text(running.query.topology.describe().to_string())),

@@ -12,6 +12,7 @@ use ottla_sql::Engine;
 use ottla_sql::catalog::Source;
 use ottla_sql::engine::StatementPlan;
 use ottla_sql::json::Json;
+use ottla_sql::parser::quoted;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::{Parsed as ParsedStatement, Statement};
 use ottla_sql::schemas::DryRunSchemas;
@@ -44,6 +45,8 @@ fn command_id(command: &Parsed) -> String {
     match statement {
         Statement::Create(create) => format!("{}/{}/create", create.kind.name(), create.name),
         Statement::CreateAs(create) => format!("{}/{}/create", create.kind.name(), create.name),
+        Statement::CreateView(create) => format!("view/{}/create", create.name),
+        Statement::DropView { name, .. } => format!("view/{name}/drop"),
         Statement::InsertSelect { target, .. } => format!("stream/{target}/create"),
         Statement::Drop { kind, name, .. } => format!("{}/{name}/drop", kind.name()),
         Statement::Alter { kind, name, .. } => format!("{}/{name}/alter", kind.name()),
@@ -93,14 +96,17 @@ pub(super) async fn build_command(
         let mut dry_run = engine.clone();
         dry_run.schemas = Arc::new(DryRunSchemas::new(engine.schemas.clone()));
         plan = plan_statement(dry_run, parsed).await?;
+        let mut owns_topic = false;
         if let (Some(source), Some(properties)) =
             (&plan.source, topics::properties(&parsed.statement))
         {
-            let effects = &session.effects;
-            let expires =
-                plan.query.as_ref().is_some_and(|query| query.window_retention_ms.is_some());
-            let topic = topics::TopicRequest { source, properties, expires };
-            topics = topics::ensure_topic(server, &engine, parsed, topic, effects).await?;
+            let ensured =
+                topics::ensure_topic(server, &engine, parsed, &plan, properties, session).await?;
+            topics.insert(source.format.topic.clone(), ensured.size);
+            // An earlier attempt to write this command may have created the topic.
+            let validated = dry_run_engine.catalog.sources.get(&source.name);
+            let validated = validated.and_then(|source| source.view.as_ref());
+            owns_topic = ensured.is_new || validated.is_some_and(|view| view.owns_topic);
             // As in ksqlDB, create the topic before registering its schemas, because topic creation
             // can be rejected.
             let format = &source.format;
@@ -113,6 +119,9 @@ pub(super) async fn build_command(
                 plan = plan_statement(engine, parsed).await?;
             }
         }
+        if let Some(view) = plan.source.as_mut().and_then(|source| source.view.as_mut()) {
+            view.owns_topic |= owns_topic;
+        }
         topics::confirm_window_retention(server, &mut plan).await?;
         if deletes_leftovers && let (Some(query), Some(sink)) = (&mut plan.query, &plan.source) {
             server.wait_for_writers(&sink.format.topic).await;
@@ -120,8 +129,7 @@ pub(super) async fn build_command(
         }
     }
     if let Some(query) = &mut plan.query {
-        query.is_paused =
-            server.query(&query.id).is_some_and(|replaced| replaced.state() == "PAUSED");
+        query.is_paused = server.query(&query.id).is_some_and(|replaced| replaced.is_paused());
     }
     Ok(Command {
         id: command_id(command),
@@ -148,8 +156,40 @@ fn planning_failed(error: &JoinError) -> ApiError {
     ApiError::new(SERVER_ERROR, format!("Error while planning: {error}"))
 }
 
-/// Writes a command and waits until this server has applied it.
+/// Writes the commands for a statement and waits until this server has applied them.
 pub(super) async fn run(
+    server: &Arc<Server>,
+    command: &Parsed,
+    session: &Session,
+    dry_run_engine: &Engine,
+) -> Result<Json, ApiError> {
+    let replaced = match command {
+        Parsed::Statement(parsed) if server.log.is_some() => {
+            server.metastore().engine.replaced_view_query(&parsed.statement)
+        }
+        _ => None,
+    };
+    let Some(replaced) = replaced else {
+        return write(server, command, session, dry_run_engine).await;
+    };
+    // The rows that a view's query leaves behind are known only once it has stopped on all servers.
+    // The first plan is discarded, and only shows that the replacement will be accepted.
+    build_command(server, command, session, dry_run_engine).await?;
+    let terminate = session.parse(server, &format!("TERMINATE {};", quoted(&replaced)))?;
+    let server = Arc::clone(server);
+    let command = command.clone();
+    let session = Session { is_rebuild_checked: true, ..session.clone() };
+    let dry_run_engine = dry_run_engine.clone();
+    // Use a separate task so that the view does not stay terminated if the client disconnects.
+    let replacing = tokio::spawn(async move {
+        write(&server, &terminate[0], &session, &dry_run_engine).await?;
+        write(&server, &command, &session, &dry_run_engine).await
+    });
+    replacing.await.map_err(|error| planning_failed(&error))?
+}
+
+/// Writes a command and waits until this server has applied it.
+async fn write(
     server: &Arc<Server>,
     command: &Parsed,
     session: &Session,
@@ -180,7 +220,10 @@ pub(super) async fn run(
             _ => break,
         }
     }
-    let dropped = topic_to_delete(command, &before.engine);
+    let dropped = match command {
+        Parsed::Statement(parsed) => topic_to_delete(&parsed.statement, &before.engine),
+        _ => None,
+    };
     if outcome.is_none() {
         tokio::spawn(finish_later(
             Arc::clone(server),
@@ -241,12 +284,13 @@ pub(super) fn is_queued(entity: &Json) -> bool {
     status.and_then(Json::as_str) == Some(QUEUED)
 }
 
-/// Returns the stream or table whose topic the statement deletes.
-fn topic_to_delete(command: &Parsed, engine: &Engine) -> Option<Arc<Source>> {
-    let Parsed::Statement(parsed) = command else { return None };
-    match &parsed.statement {
-        Statement::Drop { name, deletes_topic: true, .. } => {
-            engine.catalog.sources.get(name).cloned()
+/// Returns the stream, table or view whose topic the statement deletes.
+pub(super) fn topic_to_delete(statement: &Statement, engine: &Engine) -> Option<Arc<Source>> {
+    let source = engine.catalog.sources.get(statement.source()?).cloned();
+    match statement {
+        Statement::Drop { deletes_topic: true, .. } => source,
+        Statement::DropView { .. } => {
+            source.filter(|source| source.view.as_ref().is_some_and(|view| view.owns_topic))
         }
         _ => None,
     }
@@ -318,6 +362,9 @@ async fn delete_topic(
             );
             return Err(ApiError::new(BAD_STATEMENT, message));
         }
+    }
+    if source.view.is_some() {
+        topics::wait_until_deleted(&server, &source.format.topic).await;
     }
     let format = &source.format;
     for (part, kind) in [("key", format.key.kind), ("value", format.value.kind)] {

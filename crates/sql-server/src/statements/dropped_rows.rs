@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_sql::dropped_rows::DropReason;
 use ottla_sql::json::Json;
 
 use super::queries::ListedQuery;
@@ -39,6 +40,12 @@ impl DropTotals {
             }
         }
         totals
+    }
+
+    /// Returns the number of rows that were dropped for any reason other than being late.
+    pub fn skipped_rows(&self) -> i64 {
+        let skipped = self.0.iter().filter(|(reason, _)| *reason != DropReason::Late.name());
+        skipped.map(|(_, total)| total.rows).fold(0, i64::saturating_add)
     }
 
     /// Returns a line of the form `Name: value` for each reason.

@@ -46,6 +46,10 @@ pub(crate) struct Session {
     pub effects: Effects,
     /// The topics that the running `SELECT` reads without a declaration.
     pub inferred: Vec<InferredSource>,
+    /// The topics that the request's new views read without a declaration.
+    pub view_inputs: Vec<InferredSource>,
+    /// Whether the sources were found sufficient to rebuild the view that the statement replaces.
+    pub is_rebuild_checked: bool,
 }
 
 /// Rejects a setting that requests may not override.
@@ -120,6 +124,8 @@ impl Session {
         for InferredSource { source, .. } in &self.inferred {
             engine.catalog.sources.insert(source.name.clone(), Arc::clone(source));
         }
+        let inputs = self.view_inputs.iter().map(|input| &input.source);
+        engine.inferred = inputs.map(|source| (source.name.clone(), Arc::clone(source))).collect();
         request_property
     }
 

@@ -24,8 +24,8 @@ pub(super) async fn run(
     let metastore = server.metastore();
     Ok(match request {
         Request::Sources { kind, is_described, is_extended } => {
-            let all =
-                metastore.engine.catalog.sources.values().filter(|source| source.kind == *kind);
+            let sources = metastore.engine.catalog.sources.values();
+            let all = sources.filter(|source| source.kind == *kind && source.view.is_none());
             if *is_described || *is_extended {
                 let remote = queries::for_statistics(server, session, |_| *is_extended).await;
                 let mut described = Vec::new();

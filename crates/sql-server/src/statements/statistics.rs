@@ -56,7 +56,7 @@ impl Statistics {
 }
 
 /// The figures of a query's stateful tasks.
-struct TaskFigures<'a> {
+pub(super) struct TaskFigures<'a> {
     running: &'a QueryHandle,
     tasks: Vec<Json>,
     watermark: Option<i64>,
@@ -64,7 +64,7 @@ struct TaskFigures<'a> {
 
 impl<'a> TaskFigures<'a> {
     /// Returns `None` unless it is a standard query with state.
-    fn new(
+    pub fn new(
         server: &Server,
         running: &'a QueryHandle,
         remote: Option<&[ListedQuery]>,
@@ -96,9 +96,7 @@ impl<'a> TaskFigures<'a> {
                 None if self.tasks.is_empty() => "Watermark: unknown".to_owned(),
                 None => "Watermark: none yet".to_owned(),
             });
-            let slowest = self.tasks.iter().min_by_key(|task| integer(task, "watermark"));
-            let holder = slowest.and_then(|task| task.get("heldBackBy")?.as_str());
-            lines.extend(holder.map(|holder| format!("Held back by: {holder}")));
+            lines.extend(self.holder().map(|holder| format!("Held back by: {holder}")));
             lines.push(format!("Late rows: {}", self.sum("lateRows")));
         }
         lines.push(format!(
@@ -114,7 +112,13 @@ impl<'a> TaskFigures<'a> {
         lines
     }
 
-    fn sum(&self, name: &str) -> i64 {
+    /// Describes the source partition that holds the watermark back.
+    pub fn holder(&self) -> Option<&str> {
+        let slowest = self.tasks.iter().min_by_key(|task| integer(task, "watermark"));
+        slowest?.get("heldBackBy")?.as_str()
+    }
+
+    pub fn sum(&self, name: &str) -> i64 {
         self.tasks.iter().filter_map(|task| integer(task, name)).fold(0, i64::saturating_add)
     }
 }

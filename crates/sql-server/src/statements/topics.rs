@@ -1,6 +1,9 @@
 //! Creates the topic of a stream or table, or checks an existing topic against the statement.
 
+mod views;
+
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use ottla_audit::{Effects, Resource, Status};
 use ottla_client::admin::{CreateTopicsOptions, NewTopic};
@@ -11,19 +14,30 @@ use ottla_sql::engine::{StatementPlan, TopicSize};
 use ottla_sql::parser::property;
 use ottla_sql::parser::syntax::{Parsed, Properties, SourceKind, Statement};
 
+use super::Session;
 use crate::error::{ApiError, BAD_STATEMENT};
 use crate::server::Server;
 
-const RETENTION: &str = "retention.ms";
 const CLEANUP_POLICY: &str = "cleanup.policy";
+const RETENTION: &str = "retention.ms";
+/// How long a deleted topic may stay in the brokers' metadata, and how often to check.
+const DELETION_TIMEOUT: Duration = Duration::from_secs(5);
+const DELETION_POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The topic that a statement needs.
 #[derive(Clone, Copy)]
-pub(super) struct TopicRequest<'a> {
-    pub source: &'a Source,
-    pub properties: &'a Properties,
+struct TopicRequest<'a> {
+    source: &'a Source,
+    properties: &'a Properties,
     /// Whether a table's rows expire although its keys are not windowed.
-    pub expires: bool,
+    expires: bool,
+}
+
+/// The topic of a statement.
+pub(super) struct EnsuredTopic {
+    pub size: TopicSize,
+    /// Whether the topic did not exist before.
+    pub is_new: bool,
 }
 
 /// Returns the `WITH` clause of a statement that creates a stream or table.
@@ -31,26 +45,42 @@ pub(super) fn properties(statement: &Statement) -> Option<&Properties> {
     match statement {
         Statement::Create(create) => Some(&create.properties),
         Statement::CreateAs(create) => Some(&create.properties),
+        Statement::CreateView(create) => Some(&create.properties),
         _ => None,
     }
 }
 
-/// Creates a statement's topic if it does not exist, and returns the topic's size. `engine` has the
-/// catalog before the statement.
+/// Creates the topic of a plan's source if it does not exist. `engine` has the catalog before the
+/// statement.
 pub(super) async fn ensure_topic(
     server: &Server,
     engine: &Engine,
     parsed: &Parsed,
-    request: TopicRequest<'_>,
-    effects: &Effects,
-) -> Result<BTreeMap<String, TopicSize>, ApiError> {
-    let TopicRequest { source, properties, .. } = request;
+    plan: &StatementPlan,
+    properties: &Properties,
+    session: &Session,
+) -> Result<EnsuredTopic, ApiError> {
+    let source = plan.source.as_ref().expect("the caller has checked the plan");
     let existing = server.topics().await?;
     let topic = &source.format.topic;
     // A queries file runs at every startup, so its statements must survive changes to the topic.
     let replaced = engine.catalog.sources.get(&source.name).filter(|_| server.log.is_some());
     let size = match (existing.get(topic), replaced) {
+        (Some(size), None) if source.view.is_some() && !has_run(plan, &existing) => {
+            views::adopt(server, source, properties).await.map(|()| *size)
+        }
         (Some(size), None) => Ok(*size),
+        (Some(size), Some(replaced))
+            if let Some(view) = source.view.as_ref().filter(|_| !session.is_rebuild_checked) =>
+        {
+            let names = plan.query.iter().flat_map(|query| &query.reads);
+            let inputs = names.filter_map(|name| engine.catalog.sources.get(name));
+            let inputs: Vec<_> =
+                inputs.chain(&view.inferred).map(|input| input.format.topic.clone()).collect();
+            let rebuildable = views::check_rebuildable(server, &source.name, &inputs).await;
+            let unchanged = check_unchanged(server, engine, replaced, *size, properties).await;
+            rebuildable.and(unchanged).map(|()| *size)
+        }
         (Some(size), Some(replaced)) => {
             check_unchanged(server, engine, replaced, *size, properties).await.map(|()| *size)
         }
@@ -60,14 +90,34 @@ pub(super) async fn ensure_topic(
             let input = input
                 .map(|input| &input.format.topic[..])
                 .filter(|input| existing.contains_key(*input));
-            create_topic(server, &parsed.statement, request, input, effects).await
+            let expires =
+                plan.query.as_ref().is_some_and(|query| query.window_retention_ms.is_some());
+            let request = TopicRequest { source, properties, expires };
+            create_topic(server, &parsed.statement, request, input, &session.effects).await
         }
     };
     let size = size.map_err(|error| ApiError {
         code: BAD_STATEMENT,
         ..ApiError::for_statement(error.message, &parsed.text)
     })?;
-    Ok([(topic.clone(), size)].into())
+    Ok(EnsuredTopic { size, is_new: !existing.contains_key(topic) })
+}
+
+/// Returns true if a plan's query has internal topics, as after a restart with a queries file.
+fn has_run(plan: &StatementPlan, topics: &BTreeMap<String, TopicSize>) -> bool {
+    let application = plan.query.as_ref().and_then(|query| query.application_id.as_ref());
+    application.is_some_and(|id| topics.contains_key(&ottla_streams::progress_topic(id)))
+}
+
+/// Waits until a statement can create a deleted topic again.
+pub(super) async fn wait_until_deleted(server: &Server, topic: &str) {
+    let is_gone = async {
+        while server.topics().await.is_ok_and(|topics| topics.contains_key(topic)) {
+            tokio::time::sleep(DELETION_POLL_INTERVAL).await;
+        }
+    };
+    // Someone else may have created a topic with the same name.
+    let _ = tokio::time::timeout(DELETION_TIMEOUT, is_gone).await;
 }
 
 /// Keeps a plan's windows from expiring unless they also expire from the topic. A table from an
@@ -155,7 +205,9 @@ async fn create_topic(
         SourceKind::Table => "compact",
     };
     let mut configs = BTreeMap::from([(CLEANUP_POLICY.to_owned(), policy.to_owned())]);
-    if let Some(retention) = property(properties, "RETENTION_MS") {
+    if source.view.is_some() {
+        configs = views::configs(source, properties);
+    } else if let Some(retention) = property(properties, "RETENTION_MS") {
         configs.insert(RETENTION.to_owned(), retention.to_string());
     } else if let Some(input) = input.filter(|_| policy != "compact") {
         let window = statement.query().and_then(|query| query.window.as_ref()?.retention);

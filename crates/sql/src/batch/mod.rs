@@ -48,6 +48,11 @@ pub struct Batch {
 }
 
 impl Batch {
+    /// Returns one row without columns.
+    pub fn single_row() -> Self {
+        Self { weights: vec![1], times: vec![0], ..Self::default() }
+    }
+
     /// Returns the number of rows.
     pub fn len(&self) -> usize {
         self.weights.len()
@@ -107,6 +112,13 @@ impl Batch {
     pub fn write_row(&self, row: usize, out: &mut Vec<u8>) {
         for column in &self.columns {
             encoding::write_value(column.value(row), out);
+        }
+    }
+
+    /// Appends some columns as [`write_row`](Self::write_row) does.
+    pub fn write_columns(&self, row: usize, columns: &[usize], out: &mut Vec<u8>) {
+        for column in columns {
+            encoding::write_value(self.columns[*column].value(row), out);
         }
     }
 

@@ -8,7 +8,7 @@ use crate::catalog::{Source, TimestampColumn, TopicFormat, is_reserved};
 use crate::error::{Result, refuse};
 use crate::formats::codec::{Layout, codec};
 use crate::formats::{AVRO_LEGACY_BYTES, Format, FormatKind, SCHEMA_ID, avro, registered, support};
-use crate::parser::syntax::{Constraint, CreateSource, SourceKind};
+use crate::parser::syntax::{Constraint, CreateSource, SourceKind, Watermark};
 use crate::schemas::OUTAGE;
 use crate::time::Pattern;
 use crate::types::{Column, ColumnRole, SqlType, column_list};
@@ -35,6 +35,10 @@ impl Engine {
         or_replace: bool,
         if_not_exists: bool,
     ) -> Result<bool> {
+        if if_not_exists && self.catalog.type_name(name).is_some() {
+            return Ok(true);
+        }
+        self.check_not_view(name)?;
         let Some(existing) = self.catalog.sources.get(name) else {
             let mut queries = self.running.iter().filter(|_| !self.is_replay());
             if let Some((id, _)) = queries.find(|(_, query)| query.writes == name) {
@@ -46,9 +50,6 @@ impl Engine {
             }
             return Ok(false);
         };
-        if if_not_exists {
-            return Ok(true);
-        }
         if !or_replace {
             refuse!(
                 "Cannot add {} '{name}': A {} with the same name already exists",
@@ -163,7 +164,7 @@ impl Engine {
             window,
         };
         self.select_bytes_encoding(&create.name, &mut format);
-        let timestamp = with_clause.timestamp();
+        let timestamp = time_column(create, with_clause.timestamp(), &columns)?;
         self.check_source(&columns, &format, timestamp.as_ref())?;
         Ok(Source {
             name: create.name.clone(),
@@ -171,6 +172,8 @@ impl Engine {
             columns,
             format,
             timestamp,
+            watermark_delay_ms: create.watermark.as_ref().map(|watermark| watermark.delay_ms),
+            view: None,
             is_read_only: create.is_source,
             query: None,
             partitions: partitions.unwrap_or(size.partitions),
@@ -434,6 +437,7 @@ impl Engine {
         name: &str,
         added: &[(String, SqlType)],
     ) -> Result<StatementOutcome> {
+        self.check_not_view(name)?;
         let Some(source) = self.catalog.sources.get(name) else {
             refuse!("Source {name} does not exist.")
         };
@@ -501,6 +505,36 @@ impl Engine {
             refuse!("Invalid datetime format for config:TIMESTAMP_FORMAT, reason:{reason}");
         }
         Ok(())
+    }
+}
+
+/// Returns the time column that the `WATERMARK` clause or the `TIMESTAMP` property names.
+fn time_column(
+    create: &CreateSource,
+    property: Option<TimestampColumn>,
+    columns: &[Column],
+) -> Result<Option<TimestampColumn>> {
+    let Some(Watermark { column: name, .. }) = &create.watermark else { return Ok(property) };
+    if create.kind == SourceKind::Table {
+        refuse!("A table cannot have a WATERMARK, because its rows can always change.");
+    }
+    if name == "ROWTIME" {
+        return Ok(property);
+    }
+    if let Some(other) = property.as_ref().filter(|other| other.name != *name) {
+        refuse!(
+            "WATERMARK names {name}, but the TIMESTAMP property names {}. Remove it.",
+            other.name
+        );
+    }
+    match columns.iter().find(|column| column.name == *name).map(|column| &column.kind) {
+        Some(SqlType::Timestamp | SqlType::Bigint) => {
+            Ok(property.or_else(|| Some(TimestampColumn { name: name.clone(), format: None })))
+        }
+        _ => refuse!(
+            "WATERMARK FOR {name} needs a TIMESTAMP or BIGINT column with that name. To use the \
+             record's timestamp or the TIMESTAMP property, write WATERMARK FOR ROWTIME."
+        ),
     }
 }
 

@@ -7,6 +7,20 @@ use crate::environment::{DefaultTime, QueryEnvironment, ResetPolicies};
 use crate::error::{Result, refuse};
 use crate::limits::{ProducerLimits, QueryLimits};
 
+/// The settings that a materialized view needs to equal its query, whatever the session sets.
+pub(super) const VIEW_SETTINGS: [(&str, &str); 3] = [
+    ("auto.offset.reset", "earliest"),
+    ("isolation.level", "read_committed"),
+    ("processing.guarantee", "exactly_once_v2"),
+];
+/// The defaults that differ for a materialized view. A transaction may last as long as a broker's
+/// failover, each commit waits for the producer, and a new source partition is read promptly.
+const VIEW_DEFAULTS: [(&str, &str); 3] = [
+    ("producer.transaction.timeout.ms", "40000"),
+    ("poll.ms", "50"),
+    ("consumer.metadata.max.age.ms", "5000"),
+];
+
 impl Engine {
     /// Returns true if a setting selects a Kafka Streams class that is called for single records. A
     /// ksqlDB statement then runs a record at a time, so that the class has its full effect.
@@ -63,6 +77,20 @@ impl Engine {
             reporting: self.reporter.clone().map(|reporter| (id.to_owned(), reporter)),
         })
     }
+}
+
+/// Makes the query of a materialized view process all committed records exactly once.
+pub(super) fn configure_view(config: &mut StreamsConfig, environment: &mut QueryEnvironment) {
+    for (key, value) in VIEW_SETTINGS {
+        config.set(key, value);
+    }
+    for (key, value) in VIEW_DEFAULTS {
+        let unprefixed = key.trim_start_matches("producer.").trim_start_matches("consumer.");
+        if config.get(key).or(config.get(unprefixed)).is_none() {
+            config.set(key, value);
+        }
+    }
+    environment.resets = ResetPolicies::EARLIEST;
 }
 
 /// Makes a standard query skip aborted records by default. Its own repartition topics have such

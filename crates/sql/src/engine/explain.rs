@@ -39,7 +39,7 @@ impl Engine {
         let running = dry_run.running.remove(&query.id).expect("a new query is registered");
         let sink = dry_run.catalog.sources.get(&running.writes);
         Ok(Explanation {
-            columns: sink.map(|sink| sink.columns.clone()).unwrap_or_default(),
+            columns: sink.into_iter().flat_map(|sink| sink.visible_columns()).cloned().collect(),
             sources: running.reads,
             topology: query.topology.describe().to_string(),
             plan: running.explanation,
@@ -47,7 +47,7 @@ impl Engine {
     }
 
     fn explain_select(&self, query: &Query) -> Result<Explanation> {
-        let sources = query.sources().map(str::to_owned).collect();
+        let sources = self.catalog.expand_views(query).sources().map(str::to_owned).collect();
         if let Some(standard) = self.standard_query(query)? {
             let plan = format!("{STANDARD_HEADING}\n{query:#}\n\n{}", standard.explanation);
             return Ok(Explanation {

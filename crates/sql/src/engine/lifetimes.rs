@@ -2,6 +2,7 @@
 
 use super::Engine;
 use super::statement_plan::StatementPlan;
+use crate::catalog::Source;
 use crate::environment::ResetPolicies;
 use crate::parser::property;
 use crate::parser::syntax::{CreateAs, Properties, SourceKind, Statement};
@@ -12,7 +13,22 @@ impl Engine {
     /// Returns true if a statement that is about to run rebuilds a table from complete input. The keys
     /// that its query does not write again are then left over, and must be deleted.
     pub fn deletes_leftovers(&self, statement: &Statement) -> bool {
+        if let Some(view) = self.replaced_view(statement) {
+            return view.kind == SourceKind::Table && !self.is_headless;
+        }
         self.restarted_table(statement).is_some_and(|create| self.reason_to_keep(create).is_none())
+    }
+
+    /// Returns the ID of the running query whose materialized view a statement replaces.
+    pub fn replaced_view_query(&self, statement: &Statement) -> Option<String> {
+        let id = self.replaced_view(statement)?.query.clone();
+        id.filter(|id| self.running.contains_key(id))
+    }
+
+    fn replaced_view(&self, statement: &Statement) -> Option<&Source> {
+        let Statement::CreateView(create) = statement else { return None };
+        let existing = self.catalog.sources.get(&create.name)?;
+        (create.or_replace && !create.if_not_exists && existing.view.is_some()).then_some(existing)
     }
 
     /// Returns the warnings for a statement that has this plan. The engine must not have run it yet.

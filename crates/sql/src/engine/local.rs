@@ -14,6 +14,7 @@ use super::select::unsupported_pull_clause;
 use super::stream_pull::one_time_plan;
 use super::{Engine, InputTopic, RowOutput};
 use crate::batch::{Batch, ROWS_MAX};
+use crate::catalog::Source;
 use crate::environment::ResetPolicies;
 use crate::error::{Error, Result, refuse};
 use crate::executor::collect::Collector;
@@ -22,7 +23,7 @@ use crate::expression::{Supervisor, is_enabled};
 use crate::parser::syntax::{Query, SourceKind};
 use crate::processing_errors::ErrorReporter;
 use crate::rules::STANDARD_SETTING;
-use crate::standard::{self, Plan, QueryMode};
+use crate::standard::{self, Operation, Plan, QueryForm, QueryMode};
 use crate::types::Column;
 
 type RunResult<T> = ottla_streams_core::Result<T>;
@@ -43,6 +44,9 @@ pub struct StandardClientQuery {
     pub config: StreamsConfig,
     /// The plan as `EXPLAIN` shows it.
     pub explanation: String,
+    /// Whether the query is a subscription that should get no [`tick`](Self::tick) before it has
+    /// read the existing records. Its first rows are then the current rows.
+    pub starts_with_snapshot: bool,
     local: LocalQuery,
     collector: Collector,
 }
@@ -72,6 +76,8 @@ impl Engine {
             topics,
             config: if is_standard { read_committed(config) } else { config },
             explanation: PhysicalPlan::new(&plan, 1, &self.settings)?.to_string(),
+            starts_with_snapshot: plan.form == QueryForm::Relational
+                && !plan.nodes.iter().any(|node| matches!(node.operation, Operation::Lookup(..))),
             collector: Collector::new(&plan, budget.reserve()),
             local,
         }))
@@ -79,6 +85,20 @@ impl Engine {
 
     /// Plans a query as ksqlDB does if possible, so that its columns stay the same.
     fn plan_select(&self, query: &Query, is_standard: bool) -> Result<Option<Plan>> {
+        if is_standard && (query.emit.is_none() || query.is_subscription()) {
+            let query = self.catalog.expand_views(query);
+            if query.is_subscription() {
+                return standard::plan_view(&query, &self.view_planner(), &[]).map(Some);
+            }
+            let is_view = |source: &Arc<Source>| source.view.is_some();
+            if query.with.iter().any(|named| named.is_view)
+                || self.query_sources(&query).iter().any(is_view)
+            {
+                self.check_scans_enabled(&query)?;
+                return standard::plan_query(&query, &self.finite_planner(), QueryMode::OneTime)
+                    .map(Some);
+            }
+        }
         let ksqldb_plan = if query.emit.is_some() {
             self.client_query(query, Arc::new(|_| {})).map(|_| None)
         } else if self.reads_table(query) {
@@ -104,7 +124,8 @@ impl Engine {
     fn plan_stream_pull(&self, query: &Query) -> Result<Plan> {
         self.check_pull_clauses(query)?;
         self.check_stream_pull_enabled()?;
-        Ok(one_time_plan(query, &self.finite_planner().plan_for_client(query)?))
+        let planner = self.finite_planner();
+        Ok(one_time_plan(query, &planner.plan_for_client(query)?, planner.rules))
     }
 
     /// Plans a one-time query. If that fails, the error includes the pull query's `refusal` wherever
@@ -141,7 +162,10 @@ impl Engine {
 
     /// Lists a plan's topics. Fails if one would have to start at two different offsets.
     pub(super) fn input_topics(&self, plan: &Plan) -> Result<Vec<InputTopic>> {
-        let resets = ResetPolicies::new(&self.settings)?;
+        let resets = match plan.form {
+            QueryForm::Ksqldb => ResetPolicies::new(&self.settings)?,
+            QueryForm::Relational | QueryForm::Final => ResetPolicies::EARLIEST,
+        };
         let is_one_time = plan.mode == QueryMode::OneTime;
         let has_newer_stream = !resets.is_earliest(SourceKind::Stream)
             && plan.sources().any(|source| source.kind == SourceKind::Stream);

@@ -95,7 +95,9 @@ impl Omissions {
                  {WATERMARK_IDLE}=-1)"
             ));
         }
-        (!causes.is_empty())
-            .then(|| format!("This query can omit rows: {}.", causes.join(", and ")))
+        (!causes.is_empty()).then(|| {
+            let causes = causes.join(", and ");
+            format!("This query can omit rows: {causes}. A materialized view keeps all rows.")
+        })
     }
 }

@@ -1,6 +1,7 @@
 //! Planning and replay. A statement is planned once, and every execution then follows the stored
 //! plan.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_streams_core::{StreamsConfig, Topology};
@@ -9,7 +10,7 @@ use super::context::{PlanningContext, Replay};
 use super::lifetimes::declared_retention_ms;
 use super::sink::{fit_to_sink, schema_mismatch};
 use super::statement_plan::{PlannedRegistry, QueryPlan, RecordingRegistry, StatementPlan};
-use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome};
+use super::{Engine, PersistentQuery, PlanVersion, RunningQuery, StatementOutcome, views};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
 use crate::executor::QueryMonitor;
@@ -84,6 +85,10 @@ impl Engine {
         let mut plan = StatementPlan {
             version: self.context.version,
             rules: self.context.rules,
+            uses_views: match &parsed.statement {
+                Statement::Create(create) => create.watermark.is_some(),
+                other => matches!(other, Statement::CreateView(_) | Statement::DropView { .. }),
+            },
             zone: self.zone.clone(),
             ..StatementPlan::with_settings(&self.settings)
         };
@@ -237,6 +242,9 @@ impl Engine {
                     self.add_source(source);
                     executed(StatementOutcome::Done)
                 }
+                (Statement::CreateView(create), _) if create.is_materialized => {
+                    executed(StatementOutcome::Done)
+                }
                 _ => self.execute(parsed).and_then(executed),
             };
         };
@@ -258,6 +266,7 @@ impl Engine {
         let properties = match statement {
             Statement::Create(create) => &create.properties,
             Statement::CreateAs(create) => &create.properties,
+            Statement::CreateView(create) => &create.properties,
             _ => return,
         };
         match declared_retention_ms(properties) {
@@ -279,7 +288,7 @@ impl Engine {
         let source = self.catalog.sources.get(&query.writes);
         let is_known = source.is_some_and(|source| source.query.as_ref() == Some(&query.id))
             || self.running.contains_key(&query.id);
-        let number = ["CSAS", "CTAS", "CST"].iter().find_map(|kind| {
+        let number = ["CSAS", "CTAS", "CST", views::QUERY_PREFIX].iter().find_map(|kind| {
             let number = query.id.strip_prefix(&format!("{kind}_{}_", query.writes))?;
             number.parse().ok().filter(|_| !is_known)
         });
@@ -303,6 +312,9 @@ impl Engine {
         let (query, sink) = match (&parsed.statement, source) {
             (Statement::Create(_), Some(source)) => {
                 return self.build_materialization(&Source { query: None, ..source.clone() }, id);
+            }
+            (Statement::CreateView(create), Some(source)) => {
+                return self.restore_view(id, create, source, plan.standard.as_ref());
             }
             (Statement::CreateAs(create), Some(source)) => (&create.query, source.clone()),
             (Statement::InsertSelect { target, query, .. }, _) => {
@@ -351,6 +363,7 @@ impl Engine {
             materialization: None,
             standard: plan.standard.clone(),
             definition: String::new(),
+            used_columns: BTreeMap::new(),
             uses_watermark: false,
             rules: self.context.rules,
         };

@@ -60,6 +60,9 @@ impl Engine {
     pub fn pull_query(&self, query: &Query, reporter: &ErrorReporter) -> Result<PullQuery> {
         self.check_pull_clauses(query)?;
         if let Some(source) = self.catalog.sources.get(&query.from.name) {
+            if source.view.is_some() {
+                return self.view_lookup(source, query, reporter);
+            }
             self.check_predicates(source, query.filter.as_ref())?;
         }
         let planned = self
@@ -158,6 +161,7 @@ impl Engine {
             materialization: Some(Materialization::for_source(source)),
             standard: None,
             definition: String::new(),
+            used_columns: BTreeMap::new(),
             uses_watermark: false,
             rules: self.context.rules,
         };

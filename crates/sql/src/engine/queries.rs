@@ -1,5 +1,6 @@
 //! `CREATE … AS SELECT` and `INSERT INTO … SELECT`.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_streams_core::StreamsConfig;
@@ -232,6 +233,7 @@ impl Engine {
             materialization,
             standard: None,
             definition: String::new(),
+            used_columns: BTreeMap::new(),
             uses_watermark: false,
             rules: self.context.rules,
         };

@@ -23,6 +23,7 @@ impl Engine {
         if_exists: bool,
         deletes_topic: bool,
     ) -> Result<StatementOutcome> {
+        self.check_not_view(name)?;
         let Some(source) = self.catalog.sources.get(name).cloned() else {
             // The source's query may already be registered even though its columns are not known
             // yet.
@@ -50,9 +51,30 @@ impl Engine {
         if deletes_topic && source.is_read_only {
             refuse!("Cannot delete topic for read-only source: {name}");
         }
+        self.remove_source(&source, deletes_topic)
+    }
+
+    /// Rejects a view in a statement on a stream or table.
+    pub(super) fn check_not_view(&self, name: &str) -> Result<()> {
+        match self.catalog.type_name(name) {
+            Some(kind) if kind.ends_with("view") => refuse!(
+                "{name} is a {kind}. Change it with CREATE OR REPLACE {0}, or remove it with DROP {0}.",
+                kind.to_uppercase()
+            ),
+            _ => Ok(()),
+        }
+    }
+
+    /// Removes a source that nothing else uses, and terminates its query.
+    pub(super) fn remove_source(
+        &mut self,
+        source: &Source,
+        deletes_topic: bool,
+    ) -> Result<StatementOutcome> {
+        let name = &source.name;
         self.check_unused(name, source.query.as_deref())?;
         if deletes_topic && !self.is_replay() {
-            self.check_topic_unshared(&source)?;
+            self.check_topic_unshared(source)?;
         }
         self.catalog.sources.remove(name);
         if deletes_topic {
@@ -66,7 +88,11 @@ impl Engine {
     fn check_topic_unshared(&self, source: &Source) -> Result<()> {
         let topic = &source.format.topic;
         let all = self.catalog.sources.values();
-        let others = all.filter(|other| other.format.topic == *topic && other.name != source.name);
+        let uses_topic = |other: &Source| {
+            let mut inferred = other.view.iter().flat_map(|view| &view.inferred);
+            other.format.topic == *topic || inferred.any(|input| input.format.topic == *topic)
+        };
+        let others = all.filter(|other| uses_topic(other) && other.name != source.name);
         let names: Vec<_> = others.map(|other| &other.name[..]).collect();
         if names.is_empty() {
             return Ok(());
@@ -77,8 +103,16 @@ impl Engine {
         )
     }
 
-    /// Fails if any query other than `own_query` reads from or writes to the source.
-    fn check_unused(&self, name: &str, own_query: Option<&str>) -> Result<()> {
+    /// Fails if a view, or any query other than `own_query`, reads from or writes to the source.
+    pub(super) fn check_unused(&self, name: &str, own_query: Option<&str>) -> Result<()> {
+        let views = self.catalog.plain_views_reading(name);
+        if !views.is_empty() {
+            refuse!(
+                "Cannot drop {name}.\nThe following views read from this source: [{}].\nYou need to \
+                 drop them before dropping {name}.",
+                views.join(", ")
+            );
+        }
         let others = || self.running.iter().filter(|(id, _)| Some(&id[..]) != own_query);
         let reads: Vec<_> =
             others().filter(|(_, query)| query.reads.iter().any(|read| read == name)).collect();

@@ -16,13 +16,13 @@ use crate::standard::{Node, Operation, Plan, Scalar};
 use crate::types::{Column, ColumnRole, SqlType, column_list};
 
 /// A sink's defaults from its query. The `WITH` clause can override the formats and the topic's size.
-struct SinkDefaults<'a> {
-    columns: Vec<Column>,
-    key: Format,
-    value: Format,
-    window: Option<KeyWindow>,
+pub(super) struct SinkDefaults<'a> {
+    pub columns: Vec<Column>,
+    pub key: Format,
+    pub value: Format,
+    pub window: Option<KeyWindow>,
     /// The query's first source.
-    first: &'a Source,
+    pub first: &'a Source,
 }
 
 impl Engine {
@@ -105,7 +105,7 @@ impl Engine {
     }
 
     /// Makes generated Protobuf schemas keep NULL, unless that changes how existing records are read.
-    fn select_null_representation(
+    pub(super) fn select_null_representation(
         &self,
         create: &CreateAs,
         format: &mut TopicFormat,
@@ -142,7 +142,12 @@ impl Engine {
         Ok(())
     }
 
-    fn sink(&self, create: &CreateAs, defaults: SinkDefaults<'_>, id: &str) -> Result<Source> {
+    pub(super) fn sink(
+        &self,
+        create: &CreateAs,
+        defaults: SinkDefaults<'_>,
+        id: &str,
+    ) -> Result<Source> {
         let SinkDefaults { columns, key, value, window, first } = defaults;
         let with_clause = WithClause::new(&create.properties, false)?;
         let key_kind = with_clause.format("KEY")?.unwrap_or(key.kind);
@@ -174,6 +179,8 @@ impl Engine {
             columns,
             format,
             timestamp: with_clause.timestamp(),
+            watermark_delay_ms: None,
+            view: None,
             is_read_only: false,
             query: Some(id.to_owned()),
             partitions: partitions.unwrap_or(first.partitions),
@@ -255,6 +262,8 @@ fn key_can_be_empty(plan: &Plan) -> bool {
             Operation::Aggregate(aggregate) => input_column(*aggregate.groups.get(index)?),
             Operation::Union => Some(inputs().any(|input| input[index])),
             Operation::SingleRow
+            | Operation::NumberCopies
+            | Operation::SpreadCopies
             | Operation::Filter(_)
             | Operation::TableFunctions(_)
             | Operation::Join(_)

@@ -1,11 +1,12 @@
 //! Builds persistent standard queries, and keeps them from reading state that another plan wrote.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use twox_hash::XxHash3_64;
 
-use super::environment::read_committed;
+use super::environment::{configure_view, read_committed};
 use super::explain::STANDARD_HEADING;
+use super::views::notices::lasting_state;
 use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
 use crate::error::{Error, Result, refuse};
@@ -15,7 +16,7 @@ use crate::expression::is_enabled;
 use crate::parser::quoted;
 use crate::parser::syntax::{Query, SourceKind};
 use crate::planner::Planner;
-use crate::standard::plan::Operation;
+use crate::standard::plan::{Operation, QueryForm, Scan};
 use crate::standard::{self, Plan};
 use crate::topology::Materialization;
 use crate::types::column_list;
@@ -47,7 +48,7 @@ impl Engine {
         plan: Plan,
     ) -> Result<StandardQuery> {
         self.check_standard_settings()?;
-        if !self.is_replay() {
+        if !self.is_replay() && plan.form == QueryForm::Ksqldb {
             self.input_topics(&plan)?;
             standard::check_windows_per_row(query)?;
         }
@@ -168,7 +169,10 @@ impl Engine {
         let to_error = |error: ottla_streams_core::Error| Error::new(error.message().to_owned());
         let mut config = read_committed(self.new_application(&id)?.1);
         config.set("application.id", &application_id[..]);
-        let environment = self.environment(&id)?;
+        let mut environment = self.environment(&id)?;
+        if sink.view.is_some() {
+            configure_view(&mut config, &mut environment);
+        }
         let result = result_sink(&plan, sink, &environment).map_err(to_error)?;
         let retention_ms =
             self.context.replay.as_ref().and_then(|replay| replay.window_retention_ms);
@@ -184,15 +188,21 @@ impl Engine {
             )?),
             SourceKind::Stream => None,
         };
+        let columns = column_list(&sink.columns);
+        let explanation = if sink.view.is_some() {
+            let state =
+                lasting_state(&plan).map(|state| format!("\n{state}\n")).unwrap_or_default();
+            format!("{STANDARD_HEADING}\n{query:#}\n\nResult: {columns}\n{physical}{state}")
+        } else {
+            format!("{STANDARD_HEADING}\n{query}\n\nResult: {columns}\n{physical}")
+        };
         let running = RunningQuery {
             application_id,
             reads: query.sources().map(str::to_owned).collect(),
             writes: sink.name.clone(),
-            explanation: format!(
-                "{STANDARD_HEADING}\n{query}\n\nResult: {}\n{physical}",
-                column_list(&sink.columns)
-            ),
+            explanation,
             materialization,
+            used_columns: used_view_columns(&plan),
             uses_watermark: physical.uses_watermark(),
             standard: Some(layout),
             definition,
@@ -215,6 +225,21 @@ impl Engine {
             has_aggregate,
         })
     }
+}
+
+/// Returns the names of the columns that a plan reads from each materialized view.
+fn used_view_columns(plan: &Plan) -> BTreeMap<String, BTreeSet<String>> {
+    let mut used = BTreeMap::<_, BTreeSet<_>>::new();
+    for node in &plan.nodes {
+        if let Operation::Scan(Scan { source, columns }) = &node.operation
+            && source.view.is_some()
+        {
+            let values = source.value().enumerate().filter(|(index, _)| columns.contains(index));
+            let names = values.map(|(_, column)| column.name.clone());
+            used.entry(source.name.clone()).or_default().extend(names);
+        }
+    }
+    used
 }
 
 fn hash(text: &str) -> String {

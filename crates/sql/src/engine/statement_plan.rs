@@ -44,6 +44,8 @@ pub struct StatementPlan {
     /// Version of the rules that the plan follows. A release ignores unknown plan fields, but
     /// rejects a plan with an unknown version.
     pub version: PlanVersion,
+    /// Whether the statement concerns a view or declares a watermark.
+    pub uses_views: bool,
     /// The rules for the expressions of the statement's query.
     pub rules: Rules,
     /// Settings that affect the statement's meaning. An absent setting was not set at planning
@@ -117,6 +119,7 @@ impl Default for StatementPlan {
     fn default() -> Self {
         Self {
             version: PlanVersion::LATEST,
+            uses_views: false,
             rules: Rules::Ksqldb,
             settings: BTreeMap::new(),
             zone: UTC.to_owned(),

@@ -8,10 +8,13 @@ use crate::datum::Datum;
 use crate::expression::TypedExpr;
 use crate::parser::syntax::{Query, SourceKind};
 use crate::plan::{PlannedQuery, Relation, Step};
-use crate::standard::plan::{Node, Operation, Plan, QueryMode, Scalar, Scan};
+use crate::rules::Rules;
+use crate::standard::plan::{
+    Node, Operation, Plan, QueryForm, QueryMode, Scalar, Scan, SkippedTimes,
+};
 use crate::types::Columns;
 
-pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery) -> Plan {
+pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery, rules: Rules) -> Plan {
     let mut nodes = Vec::new();
     let used = planned.values.iter().flat_map(|value| value.used_columns.iter().copied());
     add_relation(&mut nodes, query, &planned.rows, used.collect());
@@ -20,6 +23,11 @@ pub(super) fn one_time_plan(query: &Query, planned: &PlannedQuery) -> Plan {
     add_projection(&mut nodes, planned.values.iter().cloned(), &columns);
     Plan {
         mode: QueryMode::OneTime,
+        form: QueryForm::Relational,
+        skipped_times: match rules {
+            Rules::Standard => SkippedTimes::None,
+            _ => SkippedTimes::InvalidAndFuture,
+        },
         nodes,
         selected: columns.len(),
         order: Vec::new(),

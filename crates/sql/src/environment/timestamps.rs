@@ -92,25 +92,45 @@ impl TimestampReader {
     /// Converts a value of the timestamp column.
     #[inline]
     pub fn convert(&self, value: ValueRef<'_>) -> Extracted {
-        let time = match (value, &self.pattern) {
-            (ValueRef::Integer(_, time), _) => time,
-            (ValueRef::String(text), Some(pattern)) => {
-                time::parse(pattern.as_ref()?, text, &self.environment.zone)?
-            }
-            _ => return Err("the column has no timestamp".to_owned()),
-        };
+        let time = self.parse(value)?;
         if time < 0 { Err(format!("the timestamp {time} is negative")) } else { Ok(time) }
+    }
+
+    #[inline]
+    fn parse(&self, value: ValueRef<'_>) -> Extracted {
+        match (value, &self.pattern) {
+            (ValueRef::Integer(_, time), _) => Ok(time),
+            (ValueRef::String(text), Some(pattern)) => {
+                time::parse(pattern.as_ref()?, text, &self.environment.zone)
+            }
+            _ => Err("the column has no timestamp".to_owned()),
+        }
+    }
+
+    /// Returns the time of a source record if it has one, even a time before the epoch.
+    #[inline]
+    pub fn any_time(&self, column: Option<ValueRef<'_>>, timestamp: i64) -> Option<i64> {
+        match column {
+            Some(value) => self.parse(value).ok(),
+            None => (timestamp >= 0).then_some(timestamp),
+        }
+    }
+
+    /// Like [`record_time`](Self::record_time), but accepts any time in the future.
+    #[inline]
+    pub fn valid_time(&self, column: Option<ValueRef<'_>>, timestamp: i64) -> Extracted {
+        match column {
+            Some(value) => self.convert(value),
+            None if timestamp < 0 => Err("the record has no timestamp".to_owned()),
+            None => Ok(timestamp),
+        }
     }
 
     /// Returns the time of a source record. `column` is `None` if the record has no value or the
     /// source has no timestamp column.
     #[inline]
     pub fn record_time(&self, column: Option<ValueRef<'_>>, timestamp: i64, now: i64) -> Extracted {
-        let time = match column {
-            Some(value) => self.convert(value)?,
-            None if timestamp < 0 => return Err("the record has no timestamp".to_owned()),
-            None => timestamp,
-        };
+        let time = self.valid_time(column, timestamp)?;
         // Drop a future-dated record here, because it would advance stream time for all windows.
         let limits = self.environment.limits.as_ref();
         limits.and_then(|limits| limits.timestamp_error(time, now)).map_or(Ok(time), Err)

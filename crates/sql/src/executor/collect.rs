@@ -67,7 +67,10 @@ impl Collector {
         let needed = plan.offset.saturating_add(limit);
         Self {
             selected: (0..plan.selected).collect(),
-            key: plan.result().key.clone().unwrap_or_default(),
+            key: match &plan.result().key {
+                _ if plan.has_opaque_key() => (0..plan.selected).collect(),
+                key => key.clone().unwrap_or_default(),
+            },
             held: must_hold.then(|| HeldRows {
                 order: plan.order.clone(),
                 rows: BTreeMap::new(),
@@ -226,6 +229,8 @@ mod tests {
             key: Some(vec![0]),
         };
         Plan {
+            form: crate::standard::QueryForm::Relational,
+            skipped_times: crate::standard::plan::SkippedTimes::None,
             mode: QueryMode::OneTime,
             nodes: vec![node],
             selected: 1,

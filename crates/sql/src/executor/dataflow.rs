@@ -68,6 +68,20 @@ impl Dataflow {
         }
     }
 
+    /// Produces the constant rows of a continuous query. Only one of its tasks `has_rows`.
+    pub fn start(&mut self, has_rows: bool, host: &mut dyn Host) -> Result<()> {
+        let plan = Arc::clone(&self.plan);
+        for (id, step) in plan.steps.iter().enumerate() {
+            if matches!(step.action, Action::SingleRow) && step.stage == self.stage {
+                if has_rows {
+                    self.push(id, Batch::single_row(), i64::MIN, host)?;
+                }
+                self.set_progress(id, Progress::CONSTANT);
+            }
+        }
+        Ok(())
+    }
+
     /// Processes rows that enter the stage at `step`.
     pub fn push(
         &mut self,

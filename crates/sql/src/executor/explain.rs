@@ -99,6 +99,8 @@ pub(super) fn state_format(node: &Node) -> String {
             format!("over {partition:?} {}", time.column)
         }
         Operation::Analytic(analytic) => format!("analytic {:?}", analytic.partition),
+        Operation::NumberCopies => "numbered copies".to_owned(),
+        Operation::SpreadCopies => "copies".to_owned(),
         _ => unreachable!("the operation has no state"),
     }
 }
@@ -121,6 +123,8 @@ pub(super) fn describe(plan: &Plan, node: &Node) -> String {
         }
         Operation::TableFunctions(_) => "Apply table functions".to_owned(),
         Operation::Union => "Union".to_owned(),
+        Operation::NumberCopies => "Give each copy of a row a key".to_owned(),
+        Operation::SpreadCopies => "Limit the copies of a row per transaction".to_owned(),
         Operation::Aggregate(aggregate) => describe_aggregate(aggregate, input(0)),
         Operation::Join(join) => describe_join(join, "join", input(0), input(1)),
         Operation::Lookup(join, _) => describe_join(join, "lookup join", input(0), input(1)),
@@ -177,6 +181,8 @@ pub(super) fn describe_state(plan: &Plan, node: &Node) -> &'static str {
             "the table's rows, with the versions that the stream may still need"
         }
         Operation::Rank(_) if !reads_table => "the top rows of each partition",
+        Operation::NumberCopies => "one count per distinct row",
+        Operation::SpreadCopies => "the rows whose copies are being written",
         _ => "all input rows",
     }
 }

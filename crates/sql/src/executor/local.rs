@@ -14,7 +14,7 @@ use super::progress::Progress;
 use super::state::MemoryState;
 use super::topic_input::{TopicInput, report_row};
 use super::{MEMORY_LIMIT, number_setting};
-use crate::batch::{Batch, BatchBuilder};
+use crate::batch::Batch;
 use crate::budget::{MemoryBudget, Reservation};
 use crate::catalog::WINDOW_COLUMNS;
 use crate::dropped_rows::{DropReason, DroppedRows};
@@ -22,7 +22,7 @@ use crate::environment::QueryEnvironment;
 use crate::expression::{Settings, Supervisor, reserve_values};
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::ErrorReporter;
-use crate::standard::plan::{Plan, QueryMode};
+use crate::standard::plan::{Plan, QueryForm};
 
 const DEFAULT_MEMORY_LIMIT: usize = 512 * 1024 * 1024;
 /// Streams are paused when the rows that wait for a table take this fraction of the memory limit.
@@ -45,6 +45,7 @@ pub struct LocalQuery {
     awaited_topics: BTreeSet<String>,
     dataflow: Dataflow,
     storage: Storage,
+    has_started: bool,
 }
 
 /// The substitute for a task's store and repartition topics.
@@ -58,7 +59,7 @@ struct Storage {
     operator_memory: Vec<Reservation>,
     /// The memory of `state` and `waiting`.
     own_memory: Reservation,
-    /// The result's key column, if the result is a push query's table with exactly one.
+    /// The result's key column, if the result is a ksqlDB statement's table with exactly one.
     only_key: Option<usize>,
     has_future_watermark: bool,
     supervisor: Arc<Supervisor>,
@@ -104,7 +105,7 @@ impl LocalQuery {
             reporting: environment.reporting.clone(),
         };
         let dataflow = Dataflow::new(Arc::clone(&plan), Stage::Main);
-        Ok(Self { plan, inputs, awaited_topics, dataflow, storage })
+        Ok(Self { plan, inputs, awaited_topics, dataflow, storage, has_started: false })
     }
 
     /// Sets the supervisor, which can make the query fail after its current batch.
@@ -183,6 +184,9 @@ impl LocalQuery {
             input.tick(&|partition| backlog(topic, partition), now, dataflow);
         }
         let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
+        if !std::mem::replace(&mut self.has_started, true) {
+            dataflow.start(true, &mut host)?;
+        }
         let mut has_more = dataflow.flush(&mut host)?;
         for (number, shuffle) in self.plan.shuffles.iter().enumerate() {
             let progress = dataflow.progress(shuffle.sender);
@@ -220,9 +224,7 @@ impl LocalQuery {
         let mut host = LocalHost { storage: &mut self.storage, records: &[], output };
         for (id, step) in self.plan.steps.iter().enumerate() {
             if matches!(step.action, Action::SingleRow) {
-                let mut row = BatchBuilder::new(&step.columns);
-                row.end_row(1, 0);
-                self.dataflow.push(id, row.finish(), i64::MIN, &mut host)?;
+                self.dataflow.push(id, Batch::single_row(), i64::MIN, &mut host)?;
             }
             if step.inputs.is_empty() {
                 self.dataflow.set_progress(id, Progress::END);
@@ -252,7 +254,7 @@ fn only_key(plan: &Plan) -> Option<usize> {
     let result = plan.result();
     let key = result.key.as_ref()?;
     let bounds = plan.window.map_or(0, |_| WINDOW_COLUMNS.len());
-    let has_upserts = plan.mode == QueryMode::Push && result.kind == SourceKind::Table;
+    let has_upserts = plan.form == QueryForm::Ksqldb && result.kind == SourceKind::Table;
     (has_upserts && key.len() == 1 + bounds).then(|| key[0])
 }
 

@@ -19,7 +19,9 @@ use crate::error::{Error, Result};
 use crate::expression::{Settings, TypedExpr};
 use crate::parser::syntax::SourceKind;
 use crate::plan::{PlannedQuery, Relation, Step};
-use crate::standard::plan::{Node, Operation, Plan, QueryMode, Scalar, Scan};
+use crate::standard::plan::{
+    Node, Operation, Plan, QueryForm, QueryMode, Scalar, Scan, SkippedTimes,
+};
 use crate::types::Columns;
 use crate::types::SqlType;
 
@@ -60,6 +62,8 @@ impl<'a> LoweredQuery<'a> {
         used.extend(used_columns(&result));
         let mut plan = Plan {
             mode: QueryMode::Persistent,
+            form: QueryForm::Ksqldb,
+            skipped_times: SkippedTimes::InvalidAndFuture,
             nodes: Vec::new(),
             selected: result.len(),
             order: Vec::new(),

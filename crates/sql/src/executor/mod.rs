@@ -43,6 +43,7 @@ pub(crate) use local::{check_supervisor, query_budget};
 pub(crate) use lowering::LoweredQuery;
 pub(crate) use physical::PhysicalPlan;
 pub use scan_range::ScanRange;
+pub use shuffle::barrier;
 pub use status::{HoldReason, Holder, QueryMonitor, TaskStatus};
 pub(crate) use topology::{ResultSink, ResultWriter};
 pub(crate) use window_expiry::with_expiry;

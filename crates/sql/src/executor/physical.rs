@@ -10,7 +10,8 @@ use super::operator::OperatorFactory;
 use super::placement::place;
 use crate::error::Result;
 use crate::expression::Settings;
-use crate::standard::plan::{Plan, Scan};
+use crate::parser::syntax::SourceKind;
+use crate::standard::plan::{Plan, QueryForm, Scan, SkippedTimes};
 use crate::types::Columns;
 
 /// An index into [`PhysicalPlan::steps`].
@@ -28,6 +29,10 @@ pub(crate) struct PhysicalPlan {
     pub(super) partitions: i32,
     /// The value of [`WATERMARK_IDLE`](super::WATERMARK_IDLE).
     pub(super) idle_ms: i64,
+    /// Replaces `idle_ms` for a stream with a `WATERMARK` clause, which is never idle by default.
+    pub(super) declared_idle_ms: i64,
+    pub(super) form: QueryForm,
+    pub(super) skipped_times: SkippedTimes,
     /// The value of [`WATERMARK_DELAY`](super::WATERMARK_DELAY), unless a `GRACE PERIOD` replaces it.
     pub(super) delay_ms: i64,
     /// Whether an oversized row fails the query. A ksqlDB statement has no such limit.
@@ -73,6 +78,8 @@ impl Step {
 #[derive(Clone)]
 pub(super) enum Action {
     Scan(Scan),
+    /// One row without columns. A continuous query gets it at every start, in the task for the
+    /// empty key.
     SingleRow,
     Run(OperatorFactory),
     /// Passes on the rows of all inputs.
@@ -135,7 +142,23 @@ impl PhysicalPlan {
 
     /// Returns true if the watermark can advance without a partition that is idle.
     pub fn skips_idle_partitions(&self) -> bool {
-        self.uses_watermark() && self.idle_ms >= 0
+        let may_be_idle = |step: &Step| match &step.action {
+            Action::Scan(scan) if scan.source.kind == SourceKind::Stream => {
+                scan.source.watermark_delay_ms.map_or(self.idle_ms, |_| self.declared_idle_ms) >= 0
+            }
+            _ => false,
+        };
+        self.uses_watermark() && self.steps.iter().any(may_be_idle)
+    }
+
+    /// Returns the highest number of shuffles that a row passes.
+    pub(super) fn shuffle_depth(&self) -> usize {
+        let mut depths: Vec<usize> = Vec::new();
+        for step in &self.steps {
+            let inputs = step.inputs.iter().map(|input| depths[*input]).max().unwrap_or(0);
+            depths.push(inputs + usize::from(matches!(step.action, Action::Receive)));
+        }
+        depths.pop().unwrap_or(0)
     }
 
     pub fn result_partitioner(&self) -> ResultPartitioner {

@@ -9,8 +9,8 @@ use super::distribution::{ResultPartitioner, TrackedKey};
 use super::explain::column_names;
 use super::operator::OperatorFactory;
 use super::operators::{
-    aggregate, analytic, first_row, hash_join, interval_join, join, latest, lookup, over, rank,
-    stateless, upserts, window_rank, windows,
+    aggregate, analytic, copies, first_row, hash_join, interval_join, join, latest, lookup, once,
+    over, rank, stateless, upserts, window_rank, windows,
 };
 use super::physical::{Action, Content, PhysicalPlan, Stage, StepId};
 use super::{WATERMARK_DELAY, WATERMARK_IDLE, number_setting};
@@ -20,8 +20,8 @@ use crate::parser::syntax::{JoinType, SourceKind};
 use crate::plan::TABLE_FIRST;
 use crate::planner::TableFunctionCall;
 use crate::standard::plan::{
-    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryMode, Rank, Scalar, Scan,
-    TimeBounds, Windows,
+    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Plan, QueryForm, QueryMode, Rank, Scalar,
+    Scan, TimeBounds, Windows,
 };
 use crate::types::Columns;
 
@@ -64,7 +64,10 @@ pub(super) fn place(plan: &Plan, partitions: i32, settings: &Settings) -> Result
         topics: Vec::new(),
         partitions,
         idle_ms: number_setting(settings, WATERMARK_IDLE, DEFAULT_IDLE_MS)?,
+        declared_idle_ms: number_setting(settings, WATERMARK_IDLE, -1)?,
         delay_ms: delay_ms(plan, settings)?,
+        form: plan.form,
+        skipped_times: plan.skipped_times,
         limits_rows: true,
         result_partitioner: ResultPartitioner {
             partitions,
@@ -126,7 +129,8 @@ impl<'a> Placement<'a> {
         let node = &self.plan.nodes[id];
         match &node.operation {
             Operation::Scan(scan) => self.scan(node, scan),
-            Operation::SingleRow => self.add_node(node, Action::SingleRow, &[]),
+            Operation::SingleRow => self.single_row(node),
+            Operation::NumberCopies | Operation::SpreadCopies => self.copies(node),
             Operation::Filter(condition) => {
                 let (_, input) = self.input(node, 0);
                 let action = Action::Run(stateless::filter(condition));
@@ -157,6 +161,29 @@ impl<'a> Placement<'a> {
                 analytic::analytic(spec, input, node)
             }),
         }
+    }
+
+    fn single_row(&mut self, node: &Node) -> Placed {
+        let row = self.add_node(node, Action::SingleRow, &[]);
+        if self.plan.mode == QueryMode::OneTime {
+            return row;
+        }
+        let description = "Keep the row of the first start".to_owned();
+        let step = self.add(Action::Run(once::once()), &[row.step], &node.columns, description);
+        self.add_state(step, "once".to_owned(), "one entry");
+        Placed { step, partitioning: TrackedKey::new([]), ..row }
+    }
+
+    fn copies(&mut self, node: &Node) -> Placed {
+        let (input_node, mut input) = self.input(node, 0);
+        let all: Vec<_> = (0..input_node.columns.len()).collect();
+        if node.kind == SourceKind::Table {
+            input = self.group_by(input, &all);
+        }
+        let placed = self.add_stateful(node, copies::copies(node), &[input.step]);
+        // Equal keys are in the same task, and no query looks up such a key.
+        let key = TrackedKey::new([all.len()]);
+        Placed { partitioning: key.clone(), unique_key: key, ..placed }
     }
 
     fn table_functions(&mut self, node: &Node, calls: &[TableFunctionCall]) -> Placed {
@@ -245,7 +272,11 @@ impl<'a> Placement<'a> {
         let input = self.group_by(input, &groups);
         let mut inputs = vec![input.step];
         if groups.is_empty() && spec.window.is_none() && self.plan.mode != QueryMode::OneTime {
-            inputs.push(self.first_records(input.step));
+            inputs.push(if self.plan.form == QueryForm::Relational {
+                self.add(Action::SingleRow, &[], &Columns::new(), "Signal the start".to_owned())
+            } else {
+                self.first_records(input.step)
+            });
         }
         let placed = self.add_stateful(node, operator, &inputs);
         let bounds = groups.len() + spec.calls.len()..node.columns.len();

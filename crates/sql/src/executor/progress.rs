@@ -6,13 +6,15 @@
 //! overtake another input waits until that input is complete as of the time when its own rows were
 //! known.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 
 use ottla_streams_core::task::batch::Confirmation;
 
 /// Limits the watermarks that wait for an idle partition that is unavailable.
 const UNCONFIRMED_MAX: usize = 32;
+/// Limits the future times that a partition remembers.
+const FUTURE_TIMES_MAX: usize = 1024;
 /// How long a fetch may take to reveal a record that the broker already has.
 const FETCH_DELAY_MS: i64 = 50;
 /// How long producers may retry after a leader has failed. This is librdkafka's default for
@@ -46,6 +48,10 @@ impl Progress {
     };
     /// The progress of an input that will have no more rows.
     pub const END: Self = Self { watermark: i64::MAX, complete_at: i64::MAX, ..Self::START };
+
+    /// The progress of a continuous query's constants. It is not the end, which frees operators.
+    pub const CONSTANT: Self =
+        Self { watermark: i64::MAX - 1, complete_at: i64::MAX - 1, is_idle: true, ..Self::START };
 
     pub fn is_end(&self) -> bool {
         self.complete_at == i64::MAX
@@ -102,10 +108,37 @@ impl Frontier {
     }
 }
 
+/// The event times of a partition that are after the wall clock. In a view, such a time advances the
+/// watermark only when it has come. They are not stored, so after a restart the next row does that.
+#[derive(Clone, Debug, Default)]
+pub(super) struct FutureTimes(BTreeSet<i64>);
+
+impl FutureTimes {
+    /// Remembers the future times, and returns the highest time that has come.
+    pub fn pass(&mut self, times: &[i64], now: i64) -> i64 {
+        let mut highest = -1;
+        for &time in times {
+            if time <= now {
+                highest = highest.max(time);
+            } else if self.0.insert(time) && self.0.len() > FUTURE_TIMES_MAX {
+                // The earliest times keep the watermark moving, and the latest gives its final value.
+                let latest = self.0.pop_last();
+                self.0.pop_last();
+                self.0.extend(latest);
+            }
+        }
+        while self.0.first().is_some_and(|time| *time <= now) {
+            highest = self.0.pop_first().map_or(highest, |time| highest.max(time));
+        }
+        highest
+    }
+}
+
 /// Derives the progress of a source partition from its records and its backlog.
 #[derive(Clone, Debug)]
 pub(super) struct PartitionClock {
     pub progress: Progress,
+    pub future: FutureTimes,
     /// The partition's end offset at `progress.known_at`.
     known_end: Option<i64>,
     /// The offset after the last record that was read.
@@ -124,6 +157,7 @@ impl PartitionClock {
     pub fn new(time: i64) -> Self {
         Self {
             progress: Progress { watermark: time, ..Progress::START },
+            future: FutureTimes::default(),
             known_end: None,
             position: 0,
             checked_at: None,

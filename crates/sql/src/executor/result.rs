@@ -43,26 +43,29 @@ pub(crate) fn result_sink(
     let result = plan.result();
     let full_key = result.key.clone().unwrap_or_default();
     let (key, bounds) = full_key.split_at(sink.key().count());
-    let values: Vec<_> = (0..plan.selected).filter(|index| !key.contains(index)).collect();
+    let is_view = sink.view.is_some();
+    let values: Vec<_> =
+        (0..plan.selected).filter(|index| is_view || !key.contains(index)).collect();
     let encoder =
         SinkEncoder::new(sink, full_key.clone(), values.clone(), environment)?.with_read_back(sink);
     let topic = sink.format.topic.clone();
     if sink.kind == SourceKind::Stream {
         let routing = if sink.has_key() { Routing::Producer } else { Routing::Undecided };
-        return Ok(StreamWriter { encoder, routing }.into_sink(sink));
+        return Ok(StreamWriter { encoder, routing, is_view }.into_sink(sink));
     }
     let key_columns = key.iter().map(|index| result.columns[*index].clone()).collect();
     let store = Some(store_builder(plan.window, key_columns)?);
     let window = plan.window.map(|window| {
         (window.kind, bounds.try_into().expect("a windowed key ends with both bounds"))
     });
-    let writer = TableWriter { encoder, store: ResultStore { key: key.to_vec(), values, window } };
+    let result_store = ResultStore { key: key.to_vec(), values, window };
+    let writer = TableWriter { encoder, store: result_store, is_view };
     Ok(ResultSink { topic, store, writer: Arc::new(move || Box::new(writer.clone())) })
 }
 
 /// Returns the output that writes a ksqlDB query's rows to a stream.
 pub(super) fn stream_sink(sink: &Source, encoder: SinkEncoder) -> ResultSink {
-    StreamWriter { encoder, routing: Routing::Producer }.into_sink(sink)
+    StreamWriter { encoder, routing: Routing::Producer, is_view: false }.into_sink(sink)
 }
 
 fn store_builder(window: Option<WindowClause>, key_columns: Columns) -> Result<StoreBuilder> {
@@ -106,6 +109,8 @@ fn retention_ms(window: WindowClause, size_ms: i64) -> Result<i64> {
 struct StreamWriter {
     encoder: SinkEncoder,
     routing: Routing,
+    /// A view's records have the time of writing.
+    is_view: bool,
 }
 
 /// Decides the partitions of a stream's records.
@@ -145,6 +150,9 @@ impl ResultWriter for StreamWriter {
         let partition = (self.routing == Routing::Task).then(|| context.partition());
         self.encoder.encode(batch, records, &mut |row, mut record| {
             record.partition = partition;
+            if self.is_view {
+                record.timestamp = context.now();
+            }
             let source = batch.origin(row).and_then(|origin| records.get(origin as usize));
             context.send(output, record, source).map(drop)
         })
@@ -155,6 +163,8 @@ impl ResultWriter for StreamWriter {
 struct TableWriter {
     encoder: SinkEncoder,
     store: ResultStore,
+    /// A view's records have the time of writing.
+    is_view: bool,
 }
 
 impl ResultWriter for TableWriter {
@@ -165,11 +175,14 @@ impl ResultWriter for TableWriter {
         output: usize,
         context: &mut BatchContext<'_>,
     ) -> Result<()> {
-        let Self { encoder, store } = self;
+        let Self { encoder, store, is_view } = self;
         let values = batch.select(&store.values);
         let mut key_buffer = RowBuffer::new();
         let mut value_buffer = RowBuffer::new();
-        encoder.encode(batch, records, &mut |row, record| {
+        encoder.encode(batch, records, &mut |row, mut record| {
+            if *is_view {
+                record.timestamp = context.now();
+            }
             let key = key_buffer.fill(store.key.len(), |out| batch.write_key(row, &store.key, out));
             let value = record
                 .value

@@ -38,6 +38,8 @@ const FREE_BYTES_MIN: usize = 1024;
 #[derive(Clone)]
 pub(crate) struct SinkEncoder {
     is_table: bool,
+    /// Whether the sink is a view whose key format can hold NULL.
+    has_nullable_key: bool,
     key: ColumnWriter,
     value: ColumnWriter,
     /// The serde for windowed keys, and the columns with the window's start and end.
@@ -99,6 +101,7 @@ impl SinkEncoder {
         });
         Ok(Self {
             is_table,
+            has_nullable_key: sink.view.is_some() && !format.is_key_unwrapped,
             key: ColumnWriter::new(&format.topic, key_codec, key),
             value: ColumnWriter::new(&format.topic, environment.sink_value_codec(sink)?, values),
             window,
@@ -223,6 +226,7 @@ impl SinkEncoder {
             Some(source) if self.inherited_nulls == InheritedNulls::KeyAndValue => {
                 source.key.is_some()
             }
+            _ if self.is_table && self.has_nullable_key => true,
             _ => !self.key.is_only_null(batch, row),
         }
     }

@@ -21,7 +21,7 @@ use crate::parser::syntax::SourceKind;
 use crate::processing_errors::location_of;
 use crate::processing_errors::{ProcessingError, RecordLocation};
 use crate::row::RowValue;
-use crate::standard::plan::Scan;
+use crate::standard::plan::{Scan, SkippedTimes};
 use crate::types::SqlType;
 
 /// Converts the records of a stream or table to the rows of a [`Scan`].
@@ -44,6 +44,7 @@ pub(crate) struct SourceReader {
     values: SerdeRef,
     value_codec: CodecRef,
     timestamps: TimestampReader,
+    skipped_times: SkippedTimes,
     /// The highest time read so far, or -1.
     highest_time: i64,
     environment: QueryEnvironment,
@@ -76,9 +77,18 @@ impl SourceReader {
             values: CodecSerde::for_used_columns(Arc::clone(&value_codec), used_values),
             value_codec,
             timestamps,
+            skipped_times: SkippedTimes::InvalidAndFuture,
             highest_time: -1,
             environment: environment.clone(),
         })
+    }
+
+    /// Keeps more rows than a ksqlDB statement does, unless a setting says what to do with them.
+    pub fn with_skipped_times(self, skipped_times: SkippedTimes) -> Self {
+        let has_setting = self.environment.fails_on_invalid_time
+            || self.timestamps.index.is_none()
+                && self.environment.default_time != DefaultTime::Checked;
+        if has_setting { self } else { Self { skipped_times, ..self } }
     }
 
     /// Decodes records. `now` is the wall-clock time. The rows' origins are indexes into `records`.
@@ -144,13 +154,19 @@ impl SourceReader {
             };
             value.unwrap_or(ValueRef::Null)
         });
-        let Some(timestamp) = self.time(record, time_column, now)? else { return Ok(None) };
+        let row_time = if self.skipped_times == SkippedTimes::None {
+            self.timestamps.any_time(time_column, record.timestamp)
+        } else {
+            let Some(time) = self.time(record, time_column, now)? else { return Ok(None) };
+            Some(time)
+        };
+        let timestamp = row_time.filter(|time| *time >= 0).unwrap_or(record.timestamp.max(0));
         if record.value.is_none() && !self.reads_null_values {
             return Ok(None);
         }
         if self.scan.source.kind == SourceKind::Table
             && borrowed_key.is_none()
-            && matches!(key, [] | [Datum::Null])
+            && (key.is_empty() || self.scan.source.view.is_none() && matches!(key, [Datum::Null]))
         {
             self.environment.report_null_table_key(Some(locate(record)));
             return Ok(None);
@@ -163,6 +179,7 @@ impl SourceReader {
                     ExtraColumn::Key(index) => {
                         vector.push_value(key_column(*index).unwrap_or(ValueRef::Null))
                     }
+                    ExtraColumn::Time => vector.push(row_time.map_or(Datum::Null, Datum::Bigint)),
                     _ => vector.push(column.read(&parts)),
                 }
             }
@@ -236,7 +253,12 @@ impl SourceReader {
     ) -> Result<Option<i64>> {
         let default_time = &self.environment.default_time;
         if self.timestamps.index.is_some() || matches!(default_time, DefaultTime::Checked) {
-            return match self.timestamps.record_time(column, record.timestamp, now) {
+            let time = if self.skipped_times == SkippedTimes::Invalid {
+                self.timestamps.valid_time(column, record.timestamp)
+            } else {
+                self.timestamps.record_time(column, record.timestamp, now)
+            };
+            return match time {
                 Ok(time) => Ok(Some(time)),
                 Err(error) => self.timestamps.drop_row(&error, Some(locate(record))).map(|()| None),
             };

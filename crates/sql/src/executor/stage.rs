@@ -1,5 +1,7 @@
 //! Runs a stage of a persistent query in a Kafka Streams task, and decides when it flushes.
 
+mod pacer;
+
 use bytes::Bytes;
 use ottla_streams_core::Result;
 use ottla_streams_core::task::InputRecord;
@@ -14,6 +16,7 @@ use super::topology::ResultWriter;
 use crate::batch::Batch;
 use crate::dropped_rows::{DropReason, DroppedRows};
 use crate::processing_errors::ErrorReporter;
+pub(super) use pacer::CommitPacer;
 
 /// How long the input must be silent before a task commits early. A table's changes leave a task
 /// with its commit, so without this, each shuffle would delay them by a commit interval.
@@ -49,7 +52,9 @@ pub(super) struct StageProcessor {
     next_release_at: i64,
     /// Set in the main stage of a query that has a watermark.
     status: Option<StatusTracker>,
-    /// Whether such a stage has results left to emit. It takes no input until then, or its state
+    /// Set for a view, whose commits do not wait for silence.
+    pacer: Option<CommitPacer>,
+    /// Whether such a stage, or a view's stage, has results left to emit. It takes no input until then, or its state
     /// would grow with a backlog, and its watermark would not reach the later operators.
     is_emitting: bool,
     /// Whether the source partition's confirmation must be kept up to date.
@@ -62,6 +67,7 @@ impl StageProcessor {
         dataflow: Dataflow,
         output: StageOutput,
         status: Option<StatusTracker>,
+        pacer: Option<CommitPacer>,
     ) -> Self {
         Self {
             input,
@@ -70,6 +76,7 @@ impl StageProcessor {
             early_commit_at: Some(i64::MIN),
             next_release_at: i64::MIN,
             status,
+            pacer,
             is_emitting: false,
             awaits_completeness: true,
         }
@@ -119,7 +126,12 @@ impl BatchProcessor for StageProcessor {
                 topic.add_partition(context.partition(), context.partition_time(0));
                 topic.trusts_confirmations = true;
             }
-            StageInput::Shuffles(inbox) => inbox.request_heartbeats(context),
+            StageInput::Shuffles(inbox) => {
+                inbox.request_heartbeats(context);
+                let has_rows = inbox.owns_empty_key(context.partition());
+                self.dataflow.start(has_rows, &mut self.output.host(&[], context))?;
+                self.output.outbox.drain(context)?;
+            }
         }
         self.refresh_status(context)
     }
@@ -141,6 +153,9 @@ impl BatchProcessor for StageProcessor {
                 topic.read(records, backlog, now, &mut self.dataflow, &mut host)?;
                 context.set_partition_time(input, topic.time());
                 self.postpone_commit(false, now);
+                if let Some(pacer) = &mut self.pacer {
+                    pacer.on_records(backlog, now);
+                }
                 records.len()
             }
             StageInput::Shuffles(inbox) => {
@@ -148,6 +163,9 @@ impl BatchProcessor for StageProcessor {
                 let received = inbox.receive(records, now, &mut self.dataflow, &mut host)?;
                 if received.has_rows {
                     self.postpone_commit(received.has_backlog, now);
+                }
+                if let Some(pacer) = self.pacer.as_mut().filter(|_| received.has_barrier) {
+                    pacer.on_barrier();
                 }
                 received.records
             }
@@ -182,19 +200,26 @@ impl BatchProcessor for StageProcessor {
             && self.dataflow.has_deferred();
         // Without a cache, the user expects changes not to be held back.
         let is_urgent = has_release || context.cache_bytes() == 0;
-        let is_due = self.early_commit_at.is_some_and(|time| time <= now || is_urgent);
+        let is_due = match &self.pacer {
+            Some(pacer) => pacer.is_due(context),
+            None => self.early_commit_at.is_some_and(|time| time <= now || is_urgent),
+        };
         if is_due && !has_more && self.gains_from_commit(context) {
             context.request_commit();
         }
         self.refresh_status(context)?;
         // One more turn offers the blocked input again without a wait.
         let was_emitting = self.is_emitting;
-        self.is_emitting = has_more && self.status.is_some();
+        self.is_emitting = has_more && (self.status.is_some() || self.pacer.is_some());
         Ok(has_more || was_emitting)
     }
 
     fn flush(&mut self, context: &mut BatchContext<'_>) -> Result<()> {
         self.dataflow.save(&mut self.output.host(&[], context))?;
+        if let Some(pacer) = &mut self.pacer {
+            pacer.on_commit(context.now());
+            self.output.outbox.send_watermark(&self.dataflow, context)?;
+        }
         self.output.outbox.commit(context)?;
         if let StageInput::Shuffles(inbox) = &mut self.input {
             inbox.save(context)?;
@@ -214,7 +239,8 @@ impl BatchProcessor for StageProcessor {
     fn has_deferred(&self) -> bool {
         let is_whole_query =
             matches!(self.input, StageInput::Topic(_)) && self.output.result.is_some();
-        !is_whole_query && (self.output.has_uncommitted || self.dataflow.has_deferred())
+        self.pacer.as_ref().is_some_and(CommitPacer::has_uncommitted_input)
+            || !is_whole_query && (self.output.has_uncommitted || self.dataflow.has_deferred())
     }
 
     fn needs_completeness(&self) -> bool {

@@ -27,6 +27,8 @@ pub struct QueryMonitor {
     pub task_count: i32,
     /// Whether the query has a watermark. Otherwise its tasks have no status.
     pub uses_watermark: bool,
+    /// The highest number of repartition topics that a row passes, counting each time.
+    pub shuffle_depth: usize,
     tasks: Arc<Mutex<BTreeMap<i32, Weak<TaskStatus>>>>,
 }
 
@@ -94,7 +96,7 @@ pub(super) struct StatusTracker {
 
 impl QueryMonitor {
     pub(super) fn new(task_count: i32, uses_watermark: bool) -> Self {
-        Self { task_count, uses_watermark, tasks: Arc::default() }
+        Self { task_count, uses_watermark, ..Self::default() }
     }
 
     /// Returns the status of the task for this partition, if the task is running in this process.

@@ -15,13 +15,14 @@ use crate::environment::QueryEnvironment;
 use crate::expression::reserve_values;
 use crate::parser::syntax::SourceKind;
 use crate::processing_errors::{ErrorReporter, ProcessingError, RecordLocation};
+use crate::standard::plan::QueryForm;
 
 /// The scans of a topic, for the partitions that one dataflow reads.
 #[derive(Clone)]
 pub(super) struct TopicInput {
     scans: Vec<ScanInput>,
-    idle_ms: i64,
-    delay_ms: i64,
+    /// Whether a time advances the watermark only when the wall clock has reached it.
+    awaits_future_times: bool,
     /// Each partition's last confirmation. Without a confirmation, the backlog alone decides.
     pub confirmations: BTreeMap<i32, Confirmation>,
     /// Whether a confirmation covers only processed records, so that the backlog does not matter.
@@ -33,6 +34,8 @@ struct ScanInput {
     step: StepId,
     kind: SourceKind,
     reader: SourceReader,
+    idle_ms: i64,
+    delay_ms: i64,
     clocks: BTreeMap<i32, PartitionClock>,
     frontier: Frontier,
 }
@@ -41,18 +44,21 @@ impl TopicInput {
     pub fn new(plan: &PhysicalPlan, topic: &str, environment: &QueryEnvironment) -> Result<Self> {
         let mut scans = Vec::new();
         for (step, scan) in plan.scans(topic) {
+            let declared_delay_ms = scan.source.watermark_delay_ms;
+            let reader = SourceReader::new(scan, environment)?;
             scans.push(ScanInput {
                 step,
                 kind: scan.source.kind,
-                reader: SourceReader::new(scan, environment)?,
+                reader: reader.with_skipped_times(plan.skipped_times),
+                idle_ms: declared_delay_ms.map_or(plan.idle_ms, |_| plan.declared_idle_ms),
+                delay_ms: declared_delay_ms.unwrap_or(plan.delay_ms),
                 clocks: BTreeMap::new(),
                 frontier: Frontier::default(),
             });
         }
         Ok(Self {
             scans,
-            idle_ms: plan.idle_ms,
-            delay_ms: plan.delay_ms,
+            awaits_future_times: plan.form == QueryForm::Final,
             confirmations: BTreeMap::new(),
             trusts_confirmations: false,
         })
@@ -111,7 +117,9 @@ impl TopicInput {
             }
             let clock =
                 scan.clocks.entry(last.partition).or_insert_with(|| PartitionClock::new(-1));
-            clock.on_records(&batch.times, first.offset..last.offset + 1, backlog, now);
+            let passed = self.awaits_future_times.then(|| [clock.future.pass(&batch.times, now)]);
+            let times = passed.as_ref().map_or(&batch.times[..], |passed| passed);
+            clock.on_records(times, first.offset..last.offset + 1, backlog, now);
             dataflow.push(scan.step, batch, clock.progress.known_at, host)?;
         }
         Ok(())
@@ -128,8 +136,10 @@ impl TopicInput {
             let mut parts = Vec::with_capacity(scan.clocks.len());
             for (partition, clock) in &mut scan.clocks {
                 let confirmation = self.confirmations.get(partition).copied();
-                clock.on_tick(backlog(*partition), confirmation, self.idle_ms, now);
-                let watermark = clock.progress.watermark.saturating_sub(self.delay_ms);
+                clock.on_tick(backlog(*partition), confirmation, scan.idle_ms, now);
+                clock.progress.watermark =
+                    clock.progress.watermark.max(clock.future.pass(&[], now));
+                let watermark = clock.progress.watermark.saturating_sub(scan.delay_ms);
                 let complete_at = match confirmation {
                     Some(confirmation) if self.trusts_confirmations => confirmation.complete_at,
                     Some(confirmation) => confirmation.complete_at.min(clock.progress.complete_at),

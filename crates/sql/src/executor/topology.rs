@@ -11,11 +11,12 @@ use ottla_streams_core::{Result, StreamsConfig, Topology};
 use super::dataflow::Dataflow;
 use super::physical::{PhysicalPlan, Stage};
 use super::shuffle::{Demand, Inbox, Outbox};
-use super::stage::{StageInput, StageOutput, StageProcessor};
+use super::stage::{CommitPacer, StageInput, StageOutput, StageProcessor};
 use super::status::{QueryMonitor, StatusTracker};
 use super::topic_input::TopicInput;
 use crate::batch::Batch;
 use crate::environment::QueryEnvironment;
+use crate::standard::plan::QueryForm;
 
 /// The store that all of a query's operators share.
 const STATE_STORE: &str = "State";
@@ -67,7 +68,8 @@ impl PhysicalPlan {
     ) -> Result<(Topology, QueryMonitor)> {
         let has_state = self.steps.iter().any(|step| step.state.is_some());
         let task_count = if has_state { self.partitions } else { 0 };
-        let monitor = QueryMonitor::new(task_count, self.uses_watermark());
+        let mut monitor = QueryMonitor::new(task_count, self.uses_watermark());
+        monitor.shuffle_depth = self.shuffle_depth();
         let plan = Arc::new(self.clone());
         let demand = Arc::new(Demand::default());
         let mut topology = Topology::new();
@@ -157,7 +159,8 @@ fn batch_stage(
         };
         let dataflow = Dataflow::new(Arc::clone(&plan), stage);
         let status = monitor.clone().map(StatusTracker::new);
-        Box::new(StageProcessor::new(new_input(), dataflow, output, status))
+        let pacer = (plan.form != QueryForm::Ksqldb).then(|| CommitPacer::new(Arc::clone(&demand)));
+        Box::new(StageProcessor::new(new_input(), dataflow, output, status, pacer))
     };
     BatchStage {
         name: match stage {

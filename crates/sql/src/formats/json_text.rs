@@ -19,7 +19,7 @@ use ottla_registry::model::{JsonShape, JsonTarget, select_branches};
 
 use self::flat::FlatReader;
 pub(crate) use self::inferred::InferredJsonCodec;
-pub use self::inferred::reported_unknown_field;
+pub use self::inferred::{reported_unknown_field, reports_unfit_value};
 use self::writer::{member_prefixes, write_members, write_value};
 use super::codec::Codec;
 use super::exact;

@@ -82,6 +82,9 @@ fn key_name(index: usize) -> String {
 impl Planner<'_> {
     fn resolve_source(&self, from: &FromSource) -> Result<AliasedSource> {
         let source = self.find_source(&from.name)?;
+        if source.view.is_some() {
+            refuse!("{} is a materialized view, which only a standard query can read.", from.name);
+        }
         let columns = source.row_columns();
         Ok(AliasedSource { alias: from.alias.clone(), source: source.clone(), columns })
     }

@@ -27,6 +27,9 @@ pub fn uses_standard_construct(query: &Query, planner: &Planner<'_>, mode: Query
     let is_join = !query.joins.is_empty();
     let is_grouped = query.group_by.is_some();
     let Some(sources) = sources else { return false };
+    if sources.iter().any(|source| source.view.is_some()) {
+        return true;
+    }
     let is_table = sources[0].kind == SourceKind::Table;
     if is_table && sources.iter().any(|source| source.kind == SourceKind::Stream) {
         return false;

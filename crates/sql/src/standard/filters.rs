@@ -8,9 +8,10 @@ use super::unsupported;
 use crate::error::Result;
 use crate::parser::syntax::{Comparison, Expr, JoinType, WindowKind};
 
-/// Fails if a continuous query numbers rows without a limit.
+/// Fails if a continuous query sorts and numbers rows without a limit.
 pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<()> {
     let is_continuous = graph.is_continuous();
+    let is_relational = graph.is_relational();
     for &id in relations.iter().rev() {
         take_from_references(graph, id, &graph.readers(relations, id));
         let (earlier, rest) = graph.relations.split_at_mut(id);
@@ -44,7 +45,7 @@ pub(super) fn push_down(graph: &mut Graph<'_>, relations: &[RelationId]) -> Resu
                     filters.retain(|term| {
                         range(term, *number).is_none_or(|(low, high)| low > 1 || high < limit)
                     });
-                } else if is_continuous {
+                } else if is_continuous && !(is_relational && rank.order.is_empty()) {
                     let hint =
                         "Select it as rn in a subquery, and add WHERE rn <= N to the outer query.";
                     return unsupported(

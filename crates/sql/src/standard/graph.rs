@@ -10,7 +10,8 @@ use std::sync::Arc;
 
 use super::expressions::{columns_of, replace_columns, volatile_function};
 use super::plan::{
-    Aggregate, Analytic, JoinOutput, Over, QueryMode, Rank, Scalar, TimeBounds, TimeColumn, Windows,
+    Aggregate, Analytic, JoinOutput, Over, QueryForm, QueryMode, Rank, Scalar, TimeBounds,
+    TimeColumn, Windows,
 };
 use super::{error_at, unsupported};
 use crate::catalog::Source;
@@ -18,7 +19,7 @@ use crate::datum::Datum;
 use crate::error::{Error, Result, refuse};
 use crate::expression::memory::MemoryLimit;
 use crate::functions::FunctionBody;
-use crate::parser::syntax::{Expr, JoinType, Location, SourceKind, Within};
+use crate::parser::syntax::{Expr, JoinType, Location, SourceKind, WindowKind, Within};
 use crate::planner::Planner;
 use crate::types::Columns;
 use crate::types::SqlType;
@@ -34,8 +35,8 @@ const TYPE_DEPTH_MAX: usize = 100;
 /// Maximum precision of a computed decimal. Each subquery can double it.
 const PRECISION_MAX: u32 = 10_000;
 
-/// Maximum number of operators, operands and columns that are compiled for a one-time query,
-/// counting each time that planning checks an expression.
+/// Maximum number of operators, operands and columns that are compiled for a query that is not a
+/// persistent ksqlDB statement, counting each time that planning checks an expression.
 const COMPILED_TERMS_MAX: usize = 5_000_000;
 
 /// An index into [`Graph::columns`].
@@ -46,6 +47,7 @@ pub(super) type RelationId = usize;
 pub(super) struct Graph<'p> {
     pub planner: &'p Planner<'p>,
     pub mode: QueryMode,
+    pub form: QueryForm,
     pub columns: Vec<Column>,
     /// Inputs precede their readers. Only [`Step::Reference`] shares its input with other readers.
     pub relations: Vec<Relation>,
@@ -154,6 +156,8 @@ pub(super) struct JoinStep {
     pub method: JoinMethod,
     /// The `WITHIN` clause, which is also one of the conditions.
     pub within: Option<Within>,
+    /// Whether the right side has `FOR SYSTEM_TIME AS OF`.
+    pub is_temporal: bool,
     pub equalities: Vec<Equality>,
     /// The equalities as they were written.
     pub equality_terms: Vec<Expr>,
@@ -171,6 +175,7 @@ impl JoinStep {
             name: "JOIN",
             method: JoinMethod::Changes,
             within: None,
+            is_temporal: false,
             equalities: Vec::new(),
             equality_terms: Vec::new(),
             conditions,
@@ -212,7 +217,7 @@ pub(super) enum JoinMethod {
 pub(super) struct Equality {
     pub left: Operand,
     pub right: Operand,
-    /// Whether NULL equals NULL, which only a one-time query needs.
+    /// Whether NULL equals NULL, which only a relational query needs.
     pub matches_null: bool,
 }
 
@@ -257,10 +262,11 @@ impl Step {
 }
 
 impl<'p> Graph<'p> {
-    pub fn new(planner: &'p Planner<'p>, mode: QueryMode) -> Self {
+    pub fn new(planner: &'p Planner<'p>, mode: QueryMode, form: QueryForm) -> Self {
         Self {
             planner,
             mode,
+            form,
             columns: Vec::new(),
             relations: Vec::new(),
             compiled_terms: Cell::new(0),
@@ -269,6 +275,31 @@ impl<'p> Graph<'p> {
 
     pub fn is_continuous(&self) -> bool {
         self.mode != QueryMode::OneTime
+    }
+
+    pub fn is_relational(&self) -> bool {
+        self.form == QueryForm::Relational
+    }
+
+    /// Returns true for a materialized view or a subscription.
+    pub fn is_view(&self) -> bool {
+        self.is_continuous() && self.form != QueryForm::Ksqldb
+    }
+
+    /// Returns true for a ksqlDB statement that writes to a topic.
+    pub fn is_persistent_ksqldb(&self) -> bool {
+        self.mode == QueryMode::Persistent && self.form == QueryForm::Ksqldb
+    }
+
+    /// Returns true if windows depend on the time columns of streams. Otherwise, they only group
+    /// rows. A one-time query follows time if it has sessions or ksqlDB's `WINDOW` clause.
+    pub fn follows_time(&self, relations: &[RelationId]) -> bool {
+        let needs_time = |id: &RelationId| match &self.relations[*id].step {
+            Step::Windows { windows, .. } => matches!(windows.kind, WindowKind::Session(_)),
+            Step::Aggregate { aggregate, .. } => aggregate.window.is_some(),
+            _ => false,
+        };
+        !self.is_relational() || relations.iter().any(needs_time)
     }
 
     pub fn add_column(&mut self, label: impl Into<String>, kind: SqlType, role: Role) -> ColumnId {
@@ -389,7 +420,7 @@ impl<'p> Graph<'p> {
         let named =
             replace_columns(expression, |id| Expr::column(&columns[index_of(layout, id)].0));
         named.visit(&mut |_| self.compiled_terms.update(|count| count + 1 + layout.len() / 16));
-        if self.compiled_terms.get() > COMPILED_TERMS_MAX && self.mode != QueryMode::Persistent {
+        if self.compiled_terms.get() > COMPILED_TERMS_MAX && !self.is_persistent_ksqldb() {
             refuse!("The query is too complex to plan. Split it into several statements.");
         }
         let mut compiler = self.planner.compiler(columns);

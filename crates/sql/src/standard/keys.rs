@@ -10,7 +10,7 @@ use super::plan::JoinOutput;
 use super::{error_at, unsupported};
 use crate::catalog::{KeyWindow, Source, WINDOW_COLUMNS};
 use crate::error::Result;
-use crate::parser::syntax::{Comparison, Expr, JoinType, Location, SourceKind};
+use crate::parser::syntax::{Comparison, Expr, JoinType, Location, SourceKind, WindowKind};
 use crate::types::SqlType;
 
 /// Maximum number of alternative keys of a join, which combines those of its inputs.
@@ -95,19 +95,28 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
         let relation = &graph.relations[id];
         let input = |index: usize| &keys[relation.inputs[index]];
         let derived = match &relation.step {
-            Step::Scan(source, columns) => {
-                Keys::default().with_alternatives(source_key(source, columns).into_iter().collect())
-            }
+            Step::Scan(source, columns) => scan_keys(source, columns),
             // The rows of a one-time query never change, so nothing else needs to identify them.
             _ if !graph.is_continuous() => Keys::default(),
             Step::SingleRow | Step::Union(_) | Step::Analytic { .. } => Keys::default(),
             Step::Reference(renamed) => reference_keys(graph, relation, renamed, input(0)),
             Step::TableFunctions(_) if relation.kind == SourceKind::Table => Keys::default(),
+            Step::Windows { windows, bounds, .. } if relation.kind == SourceKind::Table => {
+                let mut keys = input(0).clone();
+                if !matches!(windows.kind, WindowKind::Tumbling(_)) {
+                    keys.alternatives.iter_mut().for_each(|key| key.push(bounds[0]));
+                }
+                keys
+            }
             Step::TableFunctions(_) | Step::Windows { .. } => {
                 Keys { unique: Vec::new(), ..input(0).clone() }
             }
             Step::Join(join) if join.output == JoinOutput::Pairs => {
                 join_keys(graph, relation, join, input(0), input(1))?
+            }
+            // A stream's key does not identify its rows.
+            Step::Join(_) if graph.relations[relation.inputs[0]].kind != relation.kind => {
+                input(0).with_alternatives(Vec::new())
             }
             Step::Compute(_) | Step::Join(_) => input(0).clone(),
             Step::Aggregate { aggregate, bounds, .. } => {
@@ -152,6 +161,18 @@ pub(super) fn without_duplicates(mut items: Vec<usize>) -> Vec<usize> {
     let mut seen = BTreeSet::new();
     items.retain(|item| seen.insert(*item));
     items
+}
+
+fn scan_keys(source: &Source, columns: &[ColumnId]) -> Keys {
+    let key = source_key(source, columns);
+    let mut keys = Keys::default().with_alternatives(key.clone().into_iter().collect());
+    // Queries read a view's selected key columns from its value.
+    for (column, id) in source.key().zip(key.into_iter().flatten()) {
+        if let Some(index) = source.value().position(|other| other.name == column.name) {
+            keys.equate(id, columns[index]);
+        }
+    }
+    keys
 }
 
 fn source_key(source: &Source, columns: &[ColumnId]) -> Option<Vec<ColumnId>> {
@@ -205,7 +226,8 @@ fn join_keys(
     let is_keyless = relation.inputs.iter().zip([left, right]).any(|(input, keys)| {
         graph.relations[*input].kind == SourceKind::Table && keys.alternatives.is_empty()
     });
-    if is_keyless {
+    let follows_changes = graph.is_relational() && join.method == JoinMethod::Changes;
+    if is_keyless && !follows_changes {
         return reject_keyless_table(relation.location, "the input of a JOIN");
     }
     let equalities = || join.equalities.iter().filter(|equality| !equality.is_constant());
@@ -213,13 +235,20 @@ fn join_keys(
         equalities().map(|equality| equated_column(graph, equality.left)).collect();
     let right_columns: Vec<_> =
         equalities().map(|equality| equated_column(graph, equality.right)).collect();
-    let reads_stream =
-        relation.inputs.iter().any(|id| graph.relations[*id].kind == SourceKind::Stream);
+    let is_stream = |side: usize| graph.relations[relation.inputs[side]].kind == SourceKind::Stream;
+    let reads_stream = is_stream(0) || is_stream(1);
     let equates_key = |keys: &Keys, columns: &[ColumnId]| {
         let key = keys.preferred(graph, &join.selected);
         key.is_some_and(|key| key.iter().all(|column| keys.position(*column, columns).is_some()))
     };
     let alternatives = match join.kind {
+        // Only a table's key identifies its rows, and each side can have a key that is all NULL.
+        kind if follows_changes
+            && relation.kind == SourceKind::Table
+            && (reads_stream || kind == JoinType::Full) =>
+        {
+            Vec::new()
+        }
         JoinType::Inner | JoinType::Left if reads_stream => {
             vec![equalities().map(|equality| equality.left.column).collect()]
         }

@@ -12,6 +12,7 @@ use super::time::{TIMESTAMP, Time, Timing};
 use super::unsupported;
 use crate::error::Result;
 use crate::parser::syntax::{JoinType, SourceKind};
+use crate::types::SqlType;
 
 const TIME_HINT: &str = "Use ROWTIME or the BIGINT or TIMESTAMP column that the stream's TIMESTAMP \
     property names. A subquery must select it unchanged.";
@@ -19,8 +20,13 @@ const TIME_HINT: &str = "Use ROWTIME or the BIGINT or TIMESTAMP column that the 
 /// Sets the kind of each relation, and completes the steps that depend on time.
 pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<()> {
     let mut timings = vec![Timing::default(); graph.relations.len()];
+    let follows_time = graph.follows_time(relations);
     for &id in relations {
-        timings[id] = derive_timing(graph, id, &timings)?;
+        timings[id] = if follows_time {
+            derive_timing(graph, id, &timings)?
+        } else {
+            derive_relational_timing(graph, id, &timings)?
+        };
         set_kind(graph, id);
         if graph.relations[id].kind == SourceKind::Table {
             timings[id].times.clear();
@@ -32,6 +38,33 @@ pub(super) fn derive(graph: &mut Graph<'_>, relations: &[RelationId]) -> Result<
     let construct = format!("{} without GROUP BY window_start, window_end", kind.function_name());
     let hint = "Group, rank or join its rows by both bounds.";
     unsupported(graph.relations[id].location, &construct, hint)
+}
+
+/// Derives the timing of a relation for which time is an ordinary column. Only the joins of a
+/// one-time query use it, to find their rows faster.
+fn derive_relational_timing(
+    graph: &mut Graph<'_>,
+    id: RelationId,
+    timings: &[Timing],
+) -> Result<Timing> {
+    let relation = &graph.relations[id];
+    match &relation.step {
+        Step::Windows { windows, .. } => {
+            let column = windows.time.column;
+            if !matches!(graph.columns[column].kind, SqlType::Timestamp | SqlType::Bigint) {
+                let construct = format!(
+                    "{} by {}, which is neither a TIMESTAMP nor a BIGINT,",
+                    windows.kind.function_name(),
+                    graph.name(column)
+                );
+                return unsupported(relation.location, &construct, "Cast it to TIMESTAMP.");
+            }
+            Ok(timings[relation.inputs[0]].clone())
+        }
+        Step::Scan(..) if graph.is_continuous() => Ok(Timing::default()),
+        Step::Rank { .. } => Ok(Timing::default()),
+        _ => derive_timing(graph, id, timings),
+    }
 }
 
 fn derive_timing(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> Result<Timing> {

@@ -12,14 +12,15 @@ use super::graph::{
 };
 use super::keys::Keys;
 use super::plan::{
-    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Over, OverCall, Rank, Scalar, Scan,
-    TimeColumn, Windowing, Windows,
+    Aggregate, Join, JoinOutput, Node, NodeId, Operation, Over, OverCall, QueryMode, Rank, Scalar,
+    Scan, TimeColumn, Windowing, Windows,
 };
 use super::result::ResultLayout;
 use crate::datum::Datum;
 use crate::error::Result;
 use crate::parser::syntax::{Expr, SourceKind};
 use crate::planner::TableFunctionCall;
+use crate::types::SqlType;
 
 pub(super) fn lower(
     graph: &Graph<'_>,
@@ -47,6 +48,9 @@ pub(super) fn lower(
     node.key.clone_from(&result.key);
     for ((label, _), name) in node.columns.iter_mut().zip(&result.names) {
         label.clone_from(name);
+    }
+    if graph.is_view() {
+        builder.add_copies(last, result);
     }
     if !graph.is_continuous() {
         // Each operator of a one-time query emits only final rows.
@@ -142,6 +146,24 @@ impl PlanBuilder<'_> {
         })
     }
 
+    /// Adds the last node of a view whose result can have any number of copies of a row.
+    fn add_copies(&mut self, input: NodeId, result: &ResultLayout) {
+        let mut node = Node { inputs: vec![input], ..self.nodes[input].clone() };
+        let has_join = self.nodes.iter().any(|node| matches!(node.operation, Operation::Join(_)));
+        let is_appended =
+            result.kind == SourceKind::Stream && self.graph.mode == QueryMode::Persistent;
+        if let Some(name) = &result.opaque_key {
+            node.operation = Operation::NumberCopies;
+            node.key = Some(vec![node.columns.len()]);
+            node.columns.push((name.clone(), SqlType::String));
+        } else if has_join && is_appended {
+            node.operation = Operation::SpreadCopies;
+        } else {
+            return;
+        }
+        self.nodes.push(node);
+    }
+
     fn aggregate(
         &mut self,
         id: RelationId,
@@ -171,7 +193,7 @@ impl PlanBuilder<'_> {
         input: &Rows,
     ) -> Result<Rows> {
         let Rows { node, mut layout, .. } = self.narrow(input)?;
-        to_indexes(&mut rank.partition, &layout);
+        to_indexes(rank.partition.iter_mut().chain(&mut rank.ties), &layout);
         to_indexes(rank.order.iter_mut().map(|key| &mut key.column), &layout);
         to_indexes(time.as_mut().map(|time| &mut time.column), &layout);
         layout.extend(rank.has_number.then_some(number));

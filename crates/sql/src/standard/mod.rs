@@ -1,7 +1,7 @@
 //! The planner for standard SQL. It knows nothing about topics, partitions or state.
 //!
 //! Planning has these steps:
-//! 1. `bind` resolves names and checks types, and builds a `graph` of relations. For a one-time
+//! 1. `bind` resolves names and checks types, and builds a `graph` of relations. For a relational
 //!    query, it also orders the joins and decorrelates the subqueries.
 //! 2. `filters` moves conditions toward the sources, and finds the limit of each `ROW_NUMBER`.
 //! 3. `kinds` decides which relations are streams, follows their `time` columns, and chooses the
@@ -32,6 +32,7 @@ mod result;
 mod tests;
 mod time;
 mod time_bounds;
+mod views;
 mod windows;
 
 pub(crate) use constructs::has_aggregate;
@@ -39,15 +40,34 @@ pub use constructs::uses_standard_construct;
 pub use plan::*;
 
 use crate::error::{Error, Result};
-use crate::parser::syntax::{Location, Query, SourceKind, WindowKind};
+use crate::parser::syntax::{Emit, Location, Query, SourceKind, WindowKind};
 use crate::planner::Planner;
+use graph::Graph;
 
 /// Limits the state that one row creates in a persistent query, which has no memory limit.
 const WINDOWS_PER_ROW_MAX: i64 = 10_000;
 
 /// Plans a query by the rules of standard SQL.
 pub fn plan_query(query: &Query, planner: &Planner<'_>, mode: QueryMode) -> Result<Plan> {
-    plan_as(query, planner, mode, SourceKind::Stream)
+    let form = if mode == QueryMode::OneTime { QueryForm::Relational } else { QueryForm::Ksqldb };
+    plan_as(query, Graph::new(planner, mode, form), SourceKind::Stream)
+}
+
+/// Plans the query of a materialized view or a subscription. `names` replace the names of its
+/// leading columns.
+pub(crate) fn plan_view(query: &Query, planner: &Planner<'_>, names: &[String]) -> Result<Plan> {
+    let (mode, is_final) = match query.emit {
+        Some(Emit::Subscription { is_final, .. }) => (QueryMode::Push, is_final),
+        Some(Emit::Changes) => {
+            let hint = "A view is always kept up to date, so remove the clause.";
+            return unsupported(query.location, "EMIT CHANGES in a view", hint);
+        }
+        emit => (QueryMode::Persistent, emit.is_some()),
+    };
+    let form = if is_final { QueryForm::Final } else { QueryForm::Relational };
+    let (graph, mut selection) = bind::bind(query, Graph::new(planner, mode, form))?;
+    selection.rename(names, query.location)?;
+    plan_bound(query, graph, &selection, SourceKind::Stream)
 }
 
 /// Plans a persistent query. A result that can be either a stream or a table gets the sink's kind.
@@ -56,24 +76,32 @@ pub(crate) fn plan_persistent(
     planner: &Planner<'_>,
     sink: SourceKind,
 ) -> Result<Plan> {
-    plan_as(query, planner, QueryMode::Persistent, sink)
+    plan_as(query, Graph::new(planner, QueryMode::Persistent, QueryForm::Ksqldb), sink)
 }
 
-fn plan_as(
+fn plan_as(query: &Query, graph: Graph<'_>, preferred: SourceKind) -> Result<Plan> {
+    let (graph, selection) = bind::bind(query, graph)?;
+    plan_bound(query, graph, &selection, preferred)
+}
+
+fn plan_bound(
     query: &Query,
-    planner: &Planner<'_>,
-    mode: QueryMode,
+    mut graph: Graph<'_>,
+    selection: &bind::Selection,
     preferred: SourceKind,
 ) -> Result<Plan> {
-    let (mut graph, selection) = bind::bind(query, planner, mode)?;
+    let Graph { mode, form, .. } = graph;
     let relations = graph.reachable_from(selection.relation);
     filters::push_down(&mut graph, &relations)?;
     kinds::derive(&mut graph, &relations)?;
+    if graph.is_view() {
+        views::check(&graph, &relations, query.location)?;
+    }
     let keys = keys::derive(&mut graph, &relations)?;
     windows::merge_into_aggregates(&mut graph, &relations);
     let result = result::lay_out(
         &mut graph,
-        &selection,
+        selection,
         &keys[selection.relation],
         preferred,
         query.location,
@@ -87,13 +115,26 @@ fn plan_as(
         graph::Step::Join(join) => join.within?.grace,
         _ => None,
     });
+    let skipped_times = match form {
+        QueryForm::Relational if !graph.follows_time(&relations) => SkippedTimes::None,
+        QueryForm::Final => SkippedTimes::Invalid,
+        _ => SkippedTimes::InvalidAndFuture,
+    };
+    // The `LIMIT` and `OFFSET` of a view's query are part of its relations.
+    let (offset, limit) = match query.emit {
+        Some(Emit::Subscription { limit, .. }) => (None, limit),
+        _ if graph.is_view() => (None, None),
+        _ => (query.offset, query.limit),
+    };
     Ok(Plan {
         mode,
+        form,
+        skipped_times,
         nodes: lower::lower(&graph, &relations, &keys, &needed, &result)?,
         selected: result.selected,
         order: result.order,
-        offset: query.offset.map_or(0, count),
-        limit: query.limit.map(count),
+        offset: offset.map_or(0, count),
+        limit: limit.map(count),
         window: query.window.filter(|_| mode != QueryMode::OneTime),
         join_grace_ms: grace_periods.max(),
     })

@@ -29,14 +29,38 @@ pub enum QueryMode {
     OneTime,
 }
 
+/// The rules that the form of a statement selects.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum QueryForm {
+    /// A continuous ksqlDB statement, in which streams follow watermarks and look up tables.
+    Ksqldb,
+    /// A one-time query, a view or a subscription. A stream is a relation that only grows, and
+    /// time is an ordinary column.
+    Relational,
+    /// A view or a subscription with `EMIT FINAL`, whose streams follow their declared watermarks.
+    Final,
+}
+
+/// The source rows that a query skips because of their time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SkippedTimes {
+    None,
+    /// Rows whose time is NULL or negative.
+    Invalid,
+    /// Also the rows that are too far in the future for the result's topic.
+    InvalidAndFuture,
+}
+
 /// A planned query.
 #[derive(Clone)]
 pub struct Plan {
     pub mode: QueryMode,
+    pub form: QueryForm,
+    pub skipped_times: SkippedTimes,
     /// Inputs precede their readers, and every node leads to the last one, which is the result.
     pub nodes: Vec<Node>,
     /// The number of leading result columns that were selected. Any others are sort keys, window
-    /// bounds, or key columns that a push query does not select.
+    /// bounds, or key columns that a push query or a view does not select.
     pub selected: usize,
     /// The `ORDER BY` clause of a one-time query, over the result's columns.
     pub order: Vec<SortKey>,
@@ -54,6 +78,11 @@ impl Plan {
     /// Returns the node that produces the result.
     pub fn result(&self) -> &Node {
         self.nodes.last().expect("a plan has at least one node")
+    }
+
+    /// Returns true if the result's rows are identified by an [`Operation::NumberCopies`].
+    pub fn has_opaque_key(&self) -> bool {
+        matches!(self.result().operation, Operation::NumberCopies)
     }
 
     /// Returns the source of each scan, in the order of the query's text.
@@ -118,6 +147,10 @@ pub enum Operation {
     FirstRow(Rank, TimeColumn),
     Over(Over),
     Analytic(Analytic),
+    /// Gives a table a key: appends a string that differs for each copy of each row.
+    NumberCopies,
+    /// Passes on a stream's rows, but only a bounded number of copies at a time.
+    SpreadCopies,
 }
 
 impl Operation {
@@ -307,6 +340,8 @@ pub struct AggregateCall {
     /// Whether each key of the call's `ORDER BY` is descending. The keys are the last arguments.
     pub order: Vec<bool>,
     pub rules: Rules,
+    /// Whether `fold` can remove a row from its state.
+    pub can_retract: bool,
     pub is_distinct: bool,
     /// The boolean column that `FILTER (WHERE …)` computes.
     pub filter: Option<usize>,
@@ -325,7 +360,7 @@ pub enum JoinOutput {
     Unmatched,
 }
 
-/// A join. In a continuous query, it has at least one equality.
+/// A join. Unless the query is relational, it has at least one equality.
 #[derive(Clone)]
 pub struct Join {
     pub kind: JoinType,
@@ -333,7 +368,7 @@ pub struct Join {
     /// The left columns of the equalities. Each has the type of its right counterpart.
     pub left_keys: Vec<usize>,
     pub right_keys: Vec<usize>,
-    /// Whether NULL equals NULL, for each equality. It never does in a continuous query.
+    /// Whether NULL equals NULL, for each equality. It does only in a relational query.
     pub matches_null: Vec<bool>,
     /// The rest of the `ON` clause, over the columns of both inputs.
     pub condition: Option<Scalar>,
@@ -347,6 +382,8 @@ pub struct Join {
 pub struct Rank {
     pub partition: Vec<usize>,
     pub order: Vec<SortKey>,
+    /// The columns whose encoding breaks ties before the rows' times do.
+    pub ties: Vec<usize>,
     /// The number of rows to keep, or `usize::MAX` for all rows.
     pub limit: usize,
     /// Whether a tie goes to the later row instead of the earlier one.

@@ -33,7 +33,7 @@ pub(super) fn prune(
                 step => matches!(step, Step::Rank { .. }),
             };
             if needs_key
-                && graph.is_continuous()
+                && !graph.is_relational()
                 && graph.relations[input].kind == SourceKind::Table
                 && let Some(key) = keys[input].preferred(graph, &columns)
             {
@@ -100,7 +100,7 @@ fn prune_step(step: &mut Step, mut columns: BTreeSet<ColumnId>) -> BTreeSet<Colu
         }
         Step::Rank { rank, number, .. } => {
             rank.has_number = columns.contains(number);
-            columns.extend(&rank.partition);
+            columns.extend(rank.partition.iter().chain(&rank.ties));
             columns.extend(rank.order.iter().map(|key| key.column));
         }
     }

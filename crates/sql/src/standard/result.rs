@@ -6,14 +6,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::bind::Selection;
 use super::graph::{ColumnId, Graph, RelationId, Role};
 use super::keys::{Keys, reject_keyless_table};
-use super::plan::{QueryMode, SortKey};
+use super::plan::{QueryForm, QueryMode, SortKey};
 use super::{error_at, unsupported};
 use crate::catalog::is_reserved;
 use crate::error::Result;
+use crate::parser::is_plain_name;
 use crate::parser::syntax::{Location, SourceKind};
 use crate::types::SqlType;
 
-/// The key column of a persistent table whose key is empty.
+/// The key column of a persistent table whose key is empty, or of a view that has no key.
 const CONSTANT_KEY: &str = "ROWKEY";
 
 pub(super) struct ResultLayout {
@@ -27,6 +28,8 @@ pub(super) struct ResultLayout {
     pub order: Vec<SortKey>,
     /// The `ROWKEY` column, which the final projection sets to 0.
     pub constant_key: Option<ColumnId>,
+    /// The name of the key column to add to a view whose rows no columns identify.
+    pub opaque_key: Option<String>,
 }
 
 pub(super) fn lay_out(
@@ -46,7 +49,7 @@ pub(super) fn lay_out(
     }
     let (mut names, columns): (Vec<_>, Vec<_>) =
         selection.visible().map(|field| (field.name.clone(), field.column)).unzip();
-    if !graph.is_continuous() {
+    if graph.form != QueryForm::Ksqldb {
         number_repeated_names(&mut names);
     }
     let mut result = ResultLayout {
@@ -58,7 +61,12 @@ pub(super) fn lay_out(
         key: None,
         order: Vec::new(),
         constant_key: None,
+        opaque_key: None,
     };
+    if graph.is_view() {
+        result.key = result.view_key(graph, selection, keys);
+        return Ok(result);
+    }
     for key in &selection.order {
         let column =
             result.position(key.column).unwrap_or_else(|| result.append(graph, key.column));
@@ -117,6 +125,56 @@ impl ResultLayout {
         let positions: BTreeSet<_> =
             key.iter().map(|id| self.position(*id)).collect::<Option<_>>()?;
         (!positions.is_empty()).then(|| positions.into_iter().collect())
+    }
+
+    /// Returns the key of a view, and adds the columns of the key that are not selected. A
+    /// subscriber could not see those columns, so a subscription gets an opaque key instead.
+    fn view_key(
+        &mut self,
+        graph: &mut Graph<'_>,
+        selection: &Selection,
+        keys: &Keys,
+    ) -> Option<Vec<usize>> {
+        let is_serializable = |column: &ColumnId| {
+            let kind = &graph.columns[*column].kind;
+            !kind.has_interval() && !kind.any(&|part| matches!(part, SqlType::Map(..)))
+        };
+        if self.kind == SourceKind::Stream {
+            let key = selection.partition_by.as_ref().or(keys.alternatives.first())?;
+            return self.stream_key(key).filter(|_| key.iter().all(is_serializable));
+        }
+        let is_persistent = graph.mode == QueryMode::Persistent;
+        let is_selected = |key: &&Vec<ColumnId>| {
+            key.iter().all(|column| keys.position(*column, &self.columns).is_some())
+        };
+        let partly_selected = keys.preferred(graph, &self.columns).filter(|_| is_persistent);
+        let key = keys.alternatives.iter().find(is_selected).or(partly_selected);
+        let Some(key) = key.filter(|key| key.iter().all(is_serializable)) else {
+            self.opaque_key = Some(self.unused_name(CONSTANT_KEY));
+            return None;
+        };
+        let mut key = key.clone();
+        if key.is_empty() && is_persistent {
+            self.constant_key = Some(graph.add_column(CONSTANT_KEY, SqlType::Integer, Role::Plain));
+            key.extend(self.constant_key);
+        }
+        let mut positions = BTreeSet::new();
+        for column in key {
+            positions.insert(keys.position(column, &self.columns).unwrap_or_else(|| {
+                self.names.push(self.unused_name(&graph.columns[column].label));
+                self.columns.push(column);
+                self.columns.len() - 1
+            }));
+        }
+        Some(positions.into_iter().collect())
+    }
+
+    /// Returns a name for a hidden column that every format accepts.
+    fn unused_name(&self, label: &str) -> String {
+        let base = if is_plain_name(label) && !is_reserved(label) { label } else { "KEY" };
+        let numbered = (1..usize::MAX).map(|number| format!("{base}_{number}"));
+        let mut names = std::iter::once(base.to_owned()).chain(numbered);
+        names.find(|name| !self.names.contains(name)).expect("some numbered name is unused")
     }
 
     fn table_key(

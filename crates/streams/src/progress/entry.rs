@@ -19,7 +19,7 @@ const BEYOND_END: u8 = 2;
 
 /// A source topic as it was when the application first found it.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct FirstStart {
+pub struct FirstStart {
     pub topic_id: Uuid,
     /// The offset at which each partition starts.
     pub offsets: Vec<i64>,
@@ -27,21 +27,23 @@ pub(crate) struct FirstStart {
 
 /// The state of an input partition at the last commit of its task.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct LastCommit {
+pub struct LastCommit {
     pub topic_id: Uuid,
     pub offset: i64,
     /// The metadata of the committed offset.
     pub metadata: String,
 }
 
+/// A record of the progress topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Entry {
+pub enum Entry {
     /// Instances that start together may each write one, and the first one counts. The key includes
     /// the offsets, so that compaction does not replace it with a later one.
     Source(Arc<str>, FirstStart),
     /// The application has started with this source pattern, so a matching topic without a
     /// `Source` entry was created later.
     Pattern(String),
+    /// The last commit in an input partition.
     Partition(TopicPartition, LastCommit),
     /// The latest gaps in a partition, oldest first.
     Gaps(TopicPartition, Vec<InputGap>),
@@ -78,6 +80,7 @@ impl Entry {
         (key.into(), value.into())
     }
 
+    /// Returns `None` for a record with an unknown key or version.
     pub fn decode(key: &[u8], mut value: &[u8]) -> Option<Self> {
         let (kind, name) = std::str::from_utf8(key).ok()?.split_once(' ')?;
         if value.try_get_u8().ok()? != VERSION {

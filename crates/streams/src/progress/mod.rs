@@ -20,7 +20,8 @@ mod entry;
 mod first_start;
 mod history;
 
-pub(crate) use entry::{Entry, LastCommit};
+pub use entry::Entry;
+pub(crate) use entry::LastCommit;
 pub(crate) use history::{History, Start};
 
 use std::sync::Arc;
@@ -47,6 +48,11 @@ use crate::topics::{self, TOPIC_PROPAGATION_TIMEOUT};
 const SEGMENT_BYTES: &str = "1048576";
 const POLL_TIMEOUT: Duration = Duration::from_millis(10);
 
+/// Returns the name of an application's progress topic.
+pub fn topic_name(application_id: &str) -> String {
+    format!("{application_id}-ottla-progress-changelog")
+}
+
 /// An instance's knowledge of the progress topic.
 pub(crate) struct ProgressTopic {
     pub partition: TopicPartition,
@@ -64,7 +70,7 @@ pub(crate) struct ProgressTopic {
 impl ProgressTopic {
     pub fn new(application_id: &str) -> Self {
         Self {
-            partition: TopicPartition::new(format!("{application_id}-ottla-progress-changelog"), 0),
+            partition: TopicPartition::new(topic_name(application_id), 0),
             is_usable: AtomicBool::new(false),
             is_prepared: watch::Sender::new(false),
             updating: tokio::sync::Mutex::default(),

@@ -132,6 +132,11 @@ impl Inputs {
     }
 
     /// Returns the client whose metadata determines the partitions to read.
+    /// Returns true if the records that existed when the query started have been polled.
+    pub fn has_read_backlog(&self) -> bool {
+        self.partitions.values().all(|input| input.backlog_end.is_none())
+    }
+
     pub fn cluster(&self) -> &Cluster {
         self.consumer.cluster()
     }

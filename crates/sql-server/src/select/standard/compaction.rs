@@ -17,7 +17,7 @@ const FETCH_BYTES: i32 = 1 << 20;
 const BACKOFF: Duration = Duration::from_millis(250);
 
 /// Returns true if the partition's leader proves that it still has every offset in the range.
-pub(super) async fn is_intact(
+pub(crate) async fn is_intact(
     cluster: &Cluster,
     partition: &TopicPartition,
     offsets: Range<i64>,

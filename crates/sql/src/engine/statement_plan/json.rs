@@ -2,11 +2,12 @@
 //! omitted when writing.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use ottla_registry::schema::{Dependency, SchemaType};
 
 use super::{Leftovers, PlanVersion, PlannedSchemas, QueryPlan, StandardLayout, StatementPlan};
-use crate::catalog::{KeyWindow, Source, TimestampColumn, TopicFormat};
+use crate::catalog::{KeyWindow, MaterializedView, Source, TimestampColumn, TopicFormat, ViewKey};
 use crate::formats::{Format, FormatKind};
 use crate::json::{Json, map, number, object, text};
 use crate::parser::syntax::SourceKind;
@@ -18,6 +19,8 @@ use crate::types::{Column, ColumnRole, SqlType};
 /// The stored version of a plan that has the rules of version 3 and a standard query. A release
 /// without standard queries rejects only these plans.
 const STANDARD_VERSION: u32 = 4;
+/// The stored version of a plan that has the rules of version 3 and needs a release with views.
+const VIEWS_VERSION: u32 = 5;
 /// Marks a query whose expressions do not have [`Rules::Legacy`]. Release 0.3.0 ignores the member,
 /// so that it can still run the query during a rolling upgrade.
 const EXPRESSIONS_REVISION: u32 = 1;
@@ -69,7 +72,13 @@ impl StatementPlan {
     /// Serializes the plan as JSON.
     pub fn to_json(&self) -> Json {
         let is_standard = self.query.as_ref().is_some_and(|query| query.standard.is_some());
-        let version = if is_standard { STANDARD_VERSION } else { self.version as u32 };
+        let version = if self.uses_views {
+            VIEWS_VERSION
+        } else if is_standard {
+            STANDARD_VERSION
+        } else {
+            self.version as u32
+        };
         let mut members = vec![("version".to_owned(), number(version))];
         let mut add = |name: &str, value: Option<Json>| {
             members.extend(value.map(|value| (name.to_owned(), value)));
@@ -87,19 +96,21 @@ impl StatementPlan {
 
     /// Parses a plan from JSON. The error explains why this release cannot read the plan.
     pub fn from_json(json: &Json) -> DecodeResult<Self> {
-        let version = match integer::<u32>(member(json, "version")?, "version")? {
+        let stored_version = integer::<u32>(member(json, "version")?, "version")?;
+        let version = match stored_version {
             1 => PlanVersion::V1,
             2 => PlanVersion::V2,
-            3 | STANDARD_VERSION => PlanVersion::V3,
+            3 | STANDARD_VERSION | VIEWS_VERSION => PlanVersion::V3,
             other => {
                 return Err(format!(
-                    "its version is {other}, but the highest supported version is {STANDARD_VERSION}"
+                    "its version is {other}, but the highest supported version is {VIEWS_VERSION}"
                 ));
             }
         };
         let is_legacy = json.get("query").is_some() && json.get("expressions").is_none();
         let mut plan = Self {
             version,
+            uses_views: stored_version == VIEWS_VERSION,
             rules: if is_legacy { Rules::Legacy } else { Rules::Ksqldb },
             settings: string_map(json.get("settings")),
             zone: json.get("zone").and_then(Json::as_str).unwrap_or(UTC).to_owned(),
@@ -247,6 +258,8 @@ fn source_json(source: &Source) -> Json {
     ];
     members.extend(window.map(|window| ("window", window_json(window))));
     members.extend(source.query.as_ref().map(|query| ("query", text(query))));
+    members.extend(source.watermark_delay_ms.map(|delay| ("watermarkDelayMs", number(delay))));
+    members.extend(source.view.as_ref().map(|view| ("view", view_json(view))));
     if let Some(timestamp) = &source.timestamp {
         members.push(("timestamp", text(&timestamp.name)));
         members.extend(timestamp.format.as_ref().map(|format| ("timestampFormat", text(format))));
@@ -274,10 +287,31 @@ fn source_from_json(json: &Json) -> DecodeResult<Source> {
         },
         timestamp: optional("timestamp")
             .map(|name| TimestampColumn { name, format: optional("timestampFormat") }),
+        watermark_delay_ms: json.get("watermarkDelayMs").and_then(Json::as_i64),
+        view: json.get("view").map(view_from_json).transpose()?,
         is_read_only: is_true(json, "isReadOnly"),
         query: optional("query"),
         partitions: integer(member(json, "partitions")?, "partitions")?,
         replicas: integer(member(json, "replicas")?, "replicas")?,
+    })
+}
+
+fn view_json(view: &MaterializedView) -> Json {
+    object([
+        ("hasOpaqueKey", Json::Boolean(view.key == ViewKey::Opaque)),
+        ("ownsTopic", Json::Boolean(view.owns_topic)),
+        ("inferred", list(&view.inferred, |source| source_json(source))),
+    ])
+}
+
+fn view_from_json(json: &Json) -> DecodeResult<MaterializedView> {
+    let inferred = member(json, "inferred")?.elements().iter();
+    Ok(MaterializedView {
+        key: if is_true(json, "hasOpaqueKey") { ViewKey::Opaque } else { ViewKey::Columns },
+        owns_topic: is_true(json, "ownsTopic"),
+        inferred: inferred
+            .map(|json| source_from_json(json).map(Arc::new))
+            .collect::<Result<_, _>>()?,
     })
 }
 
@@ -418,6 +452,8 @@ mod tests {
             properties: [("delimiter".to_owned(), " ".to_owned())].into(),
         };
         let source = Source {
+            view: None,
+            watermark_delay_ms: None,
             name: "Clicks \"ä\"".to_owned(),
             kind: SourceKind::Table,
             columns: vec![
@@ -488,9 +524,9 @@ mod tests {
             assert!(error.contains(unknown), "{error}");
         }
         // A newer version means that the plan's unknown fields must not be ignored.
-        let later = Json::parse_exact(r#"{"version":5,"source":{}}"#).expect("JSON");
+        let later = Json::parse_exact(r#"{"version":6,"source":{}}"#).expect("JSON");
         let error = StatementPlan::from_json(&later).expect_err("a later version");
-        assert_eq!(error, "its version is 5, but the highest supported version is 4");
+        assert_eq!(error, "its version is 6, but the highest supported version is 5");
         assert!(StatementPlan::from_json(&Json::Null).is_err());
     }
 }

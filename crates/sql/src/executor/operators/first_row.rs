@@ -167,7 +167,14 @@ mod tests {
 
     fn driver(time: TimeColumn, has_number: bool) -> Driver {
         let partition = vec![KEY];
-        let rank = Rank { partition, order: vec![], limit: 1, prefers_later: false, has_number };
+        let rank = Rank {
+            partition,
+            order: vec![],
+            limit: 1,
+            ties: Vec::new(),
+            prefers_later: false,
+            has_number,
+        };
         Driver::new(first_row(&rank, time, &stream(WIDTH + usize::from(has_number))))
     }
 

@@ -20,7 +20,7 @@
 //! The left rows are in [`SortedMaps`] with prefix 0, and the right rows with prefix 1. The group
 //! is the join key, and the key is the row. The value is the row's weight, its time, and the total
 //! weight of its matches (0 unless the side counts them), as big-endian 8-byte integers. A row with
-//! NULL in its join key is not stored. The [`backlog`] uses the prefixes 2 to 5.
+//! NULL in its join key is not stored, unless NULL can match. The [`backlog`] uses the prefixes 2 to 5.
 
 mod backlog;
 mod condition;
@@ -104,6 +104,8 @@ struct TableJoin {
 struct Side {
     input: usize,
     key: Vec<usize>,
+    /// The key columns in which NULL matches nothing.
+    strict_key: Vec<usize>,
     width: usize,
     /// Whether the result depends on whether a row has matches, as on an outer side.
     counts_matches: bool,
@@ -120,11 +122,13 @@ const NULL_GROUP: &[u8] = &[0xFF];
 impl Side {
     fn new(join: &Join, input: usize, node: &Node) -> Self {
         let key = if input == LEFT { &join.left_keys } else { &join.right_keys };
+        let strict = key.iter().zip(&join.matches_null).filter(|(_, matches_null)| !**matches_null);
         let is_test = join.output != JoinOutput::Pairs;
         let is_subquery = is_test && input == RIGHT;
         Self {
             input,
             key: key.clone(),
+            strict_key: strict.map(|(column, _)| *column).collect(),
             width: node.columns.len(),
             counts_matches: if is_test { input == LEFT } else { is_outer(join.kind, input) },
             is_subquery,
@@ -140,7 +144,7 @@ impl Operator for TableJoin {
         let mut bytes = Vec::new();
         for row in 0..batch.len() {
             bytes.clear();
-            if !batch.has_null(row, &side.key) {
+            if !batch.has_null(row, &side.strict_key) {
                 batch.write_key(row, &side.key, &mut bytes);
             } else if side.counts_matches {
                 bytes.extend_from_slice(NULL_GROUP);

@@ -3,6 +3,7 @@
 pub(super) mod aggregate;
 pub(super) mod analytic;
 mod changes;
+pub(super) mod copies;
 pub(super) mod first_row;
 pub(super) mod hash_join;
 mod held_rows;
@@ -10,6 +11,7 @@ pub(super) mod interval_join;
 pub(super) mod join;
 pub(super) mod latest;
 pub(super) mod lookup;
+pub(super) mod once;
 pub(super) mod over;
 pub(super) mod rank;
 pub(super) mod stateless;

@@ -1,7 +1,7 @@
 //! Keeps the first rows of each partition, for `ROW_NUMBER() OVER (…) <= N`.
 //!
-//! A row's *position* is its sort key, its time and its arrival number within the partition, so
-//! duplicates are separate rows and ties are decided the same way after a restart. The time and the
+//! A row's *position* is its sort key, any [`Rank::ties`], its time and its arrival number within
+//! the partition, so duplicates are separate rows and ties are decided the same way after a restart. The time and the
 //! arrival number are big-endian 8-byte integers, with all bits inverted if later rows win ties.
 //!
 //! The first N rows are in the [`Top`]. A stream's other rows can never return and are dropped. A
@@ -202,6 +202,7 @@ pub(super) fn write_position(
 ) {
     out.clear();
     batch.write_sort_key(row, &rank.order, out);
+    batch.write_columns(row, &rank.ties, out);
     for &number in tie_breakers {
         out.put_i64(if rank.prefers_later { !number } else { number });
     }

@@ -175,7 +175,14 @@ mod tests {
     fn lowest(limit: usize) -> Rank {
         let order =
             vec![SortKey { column: VALUE, is_descending: false, collation: Collation::Utf16 }];
-        Rank { partition: vec![KEY, TIME], order, limit, prefers_later: false, has_number: true }
+        Rank {
+            partition: vec![KEY, TIME],
+            order,
+            limit,
+            ties: Vec::new(),
+            prefers_later: false,
+            has_number: true,
+        }
     }
 
     fn model(rank: &Rank, mut rows: Vec<Change>) -> Vec<Change> {

@@ -13,7 +13,8 @@ use crate::standard::plan::{Node, Windows};
 use crate::types::Columns;
 use crate::types::SqlType;
 
-/// Returns the operator, which has state only for sessions. Rows keep their timestamps.
+/// Returns the operator, which has state only for sessions. Rows keep their timestamps. A row
+/// whose time is NULL gets NULL bounds.
 pub(crate) fn assign(spec: Windows, partition: &[usize], output: &Node) -> OperatorFactory {
     let Shape::Fixed(windows) = spec.kind.into() else {
         return aggregate::session_rows(spec, partition, output);
@@ -91,9 +92,11 @@ struct AssignFixed {
 impl AssignFixed {
     fn bounds(&self, batch: &Batch, row: usize) -> impl Iterator<Item = [ValueRef<'static>; 2]> {
         let time = time_at(batch, self.time_column, row);
-        time.into_iter().flat_map(|time| self.windows.containing(time, i64::MIN)).map(|window| {
+        let windows = time.into_iter().flat_map(|time| self.windows.containing(time, i64::MIN));
+        let bounds = windows.map(|window| {
             [window.start, window.end].map(|time| ValueRef::Integer(IntegerKind::Timestamp, time))
-        })
+        });
+        bounds.chain(time.is_none().then_some([ValueRef::Null; 2]))
     }
 
     /// Adds the bounds to rows that have exactly one window each, without copying the rows.
@@ -112,7 +115,7 @@ impl AssignFixed {
 impl Operator for AssignFixed {
     fn process(&mut self, _input: usize, batch: Batch, context: &mut dyn Context) -> Result<()> {
         let is_tumbling = self.windows.size_ms == self.windows.slide_ms;
-        if is_tumbling && !batch.columns[self.time_column].has_nulls() {
+        if is_tumbling {
             return context.emit(self.append_bounds(batch));
         }
         let mut output = BatchBuilder::new(&self.output);

@@ -24,11 +24,14 @@ pub(in crate::executor) struct Demand {
     awaited_at: AtomicI64,
     /// When a receiver last had no backlog.
     observed_at: AtomicI64,
+    /// When a source task last had a backlog.
+    backlog_at: AtomicI64,
 }
 
 impl Default for Demand {
     fn default() -> Self {
-        Self { awaited_at: AtomicI64::new(i64::MIN), observed_at: AtomicI64::new(i64::MIN) }
+        let never = || AtomicI64::new(i64::MIN);
+        Self { awaited_at: never(), observed_at: never(), backlog_at: never() }
     }
 }
 
@@ -41,6 +44,16 @@ impl Demand {
     /// Notes that a receiver has passed on everything that it was sent.
     pub fn set_observed(&self, now: i64) {
         self.observed_at.store(now, Ordering::Relaxed);
+    }
+
+    /// Notes that a source task has many records left to read.
+    pub fn set_backlog(&self, now: i64) {
+        self.backlog_at.store(now, Ordering::Relaxed);
+    }
+
+    /// Returns how long ago a source task last had a backlog.
+    pub fn ms_since_backlog(&self, now: i64) -> u64 {
+        now.abs_diff(self.backlog_at.load(Ordering::Relaxed))
     }
 
     /// Returns true if a receiver may be waiting for more than this completeness.

@@ -11,6 +11,7 @@ use super::message::{Body, Message, read_row};
 use super::{Demand, SEQUENCE_KEY};
 use crate::batch::BatchBuilder;
 use crate::executor::dataflow::{Dataflow, Host};
+use crate::executor::distribution::partition_for;
 use crate::executor::operator::State;
 use crate::executor::physical::{Content, PhysicalPlan, Stage};
 use crate::executor::progress::{Frontier, Progress};
@@ -44,6 +45,7 @@ struct Channel {
 pub(in crate::executor) struct Received {
     pub records: usize,
     pub has_rows: bool,
+    pub has_barrier: bool,
     /// Whether a sender of these rows has more input waiting.
     pub has_backlog: bool,
 }
@@ -87,6 +89,11 @@ impl Inbox {
         is_drained
     }
 
+    /// Returns true if this is the task for the rows that are shuffled without key columns.
+    pub fn owns_empty_key(&self, partition: i32) -> bool {
+        partition == partition_for(&[], self.plan.partitions)
+    }
+
     /// Returns true if any sender owes a heartbeat.
     pub fn awaits_heartbeats(&self) -> bool {
         let shuffles = self.channels.iter().zip(&self.plan.shuffles);
@@ -98,7 +105,7 @@ impl Inbox {
         lowest.complete_at < lowest.known_at
     }
 
-    /// Processes records, up to the first one whose rows must wait for a table.
+    /// Processes records, up to the first one that must wait for a table or for unfinished work.
     pub fn receive(
         &mut self,
         records: &[InputRecord],
@@ -117,6 +124,7 @@ impl Inbox {
                 Body::Heartbeat { progress, .. } => progress.known_at,
                 Body::Rows { rows: [], .. } => now,
                 Body::Rows { known_at, .. } => known_at,
+                Body::Barrier => i64::MIN,
             });
             match body {
                 Body::Heartbeat { senders, progress } => {
@@ -126,6 +134,13 @@ impl Inbox {
                         .heartbeats
                         .insert(sender, Heartbeat { progress, sent_at: record.timestamp });
                     has_heartbeats = true;
+                }
+                Body::Barrier => {
+                    self.deliver(std::mem::take(&mut has_heartbeats), dataflow, host)?;
+                    if dataflow.flush(host)? || dataflow.has_deferred() {
+                        break;
+                    }
+                    received.has_barrier = true;
                 }
                 Body::Rows { rows: [], .. } => {}
                 Body::Rows { known_at, .. } if dataflow.must_wait(shuffle, known_at) => break,
@@ -150,6 +165,17 @@ impl Inbox {
             }
             received.records += 1;
         }
+        self.deliver(has_heartbeats, dataflow, host)?;
+        Ok(received)
+    }
+
+    /// Passes the collected rows to the dataflow, followed by any new progress.
+    fn deliver(
+        &mut self,
+        has_heartbeats: bool,
+        dataflow: &mut Dataflow,
+        host: &mut dyn Host,
+    ) -> Result<()> {
         for shuffle in 0..self.channels.len() {
             self.push_rows(shuffle, dataflow, host)?;
         }
@@ -159,7 +185,7 @@ impl Inbox {
             }
             dataflow.advance(host)?;
         }
-        Ok(received)
+        Ok(())
     }
 
     /// Returns the source partition that the dataflow's watermark is waiting for.

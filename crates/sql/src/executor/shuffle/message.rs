@@ -1,7 +1,7 @@
 //! The value of a record in a repartition topic. The record has no key.
 //!
 //! ```text
-//! message   = version:u8 (1)  shuffle:u16  sender:i32  (0:u8 rows | 1:u8 heartbeat)
+//! message   = version:u8 (1)  shuffle:u16  sender:i32  (0:u8 rows | 1:u8 heartbeat | 2:u8)
 //! rows      = sequence:i64  known_at:i64  has_backlog:u8  row*
 //! row       = weight:varint  time:varint  length:u32  values, as Batch::write_row encodes them
 //! heartbeat = senders:i32  watermark:i64  is_idle:u8  complete_at:i64  known_at:i64
@@ -9,7 +9,7 @@
 //! ```
 //!
 //! Numbers of a fixed size are big-endian. A `rows` message without a row is a receiver's request
-//! for heartbeats.
+//! for heartbeats. A message of type 2 is a [`barrier`], which only the topics of views have.
 
 use bytes::{Buf, BufMut, Bytes};
 
@@ -20,6 +20,7 @@ use crate::stored::{read_varint, write_varint};
 const VERSION: u8 = 1;
 const ROWS: u8 = 0;
 const HEARTBEAT: u8 = 1;
+const BARRIER: u8 = 2;
 const HEADER_BYTES_MAX: usize = 40;
 
 #[derive(Debug, PartialEq)]
@@ -46,6 +47,13 @@ pub(super) enum Body<'a> {
         senders: i32,
         progress: Progress,
     },
+    Barrier,
+}
+
+/// Returns the value of a record that a task consumes only when it has no work left. Once the
+/// task has committed an offset after that record, all earlier rows have had their full effect.
+pub fn barrier() -> Bytes {
+    Message { shuffle: 0, sender: 0, body: Body::Barrier }.encode()
 }
 
 impl<'a> Message<'a> {
@@ -62,6 +70,7 @@ impl<'a> Message<'a> {
                 out.put_u8(has_backlog.into());
                 out.put_slice(rows);
             }
+            Body::Barrier => out.put_u8(BARRIER),
             Body::Heartbeat { senders, progress } => {
                 out.put_u8(HEARTBEAT);
                 out.put_i32(senders);
@@ -100,6 +109,7 @@ impl<'a> Message<'a> {
                     session_lag_ms: if bytes.is_empty() { 0 } else { bytes.try_get_i64().ok()? },
                 },
             },
+            BARRIER => Body::Barrier,
             _ => return None,
         };
         Some(Self { shuffle, sender, body })

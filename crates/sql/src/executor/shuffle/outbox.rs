@@ -173,6 +173,21 @@ impl Outbox {
         Ok(())
     }
 
+    /// Sends a new watermark at once, so that it is committed with the records that caused it.
+    pub fn send_watermark(
+        &mut self,
+        dataflow: &Dataflow,
+        context: &mut BatchContext<'_>,
+    ) -> Result<()> {
+        self.drain(context)?;
+        let watermark = |id: &usize| dataflow.progress(self.plan.shuffles[*id].sender).watermark;
+        let sent = self.sent_progress.iter().map(|progress| progress.watermark);
+        if self.is_awaited() && !self.heartbeat_shuffles().map(watermark).eq(sent) {
+            self.last_heartbeat_at = None;
+        }
+        self.send_heartbeats(dataflow, context)
+    }
+
     /// Returns true if the progress differs from the last heartbeats. A source task's completeness
     /// does not count, because it follows the clock.
     fn has_news(&self, progress: &[Progress], senders: i32) -> bool {

@@ -19,12 +19,19 @@ use crate::types::SqlType;
 
 /// The start of the message about a field that has no column.
 const UNKNOWN_FIELD: &str = "The inferred columns lack the field ";
+/// The end of the message about a value that does not fit its column.
+const READ_AS_NULL: &str = ", and is read as NULL.";
 /// Maximum number of distinct fields that a codec reports.
 const REPORTED_FIELDS_MAX: usize = 10;
 
 /// Returns the field that a message is about, if the message reports a field without a column.
 pub fn reported_unknown_field(message: &str) -> Option<&str> {
     message.strip_prefix(UNKNOWN_FIELD)
+}
+
+/// Returns true if a message reports a value that was read as NULL.
+pub fn reports_unfit_value(message: &str) -> bool {
+    message.ends_with(READ_AS_NULL)
 }
 
 /// Codec for the `JSON` format with inferred columns.
@@ -195,7 +202,7 @@ impl<'a> Document<'a> {
         };
         if converted.is_none() {
             (self.codec.report)(format!(
-                "The value {value:.100} of {} does not fit the inferred type {}, and is read as NULL.",
+                "The value {value:.100} of {} does not fit the inferred type {}{READ_AS_NULL}",
                 path_text(&self.path),
                 target.type_name()
             ));

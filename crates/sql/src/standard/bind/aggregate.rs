@@ -171,8 +171,8 @@ impl Binder<'_> {
         )?;
         let is_extreme = name == "MIN" || name == "MAX";
         let mut table_error = None;
-        // The final rows of a table have no order, but they no longer change.
-        let needs_stream = self.graph.is_continuous() || name.ends_with("_BY_OFFSET");
+        // A relational query can keep all values of a group, but a table's rows have no order.
+        let needs_stream = !self.graph.is_relational() || name.ends_with("_BY_OFFSET");
         if !function.supports_tables && !is_extreme && needs_stream {
             let hint = "It cannot undo a row that changes. Apply it to a stream, or use \
                         COUNT(DISTINCT x), MIN, MAX or ROW_NUMBER.";
@@ -185,7 +185,7 @@ impl Binder<'_> {
         }
         let mut order = Vec::new();
         if !call.order_by.is_empty() && !STANDARD_AGGREGATES.contains(&name) {
-            if self.graph.is_continuous() {
+            if !self.graph.is_relational() {
                 return one_time_only(
                     call.location,
                     "ORDER BY in an aggregate function",
@@ -216,6 +216,7 @@ impl Binder<'_> {
             arguments,
             order,
             rules: planner.rules,
+            can_retract: function.supports_tables,
             is_distinct,
             filter,
             text,

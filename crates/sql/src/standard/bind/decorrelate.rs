@@ -272,7 +272,7 @@ impl Binder<'_> {
             | Step::Union(_)
             | Step::Join(_)
             | Step::Over { .. } => {
-                unreachable!("a one-time query has no such step with one input")
+                unreachable!("a relational query has no such step with one input")
             }
         }
         Ok((self.graph.add(step, vec![input], location)?, extra))

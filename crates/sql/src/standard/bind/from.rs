@@ -1,6 +1,6 @@
 //! Binds the sources of a query: streams, tables, `WITH` names, subqueries and set operations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::lists::rename;
 use super::scope::Field;
@@ -15,8 +15,17 @@ use crate::types::SqlType;
 impl Binder<'_> {
     /// Binds a source of a query at `level`.
     pub(super) fn source(&mut self, from: &FromSource, level: Level) -> Result<Selection> {
+        if from.as_of.is_some() {
+            let hint = "Write FROM s JOIN t FOR SYSTEM_TIME AS OF s.time ON ...";
+            return unsupported(from.location, "FOR SYSTEM_TIME in this position", hint);
+        }
+        self.untimed_source(from, level)
+    }
+
+    /// Binds a source without its `FOR SYSTEM_TIME` clause.
+    pub(super) fn untimed_source(&mut self, from: &FromSource, level: Level) -> Result<Selection> {
         let Selection { relation, mut fields, order, .. } = match &from.body {
-            FromBody::Absent if self.graph.is_continuous() => {
+            FromBody::Absent if !self.graph.is_relational() => {
                 let hint = "Read a stream or table, or run the SELECT on its own without EMIT.";
                 return unsupported(
                     from.location,
@@ -35,7 +44,7 @@ impl Binder<'_> {
             FromBody::Subquery(query) => self.query(query, Level::Subquery)?,
             FromBody::Windows(function) => self.window_function(function, from.location)?,
             FromBody::Set(operator, _)
-                if self.graph.is_continuous() && *operator != SetOperator::UNION_ALL =>
+                if !self.graph.is_relational() && *operator != SetOperator::UNION_ALL =>
             {
                 let hint = "Use UNION ALL, SELECT DISTINCT, IN or NOT EXISTS";
                 return one_time_only(from.location, operator.name(), hint);
@@ -44,7 +53,7 @@ impl Binder<'_> {
                 let level = if level == Level::Subquery { level } else { Level::Branch };
                 self.set_operation(*operator, branches, level, from.location)?
             }
-            FromBody::Values(_) if self.graph.is_continuous() => {
+            FromBody::Values(_) if !self.graph.is_relational() => {
                 return one_time_only(from.location, "VALUES", "Insert the rows into a table");
             }
             FromBody::Values(rows) => self.values(rows, from.location)?,
@@ -76,18 +85,26 @@ impl Binder<'_> {
         for (name, kind) in source.row_columns() {
             let is_declared_time = source.timestamp.as_ref().is_some_and(|time| time.name == name)
                 && kind != SqlType::String;
-            let is_time =
-                source.kind == SourceKind::Stream && (name == "ROWTIME" || is_declared_time);
+            let is_view_column = source.view.is_some() && fields.len() < source.value().count();
+            let is_time = source.kind == SourceKind::Stream
+                && (name == "ROWTIME" && !is_view_column || is_declared_time);
             let role = if is_time { Role::Time } else { Role::Plain };
-            let is_hidden = ROW_COLUMNS.iter().any(|(hidden, _)| *hidden == name);
+            let is_hidden = !is_view_column && ROW_COLUMNS.iter().any(|(row, _)| *row == name);
             let column = self.graph.add_column(&name, kind, role);
             fields.push(Field { name, column, is_hidden, ..Field::default() });
         }
         let step = Step::Scan(source.clone(), fields.iter().map(|field| field.column).collect());
-        // A row ends with the key columns and the window bounds, but `*` starts with them.
-        fields.rotate_right(
-            source.key().count() + source.format.window.map_or(0, |_| WINDOW_COLUMNS.len()),
-        );
+        if source.view.is_some() {
+            // A view's value has all its columns, which can have the names of pseudocolumns.
+            fields.truncate(source.first_key_index());
+            let mut names = BTreeSet::new();
+            fields.retain(|field| names.insert(field.name.clone()));
+        } else {
+            // A row ends with the key columns and the window bounds, but `*` starts with them.
+            fields.rotate_right(
+                source.key().count() + source.format.window.map_or(0, |_| WINDOW_COLUMNS.len()),
+            );
+        }
         Ok(Selection::new(self.graph.add(step, Vec::new(), from.location)?, fields))
     }
 

@@ -8,7 +8,6 @@ use crate::catalog::WINDOW_COLUMNS;
 use crate::error::Result;
 use crate::parser::syntax::{Expr, Query, SelectItem};
 use crate::standard::error_at;
-use crate::standard::plan::QueryMode;
 use crate::types::SqlType;
 
 /// Maximum number of columns in a `SELECT` list. Each level of `SELECT *, *` doubles it.
@@ -67,7 +66,7 @@ impl Binder<'_> {
                     });
                     let name = name.expect("some numbered name is unused");
                     // PostgreSQL names a call's column after the function.
-                    let is_unnamed = alias.is_none() && !self.graph.is_continuous();
+                    let is_unnamed = alias.is_none() && self.graph.is_relational();
                     let synonym = function_name(expression).filter(|_| is_unnamed).cloned();
                     items.push(Item {
                         expression: self.resolve(expression, scope)?,
@@ -111,7 +110,7 @@ impl Binder<'_> {
             let name = field.synonym.as_ref().filter(|_| is_repeated()).unwrap_or(&field.name);
             items.push(column_item(field, name, query.has_join(), level));
         }
-        if level == Level::Outermost && self.graph.mode == QueryMode::Persistent {
+        if level == Level::Outermost && self.graph.is_persistent_ksqldb() {
             items.retain(|item| !WINDOW_COLUMNS.contains(&&item.name[..]));
         }
         if items.is_empty() {

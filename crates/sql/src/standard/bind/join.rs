@@ -6,7 +6,7 @@ use crate::error::{Error, Result};
 use crate::functions::signature::wider;
 use crate::parser::syntax::{Comparison, Expr, JoinClause, Location, Query};
 use crate::standard::expressions::{columns_of, conjuncts, has_subquery, volatile_function};
-use crate::standard::graph::{Equality, JoinStep, Operand, RelationId, Step};
+use crate::standard::graph::{Equality, JoinStep, Operand, RelationId, Role, Step};
 use crate::standard::plan::JoinOutput;
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
@@ -22,21 +22,20 @@ impl Binder<'_> {
         let location = join.source.location;
         if let Some(construct) = join.form.name() {
             let hint = "Write JOIN ... ON with at least one equality";
-            return if self.graph.is_continuous() {
-                one_time_only(location, construct, hint)
-            } else {
-                unsupported(
-                    location,
-                    &format!("{construct} together with WITHIN"),
-                    &format!("{hint}."),
-                )
-            };
+            if !self.graph.is_relational() {
+                return one_time_only(location, construct, hint);
+            }
+            let construct = format!("{construct} together with WITHIN or FOR SYSTEM_TIME");
+            return unsupported(location, &construct, &format!("{hint}."));
         }
         let alias = &join.source.alias;
         if !alias.is_empty() && left.fields.iter().any(|field| field.source == *alias) {
             return Err(duplicate_alias(alias, location));
         }
-        let mut right = self.source(&join.source, Level::Subquery)?;
+        if let Some(time) = &join.source.as_of {
+            self.check_system_time(time, &left, location)?;
+        }
+        let mut right = self.untimed_source(&join.source, Level::Subquery)?;
         let time_bound = join
             .within
             .map(|within| self.within(within, &mut left, &mut right, location))
@@ -50,16 +49,41 @@ impl Binder<'_> {
         let on = self.align_times(&on)?;
         self.check_condition(&on, "JOIN ON", location)?;
         if has_subquery(&on) {
-            return unsupported(location, "A subquery in a join with WITHIN", "Move it to WHERE.");
+            let construct = "A subquery in a join with WITHIN or FOR SYSTEM_TIME";
+            return unsupported(location, construct, "Move it to WHERE.");
         }
         let conditions = conjuncts(on).into_iter().chain(time_bound).collect();
         let step = JoinStep {
             within: join.within,
+            is_temporal: join.source.as_of.is_some(),
             selected: fields.iter().map(|field| field.column).collect(),
             ..JoinStep::new(join.kind, JoinOutput::Pairs, conditions)
         };
         let relation = self.add_join(step, [left.relation, right.relation], location)?;
         Ok(Selection::new(relation, fields))
+    }
+
+    /// Checks that `FOR SYSTEM_TIME AS OF` names the time column of the stream before it.
+    fn check_system_time(
+        &mut self,
+        time: &Expr,
+        stream: &Selection,
+        location: Location,
+    ) -> Result<()> {
+        if !self.graph.is_continuous() {
+            let hint = "Its result depends on the order of arrival. Use a plain JOIN, or create a \
+                        materialized view.";
+            return unsupported(location, "FOR SYSTEM_TIME in a one-time query", hint);
+        }
+        let scope = Scope { clause: "AS OF", fields: &stream.fields, items: &[], location };
+        match self.resolve_scalar(time, scope)? {
+            Expr::Resolved(column) if self.graph.columns[column].role == Role::Time => Ok(()),
+            _ => unsupported(
+                location,
+                &format!("AS OF {time}, which is not the time column of a stream,"),
+                "Use ROWTIME, or the column in the stream's WATERMARK clause.",
+            ),
+        }
     }
 
     /// Separates a join's equalities from its other conditions, and adds the join.
@@ -70,8 +94,9 @@ impl Binder<'_> {
         location: Location,
     ) -> Result<RelationId> {
         let mut computed = [Computed::new(), Computed::new()];
+        let may_look_up = step.is_temporal || !self.graph.is_relational();
         for term in std::mem::take(&mut step.conditions) {
-            let equality = self.equality(&term, inputs, &mut computed)?;
+            let equality = self.equality(&term, inputs, may_look_up, &mut computed)?;
             if equality.is_none_or(|equality| equality.is_constant()) {
                 step.conditions.push(term);
             } else {
@@ -79,7 +104,7 @@ impl Binder<'_> {
             }
             step.equalities.extend(equality);
         }
-        if step.equality_terms.is_empty() && self.graph.is_continuous() {
+        if step.equality_terms.is_empty() && may_look_up {
             let (name, clause) = match step.output {
                 JoinOutput::Pairs => ("A JOIN", "ON"),
                 _ => (step.name, "The correlated subquery's WHERE"),
@@ -103,6 +128,7 @@ impl Binder<'_> {
         &mut self,
         term: &Expr,
         inputs: [RelationId; 2],
+        may_look_up: bool,
         computed: &mut [Computed; 2],
     ) -> Result<Option<Equality>> {
         let Expr::Compare(Comparison::Equal, first, second) = term else { return Ok(None) };
@@ -113,8 +139,8 @@ impl Binder<'_> {
             reads_only(left, 0)
                 && reads_only(right, 1)
                 && !(is_constant(left) && is_constant(right))
-                // A constant matters only for the key of a continuous lookup.
-                && (self.graph.is_continuous() || !is_constant(left) && !is_constant(right))
+                // A constant matters only for the key of a lookup.
+                && (may_look_up || !is_constant(left) && !is_constant(right))
         });
         let Some((left, right)) = sides.filter(|_| volatile_function(term).is_none()) else {
             return Ok(None);

@@ -1,4 +1,4 @@
-//! Binds the `FROM` and `WHERE` clauses of a one-time query to a tree of joins.
+//! Binds the `FROM` and `WHERE` clauses of a relational query to a tree of joins.
 //!
 //! Names are resolved in the order of the text. Adjacent inner joins form one node with all their
 //! conditions and those of `WHERE`, so that `join_order` can choose how to pair its inputs.
@@ -67,19 +67,19 @@ struct Named {
 }
 
 impl Binder<'_> {
-    pub(super) fn one_time_input(&mut self, query: &Query, level: Level) -> Result<Selection> {
+    pub(super) fn relational_input(&mut self, query: &Query, level: Level) -> Result<Selection> {
         let location = query.location;
         let is_simple = !matches!(query.from.body, FromBody::Joined(..) | FromBody::Unnest { .. });
         let mut order = Vec::new();
-        let Named { tree, fields } = if query.joins.iter().any(|join| join.within.is_some())
-            || is_simple && query.joins.is_empty()
-        {
-            let mut input = self.joins_in_order(query, level)?;
-            order = std::mem::take(&mut input.order);
-            self.leaf(input)
-        } else {
-            self.join_chain(&query.from, &query.joins)?
-        };
+        let is_timed = |join: &JoinClause| join.within.is_some() || join.source.as_of.is_some();
+        let Named { tree, fields } =
+            if query.joins.iter().any(is_timed) || is_simple && query.joins.is_empty() {
+                let mut input = self.joins_in_order(query, level)?;
+                order = std::mem::take(&mut input.order);
+                self.leaf(input)
+            } else {
+                self.join_chain(&query.from, &query.joins)?
+            };
         let scope = Scope { clause: "WHERE", fields: &fields, items: &[], location };
         let terms = query.filter.as_ref().map(|filter| self.terms(filter, scope)).transpose()?;
         let relation = self.build(JoinTree::inner([tree], terms.unwrap_or_default()), location)?;

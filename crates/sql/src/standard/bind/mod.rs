@@ -23,10 +23,9 @@ use std::collections::BTreeMap;
 use super::error_at;
 use super::expressions::{conjuncts, is_same, volatile_function};
 use super::graph::{ColumnId, Graph, RelationId, Role, Step};
-use super::plan::{QueryMode, SortKey};
+use super::plan::SortKey;
 use crate::error::Result;
 use crate::parser::syntax::{Expr, Location, Query};
-use crate::planner::Planner;
 use crate::planner::check_not_interval;
 use crate::rules::Rules;
 use crate::stack::ensure_stack;
@@ -48,7 +47,7 @@ pub(super) struct Selection {
     pub partition_by: Option<Vec<ColumnId>>,
     /// The start and end of the `WINDOW` clause's windows, or nothing.
     pub bounds: Vec<ColumnId>,
-    /// The terms of a continuous query's `WHERE` that read columns of the outer query.
+    /// The terms of `WHERE` that read columns of the outer query, unless the query is relational.
     correlated: Vec<Expr>,
 }
 
@@ -61,15 +60,16 @@ impl Selection {
     pub fn visible(&self) -> impl Iterator<Item = &Field> {
         self.fields.iter().filter(|field| !field.is_hidden)
     }
+
+    /// Gives the leading columns other names.
+    pub fn rename(&mut self, names: &[String], location: Location) -> Result<()> {
+        lists::rename(&mut self.fields, names, location)
+    }
 }
 
-pub(super) fn bind<'p>(
-    query: &Query,
-    planner: &'p Planner<'p>,
-    mode: QueryMode,
-) -> Result<(Graph<'p>, Selection)> {
+pub(super) fn bind<'p>(query: &Query, graph: Graph<'p>) -> Result<(Graph<'p>, Selection)> {
     let mut binder = Binder {
-        graph: Graph::new(planner, mode),
+        graph,
         named: Vec::new(),
         outer_fields: Vec::new(),
         subqueries: Vec::new(),
@@ -92,9 +92,9 @@ struct Binder<'p> {
     graph: Graph<'p>,
     /// The `WITH` queries in scope, innermost last.
     named: Vec<(String, Selection)>,
-    /// The fields of a one-time query's enclosing queries, innermost last.
+    /// The fields of a relational query's enclosing queries, innermost last.
     outer_fields: Vec<Vec<Field>>,
-    /// The subqueries in a one-time query's expressions.
+    /// The subqueries in a relational query's expressions.
     subqueries: Vec<BoundSubquery>,
     /// The total size of the expressions that aliases, positions and `->*` have expanded to.
     copied_terms: usize,
@@ -103,9 +103,9 @@ struct Binder<'p> {
 /// Columns to compute from one relation.
 type Computed = BTreeMap<ColumnId, Expr>;
 
-/// Rejects a construct in a continuous query.
+/// Rejects a construct in a query that is not relational.
 fn one_time_only<T>(location: Location, construct: &str, alternative: &str) -> Result<T> {
-    let hint = format!("{alternative}, or run a SELECT without EMIT.");
+    let hint = format!("{alternative}, or use a SELECT or a materialized view without EMIT.");
     super::unsupported(location, &format!("{construct} in a continuous query"), &hint)
 }
 
@@ -122,8 +122,9 @@ impl Binder<'_> {
         outer_fields: &[Field],
     ) -> Result<Selection> {
         let outer = self.named.len();
-        for named in &query.with {
-            if self.named[outer..].iter().any(|(name, _)| *name == named.name) {
+        for (index, named) in query.with.iter().enumerate() {
+            let mut earlier = query.with[..index].iter();
+            if earlier.any(|other| other.name == named.name && !other.is_view) {
                 return Err(error_at(
                     named.location,
                     format!("WITH defines {} twice.", named.name),
@@ -135,8 +136,15 @@ impl Binder<'_> {
                 let hint = format!("{} can read only the WITH queries before it.", named.name);
                 return super::unsupported(named.location, "A recursive WITH query", &hint);
             }
-            let mut selection = self.query(&named.query, Level::Subquery)?;
-            lists::rename(&mut selection.fields, &named.columns, named.location)?;
+            let mut selection =
+                self.query(&named.query, Level::Subquery).map_err(|mut error| {
+                    if named.is_view {
+                        error.message =
+                            format!("In the definition of view {}: {error}", named.name);
+                    }
+                    error
+                })?;
+            selection.rename(&named.columns, named.location)?;
             self.named.push((named.name.clone(), selection));
         }
         let selection = ensure_stack(|| self.select(query, level, outer_fields));
@@ -158,7 +166,7 @@ impl Binder<'_> {
                 Role::UntypedNull,
             ),
         };
-        if self.graph.is_continuous() {
+        if !self.graph.is_relational() {
             check_not_interval(Some(&kind), &label)?;
         }
         let existing = computed.iter().find(|(id, other)| {

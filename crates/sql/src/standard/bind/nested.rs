@@ -1,4 +1,4 @@
-//! Turns the subqueries in a one-time query's expressions into joins.
+//! Turns the subqueries in a relational query's expressions into joins.
 //!
 //! A subquery is bound when its names are resolved, and is attached to a relation when its value is
 //! first needed. A condition that only tests for a match becomes a semi join or an anti join. For

@@ -1,7 +1,7 @@
 //! Binds the calls with an `OVER` clause: `ROW_NUMBER`, aggregates and `LAG`.
 
 use super::scope::check_scalar;
-use super::{Binder, Computed, one_time_only};
+use super::{Binder, Computed};
 use crate::error::{Error, Result};
 use crate::expression::cast::convert;
 use crate::functions::signature::{widens, wider};
@@ -39,11 +39,13 @@ impl Binder<'_> {
         }
         let mut known = Known::new();
         let has_other_calls = calls.iter().any(|(_, over)| !is_plain_row_number(over));
-        if self.graph.is_continuous() {
+        if !self.graph.is_relational() {
             calls.iter().try_for_each(|(_, over)| check_continuous(over))?;
             if has_other_calls {
                 relation = self.running_calls(relation, &calls, &mut known)?;
             }
+        } else if self.graph.is_view() {
+            calls.iter().try_for_each(|(_, over)| check_maintainable(over))?;
         } else if has_other_calls {
             relation = self.analytic_calls(relation, &std::mem::take(&mut calls), &mut known)?;
         }
@@ -79,7 +81,14 @@ impl Binder<'_> {
         let prefers_later = order
             .iter()
             .any(|key| key.is_descending && self.graph.columns[key.column].role == Role::Time);
-        let rank = Rank { partition, order, limit: usize::MAX, prefers_later, has_number: true };
+        let rank = Rank {
+            partition,
+            order,
+            ties: Vec::new(),
+            limit: usize::MAX,
+            prefers_later,
+            has_number: true,
+        };
         let number = self.graph.add_column("ROW_NUMBER()", SqlType::Bigint, Role::RowNumber);
         Ok((
             self.graph.add(Step::Rank { rank, number, time: None }, vec![input], location)?,
@@ -222,23 +231,35 @@ fn is_plain_row_number(Over { call, frame, .. }: &Over) -> bool {
     *call == AggregateExpr::new("ROW_NUMBER", Vec::new(), call.location) && frame.is_none()
 }
 
+/// Rejects a call in a view for which one changed row could change its whole partition.
+fn check_maintainable(over: &Over) -> Result<()> {
+    if is_plain_row_number(over) {
+        return Ok(());
+    }
+    let hint = "Use it in a SELECT from the view. A view can have ROW_NUMBER with a limit and, \
+                with EMIT FINAL, running aggregates and LAG over a stream that has a WATERMARK.";
+    unsupported(over.call.location, &format!("{}(...) OVER in a view", over.call.name), hint)
+}
+
+/// Rejects a call that neither a continuous query nor a view can have.
+fn select_only(location: Location, construct: &str, alternative: &str) -> Result<()> {
+    let hint = format!("{alternative}, or use a SELECT without EMIT.");
+    unsupported(location, &format!("{construct} in a continuous query"), &hint)
+}
+
 /// Rejects a call that needs all rows of its partition.
 fn check_continuous(over: &Over) -> Result<()> {
     let name = &over.call.name[..];
     let location = over.call.location;
     if !is_plain_row_number(over) && name != "LAG" && !STANDARD_AGGREGATES.contains(&name) {
         let alternative = "Use ROW_NUMBER() without a frame, COUNT, SUM, AVG, MIN, MAX or LAG";
-        return one_time_only(location, &format!("{name}(...) OVER"), alternative);
+        return select_only(location, &format!("{name}(...) OVER"), alternative);
     }
     if over.order_by.is_empty() {
-        return one_time_only(
-            location,
-            &format!("{name} without ORDER BY in OVER"),
-            "Add ORDER BY",
-        );
+        return select_only(location, &format!("{name} without ORDER BY in OVER"), "Add ORDER BY");
     }
     match over.frame {
-        Some(frame) if frame.as_running().is_none() => one_time_only(
+        Some(frame) if frame.as_running().is_none() => select_only(
             location,
             &format!("OVER with the frame {frame}"),
             "End the frame at CURRENT ROW, and start it at UNBOUNDED PRECEDING, at n PRECEDING for \

@@ -219,7 +219,7 @@ impl Binder<'_> {
                 }
                 _ => Err(error_at(scope.location, functions.unknown_function_error(name))),
             },
-            Expr::Subquery(subquery) if !self.graph.is_continuous() => {
+            Expr::Subquery(subquery) if self.graph.is_relational() => {
                 ensure_stack(|| self.bind_subquery(subquery, scope)).map(Some)
             }
             Expr::Subquery(subquery)

@@ -10,8 +10,8 @@ use crate::datum::Datum;
 use crate::error::{Error, Result};
 use crate::parser::syntax::{Comparison, Emit, Expr, Location, Query};
 use crate::standard::expressions::{compare_with, is_same};
-use crate::standard::graph::{ColumnId, RelationId, Role, TableFunction};
-use crate::standard::plan::{QueryMode, SortKey};
+use crate::standard::graph::{ColumnId, Relation, RelationId, Role, Step, TableFunction};
+use crate::standard::plan::{QueryForm, QueryMode, SortKey};
 use crate::standard::{error_at, unsupported};
 use crate::types::SqlType;
 
@@ -46,9 +46,9 @@ impl Binder<'_> {
             .chain(&having)
             .any(|output| output.any(&|part| matches!(part, Expr::Aggregate(_))));
         let has_one_group =
-            having.is_some() && query.window.is_none() && !self.graph.is_continuous();
+            having.is_some() && query.window.is_none() && self.graph.is_relational();
         let is_grouped = has_aggregate || query.group_by.is_some() || has_one_group;
-        if !self.graph.is_continuous() {
+        if self.graph.is_relational() {
             for output in outputs.iter_mut().chain(&mut having) {
                 *output = inherit_order(output, &input_order, is_grouped, location);
             }
@@ -91,11 +91,16 @@ impl Binder<'_> {
         } else {
             order.into_iter().map(|key| SortKey { column: columns[key.column], ..key }).collect()
         };
-        relation = if level == Level::Outermost {
-            self.format_intervals(relation, &mut columns[..items.len()], location)?
+        if level == Level::Outermost {
+            let selected = &mut columns[..items.len()];
+            relation = self.format_intervals(relation, selected, location)?;
+            if self.graph.is_view() {
+                // A one-time query also orders ties by the selected values.
+                relation = self.limit(relation, query, &order, selected)?;
+            }
         } else {
-            self.limit(relation, query, &order)?
-        };
+            relation = self.limit(relation, query, &order, &[])?;
+        }
         let partition_by = self.partition_by(query, scope("PARTITION BY"), &columns)?;
         let mut selected = self.name_columns(items, &columns, level);
         if !query.has_join() {
@@ -112,36 +117,48 @@ impl Binder<'_> {
 
     /// Rejects the clauses that the query's mode or level does not allow.
     fn check_clauses(&self, query: &Query, level: Level) -> Result<()> {
-        const TOP_N: &str = "Keep the top rows with ROW_NUMBER, or run a SELECT without EMIT.";
+        const TOP_N: &str = "Keep the top rows with ROW_NUMBER, or use a SELECT or a materialized view without EMIT.";
         const MOVE: &str = "Move it to the outermost SELECT.";
-        let is_continuous = self.graph.is_continuous();
+        let is_streaming = !self.graph.is_relational();
+        let is_view = self.graph.is_view();
         let is_nested = level != Level::Outermost;
-        if let Some(item) = query.order_by.first().filter(|_| is_continuous) {
+        if let Some(item) = query.order_by.first().filter(|_| is_streaming) {
             return unsupported(item.location, "ORDER BY in a continuous query", TOP_N);
         }
         let changes_key = query.distinct
             || query.expressions().any(|value| value.any(&|part| matches!(part, Expr::Over(_))));
         let (construct, hint) = match query {
             Query { limit: Some(..0), .. } => ("A negative LIMIT", "Use 0 or more."),
-            Query { limit: Some(_), .. } if self.graph.mode == QueryMode::Persistent => {
+            Query { limit: Some(_), .. } if self.graph.form == QueryForm::Final => {
+                ("LIMIT with EMIT FINAL", TOP_N)
+            }
+            Query { limit: Some(_), .. } if self.graph.is_persistent_ksqldb() => {
                 ("LIMIT in a persistent query", TOP_N)
             }
-            Query { limit: Some(_), .. } if is_continuous && is_nested => {
+            Query { limit: Some(_), .. } if is_streaming && is_nested => {
                 ("LIMIT in a subquery of a continuous query", TOP_N)
             }
-            Query { offset: Some(_), .. } if is_continuous => {
+            Query { offset: Some(_), limit: None, .. } if is_view => (
+                "OFFSET without LIMIT in a view",
+                "Add a LIMIT, or use it in a SELECT from the view.",
+            ),
+            Query { window: Some(_), .. } if is_view => (
+                "The WINDOW clause in a view",
+                "Group by DATE_TRUNC, or by the bounds of TABLE(TUMBLE(...)) or TABLE(HOP(...)).",
+            ),
+            Query { offset: Some(_), .. } if is_streaming => {
                 ("OFFSET in a continuous query", TOP_N)
             }
             Query { partition_by: Some(_), .. } if is_nested => {
                 ("PARTITION BY in a subquery", MOVE)
             }
-            Query { emit: Some(_), .. } if is_nested && !is_continuous => {
+            Query { emit: Some(_), .. } if is_nested && self.graph.form != QueryForm::Ksqldb => {
                 ("EMIT in a subquery", MOVE)
             }
-            Query { emit: Some(Emit::Final), window: None, .. } => {
+            Query { emit: Some(Emit::Final), window: None, .. } if !is_view => {
                 ("EMIT FINAL without a WINDOW clause", "Use EMIT CHANGES.")
             }
-            Query { window: Some(_), .. } if is_continuous && (is_nested || changes_key) => (
+            Query { window: Some(_), .. } if is_streaming && (is_nested || changes_key) => (
                 if is_nested {
                     "WINDOW in a subquery"
                 } else {
@@ -156,8 +173,8 @@ impl Binder<'_> {
 
     /// Binds the `FROM`, `JOIN` and `WHERE` clauses.
     fn input(&mut self, query: &Query, level: Level, outer: &[Field]) -> Result<Selection> {
-        if !self.graph.is_continuous() {
-            return self.one_time_input(query, level);
+        if self.graph.is_relational() {
+            return self.relational_input(query, level);
         }
         let input = self.joins_in_order(query, level)?;
         self.where_clause(query, input, outer)
@@ -283,14 +300,25 @@ impl Binder<'_> {
         self.compute(input, computed, location)
     }
 
-    /// Applies a subquery's `LIMIT` and `OFFSET`.
-    fn limit(&mut self, input: RelationId, query: &Query, order: &[SortKey]) -> Result<RelationId> {
+    /// Applies the `LIMIT` and `OFFSET` of a subquery or a view.
+    fn limit(
+        &mut self,
+        input: RelationId,
+        query: &Query,
+        order: &[SortKey],
+        ties: &[ColumnId],
+    ) -> Result<RelationId> {
         if query.limit.is_none() && query.offset.is_none() {
             return Ok(input);
         }
         let (relation, number) = self.rank(input, Vec::new(), order.to_vec(), query.location)?;
         let last = query.limit.map(|limit| limit.saturating_add(query.offset.unwrap_or(0)));
-        let filters = &mut self.graph.relations[relation].filters;
+        let Relation { step: Step::Rank { rank, .. }, filters, .. } =
+            &mut self.graph.relations[relation]
+        else {
+            unreachable!("the relation is a rank")
+        };
+        rank.ties = ties.to_vec();
         filters
             .extend(query.offset.map(|offset| compare_with(number, Comparison::Greater, offset)));
         filters.extend(last.map(|last| compare_with(number, Comparison::LessOrEqual, last)));

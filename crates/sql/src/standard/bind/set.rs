@@ -141,7 +141,7 @@ impl Binder<'_> {
         let mut common = kinds.next().cloned().unwrap_or(SqlType::String);
         for kind in kinds {
             let is_time = |kind: &SqlType| matches!(kind, SqlType::Date | SqlType::Timestamp);
-            if *kind != common && is_time(kind) && is_time(&common) && !self.graph.is_continuous() {
+            if *kind != common && is_time(kind) && is_time(&common) && self.graph.is_relational() {
                 common = SqlType::Timestamp;
                 continue;
             }

@@ -4,7 +4,7 @@ use crate::error::Result;
 use crate::parser::syntax::SourceKind::{self, Stream, Table};
 use crate::parser::syntax::{Expr, JoinType, Location};
 use crate::standard::graph::{Graph, JoinMethod, JoinStep, Relation, RelationId, Step};
-use crate::standard::plan::{JoinOutput, TimeBounds};
+use crate::standard::plan::{JoinOutput, QueryForm, TimeBounds};
 use crate::standard::time::{Span, TIMESTAMP, Time, Timing};
 use crate::standard::time_bounds::JoinTimes;
 use crate::standard::unsupported;
@@ -13,6 +13,7 @@ const BOUNDS_EXAMPLE: &str = "b.ROWTIME BETWEEN a.ROWTIME AND a.ROWTIME + INTERV
 
 pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) -> Result<Timing> {
     let is_continuous = graph.is_continuous();
+    let form = graph.form;
     let mut kinds = [0, 1].map(|side| graph.relations[graph.relations[id].inputs[side]].kind);
     let Relation { step: Step::Join(join), inputs, filters, location, .. } =
         &mut graph.relations[id]
@@ -20,6 +21,10 @@ pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) 
         unreachable!("the relation is a join")
     };
     let has_pairs = join.output == JoinOutput::Pairs;
+    if join.is_temporal && (kinds != [Stream, Table] || !is_lookup_type(join.kind)) {
+        let hint = "Put a stream first, and join a table with JOIN or LEFT JOIN.";
+        return unsupported(*location, "This join with FOR SYSTEM_TIME", hint);
+    }
     if has_pairs && join.kind == JoinType::Inner && kinds == [Table, Stream] {
         kinds.reverse();
         inputs.reverse();
@@ -30,6 +35,14 @@ pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) 
     let times = JoinTimes { left: &timings[inputs[0]], right: &timings[inputs[1]] };
     join.method = match (kinds, join.kind) {
         _ if let Some(bounds) = take_bounds(join, filters, times) => JoinMethod::Interval(bounds),
+        _ if join.is_temporal => lookup(times.left),
+        _ if is_continuous && form == QueryForm::Relational => JoinMethod::Changes,
+        _ if form == QueryForm::Final && kinds != [Stream, Stream] && kinds.contains(&Stream) => {
+            let construct = format!("With EMIT FINAL, {} with a table", join.name);
+            let hint = "Its result could change later. Write JOIN t FOR SYSTEM_TIME AS OF s.time, \
+                        or remove EMIT FINAL.";
+            return unsupported(*location, &construct, hint);
+        }
         _ if is_continuous => continuous_method(join, kinds, times.left, *location)?,
         ([Stream, Table], JoinType::Inner | JoinType::Left) => JoinMethod::FinalTable,
         ([Stream, Stream], _) if !has_pairs => JoinMethod::FinalTable,
@@ -39,6 +52,14 @@ pub(super) fn derive(graph: &mut Graph<'_>, id: RelationId, timings: &[Timing]) 
     join.equalities
         .retain(|equality| !equality.is_constant() || needs_key && equality.left.is_constant);
     Ok(joined_timing(join, times))
+}
+
+fn is_lookup_type(kind: JoinType) -> bool {
+    matches!(kind, JoinType::Inner | JoinType::Left)
+}
+
+fn lookup(stream: &Timing) -> JoinMethod {
+    JoinMethod::Lookup(stream.times.get(&TIMESTAMP).map_or(0, |time| time.at(TIMESTAMP).lag_ms))
 }
 
 /// Finds the time bounds, and removes the terms that they replace.
@@ -84,9 +105,7 @@ fn continuous_method(
             unsupported(location, "WITHIN in a join with a table", "Remove the WITHIN clause.")
         }
         ([Table, right], _) if right == Table || !has_pairs => Ok(JoinMethod::Changes),
-        ([Stream, Table], JoinType::Inner | JoinType::Left) => {
-            Ok(JoinMethod::Lookup(left.times[&TIMESTAMP].at(TIMESTAMP).lag_ms))
-        }
+        ([Stream, Table], kind) if is_lookup_type(kind) => Ok(lookup(left)),
         ([left, right], kind) => {
             let construct =
                 format!("A {} of a {} with a {}", kind.keywords(), left.name(), right.name());

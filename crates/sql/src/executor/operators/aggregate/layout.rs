@@ -45,6 +45,8 @@ pub(crate) struct Call {
     /// See [`AggregateCall::order`].
     order: Vec<bool>,
     rules: Rules,
+    /// Whether rows are retracted although the fold cannot remove them.
+    must_recompute: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -136,6 +138,7 @@ impl Call {
             ("MIN" | "MAX", [_]) => Function::Extreme { is_max: call.name == "MAX" },
             _ => Function::Other,
         };
+        let must_recompute = input.kind == SourceKind::Table && !call.can_retract;
         let input = match function {
             Function::Extreme { is_max } if input.kind == SourceKind::Table => {
                 CallInput::Sorted { is_descending: is_max }
@@ -153,6 +156,7 @@ impl Call {
             filter: call.filter,
             order: call.order.clone(),
             rules: call.rules,
+            must_recompute,
         }
     }
 
@@ -163,7 +167,9 @@ impl Call {
 
     fn needs_all_values(&self) -> bool {
         self.rules == Rules::Standard
-            && (!self.order.is_empty() || self.fold.group_function().is_some())
+            && (self.must_recompute
+                || !self.order.is_empty()
+                || self.fold.group_function().is_some())
     }
 
     /// Creates the call's accumulator. `bytes_max` limits the size of a state that can grow.

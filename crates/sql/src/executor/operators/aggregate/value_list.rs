@@ -1,5 +1,5 @@
 //! The aggregates of a standard `SELECT` that need all values of a group: percentiles, `STRING_AGG`,
-//! and any call with an `ORDER BY` clause.
+//! any call with an `ORDER BY` clause, and the functions that cannot retract a row of a view.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use crate::stored::{self, read_value, read_varint, write_varint};
 /// Limits the copies of one row, whose weight a join can make arbitrarily large.
 const COPIES_MAX: i64 = 1 << 24;
 
-/// Keeps the arguments of rows that are only added. Stores their number per row, and an array.
+/// Keeps the arguments of all rows. Stores their number per row, and an array.
 pub(crate) struct ValueList {
     pub fold: Arc<dyn Fold>,
     /// Whether each sort key is descending. The keys are the last arguments.
@@ -35,6 +35,16 @@ impl Arguments {
         self.heap_bytes += values.iter().map(heap_bytes).sum::<usize>();
         self.values.extend_from_slice(values);
     }
+
+    /// Removes the last row with exactly these values.
+    fn remove(&mut self, values: &[Datum]) {
+        let encoded = stored::write_row(values);
+        let is_same = |row: &[Datum]| row == values && stored::write_row(row) == encoded;
+        if let Some(index) = self.values.chunks(values.len().max(1)).rposition(is_same) {
+            let removed = self.values.drain(index * values.len()..(index + 1) * values.len());
+            self.heap_bytes -= removed.map(|value| heap_bytes(&value)).sum::<usize>();
+        }
+    }
 }
 
 impl ValueList {
@@ -53,7 +63,9 @@ impl Kernel for ValueList {
     type State = Arguments;
 
     fn add(&self, state: &mut Arguments, arguments: &[Datum], update: Update) -> UpdateResult {
-        assert!(update.weight >= 0, "a one-time query retracts no rows");
+        for _ in update.weight..0 {
+            state.remove(arguments);
+        }
         if update.weight > COPIES_MAX {
             return Err(format!("An aggregate cannot keep more than {COPIES_MAX} copies of a row"));
         }

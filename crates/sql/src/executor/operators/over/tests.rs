@@ -30,6 +30,7 @@ fn typed_call(name: &str, kind: &SqlType) -> (AggregateCall, SqlType) {
         name: name.to_owned(),
         fold: instance.fold,
         arguments: vec![VALUE],
+        can_retract: true,
         is_distinct: false,
         filter: None,
         text: String::new(),

@@ -11,7 +11,14 @@ use crate::standard::plan::SortKey;
 
 fn lowest(limit: usize) -> Rank {
     let order = vec![SortKey { column: 2, is_descending: false, collation: Collation::Utf16 }];
-    Rank { partition: vec![1], order, limit, prefers_later: false, has_number: true }
+    Rank {
+        partition: vec![1],
+        order,
+        limit,
+        ties: Vec::new(),
+        prefers_later: false,
+        has_number: true,
+    }
 }
 
 fn driver(plan: &Rank, kind: SourceKind) -> Driver {

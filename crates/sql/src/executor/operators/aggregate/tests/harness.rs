@@ -83,6 +83,7 @@ impl Query {
             name: name.to_owned(),
             fold: instance.fold,
             arguments: arguments.to_vec(),
+            can_retract: true,
             is_distinct: false,
             filter: None,
             text: String::new(),

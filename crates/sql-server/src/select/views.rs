@@ -1,0 +1,122 @@
+//! Makes a query wait for the materialized views that it reads, and warns about their problems.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::ScanProgress;
+use crate::server::Server;
+use crate::views::{CatchUp, RunningView, with_inputs};
+
+/// How often a waiting query checks whether a view has been paused or has failed.
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The materialized views that a query reads.
+pub(super) struct AwaitedViews(Vec<String>);
+
+impl AwaitedViews {
+    pub fn new<'n>(server: &Server, names: impl IntoIterator<Item = &'n str>) -> Self {
+        Self(with_inputs(server, names))
+    }
+
+    /// Returns the first view that has not caught up, if any. Fails if it cannot do so now.
+    pub fn pending(&self, server: &Server) -> Result<Option<RunningView>, String> {
+        let mut views = self.0.iter().filter_map(|name| RunningView::find(server, name));
+        let Some(view) = views.find(|view| !view.has_caught_up()) else { return Ok(None) };
+        if *view.query.view.catch_up.borrow() == CatchUp::Unknown {
+            return Ok(Some(view));
+        }
+        let inputs = with_inputs(server, [&view.name[..]]);
+        for input in inputs.iter().filter_map(|name| RunningView::find(server, name)) {
+            if let Some(obstacle) = obstacle(&input) {
+                return Err(format!(
+                    "The view {} has not processed the records that existed when it was created. \
+                     {obstacle}",
+                    view.name
+                ));
+            }
+        }
+        Ok(Some(view))
+    }
+
+    /// Waits for a short time. Returns the progress if a view has still not caught up.
+    pub async fn wait(&self, server: &Server) -> Result<Option<ScanProgress>, String> {
+        while let Some(view) = self.pending(server)? {
+            let mut states = view.query.view.catch_up.subscribe();
+            let is_done = states.wait_for(|state| *state == CatchUp::Done);
+            if tokio::time::timeout(CHECK_INTERVAL, is_done).await.is_err() {
+                return Ok(Some(match *states.borrow() {
+                    CatchUp::Pending(progress) => progress,
+                    _ => ScanProgress { read: 0, total: 0 },
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns a warning for each view whose rows may differ from the result of its query.
+    pub async fn warnings(&self, server: &Server) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for name in &self.0 {
+            let Some(view) = RunningView::find(server, name) else {
+                warnings.push(format!(
+                    "The query of the view {name} was terminated, so its rows are not up to date."
+                ));
+                continue;
+            };
+            if let Some(reason) = view.omission(server).await {
+                warnings.push(format!("The view {name} is INCOMPLETE: {reason}"));
+            }
+            let obstacle = obstacle(&view).filter(|_| view.has_caught_up());
+            warnings.extend(obstacle.map(|text| format!("The rows may not be up to date. {text}")));
+        }
+        warnings
+    }
+}
+
+/// Returns a future that completes with an error message once one of the named materialized views is
+/// dropped, or is replaced by one with other columns.
+pub(super) fn watch_definitions(
+    server: &Arc<Server>,
+    names: &[String],
+) -> impl Future<Output = String> + use<> {
+    let find = |server: &Server, name: &str| {
+        let source = server.metastore().engine.catalog.sources.get(name).cloned();
+        source.filter(|source| source.view.is_some())
+    };
+    let mut views: Vec<_> = names.iter().filter_map(|name| find(server, name)).collect();
+    let server = Arc::clone(server);
+    async move {
+        while !views.is_empty() {
+            tokio::time::sleep(CHECK_INTERVAL).await;
+            for view in &mut views {
+                // Only a replacement has leftovers, unlike a new view with a dropped view's name.
+                let is_replacement =
+                    |id: &String| server.query(id).is_none_or(|query| query.leftovers.is_some());
+                let current = find(&server, &view.name).filter(|current| {
+                    current.columns == view.columns
+                        && (current.query == view.query || current.query.iter().all(is_replacement))
+                });
+                match current {
+                    Some(current) => *view = current,
+                    None => return format!("The view {} was dropped or has changed.", view.name),
+                }
+            }
+        }
+        std::future::pending().await
+    }
+}
+
+/// Returns why a view makes no progress.
+fn obstacle(view: &RunningView) -> Option<String> {
+    let name = &view.name;
+    let cause = view.query.cause().unwrap_or_default().replace('\n', " ");
+    match view.query.state() {
+        "PAUSED" if cause.is_empty() => Some(format!(
+            "The view {name} is paused. Continue it with RESUME {};",
+            ottla_sql::parser::quoted(name)
+        )),
+        "PAUSED" => Some(format!("The view {name} is paused: {cause}")),
+        "ERROR" => Some(format!("The view {name} has failed: {cause}")),
+        _ => None,
+    }
+}

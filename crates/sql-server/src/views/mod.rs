@@ -1,0 +1,230 @@
+//! Follows each materialized view: whether it has caught up, and whether it may have missed records.
+//!
+//! Every server does this for itself. The first one to reach a conclusion stores it in the view's
+//! progress topic, so that it still holds after a restart, even if the view is then paused.
+
+mod catch_up;
+mod disk;
+pub(crate) mod offsets;
+mod progress;
+mod retention;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use ottla_client::{Error, ErrorCode};
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use crate::persistent::{QueryHandle, topic_id};
+use crate::select::ScanProgress;
+use crate::server::Server;
+pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
+use progress::{Note, StoredProgress};
+pub(crate) use retention::lost_records;
+
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
+/// How long the gaps that other servers have found may stay unknown to this server.
+const GAPS_AGE_MAX: Duration = Duration::from_secs(10);
+
+/// How far a view is with the records that existed when it was created.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum CatchUp {
+    /// The progress topic has not been read yet.
+    #[default]
+    Unknown,
+    Pending(ScanProgress),
+    Done,
+}
+
+/// This server's knowledge of a view. It stays at its default for any other query.
+#[derive(Default)]
+pub(crate) struct ViewState {
+    pub catch_up: watch::Sender<CatchUp>,
+    is_followed: AtomicBool,
+    /// Why the view may have missed records, apart from the gaps in its input.
+    omission: Mutex<Option<String>>,
+    /// What has happened to the view's topic, as of the last check.
+    topic_loss: Mutex<Option<String>>,
+    gaps_loaded_at: Mutex<Option<Instant>>,
+}
+
+/// A materialized view with its query.
+#[derive(Clone)]
+pub(crate) struct RunningView {
+    pub name: String,
+    pub query: Arc<QueryHandle>,
+}
+
+impl RunningView {
+    /// Returns the view with this name, unless its query has been terminated.
+    pub fn find(server: &Server, name: &str) -> Option<Self> {
+        let metastore = server.metastore();
+        let source = metastore.engine.catalog.sources.get(name)?;
+        let query = server.query(source.view.as_ref().and(source.query.as_ref())?)?;
+        Some(Self { name: name.to_owned(), query })
+    }
+
+    pub fn has_caught_up(&self) -> bool {
+        *self.query.view.catch_up.borrow() == CatchUp::Done
+    }
+
+    /// Returns why the view itself may have missed records or tombstones.
+    pub async fn omission(&self, server: &Server) -> Option<String> {
+        let state = &self.query.view;
+        if state.gaps_loaded_at.lock().is_none_or(|time| time.elapsed() >= GAPS_AGE_MAX) {
+            *state.gaps_loaded_at.lock() = Some(Instant::now());
+            if let ((), Err(error)) = tokio::join!(self.query.load_gaps(), self.load_notes(server))
+            {
+                tracing::debug!(view = self.name, %error, "cannot read a view's notes");
+            }
+        }
+        let gap = self.query.gaps().into_iter().next().map(|gap| gap.message);
+        gap.or_else(|| state.omission.lock().clone())
+            .or_else(|| server.drop_counters.omissions.borrow().get(&self.query.query.id).cloned())
+            .or_else(|| state.topic_loss.lock().clone())
+    }
+
+    /// Learns what other servers have found, and checks that the view's topic is still the same.
+    async fn load_notes(&self, server: &Server) -> Result<(), Error> {
+        let state = &self.query.view;
+        let stored = StoredProgress::read(server, self, i64::MIN).await?;
+        if let Some(reason) = stored.omission {
+            *state.omission.lock() = Some(reason);
+        }
+        let Some(original) = stored.topic_id else { return Ok(()) };
+        let topic = &self.query.query.sink_topic;
+        let is_lost = match topic_id(&server.admin, topic).await {
+            Err(error) if error.code() == Some(ErrorCode::UnknownTopicOrPartition) => true,
+            current => current? != original,
+        };
+        *state.topic_loss.lock() =
+            is_lost.then(|| format!("Its topic {topic} was deleted, with the rows that it had."));
+        Ok(())
+    }
+}
+
+/// Returns the names of the materialized views among `names` and of the views that they read,
+/// directly or not. Each view follows the views that it reads.
+pub(crate) fn with_inputs<'n>(
+    server: &Server,
+    names: impl IntoIterator<Item = &'n str>,
+) -> Vec<String> {
+    let metastore = server.metastore();
+    let engine = &metastore.engine;
+    let mut ordered = Vec::new();
+    let mut visited = BTreeSet::new();
+    let mut pending: Vec<_> = names.into_iter().map(|name| (name.to_owned(), false)).collect();
+    while let Some((name, has_inputs)) = pending.pop() {
+        let source = engine.catalog.sources.get(&name);
+        let Some(view) = source.filter(|source| source.view.is_some()) else { continue };
+        if has_inputs {
+            ordered.push(name);
+        } else if visited.insert(name.clone()) {
+            pending.push((name, true));
+            let query = view.query.as_ref().and_then(|id| engine.running.get(id));
+            let inputs = query.into_iter().flat_map(|query| &query.reads);
+            pending.extend(inputs.map(|input| (input.clone(), false)));
+        }
+    }
+    ordered
+}
+
+/// Starts to follow the views that are new.
+pub(crate) fn follow_new(server: &Arc<Server>) {
+    let metastore = server.metastore();
+    let views = metastore.engine.catalog.sources.keys();
+    for view in views.filter_map(|name| RunningView::find(server, name)) {
+        if !view.query.view.is_followed.swap(true, Ordering::Relaxed) {
+            let server = Arc::clone(server);
+            tokio::spawn(async move {
+                tokio::select! {
+                    () = follow(&server, &view) => {}
+                    () = view.query.wait_until_stopped() => {}
+                }
+            });
+        }
+    }
+}
+
+async fn follow(server: &Server, view: &RunningView) {
+    let state = &view.query.view;
+    let started_at = view.query.created_at_ms;
+    let stored = with_retries(view, || StoredProgress::read(server, view, started_at)).await;
+    *state.omission.lock() = stored.omission.clone();
+    let has_caught_up = stored.has_caught_up;
+    state.catch_up.send_replace(if has_caught_up {
+        CatchUp::Done
+    } else {
+        CatchUp::Pending(ScanProgress { read: 0, total: 0 })
+    });
+    let catch_up = async {
+        if !has_caught_up {
+            with_retries(view, || catch_up::wait(server, view)).await;
+            let delete_leftovers = || view.query.delete_leftovers(&server.admin, &server.producer);
+            with_retries(view, delete_leftovers).await;
+            state.catch_up.send_replace(CatchUp::Done);
+            with_retries(view, || progress::store(server, view, Note::CaughtUp)).await;
+        }
+    };
+    let store_topic_id = || async {
+        if stored.topic_id.is_some() {
+            return Ok(());
+        }
+        view.query.wait_until_started().await;
+        let id = topic_id(&server.admin, &view.query.query.sink_topic).await?;
+        progress::store(server, view, Note::TopicId(&id)).await
+    };
+    tokio::join!(
+        catch_up,
+        with_retries(view, store_topic_id),
+        check_each_start(server, view, started_at),
+        store_first_error(server, view)
+    );
+}
+
+/// Waits for an error that makes the view incomplete, and stores it.
+async fn store_first_error(server: &Server, view: &RunningView) {
+    let id = &view.query.query.id;
+    let mut omissions = server.drop_counters.omissions.subscribe();
+    let found = omissions.wait_for(|omissions| omissions.contains_key(id)).await;
+    let Ok(reason) = found.map(|omissions| omissions[id].clone()) else { return };
+    with_retries(view, || progress::store(server, view, Note::Omission(&reason))).await;
+}
+
+/// Checks for removed tombstones when the view starts, and whenever it continues.
+async fn check_each_start(server: &Server, view: &RunningView, mut started_at: i64) {
+    let mut starts = view.query.starts.subscribe();
+    loop {
+        let check = || retention::missed_tombstones(server, view, started_at);
+        if let Some(reason) = with_retries(view, check).await {
+            tracing::error!(view = view.name, reason, "a view may have missed tombstones");
+            *view.query.view.omission.lock() = Some(reason.clone());
+            with_retries(view, || progress::store(server, view, Note::Omission(&reason))).await;
+            return;
+        }
+        // The sender lives as long as the view.
+        let _ = starts.changed().await;
+        started_at = *starts.borrow_and_update();
+    }
+}
+
+async fn with_retries<T, F: Future<Output = Result<T, Error>>>(
+    view: &RunningView,
+    attempt: impl Fn() -> F,
+) -> T {
+    let mut has_warned = false;
+    loop {
+        match attempt().await {
+            Ok(value) => return value,
+            Err(error) if !std::mem::replace(&mut has_warned, true) => {
+                tracing::warn!(view = view.name, %error, "cannot check a view's progress, will retry");
+            }
+            Err(_) => {}
+        }
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+}

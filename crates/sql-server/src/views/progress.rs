@@ -1,0 +1,109 @@
+//! Reads a view's progress topic, and adds the server's notes to it.
+//!
+//! Kafka Streams ignores the keys of the notes. The value of `view caught-up` is `1`, that of
+//! `view omission` is the reason as text, and that of `view topic` is the ID of the view's topic.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use ottla_client::admin::IsolationLevel;
+use ottla_client::{Error, ProducerRecord, TopicPartition, Uuid};
+use ottla_state_topic::StateTopic;
+use ottla_streams::{ProgressEntry, progress_topic};
+
+use super::{RunningView, offsets};
+use crate::server::Server;
+
+const CAUGHT_UP_KEY: &str = "view caught-up";
+const OMISSION_KEY: &str = "view omission";
+const TOPIC_KEY: &str = "view topic";
+const POLL_TIMEOUT: Duration = Duration::from_millis(10);
+
+pub(super) enum Note<'a> {
+    CaughtUp,
+    Omission(&'a str),
+    TopicId(&'a str),
+}
+
+#[derive(Default)]
+pub(super) struct StoredProgress {
+    pub has_caught_up: bool,
+    pub omission: Option<String>,
+    pub topic_id: Option<String>,
+    /// The ID and the start offsets that each source topic had when the view first found it.
+    pub first_starts: BTreeMap<String, (Uuid, Vec<i64>)>,
+    pub commits: BTreeMap<TopicPartition, Commit>,
+}
+
+pub(super) struct Commit {
+    pub offset: i64,
+    pub time_ms: i64,
+}
+
+impl StoredProgress {
+    /// Reads the topic, without the commits from `until_ms` on. It is empty until the view starts.
+    pub async fn read(server: &Server, view: &RunningView, until_ms: i64) -> Result<Self, Error> {
+        let mut stored = Self::default();
+        let name = progress_topic(view.query.query.config.application_id());
+        if !server.topics().await?.contains_key(&name) {
+            return Ok(stored);
+        }
+        // A transaction that a crash has left open must not delay the notes.
+        let isolation = IsolationLevel::ReadUncommitted;
+        let client = server.config.client.clone();
+        let topic = StateTopic::find(&server.admin, &name, client, isolation).await?;
+        let ends = offsets::high_watermarks(&server.admin, &topic.partitions).await?;
+        let mut reader = topic.reader().await?;
+        for (partition, end) in ends {
+            while reader.position(&partition).await? < end {
+                for record in reader.poll(POLL_TIMEOUT).await? {
+                    if let Some((key, value)) = record.key.as_ref().zip(record.value.as_ref()) {
+                        stored.apply(key, value, record.timestamp, until_ms);
+                    }
+                }
+            }
+        }
+        Ok(stored)
+    }
+
+    fn apply(&mut self, key: &[u8], value: &[u8], time_ms: i64, until_ms: i64) {
+        self.has_caught_up |= key == CAUGHT_UP_KEY.as_bytes();
+        if key == OMISSION_KEY.as_bytes() {
+            self.omission = Some(String::from_utf8_lossy(value).into_owned());
+        }
+        if key == TOPIC_KEY.as_bytes() {
+            self.topic_id = Some(String::from_utf8_lossy(value).into_owned());
+        }
+        match ProgressEntry::decode(key, value) {
+            Some(ProgressEntry::Source(topic, start)) => {
+                self.first_starts
+                    .entry(topic.to_string())
+                    .or_insert((start.topic_id, start.offsets));
+            }
+            Some(ProgressEntry::Partition(partition, commit)) if time_ms < until_ms => {
+                self.commits.insert(partition, Commit { offset: commit.offset, time_ms });
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Stores a note, unless the view runs without a progress topic.
+pub(super) async fn store(
+    server: &Server,
+    view: &RunningView,
+    note: Note<'_>,
+) -> Result<(), Error> {
+    let (key, value) = match note {
+        Note::CaughtUp => (CAUGHT_UP_KEY, "1"),
+        Note::Omission(reason) => (OMISSION_KEY, reason),
+        Note::TopicId(id) => (TOPIC_KEY, id),
+    };
+    view.query.wait_until_started().await;
+    let name = progress_topic(view.query.query.config.application_id());
+    if offsets::partitions(&server.admin, &[&name]).await?.is_empty() {
+        return Ok(());
+    }
+    let record = ProducerRecord::new(name, value.to_owned()).with_key(key).with_partition(0);
+    server.producer.send(record).await?.await.map(drop)
+}

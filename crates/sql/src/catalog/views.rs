@@ -1,0 +1,82 @@
+//! The definitions of views, and their expansion in queries.
+
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::{Catalog, Source};
+use crate::parser::syntax::{NamedQuery, Query};
+use crate::stack::ensure_stack;
+
+/// A named subquery without state.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PlainView {
+    /// The view as a `WITH` query.
+    pub definition: NamedQuery,
+    /// The text of the statement that created the view.
+    pub statement: String,
+}
+
+/// The properties that a materialized view has in addition to those of a stream or table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct MaterializedView {
+    /// The meaning of the key columns.
+    pub key: ViewKey,
+    /// Whether the view created its topic, and therefore deletes it.
+    pub owns_topic: bool,
+    /// The topics that the view reads without a declaration, with the columns that it inferred.
+    pub inferred: Vec<Arc<Source>>,
+}
+
+/// The values in the record keys of a materialized view.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ViewKey {
+    /// Columns of the query, which need not be selected, or a constant for a single row.
+    Columns,
+    /// A string that identifies one copy of a row.
+    Opaque,
+}
+
+impl Catalog {
+    /// Returns the lowercase name of the type of the stream, table or view with this name.
+    pub fn type_name(&self, name: &str) -> Option<&'static str> {
+        let source = self.sources.get(name).map(|source| source.type_name());
+        source.or(self.plain_views.contains_key(name).then_some("view"))
+    }
+
+    /// Returns a query that has the definitions of the plain views that it reads, directly or not,
+    /// at the start of its `WITH` clause.
+    pub fn expand_views<'q>(&self, query: &'q Query) -> Cow<'q, Query> {
+        let mut definitions = Vec::new();
+        self.collect_definitions(query, &mut BTreeSet::new(), &mut definitions);
+        if definitions.is_empty() {
+            return Cow::Borrowed(query);
+        }
+        let mut expanded = query.clone();
+        expanded.with.splice(0..0, definitions.into_iter().cloned());
+        Cow::Owned(expanded)
+    }
+
+    /// Adds each view after the views that it reads.
+    fn collect_definitions<'c>(
+        &'c self,
+        query: &Query,
+        visited: &mut BTreeSet<&'c str>,
+        definitions: &mut Vec<&'c NamedQuery>,
+    ) {
+        for view in query.sources().filter_map(|name| self.plain_views.get(name)) {
+            let definition = &view.definition;
+            if visited.insert(&definition.name) {
+                ensure_stack(|| self.collect_definitions(&definition.query, visited, definitions));
+                definitions.push(definition);
+            }
+        }
+    }
+
+    /// Returns the names of the plain views whose own queries read `name`.
+    pub fn plain_views_reading(&self, name: &str) -> Vec<&str> {
+        let views = self.plain_views.values().map(|view| &view.definition);
+        let readers = views.filter(|view| view.query.sources().any(|source| source == name));
+        readers.map(|view| &view.name[..]).collect()
+    }
+}

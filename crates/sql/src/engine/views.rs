@@ -1,0 +1,262 @@
+//! `CREATE VIEW`, `CREATE MATERIALIZED VIEW` and `DROP VIEW`.
+
+mod lookup;
+pub(super) mod notices;
+mod replacement;
+mod sink;
+
+use std::sync::Arc;
+
+use super::{Engine, PersistentQuery, StandardLayout, StatementOutcome, TopicSize};
+use crate::catalog::{Catalog, PlainView, Source};
+use crate::error::{Error, Result, refuse};
+use crate::expression::is_enabled;
+use crate::parser::syntax::{CreateView, Emit, NamedQuery, Query};
+use crate::planner::Planner;
+use crate::rules::{Rules, STANDARD_SETTING};
+use crate::standard::{self, Plan, QueryMode};
+use crate::types::{Column, SqlType};
+
+/// Starts the ID of a materialized view's query.
+pub const QUERY_PREFIX: &str = "VIEW";
+
+/// A view's query with everything that it reads.
+struct ResolvedQuery {
+    /// The query with the definitions of its plain views.
+    query: Query,
+    /// The catalog, with the inferred sources.
+    catalog: Catalog,
+    inferred: Vec<Arc<Source>>,
+}
+
+impl Engine {
+    pub(super) fn create_view(
+        &mut self,
+        create: &CreateView,
+        text: &str,
+    ) -> Result<StatementOutcome> {
+        if !is_enabled(&self.settings, STANDARD_SETTING) {
+            refuse!(
+                "Views are not part of ksqlDB's dialect. To use them, set '{STANDARD_SETTING}' to 'true'."
+            );
+        }
+        if self.keeps_existing(create)? {
+            return Ok(StatementOutcome::Done);
+        }
+        if create.is_materialized {
+            return self.create_materialized(create).map(Box::new).map(StatementOutcome::Query);
+        }
+        let definition = NamedQuery {
+            name: create.name.clone(),
+            columns: create.columns.clone(),
+            query: create.query.clone(),
+            location: create.query.location,
+            is_view: true,
+        };
+        if !self.is_replay() {
+            self.check_plain(&definition)?;
+        }
+        let view = PlainView { definition, statement: format!("{text};") };
+        let view = Arc::new(view);
+        if !self.is_replay() {
+            self.check_plain_readers(&view)?;
+        }
+        self.catalog.plain_views.insert(create.name.clone(), view);
+        Ok(StatementOutcome::Done)
+    }
+
+    /// Rejects a name that is in use. Returns true if `IF NOT EXISTS` makes the statement a no-op.
+    fn keeps_existing(&self, create: &CreateView) -> Result<bool> {
+        let name = &create.name;
+        let requested = if create.is_materialized { "materialized view" } else { "view" };
+        let Some(existing) = self.catalog.type_name(name) else { return Ok(false) };
+        if create.if_not_exists {
+            return Ok(true);
+        }
+        if !create.or_replace || existing != requested {
+            refuse!(
+                "Cannot add {requested} '{name}': A {existing} with the same name already exists"
+            );
+        }
+        Ok(false)
+    }
+
+    fn check_plain(&self, view: &NamedQuery) -> Result<()> {
+        let name = &view.name;
+        if view.query.emit.is_some() {
+            refuse!("CREATE VIEW cannot have EMIT. Add it to a query that reads the view.");
+        }
+        let resolved = self.resolve(&view.query, &self.inferred_for(&view.query));
+        if resolved.names().any(|read| read == name) {
+            refuse!("The view {name} cannot read itself. Give it another name.");
+        }
+        let mut readers = self.running.values().filter(|query| query.reads.contains(name));
+        if let Some(reader) = readers.next()
+            && self.catalog.plain_views.get(name).is_some_and(|old| old.definition != *view)
+        {
+            refuse!(
+                "Cannot replace {name}, because the materialized view {0} reads it. Create a view \
+                 with another name, and replace {0} with a query that reads the new view.",
+                reader.writes
+            );
+        }
+        self.plain_view_columns(view).map(drop)
+    }
+
+    /// Rejects the replacement of a plain view if another plain view would become invalid.
+    fn check_plain_readers(&self, view: &Arc<PlainView>) -> Result<()> {
+        let name = &view.definition.name;
+        if !self.catalog.plain_views.contains_key(name) {
+            return Ok(());
+        }
+        let mut changed = self.clone();
+        changed.catalog.plain_views.insert(name.clone(), Arc::clone(view));
+        for other in self.catalog.plain_views.values().map(|other| &other.definition) {
+            if other.name != *name
+                && self.plain_view_columns(other).is_ok()
+                && let Err(error) = changed.plain_view_columns(other)
+            {
+                refuse!(
+                    "Cannot replace {name}, because the view {} would fail: {error}",
+                    other.name
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the current columns of a plain view.
+    pub fn plain_view_columns(&self, view: &NamedQuery) -> Result<Vec<Column>> {
+        let resolved = self.resolve(&view.query, &self.inferred_for(&view.query));
+        let planner = Planner { catalog: &resolved.catalog, ..self.finite_planner() };
+        let plan = match standard::plan_query(&resolved.query, &planner, QueryMode::OneTime) {
+            Ok(plan) => plan,
+            // Only a materialized view can use `FOR SYSTEM_TIME`.
+            Err(error) => self.plan_resolved(&resolved, &[]).or_else(|_| {
+                let query = Query { emit: Some(Emit::Final), ..resolved.query.clone() };
+                standard::plan_view(&query, &planner, &[]).map_err(|_| error)
+            })?,
+        };
+        if view.columns.len() > plan.selected {
+            refuse!(
+                "The column list has {} names, but there are only {} columns.",
+                view.columns.len(),
+                plan.selected
+            );
+        }
+        let column = |(index, (name, kind)): (usize, &(String, SqlType))| {
+            Column::value(view.columns.get(index).unwrap_or(name), kind.clone())
+        };
+        Ok(plan.result().columns[..plan.selected].iter().enumerate().map(column).collect())
+    }
+
+    fn create_materialized(&mut self, create: &CreateView) -> Result<PersistentQuery> {
+        let id = format!("{QUERY_PREFIX}_{}_{}", create.name, self.next_query_number);
+        let resolved = self.resolve(&create.query, &self.inferred_for(&create.query));
+        let is_own_name = |source: &Arc<Source>| source.name == create.name;
+        if resolved.inferred.iter().any(is_own_name) {
+            refuse!(
+                "The view {} cannot have the name of a topic that it reads. Give it another name.",
+                create.name
+            );
+        }
+        let plan = self.plan_resolved(&resolved, &create.columns)?;
+        let sink = self.view_sink(create, &plan, &id, resolved.inferred.clone())?;
+        if let Some(replaced) = self.catalog.sources.get(&create.name) {
+            self.check_view_replacement(replaced, &sink, &plan)?;
+        }
+        let prepared = self.prepare_standard(&id, &resolved.query, plan)?;
+        self.register_schemas(&sink)?;
+        let query = self.build_standard(id, &resolved.query, prepared, &sink)?;
+        self.register_view(&query.id, &resolved, &sink);
+        let size = TopicSize { partitions: sink.partitions, replicas: sink.replicas };
+        self.topics.entry(sink.format.topic.clone()).or_insert(size);
+        self.catalog.sources.insert(create.name.clone(), Arc::new(sink));
+        Ok(query)
+    }
+
+    /// Builds the query of a materialized view according to its stored plan.
+    pub(super) fn restore_view(
+        &mut self,
+        id: String,
+        create: &CreateView,
+        sink: &Source,
+        layout: Option<&StandardLayout>,
+    ) -> Result<PersistentQuery> {
+        let incomplete = || Error::new("The stored plan does not describe a materialized view.");
+        let (view, layout) = sink.view.as_ref().zip(layout).ok_or_else(incomplete)?;
+        self.remove_replaced_query(&sink.name);
+        let resolved = self.resolve(&create.query, &view.inferred);
+        let plan = self.plan_resolved(&resolved, &create.columns)?;
+        let restored = self.restore_standard(&id, &resolved.query, plan, layout)?;
+        let query = self.build_standard(id, &resolved.query, restored, sink)?;
+        self.register_view(&query.id, &resolved, sink);
+        Ok(query)
+    }
+
+    /// Completes the registration of a view's query, in place of the query that it replaces.
+    fn register_view(&mut self, id: &str, resolved: &ResolvedQuery, sink: &Source) {
+        self.remove_replaced_query(&sink.name);
+        let is_inferred = |name: &&str| resolved.inferred.iter().any(|topic| topic.name == *name);
+        let running = self.running.get_mut(id).expect("a query is registered when it is built");
+        running.reads =
+            resolved.names().filter(|name| !is_inferred(name)).map(str::to_owned).collect();
+    }
+
+    fn remove_replaced_query(&mut self, name: &str) {
+        if let Some(id) = self.catalog.sources.get(name).and_then(|view| view.query.as_ref()) {
+            self.running.remove(id);
+        }
+    }
+
+    /// Returns the undeclared topics that a new view's query reads.
+    fn inferred_for(&self, query: &Query) -> Vec<Arc<Source>> {
+        let expanded = self.catalog.expand_views(query);
+        let names = expanded.sources().filter(|name| !self.catalog.sources.contains_key(*name));
+        names.filter_map(|name| self.inferred.get(name).cloned()).collect()
+    }
+
+    fn resolve(&self, query: &Query, inferred: &[Arc<Source>]) -> ResolvedQuery {
+        let mut catalog = self.catalog.clone();
+        catalog.sources.extend(inferred.iter().map(|topic| (topic.name.clone(), topic.clone())));
+        let query = catalog.expand_views(query).into_owned();
+        ResolvedQuery { query, catalog, inferred: inferred.to_vec() }
+    }
+
+    fn plan_resolved(&self, resolved: &ResolvedQuery, names: &[String]) -> Result<Plan> {
+        let planner = Planner { catalog: &resolved.catalog, ..self.view_planner() };
+        standard::plan_view(&resolved.query, &planner, names)
+    }
+
+    /// Returns the planner for a materialized view or a subscription.
+    pub(super) fn view_planner(&self) -> Planner<'_> {
+        Planner { rules: Rules::Standard, ..self.planner() }
+    }
+
+    pub(super) fn drop_view(&mut self, name: &str, if_exists: bool) -> Result<StatementOutcome> {
+        if self.catalog.plain_views.contains_key(name) {
+            self.check_unused(name, None)?;
+            self.catalog.plain_views.remove(name);
+            return Ok(StatementOutcome::Done);
+        }
+        let Some(source) = self.catalog.sources.get(name).cloned() else {
+            if if_exists {
+                return Ok(StatementOutcome::Done);
+            }
+            refuse!("View {name} does not exist.");
+        };
+        let Some(view) = &source.view else {
+            let kind = super::uppercase_name(source.kind);
+            refuse!("{name} is a {}, not a view. Use DROP {kind}.", source.kind.name());
+        };
+        self.remove_source(&source, view.owns_topic)
+    }
+}
+
+impl ResolvedQuery {
+    /// Returns the names of the sources and the plain views that the query reads.
+    fn names(&self) -> impl Iterator<Item = &str> {
+        let views = self.query.with.iter().filter(|named| named.is_view);
+        self.query.sources().chain(views.map(|view| &view.name[..]))
+    }
+}

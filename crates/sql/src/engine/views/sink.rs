@@ -1,0 +1,106 @@
+//! The columns, formats and topic of a materialized view.
+
+use std::sync::Arc;
+
+use crate::catalog::{MaterializedView, Source, ViewKey};
+use crate::engine::Engine;
+use crate::engine::sink::SinkDefaults;
+use crate::error::{Result, refuse};
+use crate::formats::FormatKind;
+use crate::parser::property;
+use crate::parser::syntax::{CreateAs, CreateView, Query};
+use crate::standard::Plan;
+use crate::types::Column;
+
+/// The properties that a view does not accept, and why.
+const REFUSED_PROPERTIES: [(&str, &str); 3] = [
+    ("TIMESTAMP", "Its records have the time at which they are written."),
+    ("TIMESTAMP_FORMAT", "Its records have the time at which they are written."),
+    ("WRAP_SINGLE_VALUE", "Its value is always wrapped, so that NULL differs from a deletion."),
+];
+
+impl Engine {
+    /// Returns the source that holds a materialized view's rows.
+    pub(super) fn view_sink(
+        &self,
+        create: &CreateView,
+        plan: &Plan,
+        id: &str,
+        inferred: Vec<Arc<Source>>,
+    ) -> Result<Source> {
+        for (name, reason) in REFUSED_PROPERTIES {
+            if property(&create.properties, name).is_some() {
+                refuse!("A materialized view does not support the property {name}. {reason}");
+            }
+        }
+        let result = plan.result();
+        let keys = result.key.iter().flatten().map(|index| &result.columns[*index]);
+        let keys = keys.map(|(name, kind)| Column::key(name, kind.clone()));
+        let values = result.columns[..plan.selected].iter();
+        let values = values.map(|(name, kind)| Column::value(name, kind.clone()));
+        let defaults = SinkDefaults {
+            columns: keys.chain(values).collect(),
+            key: FormatKind::Json.into(),
+            value: FormatKind::Json.into(),
+            window: None,
+            first: plan.sources().next().expect("a view reads a source"),
+        };
+        let clause = CreateAs {
+            kind: result.kind,
+            name: create.name.clone(),
+            or_replace: create.or_replace,
+            if_not_exists: create.if_not_exists,
+            properties: create.properties.clone(),
+            query: Query::default(),
+        };
+        let mut sink = self.sink(&clause, defaults, id)?;
+        let replaced = self.catalog.sources.get(&create.name);
+        if let Some(replaced) = replaced
+            && property(&create.properties, "KAFKA_TOPIC").is_none()
+        {
+            sink.format.topic.clone_from(&replaced.format.topic);
+        }
+        // A key that is wrapped can be NULL.
+        sink.format.is_key_unwrapped = sink.format.key.kind.is_always_unwrapped();
+        sink.format.is_value_unwrapped = false;
+        self.select_null_representation(&clause, &mut sink.format, true)?;
+        if matches!(sink.format.value.kind, FormatKind::Kafka | FormatKind::None) {
+            refuse!(
+                "The value of a materialized view cannot have the format {}, which has no NULL. Use \
+                 JSON or AVRO.",
+                sink.format.value.kind
+            );
+        }
+        self.check_source(&sink.columns, &sink.format, None)?;
+        self.check_view_topic(&sink, plan)?;
+        sink.is_read_only = true;
+        let owns_topic = match replaced.and_then(|replaced| replaced.view.as_ref()) {
+            Some(view) => view.owns_topic,
+            None => !self.topics.contains_key(&sink.format.topic),
+        };
+        let key = if plan.has_opaque_key() { ViewKey::Opaque } else { ViewKey::Columns };
+        sink.view = Some(MaterializedView { key, owns_topic, inferred });
+        Ok(sink)
+    }
+
+    /// Rejects a topic that the view reads, or that has another writer.
+    fn check_view_topic(&self, sink: &Source, plan: &Plan) -> Result<()> {
+        let topic = &sink.format.topic;
+        let name = &sink.name;
+        if plan.sources().any(|source| source.format.topic == *topic) {
+            refuse!(
+                "The materialized view {name} cannot write to the topic {topic}, which it reads. \
+                 Give the view another name, or set KAFKA_TOPIC."
+            );
+        }
+        let mut others = self.catalog.sources.values().filter(|other| other.name != *name);
+        match others.find(|other| other.format.topic == *topic && other.query.is_some()) {
+            Some(other) => refuse!(
+                "The topic {topic} already holds the {} {}. Set another KAFKA_TOPIC.",
+                other.type_name(),
+                other.name
+            ),
+            None => Ok(()),
+        }
+    }
+}
