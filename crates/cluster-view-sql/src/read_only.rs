@@ -59,6 +59,7 @@ fn only_reads(command: &Command) -> bool {
             request,
             Request::Sources { .. }
                 | Request::Queries { .. }
+                | Request::Views
                 | Request::Topics { .. }
                 | Request::Functions
                 | Request::Properties

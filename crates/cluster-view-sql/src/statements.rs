@@ -76,6 +76,12 @@ pub fn preview_statement(source: &str) -> String {
     format!("SELECT * FROM {} EMIT CHANGES LIMIT 20;", quoted(source))
 }
 
+/// Builds a statement that previews a few rows of a view.
+#[must_use]
+pub fn view_preview_statement(view: &str) -> String {
+    format!("SELECT * FROM {} LIMIT 20;", quoted(view))
+}
+
 /// Builds a statement that controls a query. `keyword` is `PAUSE`, `RESUME` or `TERMINATE`.
 #[must_use]
 pub fn control_statement(keyword: &str, id: &str) -> String {
@@ -220,7 +226,13 @@ impl Session<'_> {
                 .map_err(|error| self.service.invalid_response(error))?;
             let member = |object: &str, name: &str| json.get(object)?.get(name);
             if let Some(row) = member("row", "columns") {
-                table.rows.push(row.elements().iter().map(cell).collect());
+                let mut cells: Vec<_> = row.elements().iter().map(cell).collect();
+                if member("row", "tombstone") == Some(&Json::Boolean(true))
+                    && let Some(first) = cells.first_mut()
+                {
+                    first.insert_str(0, "<TOMBSTONE> ");
+                }
+                table.rows.push(cells);
             } else if let Some(schema) = member("header", "schema").and_then(Json::as_str) {
                 table.columns = column_names(schema);
             } else if let Some(message) = member("errorMessage", "message") {

@@ -109,12 +109,14 @@ impl Neighbor {
     }
 
     fn from_query(query: &Query) -> Self {
+        let view = query.view.as_ref().and_then(|view| view.materialization.as_ref());
+        let state = view.map_or(&query.state, |view| &view.status);
         Self {
             has_failed: query.has_failed(),
             inputs: query.topics(),
             outputs: query.sinks.iter().map(|sink| sink.topic.clone()).collect(),
             group: Some(query.group.clone()),
-            ..Self::new(NeighborKind::Query, &query.id, &query.state)
+            ..Self::new(NeighborKind::Query, &query.id, state)
         }
     }
 

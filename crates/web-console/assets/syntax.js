@@ -18,7 +18,7 @@ const SQL_KEYWORDS = oneOf(`
   grace group having headers hop hopping if in inner insert interval into is join key left like limit list not offset on
   or order outer over partition pause period preceding primary print queries range replace resume retention right row
   rows select session set show sink size source stream streams table tables terminate then topic topics tumble tumbling
-  type unbounded union unset values when where window with within
+  type unbounded union unset values when where window with within materialized subscribe view views watermark
   array bigint boolean bytes date decimal double int integer map string struct time timestamp varchar`);
 const PROTOBUF_KEYWORDS = oneOf(`
   edition enum extend extensions import map message oneof option optional package public repeated required reserved returns

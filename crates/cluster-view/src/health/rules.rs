@@ -26,7 +26,7 @@ pub(super) const SETTING_RULE: &str = "ineffective-setting";
 /// Maximum number of names listed in one message.
 const NAMES_MAX: usize = 5;
 
-const RULES: [fn(&Facts) -> Vec<Finding>; 32] = [
+const RULES: [fn(&Facts) -> Vec<Finding>; 33] = [
     nodes::other_clusters,
     nodes::stale_views,
     nodes::controllers,
@@ -37,6 +37,7 @@ const RULES: [fn(&Facts) -> Vec<Finding>; 32] = [
     servers::failed_connectors,
     servers::failed_queries,
     servers::waiting_queries,
+    servers::views_needing_attention,
     servers::connector_warnings,
     clients::stuck_transactions,
     nodes::unavailable_brokers,

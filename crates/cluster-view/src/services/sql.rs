@@ -1,18 +1,22 @@
 //! Manages queries, streams and tables through the ksqlDB REST API.
 
 mod processing_log;
+mod views;
 
-use futures_util::future::try_join;
+use futures_util::future::try_join3;
 use ottla_http_client::Method;
 use serde_json::{Value, json};
 
 pub use self::processing_log::{ENTRIES_MAX, SkippedRecord, skipped_records};
+pub use self::views::{Materialization, View};
 use super::{Service, ServiceError, elements, text};
 
 /// ksqlDB's state names.
 pub const RUNNING: &str = "RUNNING";
 pub const PAUSED: &str = "PAUSED";
 pub const ERROR: &str = "ERROR";
+/// The status of a materialized view that may have missed records.
+pub const INCOMPLETE: &str = "INCOMPLETE";
 
 const LOG_TOPIC: &str = "ksql.logging.processing.topic.name";
 
@@ -25,6 +29,8 @@ pub struct Catalog {
     pub push_queries: Vec<Query>,
     /// Streams and tables, by name.
     pub sources: Vec<Source>,
+    /// Plain and materialized views, by name.
+    pub views: Vec<View>,
     /// Name of the processing log topic, which exists only if the log is enabled.
     pub processing_log: String,
 }
@@ -48,6 +54,8 @@ pub struct Query {
     pub statistics: Vec<(String, String)>,
     /// The rows that the query has dropped since it started. ksqlDB does not report them.
     pub dropped_rows: Vec<DroppedRows>,
+    /// The materialized view that the query maintains.
+    pub view: Option<View>,
 }
 
 /// The rows that a query has dropped for one reason.
@@ -79,6 +87,9 @@ impl Query {
     #[must_use]
     pub fn topics(&self) -> Vec<String> {
         let mut topics: Vec<_> = self.sources.iter().map(|source| source.topic.clone()).collect();
+        // A view can also read topics that are not declared.
+        let view = self.view.as_ref().and_then(|view| view.materialization.as_ref());
+        topics.extend(view.into_iter().flat_map(|view| view.source_topics.iter().cloned()));
         topics.sort();
         topics.dedup();
         topics
@@ -129,6 +140,7 @@ impl Query {
             group: described["applicationId"]
                 .as_str()
                 .map_or_else(|| format!("_confluent-ksql-{service_id}query_{id}"), str::to_owned),
+            view: None,
             id,
             state,
             errors,
@@ -137,7 +149,7 @@ impl Query {
 }
 
 impl Catalog {
-    fn from_json(entities: &Value, service_id: &str) -> Self {
+    fn from_json(entities: &Value, views: Vec<View>, service_id: &str) -> Self {
         let all =
             |list: &'static str| elements(entities).flat_map(move |item| elements(&item[list]));
         let source = |source: &Value| Source {
@@ -149,9 +161,14 @@ impl Catalog {
         };
         let mut sources: Vec<_> = all("streams").chain(all("tables")).map(source).collect();
         sources.sort_by(|item, other| item.name.cmp(&other.name));
+        let materialized = views.iter().filter_map(View::as_source);
+        let readable: Vec<_> = sources.iter().cloned().chain(materialized).collect();
         let query = |described: &Value| {
             let listed = all("queries").find(|listed| listed["id"] == described["id"]);
-            Query::from_json(described, listed.unwrap_or(&Value::Null), &sources, service_id)
+            let listed = listed.unwrap_or(&Value::Null);
+            let query = Query::from_json(described, listed, &readable, service_id);
+            let view = views.iter().find(|view| view.query_id() == Some(&query.id));
+            Query { view: view.cloned(), ..query }
         };
         let mut described: Vec<_> = all("queryDescriptions").collect();
         described.sort_by_key(|described| described["id"].as_str());
@@ -164,19 +181,21 @@ impl Catalog {
             .map(|property| text(&property["value"]))
             .filter(|name| !name.is_empty());
         let processing_log = log.unwrap_or_else(|| format!("{service_id}ksql_processing_log"));
-        Self { queries, push_queries, sources, processing_log }
+        Self { queries, push_queries, sources, views, processing_log }
     }
 }
 
-/// Fetches all queries, streams and tables.
+/// Fetches all queries, views, streams and tables.
 ///
 /// # Errors
 /// Fails if the server does not respond or rejects the request.
 pub async fn catalog(service: &Service) -> Result<Catalog, ServiceError> {
     let statements =
         "SHOW QUERIES; SHOW QUERIES EXTENDED; SHOW STREAMS; SHOW TABLES; SHOW PROPERTIES;";
-    let (info, entities) = try_join(service.get("/info"), send(service, statements)).await?;
-    Ok(Catalog::from_json(&entities, &text(&info["KsqlServerInfo"]["ksqlServiceId"])))
+    let (info, entities, views) =
+        try_join3(service.get("/info"), send(service, statements), views::fetch(service)).await?;
+    let service_id = text(&info["KsqlServerInfo"]["ksqlServiceId"]);
+    Ok(Catalog::from_json(&entities, views, &service_id))
 }
 
 /// Sends statements other than `SELECT` and returns their results.
@@ -203,7 +222,7 @@ mod tests {
             {"streams": [{"name": "A", "topic": "a"}]},
             {"tables": [{"name": "B", "topic": "b", "type": "TABLE"}]},
         ]);
-        let catalog = Catalog::from_json(&entities, "shop_");
+        let catalog = Catalog::from_json(&entities, Vec::new(), "shop_");
         let [query] = &catalog.queries[..] else { panic!("{catalog:?}") };
         assert!(query.has_failed() && query.sinks[0].is_table);
         assert_eq!((query.cause.as_deref(), query.topics()), (Some("new"), vec!["a".to_owned()]));

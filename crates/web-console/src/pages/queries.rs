@@ -1,8 +1,9 @@
-//! `/queries`: the SQL editor, queries, streams and tables.
+//! `/queries`: the SQL editor, views, queries, streams and tables.
 
 pub(super) mod editor;
 pub(super) mod export;
 mod query;
+mod views;
 
 use futures_util::future::join;
 use maud::{Markup, html};
@@ -50,13 +51,18 @@ pub(super) async fn submit(context: &RequestContext) -> PageResult {
 
 async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> PageResult {
     let (is_loading, queries) = queries(context, catalog).await;
-    let is_empty = catalog.sources.is_empty();
+    let is_empty = catalog.sources.is_empty() && catalog.views.is_empty();
     context.page("Queries", html! {
         (editor::form(context))
         (results)
         @if !is_empty { div.bar.apart { (context.filter_box("Filter queries, streams and tables", &[])) } }
         div id=(LIST) data-late[is_loading] {
-            @if !is_empty { (queries) (push_queries(context, catalog)) (sources(context, &catalog.sources)) }
+            @if !is_empty {
+                (views::list(context, &catalog.views))
+                (queries)
+                (push_queries(context, catalog))
+                (sources(context, &catalog.sources))
+            }
             @else if !context.is_writable() { p.empty { "No streams or tables yet." } }
             @else if !context.request.is_post {
                 p.empty {
@@ -70,8 +76,8 @@ async fn page(context: &RequestContext, catalog: &Catalog, results: Markup) -> P
 
 /// Returns whether the statistics are still loading, and the rendered list.
 async fn queries(context: &RequestContext, catalog: &Catalog) -> (bool, Markup) {
-    let mut queries: Vec<_> =
-        catalog.queries.iter().filter(|query| context.passes_filter(&query.id)).collect();
+    let others = catalog.queries.iter().filter(|query| query.view.is_none());
+    let mut queries: Vec<_> = others.filter(|query| context.passes_filter(&query.id)).collect();
     if queries.is_empty() {
         return (
             false,

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use ottla_client::ErrorCode;
 use ottla_client::admin::{AclOperation, ResourceType};
 
 use crate::activity::{Event, EventKind};
@@ -116,9 +117,20 @@ pub(super) fn denied(facts: &Facts) -> Vec<Finding> {
         };
         is_general && event.missing_operation == Some(AclOperation::Describe.code())
     };
+    // Each SQL server tries to delete a terminated query's group and topics until one of them has succeeded.
+    let is_cleanup = |event: &Event| {
+        let codes = [
+            ErrorCode::NonEmptyGroup,
+            ErrorCode::GroupIdNotFound,
+            ErrorCode::UnknownTopicOrPartition,
+        ];
+        event.request.starts_with("Delete")
+            && codes.iter().any(|code| code.code() == event.error_code)
+    };
+    let is_denial = |event: &&Event| !is_read_only(event) && !is_cleanup(event);
     let mut clients: BTreeMap<&str, (i64, &Event)> = BTreeMap::new();
     // Events are sorted newest first.
-    for event in facts.events.iter().filter(is_recent).filter(|event| !is_read_only(event)) {
+    for event in facts.events.iter().filter(is_recent).filter(is_denial) {
         let name = if event.principal.is_empty() { &event.address } else { &event.principal };
         clients.entry(name).or_insert((0, event)).0 += event.count;
     }

@@ -9,7 +9,7 @@ use crate::groups::Group;
 use crate::health::facts::SkippedRecords;
 use crate::health::{Facts, Finding, Subject, Urgency};
 use crate::services::connect::{Connector, WarningKind};
-use crate::services::sql::{Query, RUNNING};
+use crate::services::sql::{INCOMPLETE, PAUSED, Query, RUNNING};
 use crate::traffic::{DAY_MS, MINUTE_MS};
 
 /// Number of a connector's warnings that a finding lists.
@@ -175,6 +175,42 @@ pub(super) fn waiting_queries(facts: &Facts) -> Vec<Finding> {
     facts.queries.iter().filter(|query| query.state == RUNNING).filter_map(finding).collect()
 }
 
+/// Reports the materialized views that may have missed records, or that a server has paused.
+pub(super) fn views_needing_attention(facts: &Facts) -> Vec<Finding> {
+    let finding = |query: &Query| {
+        let view = query.view.as_ref()?;
+        let materialization = view.materialization.as_ref()?;
+        let (rule, condition, impact, next_step) = match &materialization.status[..] {
+            INCOMPLETE => (
+                "view-incomplete",
+                INCOMPLETE,
+                "its rows may differ from the result of its query",
+                "drop the view and create it again",
+            ),
+            PAUSED => (
+                "view-paused",
+                "paused",
+                "its rows are not updated",
+                "fix the cause; the view continues automatically",
+            ),
+            _ => return None,
+        };
+        Some(Finding {
+            urgency: Urgency::Now,
+            rule,
+            subject: Subject::Query(query.id.clone()),
+            summary: format!("maintains the view {}, which is {condition}", view.name),
+            // A view that a user has paused has no cause.
+            cause: materialization.cause.clone()?,
+            impact: impact.to_owned(),
+            next_step: next_step.to_owned(),
+            record: None,
+        })
+    };
+    facts.queries.iter().filter_map(finding).collect()
+}
+
+/// Reports the gaps of queries other than views, which are incomplete instead.
 pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
     let finding = |query: &Query| {
         let mut gaps: Vec<&str> = Vec::new();
@@ -216,7 +252,7 @@ pub(super) fn input_gaps(facts: &Facts) -> Vec<Finding> {
             record: None,
         })
     };
-    facts.queries.iter().filter_map(finding).collect()
+    facts.queries.iter().filter(|query| query.view.is_none()).filter_map(finding).collect()
 }
 
 /// Reports the queries whose counters show that they have dropped rows recently.

@@ -39,13 +39,20 @@ pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) 
         context.with_deadline(sql::skipped_records(context.admin(), context.client(), catalog)),
     )
     .await;
+    let view = query.view.as_ref().and_then(|view| view.materialization.as_ref());
     let (action, name) = if query.state == PAUSED { (RESUME, "Resume") } else { (PAUSE, "Pause") };
     context.page(id, html! {
-        p.facts { (sources(context, "reads", &query.sources)) (sources(context, "writes", &query.sinks)) }
+        p.facts {
+            (sources(context, "reads", &query.sources))
+            @for topic in topics.iter().filter(|topic| query.sources.iter().all(|source| source.topic != **topic)) {
+                span { "reads " (link(&context.urls().topic(topic), topic)) }
+            }
+            (sources(context, "writes", &query.sinks))
+        }
         pre.statement data-syntax="sql" { (visible_lines(&query.statement)) }
         div #status data-late[positions.is_none() || skipped.is_none()] data-refresh=(REFRESH_SECONDS) {
             div.bar {
-                span { (state(&query.state)) }
+                span { (state(view.map_or(&query.state, |view| &view.status))) }
                 (context.form(&context.current_url(), action, html! { button { (name) } }))
             }
             (failures(query))
@@ -119,8 +126,10 @@ fn failures(query: &Query) -> Markup {
             tr { td { (time(*time_ms)) } td.name { (collapsed(message)) } }
         }
     };
+    let view = query.view.as_ref().and_then(|view| view.materialization.as_ref());
+    let cause = view.and_then(|view| view.cause.as_ref()).or(query.cause.as_ref());
     html! {
-        @if let Some(cause) = &query.cause { div.failure { (collapsed(cause)) } }
+        @if let Some(cause) = cause { div.failure { (collapsed(cause)) } }
         @if !query.errors.is_empty() {
             h2 { "Failures" }
             (table("Failures", html! { th { "Time" } th { "Reason" } }, rows))
