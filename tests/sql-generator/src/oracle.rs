@@ -66,13 +66,7 @@ impl<'q> Oracle<'q> {
     }
 
     fn with_rules(query: &'q Query, records: &[Record], rules: Rules) -> Option<Self> {
-        let database = Connection::open_in_memory().expect("SQLite opens a database in memory");
-        let execute = |statements: &str| database.execute_batch(statements).expect(statements);
-        execute("PRAGMA case_sensitive_like = ON");
-        execute(&format!("CREATE TABLE CLOCK AS SELECT {FOREVER} AS NOW, 0 AS WATERMARK"));
-        for (index, source) in query.sources.iter().enumerate() {
-            execute(&load(source, records.iter().filter(|record| record.source == index)));
-        }
+        let database = open(&query.sources, records);
         for (name, template) in &query.looked_up {
             let text = render(template, Dialect::Sqlite(rules));
             record_versions(&database, name, &text, &periods(query, records)).expect(&text);
@@ -127,6 +121,18 @@ impl<'q> Oracle<'q> {
         let text = render(template, Dialect::Sqlite(self.rules));
         select(&self.database, &text, self.query.columns.len())
     }
+}
+
+/// Returns a database with the relations of the sources.
+pub(crate) fn open(sources: &[Source], records: &[Record]) -> Connection {
+    let database = Connection::open_in_memory().expect("SQLite opens a database in memory");
+    let execute = |statements: &str| database.execute_batch(statements).expect(statements);
+    execute("PRAGMA case_sensitive_like = ON");
+    execute(&format!("CREATE TABLE CLOCK AS SELECT {FOREVER} AS NOW, 0 AS WATERMARK"));
+    for (index, source) in sources.iter().enumerate() {
+        execute(&load(source, records.iter().filter(|record| record.source == index)));
+    }
+    database
 }
 
 /// Returns the statements that create and fill a source's relations.
@@ -190,7 +196,7 @@ fn record_versions(
 }
 
 /// Returns the first `width` columns of a query's rows.
-fn select(database: &Connection, text: &str, width: usize) -> Vec<Row> {
+pub(crate) fn select(database: &Connection, text: &str, width: usize) -> Vec<Row> {
     let mut statement = database.prepare(text).expect(text);
     let rows = statement
         .query_map((), |row| (0..width).map(|index| row.get_ref(index).map(value)).collect());

@@ -127,6 +127,20 @@ impl Source {
         }
     }
 
+    /// Adds a timestamp as the last column. Most sources declare it as their time.
+    pub(crate) fn for_views(mut self, rng: &SimRng) -> Self {
+        self.values.push((TIME_COLUMN, Type::Timestamp));
+        self.has_time_column = self.window.is_none() && !rng.one_in(3);
+        self
+    }
+
+    /// Returns another source whose values start with a further integer, if the format names fields.
+    pub fn evolved(&self) -> Option<Self> {
+        let mut evolved = Self { name: format!("{}_EVOLVED", self.name), ..self.clone() };
+        evolved.values.insert(0, ("ADDED", Type::Integer));
+        (self.value_format != "DELIMITED").then_some(evolved)
+    }
+
     /// Returns the statement that creates the source and its topic.
     pub fn create_statement(&self) -> String {
         let Self { name, partitions, key_format, value_format, .. } = self;

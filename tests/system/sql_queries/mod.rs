@@ -2,6 +2,9 @@
 
 mod backlogs;
 mod crash_warning;
+#[expect(dead_code, reason = "only the simulated tasks use at-least-once and late records")]
+#[path = "../../../crates/sql/tests/generated/deployment.rs"]
+mod deployment;
 mod dropped_rows;
 mod generated;
 mod inserts;
@@ -18,4 +21,5 @@ mod server;
 mod shared_topics;
 mod standard;
 mod undeclared;
+mod views;
 mod watermarks;

@@ -4,10 +4,7 @@
 //! processing, and one `SIGKILL` while its input is being produced. `OTTLA_TEST_ROUNDS=300` runs more
 //! queries, and `OTTLA_TEST_SEED` reruns a single query.
 
-#[expect(dead_code, reason = "only the simulated tasks use at-least-once and late records")]
-#[path = "../../../crates/sql/tests/generated/deployment.rs"]
-mod deployment;
-mod results;
+pub(super) mod results;
 mod servers;
 
 use std::ops::Range;
@@ -16,7 +13,7 @@ use ottla_client::ProducerRecord;
 use ottla_sim_support::{SimRng, seeds};
 use ottla_sql_generator::{Case, Kind, Registry, Value};
 
-use deployment::{Deployment, Guarantee, Message, Outcome};
+use super::deployment::{self, Deployment, Guarantee, Message, Outcome};
 use results::ResultTopic;
 use servers::Servers;
 
@@ -118,7 +115,7 @@ fn split_input<'d>(deployment: &'d Deployment<'_>) -> (&'d [Message], &'d [Messa
     deployment.input.split_at(count - live)
 }
 
-fn record(message: &Message) -> ProducerRecord {
+pub(super) fn record(message: &Message) -> ProducerRecord {
     ProducerRecord {
         topic: message.topic.to_string(),
         partition: Some(message.partition),

@@ -43,7 +43,7 @@ pub fn short() -> Vec<TestSuite> {
         suite("registry-js", 0.5),
         suite("registry-go", 1.0),
         suite("ksqldb-client", 0.5),
-        suite("manual", 0.5),
+        suite("manual", 1.0),
         suite("audit", 0.5),
         suite("console", 3.0),
         TestSuite::new("kafka-tools", 4.0, &["conformance", "kafka-tools", "--part", "short"]),
@@ -136,6 +136,8 @@ fn system_tests() -> Vec<TestSuite> {
         TestSuite::tests("faults", 4.0, "--test system faults::faults_of_one_node").env(MINUTES, 3),
         TestSuite::tests("cluster-shapes", 4.0, "--test system faults::shapes").env(ROUNDS, 12),
         TestSuite::tests("generated-sql", 3.0, "--test system sql_queries::generated")
+            .env(ROUNDS, 200),
+        TestSuite::tests("views", 20.0, "--test system sql_queries::views::generated")
             .env(ROUNDS, 200),
         TestSuite::tests("standard-sql", 20.0, "--test system sql_queries::standard::")
             .env(ROUNDS, 300),

@@ -17,10 +17,31 @@ type Positions = BTreeMap<Partition, usize>;
 
 pub fn check_one_time(deployment: &Deployment<'_>) -> Outcome<()> {
     let case = deployment.case;
-    let rng = SimRng::new(case.seed);
-    let (mut query, mut positions) = start(deployment, &case.one_time_statement())?;
+    let (query, positions) = start(deployment, &case.one_time_statement())?;
     let mut topics = Topics::default();
     deployment.input.iter().for_each(|message| topics.produce(message));
+    let rows = scan(query, positions, &topics, &SimRng::new(case.seed))?;
+    deployment.check_nothing_was_late()?;
+    Ok(case.check_one_time(&rows)?)
+}
+
+/// Runs a `SELECT` on the current records of the topics.
+pub fn one_time_rows(
+    engine: &Engine,
+    text: &str,
+    topics: &Topics,
+    rng: &SimRng,
+) -> Outcome<Vec<Row>> {
+    let (query, positions) = plan(engine, text)?;
+    scan(query, positions, topics, rng)
+}
+
+fn scan(
+    mut query: StandardClientQuery,
+    mut positions: Positions,
+    topics: &Topics,
+    rng: &SimRng,
+) -> Outcome<Vec<Row>> {
     let mut rows = Vec::new();
     let mut output = |results: Vec<ResultRow>| {
         assert!(results.iter().all(|result| !result.is_tombstone), "only final rows are sent");
@@ -42,8 +63,7 @@ pub fn check_one_time(deployment: &Deployment<'_>) -> Outcome<()> {
         query.end_topic(&topic, &mut output)?;
     }
     query.finish(&mut output)?;
-    deployment.check_nothing_was_late()?;
-    Ok(case.check_one_time(&rows)?)
+    Ok(rows)
 }
 
 pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
@@ -103,14 +123,21 @@ pub fn check_push(deployment: &Deployment<'_>) -> Outcome<()> {
 
 fn start(deployment: &Deployment<'_>, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
     let Deployment { case, engine, .. } = deployment;
-    let query = engine.standard_query(&parse_select(engine, text)?)?;
-    let mut query = query.ok_or("ksqlDB accepts the query")?;
+    let (query, positions) = plan(engine, text)?;
     let names: Vec<_> = query.columns.iter().map(|column| &column.name).collect();
     if !case.query.columns.iter().map(|(name, _)| name).eq(names.iter().copied()) {
         return Err(format!("the columns are {names:?}").into());
     }
+    Ok((query, positions))
+}
+
+fn plan(engine: &Engine, text: &str) -> Outcome<(StandardClientQuery, Positions)> {
+    let query = engine.standard_query(&parse_select(engine, text)?)?;
+    let mut query = query.ok_or("ksqlDB accepts the query")?;
     let mut positions = Positions::new();
-    for source in &case.query.sources {
+    // Each source has the name of its topic.
+    for topic in query.topics.iter().map(|topic| topic.name.clone()).collect::<Vec<_>>() {
+        let source = &engine.catalog.sources[&topic];
         query.set_partitions(&source.name, source.partitions);
         for partition in 0..source.partitions {
             positions.insert((source.name.as_str().into(), partition), 0);

@@ -17,7 +17,7 @@ use ottla_sql::functions::FunctionContext;
 use ottla_sql::schemas::MemorySchemas;
 use ottla_sql::types::{ColumnRole, SqlType};
 use ottla_sql::{Engine, StatementOutcome};
-use ottla_sql_generator::{Case, Kind, Row, Value, Window};
+use ottla_sql_generator::{self as generator, Case, Kind, Pipeline, Record, Row, Value, Window};
 
 pub type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
 
@@ -51,8 +51,7 @@ pub struct Deployment<'c> {
 impl<'c> Deployment<'c> {
     /// Fails if the query is refused, or does not have the predicted columns and key.
     pub fn new(case: &'c Case, guarantee: Guarantee) -> Outcome<Self> {
-        let mut engine =
-            Engine::new(Arc::new(MemorySchemas::default()), FunctionContext::default());
+        let mut engine = new_engine(&case.query.sources)?;
         let name = match guarantee {
             Guarantee::ExactlyOnce => "exactly_once_v2",
             Guarantee::AtLeastOnce => "at_least_once",
@@ -66,13 +65,10 @@ impl<'c> Deployment<'c> {
         if case.query.is_timed() {
             engine.reporter = Some(Arc::new(move |error| drop(sender.send(error.message))));
         }
-        for source in &case.query.sources {
-            engine.execute(&engine.parse(&source.create_statement())?[0])?;
-        }
         let outcome = engine.execute(&engine.parse(&case.persistent_statement())?[0])?;
         let StatementOutcome::Query(query) = outcome else { return Err("no query started".into()) };
         engine.check_partitions(&query)?;
-        let input = serialize_input(&engine, case)?;
+        let input = serialize(&engine, &case.query.sources, &case.records, Schema::Declared)?;
         let deployment = Self { case, guarantee, engine, query: *query, input, log };
         deployment.check_columns()?;
         Ok(deployment)
@@ -111,9 +107,8 @@ impl<'c> Deployment<'c> {
 
     /// Returns records for the sessions that the first `count` records close.
     pub fn late_session_input(&self, count: usize) -> Outcome<Vec<Message>> {
-        let mut case = self.case.clone();
-        case.records = case.late_session_records(&SimRng::new(case.seed), count);
-        serialize_input(&self.engine, &case)
+        let records = self.case.late_session_records(&SimRng::new(self.case.seed), count);
+        serialize(&self.engine, &self.case.query.sources, &records, Schema::Declared)
     }
 
     fn check_columns(&self) -> Outcome<()> {
@@ -186,15 +181,54 @@ impl<'c> Deployment<'c> {
     }
 }
 
-fn serialize_input(engine: &Engine, case: &Case) -> Outcome<Vec<Message>> {
+/// Returns an engine that has the sources.
+pub fn new_engine(sources: &[generator::Source]) -> Outcome<Engine> {
+    let mut engine = Engine::new(Arc::new(MemorySchemas::default()), FunctionContext::default());
+    for source in sources {
+        engine.execute(&engine.parse(&source.create_statement())?[0])?;
+    }
+    Ok(engine)
+}
+
+/// The schema with which a producer writes values.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Schema {
+    Declared,
+    Evolved,
+}
+
+/// Serializes a pipeline's input. Its producers change their schemas halfway.
+pub fn serialize_evolving(engine: &Engine, pipeline: &Pipeline) -> Outcome<Vec<Message>> {
+    let (early, late) = pipeline.records.split_at(pipeline.records.len() / 2);
+    let mut messages = serialize(engine, &pipeline.sources, early, Schema::Declared)?;
+    messages.extend(serialize(engine, &pipeline.sources, late, Schema::Evolved)?);
+    Ok(messages)
+}
+
+fn serialize(
+    engine: &Engine,
+    sources: &[generator::Source],
+    records: &[Record],
+    schema: Schema,
+) -> Outcome<Vec<Message>> {
     let mut parts = Vec::new();
-    for source in &case.query.sources {
-        let part = |role| Part::new(engine, &engine.catalog.sources[&source.name], role);
-        parts.push((source, part(&ColumnRole::Key)?, part(&ColumnRole::Value)?));
+    for source in sources {
+        let key_part = Part::new(engine, &engine.catalog.sources[&source.name], &ColumnRole::Key)?;
+        // The copy shares the registry, in which the statement registers the new schema.
+        let mut engine = engine.clone();
+        let mut writer = source.name.clone();
+        let mut added = Row::new();
+        if let Some(evolved) = source.evolved().filter(|_| schema == Schema::Evolved) {
+            engine.execute(&engine.parse(&evolved.create_statement())?[0])?;
+            writer = evolved.name;
+            added.push(7.into());
+        }
+        let value_part = Part::new(&engine, &engine.catalog.sources[&writer], &ColumnRole::Value)?;
+        parts.push((source, key_part, value_part, added));
     }
     let mut messages = Vec::new();
-    for record in &case.records {
-        let (source, key_part, value_part) = &parts[record.source];
+    for record in records {
+        let (source, key_part, value_part, added) = &parts[record.source];
         let mut key = None;
         if record.key.iter().any(|value| *value != Value::Null) {
             let mut bytes = key_part.write(&record.key)?.to_vec();
@@ -207,13 +241,14 @@ fn serialize_input(engine: &Engine, case: &Case) -> Outcome<Vec<Message>> {
             key = Some(Bytes::from(bytes));
         }
         let by_key = || key.as_ref().map(|key| partition_for_key(key, source.partitions));
+        let value = record.value.as_ref().map(|row| value_part.write(&[&added[..], row].concat()));
         messages.push(Message {
             topic: source.name.as_str().into(),
             partition: record.partition.or_else(by_key).expect("a record has a key or a partition"),
             // A time column must override the record's timestamp.
             timestamp: record.timestamp * if source.has_time_column { 3 } else { 1 },
             key,
-            value: record.value.as_ref().map(|row| value_part.write(row)).transpose()?,
+            value: value.transpose()?,
         });
     }
     Ok(messages)

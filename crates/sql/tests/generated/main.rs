@@ -2,7 +2,7 @@
 //!
 //! Each query runs as a persistent query in simulated tasks, as a push query and as a one-time query.
 //! `OTTLA_TEST_ROUNDS=5000` runs more seeds, and `OTTLA_TEST_SEED` reruns a single seed.
-//! The test filter `timed` selects the queries with event time.
+//! The test filter `timed` selects the queries with event time, and `views` the pipelines of views.
 
 mod client;
 mod deployment;
@@ -10,12 +10,13 @@ mod persistent;
 mod pull;
 mod simulation;
 mod topics;
+mod views;
 mod worker;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use ottla_sim_support::{SimRng, seeds};
-use ottla_sql_generator::{Case, Registry};
+use ottla_sql_generator::{Case, Pipeline, Registry};
 
 use deployment::{Deployment, Guarantee, Outcome};
 use persistent::check_persistent;
@@ -23,6 +24,7 @@ use worker::Crashes;
 
 const DEFAULT_SEEDS: u64 = 80;
 const DEFAULT_TIMED_SEEDS: u64 = 60;
+const DEFAULT_PIPELINE_SEEDS: u64 = 30;
 /// One seed in this many is also run once for each point at which it can crash.
 const EXHAUSTIVE_INTERVAL: usize = 100;
 /// The number of records in those runs.
@@ -44,6 +46,25 @@ fn timed_queries_equal_sqlite() {
         seeds(DEFAULT_TIMED_SEEDS).map(|seed| Case::timed(seed, Registry::Available)),
         check_modes,
     );
+}
+
+#[test]
+fn pipelines_of_views_equal_sqlite() {
+    let mut passed = 0;
+    let mut failed = Vec::new();
+    for seed in seeds(DEFAULT_PIPELINE_SEEDS) {
+        let pipeline = Pipeline::new(seed, Registry::Available);
+        let outcome = catch_unwind(|| views::check_pipeline(&pipeline));
+        match outcome.unwrap_or_else(|_| Err("panicked".into())) {
+            Ok(()) => passed += 1,
+            Err(error) => {
+                println!("\n{pipeline}error: {error}");
+                failed.push(seed);
+            }
+        }
+    }
+    println!("{passed} pipelines passed, {} failed", failed.len());
+    assert!(failed.is_empty(), "the pipelines for these seeds failed: {failed:?}");
 }
 
 #[test]

@@ -20,13 +20,17 @@ pub fn check_persistent(deployment: &Deployment<'_>, crashes: Crashes) -> Outcom
 
 fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
     let case = deployment.case;
-    let mut simulation = Simulation::new(deployment, crashes)?;
+    let mut simulation = Simulation::new(case.seed, deployment.guarantee, crashes);
+    simulation.start(&deployment.engine, &deployment.query)?;
+    let result = |simulation: &Simulation| {
+        deployment.read_result(simulation.cluster.topics.records(&case.sink))
+    };
     // The cost of one run for each boundary grows with the square of a run's length.
     let is_long = case.query.is_timed() && !matches!(crashes, Crashes::At(_));
     for phase in phases(&simulation.cluster.rng, case.records.len(), is_long) {
         simulation.run(&deployment.input[phase.clone()])?;
         if phase.end < case.records.len() && !simulation.has_repeats() {
-            case.check_paused(phase.end, &simulation.rows()?)?;
+            case.check_paused(phase.end, &result(&simulation)?)?;
             simulation.restart_some()?;
             let late = deployment.late_session_input(phase.end)?;
             if !late.is_empty() {
@@ -36,7 +40,7 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
             }
         }
     }
-    let rows = simulation.rows()?;
+    let rows = result(&simulation)?;
     if simulation.has_repeats() {
         // A row can be late when it is repeated.
         deployment.take_late_message();
@@ -49,7 +53,7 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
     if is_long && !late.is_empty() {
         simulation.restart_some()?;
         simulation.run(&late)?;
-        compare_rows(&simulation.rows()?, &rows)
+        compare_rows(&result(&simulation)?, &rows)
             .map_err(|error| format!("after late rows: {error}"))?;
         deployment.check_late_records_were_logged()?;
     }
@@ -63,7 +67,7 @@ fn run(deployment: &Deployment<'_>, crashes: Crashes) -> Outcome<u64> {
     Ok(simulation.cluster.boundaries)
 }
 
-fn check_state_has_expired(simulation: &Simulation<'_>) -> Outcome<()> {
+fn check_state_has_expired(simulation: &Simulation) -> Outcome<()> {
     for worker in &simulation.workers {
         let mut entries = worker.state(&simulation.cluster.topics);
         entries.retain(|(key, value)| {

@@ -1,65 +1,85 @@
-//! Schedules the tasks of a persistent query at random, while its input arrives.
+//! Schedules the tasks of persistent queries at random, while their input arrives.
 
 use std::ops::Range;
 use std::sync::Arc;
 
 use ottla_sim_support::SimRng;
-use ottla_sql_generator::Row;
+use ottla_sql::Engine;
+use ottla_sql::engine::PersistentQuery;
+use ottla_sql::parser::syntax::SourceKind;
 use ottla_streams_core::topology::{PartitionCounts, TaskPlan};
 
-use crate::deployment::{Deployment, Guarantee, Message, Outcome};
+use crate::deployment::{Guarantee, Message, Outcome};
 use crate::topics::Topics;
 use crate::worker::{Cluster, Crashes, Pace, Worker};
 
 pub const START_MS: i64 = 1_700_000_000_000;
 pub const ROUND_MS: i64 = 250;
-/// Heartbeats never stop, so a query is considered finished after this many rounds without a result.
+/// A query is considered finished after this many rounds without a result.
 /// They are enough for a row to pass every shuffle, but take less than the default idle time.
 pub const QUIET_ROUNDS: usize = 20;
 const ROUNDS_MAX: usize = 1000;
 
-pub struct Simulation<'d> {
+pub struct Simulation {
     pub cluster: Cluster,
     pub workers: Vec<Worker>,
-    deployment: &'d Deployment<'d>,
+    sink_topics: Vec<String>,
 }
 
-impl<'d> Simulation<'d> {
-    pub fn new(deployment: &'d Deployment<'d>, crashes: Crashes) -> Outcome<Self> {
-        let Deployment { case, guarantee, engine, query, .. } = deployment;
-        let sources = engine.catalog.sources.values();
-        let mut counts: PartitionCounts = sources
-            .map(|source| (source.format.topic.as_str().into(), source.partitions))
-            .collect();
-        let plan = TaskPlan::new(&query.topology.topics(&query.config)?, &counts)?;
-        counts.extend(plan.internal_topics.into_iter().map(|topic| (topic.name, topic.partitions)));
+impl Simulation {
+    pub fn new(seed: u64, guarantee: Guarantee, crashes: Crashes) -> Self {
         let cluster = Cluster {
-            rng: SimRng::new(case.seed.rotate_left(32) ^ *guarantee as u64),
+            rng: SimRng::new(seed.rotate_left(32) ^ guarantee as u64),
             now: START_MS,
-            config: query.config.clone(),
-            guarantee: *guarantee,
+            frozen_broker: None,
+            guarantee,
             topics: Topics::default(),
-            partition_counts: Arc::new(counts),
+            partition_counts: Arc::default(),
             crashes: Some(crashes),
             boundaries: 0,
             has_crashed: false,
         };
-        let mut workers = Vec::new();
+        Self { cluster, workers: Vec::new(), sink_topics: Vec::new() }
+    }
+
+    /// Adds the tasks of one of the engine's queries.
+    pub fn start(&mut self, engine: &Engine, query: &PersistentQuery) -> Outcome<()> {
+        let counts: &mut PartitionCounts = Arc::make_mut(&mut self.cluster.partition_counts);
+        let sources = engine.catalog.sources.values();
+        counts.extend(sources.map(|source| (source.format.topic[..].into(), source.partitions)));
+        let plan = TaskPlan::new(&query.topology.topics(&query.config)?, counts)?;
+        counts.extend(plan.internal_topics.into_iter().map(|topic| (topic.name, topic.partitions)));
         for (id, partitions) in plan.tasks {
             let topology = query.topology.subtopology(id.subtopology as usize);
             let topology = topology.expect("every task has a subtopology");
-            workers.push(Worker::new(id, topology, partitions, &cluster)?);
+            let config = query.config.clone();
+            self.workers.push(Worker::new(id, topology, config, partitions, &self.cluster)?);
         }
-        Ok(Self { cluster, workers, deployment })
+        self.sink_topics.push(query.sink_topic.clone());
+        Ok(())
     }
 
-    /// Produces records, and runs the tasks until the result no longer changes.
-    pub fn run(&mut self, input: &[Message]) -> Outcome<()> {
+    /// Produces records, while the tasks do some of their work.
+    pub fn feed(&mut self, input: &[Message]) -> Outcome<()> {
         for burst in bursts(&self.cluster.rng, input) {
             burst.iter().for_each(|message| self.cluster.topics.produce(message));
             self.random_turns(self.cluster.rng.pick(&[0, 1, 1, 3]))?;
         }
-        self.random_turns(3)?;
+        self.random_turns(3)
+    }
+
+    /// Compacts the topics of about half of the engine's tables.
+    pub fn compact(&mut self, engine: &Engine) {
+        for source in engine.catalog.sources.values() {
+            if source.kind == SourceKind::Table && self.cluster.rng.one_in(2) {
+                self.cluster.topics.compact(&source.format.topic);
+            }
+        }
+    }
+
+    /// Produces records, and runs the tasks until the results no longer change.
+    pub fn run(&mut self, input: &[Message]) -> Outcome<()> {
+        self.feed(input)?;
         for _ in 0..3 {
             self.round()?;
         }
@@ -75,10 +95,6 @@ impl<'d> Simulation<'d> {
             worker.restart(&self.cluster)?;
         }
         Ok(())
-    }
-
-    pub fn rows(&self) -> Outcome<Vec<Row>> {
-        self.deployment.read_result(self.cluster.topics.records(&self.deployment.case.sink))
     }
 
     /// Returns true if a stream's rows may have been processed several times.
@@ -104,12 +120,14 @@ impl<'d> Simulation<'d> {
         Ok(())
     }
 
-    fn settle(&mut self) -> Outcome<()> {
+    /// Runs the tasks until the results no longer change.
+    pub fn settle(&mut self) -> Outcome<()> {
         let mut results = 0;
         let mut quiet_rounds = 0;
         for _ in 0..ROUNDS_MAX {
             self.round()?;
-            let count = self.cluster.topics.records(&self.deployment.case.sink).count();
+            let sinks = self.sink_topics.iter();
+            let count = sinks.flat_map(|topic| self.cluster.topics.records(topic)).count();
             quiet_rounds = if count == results { quiet_rounds + 1 } else { 0 };
             results = count;
             if quiet_rounds == QUIET_ROUNDS {

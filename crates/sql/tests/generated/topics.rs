@@ -1,6 +1,6 @@
 //! Topics in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_sim_support::SimRng;
@@ -14,6 +14,8 @@ pub type Partition = (Arc<str>, i32);
 #[derive(Default)]
 pub struct Topics {
     logs: BTreeMap<Partition, Vec<InputRecord>>,
+    /// The offsets that compaction has removed.
+    removed: BTreeMap<Partition, BTreeSet<i64>>,
 }
 
 impl Topics {
@@ -44,6 +46,23 @@ impl Topics {
         let (fetched, rest) = unread.split_at(limit.min(unread.len()));
         *position += fetched.len();
         (fetched, rest.len() as i64)
+    }
+
+    pub fn end_offsets(&self) -> BTreeMap<Partition, usize> {
+        self.logs.iter().map(|(partition, log)| (partition.clone(), log.len())).collect()
+    }
+
+    /// Removes all but the last record of each key. Tombstones stay.
+    pub fn compact(&mut self, topic: &str) {
+        for (partition, log) in self.logs.iter().filter(|((name, _), _)| **name == *topic) {
+            let mut seen = BTreeSet::new();
+            let outdated = log.iter().rev().filter(|record| !seen.insert(&record.key));
+            self.removed.insert(partition.clone(), outdated.map(|record| record.offset).collect());
+        }
+    }
+
+    pub fn is_removed(&self, partition: &Partition, offset: i64) -> bool {
+        self.removed.get(partition).is_some_and(|offsets| offsets.contains(&offset))
     }
 
     /// Returns a topic's records, partition by partition.

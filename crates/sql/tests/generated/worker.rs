@@ -30,7 +30,8 @@ pub enum Crashes {
 pub struct Cluster {
     pub rng: SimRng,
     pub now: i64,
-    pub config: StreamsConfig,
+    /// The broker that does not answer. It leads every third partition.
+    pub frozen_broker: Option<i32>,
     pub guarantee: Guarantee,
     pub topics: Topics,
     pub partition_counts: Arc<PartitionCounts>,
@@ -67,6 +68,7 @@ pub struct Worker {
     pub id: TaskId,
     pub task: Task,
     topology: Topology,
+    config: StreamsConfig,
     partitions: TaskPartitions,
     /// The next offset to fetch.
     positions: BTreeMap<Partition, usize>,
@@ -79,15 +81,17 @@ impl Worker {
     pub fn new(
         id: TaskId,
         topology: Topology,
+        config: StreamsConfig,
         partitions: TaskPartitions,
         cluster: &Cluster,
     ) -> Result<Self> {
-        let mut task = new_task(id, &topology, cluster)?;
+        let mut task = new_task(id, &topology, &config, cluster)?;
         task.init()?;
         Ok(Self {
             id,
             task,
             topology,
+            config,
             partitions,
             positions: BTreeMap::new(),
             committed: BTreeMap::new(),
@@ -104,10 +108,15 @@ impl Worker {
         };
         self.task.set_time(cluster.now);
         for partition in &self.partitions.sources {
+            if cluster.frozen_broker == Some(partition.1 % 3) {
+                continue;
+            }
             let position = self.positions.entry(partition.clone()).or_default();
             let (records, lag) = cluster.topics.fetch(partition, position, limit());
             for record in records {
-                self.task.add_record(record.clone())?;
+                if !cluster.topics.is_removed(partition, record.offset) {
+                    self.task.add_record(record.clone())?;
+                }
             }
             let is_known = pace == Pace::Full || !rng.one_in(8);
             self.task.set_lag(&partition.0, is_known.then_some(lag));
@@ -197,7 +206,7 @@ impl Worker {
     pub fn restart(&mut self, cluster: &Cluster) -> Result<()> {
         self.unacknowledged.clear();
         self.positions.clear();
-        self.task = new_task(self.id, &self.topology, cluster)?;
+        self.task = new_task(self.id, &self.topology, &self.config, cluster)?;
         for (store, changelog) in &self.partitions.changelogs {
             for record in cluster.topics.compacted(changelog, &cluster.rng) {
                 self.task.restore(store, record)?;
@@ -211,9 +220,14 @@ impl Worker {
     }
 }
 
-fn new_task(id: TaskId, topology: &Topology, cluster: &Cluster) -> Result<Task> {
+fn new_task(
+    id: TaskId,
+    topology: &Topology,
+    config: &StreamsConfig,
+    cluster: &Cluster,
+) -> Result<Task> {
     let options = TaskOptions { id, wall_clock: cluster.now, ..TaskOptions::default() };
-    let mut task = topology.task(&cluster.config, &options)?;
+    let mut task = topology.task(config, &options)?;
     let counts = Arc::clone(&cluster.partition_counts);
     task.count_partitions_by(Arc::new(move |topic| Ok(counts[topic])));
     Ok(task)

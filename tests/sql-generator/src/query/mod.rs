@@ -10,6 +10,7 @@ mod aggregate;
 mod from;
 mod over;
 mod rank;
+mod relational;
 mod select;
 mod semi_join;
 mod stream_join;
@@ -28,6 +29,7 @@ use crate::random::Choices;
 use crate::source::{Kind, Source, Window};
 use crate::timeline::Timing;
 use crate::value::{Row, Type, Value};
+pub(crate) use relational::{Input, view_query};
 
 /// A query and the shape of its result.
 #[derive(Clone)]

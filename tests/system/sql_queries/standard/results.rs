@@ -126,7 +126,7 @@ async fn rows(servers: &Servers, case: &Case, statement: &str) -> Outcome<Vec<Ro
     Ok(rows)
 }
 
-fn to_row(columns: &[Json]) -> Row {
+pub fn to_row(columns: &[Json]) -> Row {
     let value = |json: &Json| match json {
         Json::Null => Value::Null,
         Json::Bool(value) => i64::from(*value).into(),
@@ -138,11 +138,9 @@ fn to_row(columns: &[Json]) -> Row {
     columns.iter().map(value).collect()
 }
 
-/// Returns the milliseconds of a `TIMESTAMP`. All generated times are on the first day of the epoch.
+/// Returns the milliseconds of a `TIMESTAMP`.
 fn parse_timestamp(text: &str) -> Option<i64> {
-    let fields = text.strip_prefix("1970-01-01T")?.split([':', '.']);
-    let fields = fields.zip([3_600_000, 60_000, 1000, 1]);
-    fields.map(|(field, unit_ms)| Some(field.parse::<i64>().ok()? * unit_ms)).sum()
+    Some(format!("{text}Z").parse::<jiff::Timestamp>().ok()?.as_millisecond())
 }
 
 /// Repeats a check until it passes, or returns its last error after the timeout.

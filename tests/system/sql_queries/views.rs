@@ -1,0 +1,7 @@
+//! Views on real brokers and SQL servers, with default settings.
+
+mod event_time;
+mod generated;
+mod lifecycle;
+mod monitoring;
+mod platform;

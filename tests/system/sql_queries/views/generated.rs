@@ -1,0 +1,118 @@
+//! Generated pipelines on three brokers and two SQL servers, compared with SQLite.
+//!
+//! The pipelines run in groups. While a group's input is produced, a transaction is aborted, a broker
+//! is frozen until it has lost its partitions, and a SQL server is killed. `OTTLA_TEST_ROUNDS=200`
+//! runs more pipelines, and `OTTLA_TEST_SEED` reruns a single one.
+
+use ottla_sim_support::{SimRng, seeds};
+use ottla_sql_generator::{Kind, Pipeline, Registry, Row, Source, Value, compare_rows};
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::platform::Platform;
+use crate::harness::service::Service;
+use crate::harness::wait::{WAIT_TIMEOUT, retry, until_true, within};
+use crate::sql_queries::deployment::{Message, new_engine, serialize_evolving};
+use crate::sql_queries::standard::{record, results::to_row};
+
+const DEFAULT_SEEDS: u64 = 4;
+const GROUP_PIPELINES: usize = 10;
+const BROKERS: i32 = 3;
+/// The input is produced in this many parts. The first one is the backlog.
+const STEPS: usize = 6;
+
+#[test]
+fn pipelines_of_views_equal_sqlite_after_faults() {
+    let pipelines: Vec<_> = seeds(DEFAULT_SEEDS).map(generate).collect();
+    for group in pipelines.chunks(GROUP_PIPELINES) {
+        println!("running OTTLA_TEST_SEED={} OTTLA_TEST_ROUNDS={}", group[0].0.seed, group.len());
+        run_group(group);
+    }
+    println!("{} pipelines passed", pipelines.len());
+}
+
+fn generate(seed: u64) -> (Pipeline, Vec<Message>) {
+    let mut pipeline = Pipeline::new(seed, Registry::Absent);
+    // A compacted topic rejects records without a key. They have no effect on a table.
+    pipeline.records.retain(|record| {
+        pipeline.sources[record.source].kind == Kind::Stream || !record.key.contains(&Value::Null)
+    });
+    let engine = new_engine(&pipeline.sources).expect("the sources are valid");
+    let input = serialize_evolving(&engine, &pipeline).expect("the records fit their sources");
+    (pipeline, input)
+}
+
+fn run_group(group: &[(Pipeline, Vec<Message>)]) {
+    let rng = SimRng::new(group[0].0.seed);
+    let mut platform = Platform::start(BROKERS as usize, 2);
+    let part = |step: usize| {
+        let parts = group.iter().map(move |(_, input)| {
+            &input[input.len() * step / STEPS..input.len() * (step + 1) / STEPS]
+        });
+        parts.flatten().map(record)
+    };
+    for (pipeline, _) in group {
+        platform.run(&pipeline.sources.iter().map(Source::create_statement).collect::<String>());
+    }
+    platform.produce(part(0));
+    platform.produce_aborted(part(STEPS - 1));
+    for (pipeline, _) in group {
+        platform
+            .run(&pipeline.views.iter().map(|view| view.create_statement()).collect::<String>());
+    }
+    platform.produce(part(1));
+
+    // The other brokers must be able to report on the frozen one.
+    let frozen = rng.between(2, BROKERS.into()) as i32;
+    let topic = &group[0].0.sources[0].name;
+    platform.cluster.signal(frozen, Signal::STOP);
+    until_true("the frozen broker has left the ISR", || {
+        let partition = platform.cluster.partition_known_to(1, topic, 0);
+        partition.is_some_and(|partition| !partition.isr_nodes.contains(&frozen))
+    });
+    platform.cluster.signal(frozen, Signal::CONT);
+    platform.produce(part(2));
+    platform.produce_aborted(part(0));
+    platform.produce(part(3));
+
+    // The kill finds most views at work once the first one has caught up.
+    platform.run(&format!("SELECT * FROM {} LIMIT 1;", group[0].0.views[0].name));
+    platform.produce(part(4));
+    platform.kill_and_restart(rng.below(2) as usize);
+    platform.produce(part(5));
+
+    for (pipeline, _) in group {
+        let server = &platform.servers[pipeline.seed as usize % 2];
+        for view in &pipeline.views {
+            for query in [format!("SELECT * FROM {};", view.name), format!("{};", view.query)] {
+                let check = || compare_rows(&rows(server, &query)?, &view.expected);
+                if let Err(error) = within(2 * WAIT_TIMEOUT, check) {
+                    panic!("{pipeline}{query}\n{error}\n{}", platform.view(&view.name));
+                }
+            }
+        }
+    }
+    // A duplicate could arrive after a result was first correct.
+    for (pipeline, _) in group {
+        for view in pipeline.views.iter().filter(|view| view.is_materialized) {
+            retry(WAIT_TIMEOUT, || {
+                let entry = platform.view(&view.name);
+                if entry["status"] == "RUNNING" && entry["lag"] == 0 { Ok(()) } else { Err(entry) }
+            });
+            let rows = rows(&platform.servers[0], &format!("SELECT * FROM {};", view.name));
+            let outcome = rows.and_then(|rows| compare_rows(&rows, &view.expected));
+            outcome.unwrap_or_else(|error| panic!("{pipeline}{}: {error}", view.name));
+        }
+    }
+}
+
+fn rows(server: &Service, query: &str) -> Result<Vec<Row>, String> {
+    let response = server.request("POST", "/query", &json!({ "ksql": query }).to_string());
+    let (status, body) = response.ok_or("the server does not respond")?;
+    if status != 200 || body.contains("errorMessage") {
+        return Err(body);
+    }
+    let parts: Vec<serde_json::Value> = serde_json::from_str(&body).map_err(|_| body)?;
+    let rows = parts.iter().filter_map(|part| part["row"]["columns"].as_array());
+    Ok(rows.map(|columns| to_row(columns)).collect())
+}

@@ -1,0 +1,131 @@
+//! A cluster with separate SQL servers, and a producer.
+
+use std::net::SocketAddrV4;
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use ottla_client::{Producer, ProducerConfig, ProducerRecord};
+use serde_json::{Value, json};
+use tokio::runtime::Runtime;
+
+use crate::harness::cluster::{Cluster, Voters};
+use crate::harness::service::Service;
+use crate::harness::wait::{WAIT_TIMEOUT, retry};
+use crate::sql_queries::server::SQL_PORT;
+
+pub struct Platform {
+    pub servers: Vec<Service>,
+    producer: Producer,
+    runtime: Runtime,
+    pub cluster: Cluster,
+}
+
+impl Platform {
+    pub fn start(brokers: usize, servers: u16) -> Self {
+        let settings = format!(
+            "default.replication.factor={brokers}\noffsets.topic.replication.factor={brokers}\n\
+             transaction.state.log.replication.factor={brokers}\ntransaction.state.log.min.isr=1\n\
+             log.retention.ms=-1\n"
+        );
+        let cluster = Cluster::start(brokers, Voters::Configured, &settings);
+        let bootstrap = cluster.bootstrap();
+        let start = |number: u16| {
+            let setup = cluster.setup(1);
+            let address = SocketAddrV4::new(*setup.address().ip(), SQL_PORT + number);
+            let settings = format!("bootstrap.servers={bootstrap}\nksql.streams.state.dir=state\n");
+            let directory = setup.directory().join(format!("sql-{number}"));
+            let mut server = Service::sql(&directory, address, &settings);
+            server.start();
+            server
+        };
+        let servers = (1..=servers).map(start).collect();
+        let runtime = Runtime::new().expect("the runtime starts");
+        let producer = runtime.block_on(async { Producer::new(ProducerConfig::new(&bootstrap)) });
+        Self { servers, producer: producer.expect("valid settings"), runtime, cluster }
+    }
+
+    /// Runs statements in the shell, and returns their output as CSV.
+    #[track_caller]
+    pub fn run(&self, statements: &str) -> String {
+        self.servers[0].run(statements).unwrap_or_else(|error| panic!("{statements}: {error}"))
+    }
+
+    /// Returns the error of statements that must fail.
+    #[track_caller]
+    pub fn refusal(&self, statements: &str) -> String {
+        self.servers[0].run(statements).expect_err("the statements are refused")
+    }
+
+    /// Returns the rows of a query in CSV, sorted.
+    #[track_caller]
+    pub fn rows(&self, query: &str) -> Vec<String> {
+        sorted_rows(&self.run(query))
+    }
+
+    /// Waits until a query returns these rows in any order.
+    #[track_caller]
+    pub fn wait_for_rows(&self, query: &str, expected: &[&str]) {
+        retry(WAIT_TIMEOUT, || {
+            let rows = sorted_rows(&self.servers[0].run(query)?);
+            if rows == expected { Ok(()) } else { Err(format!("{query} returns {rows:?}")) }
+        });
+    }
+
+    /// Returns a view's entry in `SHOW VIEWS`.
+    #[track_caller]
+    pub fn view(&self, name: &str) -> Value {
+        let request = json!({ "ksql": "SHOW VIEWS;" }).to_string();
+        let response = self.servers[0].request_ok("POST", "/ksql", &request);
+        let response: Value = serde_json::from_str(&response).expect("the response is JSON");
+        let mut views = response[0]["views"].as_array().into_iter().flatten();
+        views.find(|view| view["name"] == name).expect("the view is listed").clone()
+    }
+
+    pub fn kill_and_restart(&mut self, index: usize) {
+        self.servers[index].process.kill();
+        self.servers[index].start();
+    }
+
+    /// Produces records without keys to one partition.
+    pub fn produce_lines(&self, topic: &str, partition: i32, lines: impl Iterator<Item = String>) {
+        self.produce(lines.map(|line| ProducerRecord::new(topic, line).with_partition(partition)));
+    }
+
+    pub fn produce(&self, records: impl Iterator<Item = ProducerRecord>) {
+        self.runtime.block_on(send(&self.producer, records));
+    }
+
+    /// Writes records in a transaction that is aborted.
+    pub fn produce_aborted(&self, records: impl Iterator<Item = ProducerRecord>) {
+        let config = ProducerConfig {
+            transactional_id: Some("aborted".to_owned()),
+            ..ProducerConfig::new(&self.cluster.bootstrap())
+        };
+        self.runtime.block_on(async {
+            let producer = Producer::new(config).expect("valid settings");
+            producer.init_transactions().await.expect("the coordinator is available");
+            producer.begin_transaction().expect("no transaction is open");
+            send(&producer, records).await;
+            producer.abort_transaction().await.expect("the transaction is aborted");
+        });
+    }
+}
+
+async fn send(producer: &Producer, records: impl Iterator<Item = ProducerRecord>) {
+    let mut deliveries = Vec::new();
+    for record in records {
+        deliveries.push(producer.send(record).await.expect("the producer accepts the record"));
+    }
+    for delivery in deliveries {
+        delivery.await.expect("the broker accepts the record");
+    }
+}
+
+fn sorted_rows(csv: &str) -> Vec<String> {
+    let mut rows: Vec<_> = csv.lines().skip(1).map(str::to_owned).collect();
+    rows.sort();
+    rows
+}
+
+pub fn now_ms() -> i64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is set").as_millis() as i64
+}
