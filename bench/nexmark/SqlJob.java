@@ -43,7 +43,9 @@ public record SqlJob(String script, String topic, List<String> key, Map<String, 
         producer.forEach((name, value) -> sink.option("properties." + name, value));
         return sink.schema(schema(query))
                 .option("topic", topic)
-                .option("sink.delivery-guarantee", "at-least-once")
+                .option("sink.delivery-guarantee", "exactly-once")
+                .option("sink.transactional-id-prefix", topic)
+                .option("properties.transaction.timeout.ms", "900000")
                 .option("value.format", "json")
                 .option("value.json.encode.decimal-as-plain-number", "true")
                 .build();

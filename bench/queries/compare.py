@@ -17,7 +17,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from decimal import Decimal, InvalidOperation
 from pathlib import Path
 from typing import Any
@@ -50,9 +50,24 @@ class Table:
 @dataclass
 class Ottla:
     binary: str
-    process: subprocess.Popen[bytes]
+    command: list[str]
+    directory: str
     broker: str
     url: str
+    process: subprocess.Popen[bytes] = field(init=False)
+
+    def start(self) -> None:
+        self.process = subprocess.Popen(self.command, cwd=self.directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        while self.process.poll() is None:
+            try:
+                self.execute("SHOW STREAMS")
+                return
+            except ValueError:
+                time.sleep(0.2)
+
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
 
     def execute(self, statement: str) -> list[Row]:
         """Returns the rows without their header, or raises `ValueError`."""
@@ -96,24 +111,15 @@ def start_ottla(binary: str) -> Iterator[Ottla]:
         settings = [f"listeners=PLAINTEXT://{broker}", f"ottla.sql.listener={sql}", f"num.partitions={PARTITIONS}"]
         settings += ["ottla.registry.listener=", "ottla.console.listener="]
         command = [binary, "start", *(argument for setting in settings for argument in ("--override", setting))]
-        with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as process:
-            ottla = Ottla(binary, process, broker, f"http://{sql}")
-            try:
-                while process.poll() is None:
-                    try:
-                        ottla.execute("SHOW STREAMS")
-                        break
-                    except ValueError:
-                        time.sleep(0.2)
-                yield ottla
-            finally:
-                process.terminate()
+        ottla = Ottla(binary, command, directory, broker, f"http://{sql}")
+        try:
+            ottla.start()
+            yield ottla
+        finally:
+            ottla.kill()
 
 
-def load(table: Table, ottla: Ottla, reference: Any, baseline: Any) -> None:
-    subprocess.run(["kcat", "-P", "-b", ottla.broker, "-t", table.name, "-l", table.path], check=True)
-    ottla.execute(f"CREATE STREAM {table.name} ({table.column_list()}) WITH (KAFKA_TOPIC='{table.name}', VALUE_FORMAT='JSON')")
-
+def load_postgres(table: Table, reference: Any) -> None:
     reference.execute(f"CREATE TABLE {table.name} ({table.column_list()}); CREATE TABLE lines (line json)")
     with reference.cursor().copy("COPY lines FROM STDIN") as copy, table.path.open() as lines:
         for line in lines:
@@ -125,6 +131,15 @@ def load(table: Table, ottla: Ottla, reference: Any, baseline: Any) -> None:
             reference.execute(f"CREATE INDEX ON {table.name} ({name})")
     reference.execute(f"DROP TABLE lines; ANALYZE {table.name}")
 
+
+def load_stream(table: Table, ottla: Ottla) -> None:
+    subprocess.run(["kcat", "-P", "-b", ottla.broker, "-t", table.name, "-l", table.path], check=True)
+    ottla.execute(f"CREATE STREAM {table.name} ({table.column_list()}) WITH (KAFKA_TOPIC='{table.name}', VALUE_FORMAT='JSON')")
+
+
+def load(table: Table, ottla: Ottla, reference: Any, baseline: Any) -> None:
+    load_stream(table, ottla)
+    load_postgres(table, reference)
     columns = ", ".join(f"{name}: '{kind}'" for name, kind in table.columns)
     baseline.execute(f"CREATE VIEW {table.name} AS FROM read_ndjson('{table.path}', columns = {{{columns}}})")
 

@@ -15,14 +15,14 @@ table.local-time-zone: UTC
 state.backend.type: rocksdb
 execution.checkpointing.incremental: true
 execution.checkpointing.interval: 180 s
-execution.checkpointing.checkpoints-after-tasks-finish: false
 table.exec.mini-batch.enabled: true
 table.exec.mini-batch.allow-latency: 2 s
 table.exec.mini-batch.size: 50000
 table.optimizer.distinct-agg.split.enabled: true
 
-# The same guarantee as Ottla's default.
-execution.checkpointing.mode: AT_LEAST_ONCE
+# The guarantee of a materialized view. The last checkpoint commits the results.
+execution.checkpointing.mode: EXACTLY_ONCE
+execution.checkpointing.checkpoints-after-tasks-finish: true
 
 # Local mode would otherwise limit RocksDB to 128 MB.
 taskmanager.memory.managed.size: 3 gb

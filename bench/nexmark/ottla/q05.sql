@@ -1,5 +1,5 @@
 -- Hot items: the auctions with the most bids in each hopping window.
-CREATE STREAM results AS
+CREATE MATERIALIZED VIEW results AS
 WITH counts AS (
   SELECT auction, window_start, window_end, COUNT(*) AS num
   FROM TABLE(HOP(TABLE bid, DESCRIPTOR(date_time), INTERVAL '2' SECOND, INTERVAL '10' SECOND))
@@ -9,4 +9,5 @@ WITH counts AS (
 )
 SELECT c.auction, c.num AS num
 FROM counts c JOIN maxima m
-  ON c.window_start = m.window_start AND c.window_end = m.window_end AND c.num >= m.num;
+  ON c.window_start = m.window_start AND c.window_end = m.window_end AND c.num >= m.num
+EMIT FINAL;

@@ -1,6 +1,6 @@
 -- Bidding statistics for each day.
-CREATE TABLE results AS
-SELECT bid_day AS day_key, AS_VALUE(bid_day) AS bid_day,
+CREATE MATERIALIZED VIEW results AS
+SELECT bid_day,
   COUNT(*) AS total_bids,
   COUNT(*) FILTER (WHERE price < 10000) AS rank1_bids,
   COUNT(*) FILTER (WHERE price >= 10000 AND price < 1000000) AS rank2_bids,

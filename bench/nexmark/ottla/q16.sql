@@ -1,7 +1,6 @@
 -- Bidding statistics for each channel and day.
-CREATE TABLE results AS
-SELECT channel AS channel_key, bid_day AS day_key,
-  AS_VALUE(channel) AS channel, AS_VALUE(bid_day) AS bid_day,
+CREATE MATERIALIZED VIEW results AS
+SELECT channel, bid_day,
   MAX(FORMAT_TIMESTAMP(FROM_UNIXTIME(date_time), 'HH:mm')) AS bid_minute,
   COUNT(*) AS total_bids,
   COUNT(*) FILTER (WHERE price < 10000) AS rank1_bids,

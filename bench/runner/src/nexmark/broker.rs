@@ -116,19 +116,13 @@ impl Broker {
 
     /// Returns a line for each record in the topic: the key, a tab and the value.
     pub fn consume(&self, topic: &str) -> Result<String> {
-        let count = self.record_count(topic)?;
-        if count == 0 {
-            return Ok(String::new());
-        }
         let mut command = self.tool("console-consumer");
-        command.args(["--topic", topic, "--from-beginning", "--timeout-ms", "60000"]);
-        command.args(["--max-messages", &count.to_string()]);
+        // Transaction markers have offsets, so the number of records is not known.
+        command.args(["--topic", topic, "--from-beginning", "--timeout-ms", "2000"]);
+        command.args(["--isolation-level", "read_committed"]);
         command.args(["--formatter-property", "print.key=true"]);
         command.args(["--formatter-property", ESCAPED_KEYS]);
-        let records = output(&mut command)?;
-        let consumed = records.lines().count() as u64;
-        ensure!(consumed == count, "consumed {consumed} of {count} records from {topic}");
-        Ok(records)
+        output(&mut command)
     }
 
     /// Deletes a run's output, intermediate and internal topics.

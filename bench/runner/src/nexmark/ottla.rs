@@ -41,8 +41,7 @@ pub(super) fn run(tools: &Tools, broker: &Broker, query: &Query, run: &Run) -> R
 pub fn start(tools: &Tools, broker: &Broker, run: &Run, options: &[&str]) -> Result<Process> {
     let producer =
         PRODUCER_SETTINGS.map(|(name, value)| format!("ksql.streams.producer.{name}={value}"));
-    let extra = format!("ottla.sql.watermark.delay.ms=4000\n{}", producer.join("\n"));
-    start_with(tools, broker, run, options, &extra)
+    start_with(tools, broker, run, options, &producer.join("\n"))
 }
 
 /// Starts a server in the run's directory, with `extra` settings.

@@ -1,0 +1,110 @@
+#!/usr/bin/env python3
+"""Measures the latency, the idle cost and the memory of materialized views with default settings."""
+
+import argparse
+import json
+import os
+import re
+import statistics
+import subprocess
+import time
+from pathlib import Path
+
+from compare import PARTITIONS, Ottla, start_ottla
+from confluent_kafka import OFFSET_BEGINNING, Consumer, Producer, TopicPartition  # type: ignore[import-not-found, unused-ignore]
+
+SOURCES = f"""
+    CREATE TABLE customers (id STRING PRIMARY KEY, region STRING) WITH (KAFKA_TOPIC='customers', VALUE_FORMAT='JSON', PARTITIONS={PARTITIONS});
+    CREATE STREAM orders (customer STRING, note STRING) WITH (KAFKA_TOPIC='orders', VALUE_FORMAT='JSON', PARTITIONS={PARTITIONS});
+    INSERT INTO customers VALUES ('a', 'north');
+    INSERT INTO orders VALUES ('a', '')"""
+QUERY = "SELECT region, COUNT(*) AS n FROM orders JOIN customers ON customer = id GROUP BY region"
+CHANGES = 50
+IDLE_VIEWS = 50
+IDLE_SECONDS = 30
+# These orders have 250 MB, which is 25 times the default cache.
+STORED_ORDERS = 1_000_000
+
+
+def latency(ottla: Ottla) -> str:
+    ottla.execute(f"CREATE MATERIALIZED VIEW counts AS {QUERY}; SELECT * FROM counts")
+    producer = Producer({"bootstrap.servers": ottla.broker, "linger.ms": 0})
+    consumer = Consumer({"bootstrap.servers": ottla.broker, "group.id": "latency", "isolation.level": "read_committed"})
+    consumer.assign([TopicPartition("COUNTS", partition, OFFSET_BEGINNING) for partition in range(PARTITIONS)])
+    times = []
+    for count in range(2, CHANGES + 2):
+        time.sleep(0.7)
+        start = time.monotonic()
+        producer.produce("orders", '{"customer": "a"}')
+        while (record := consumer.poll(30)) is not None and json.loads(record.value() or "{}").get("N") != count:
+            pass
+        times.append((time.monotonic() - start) * 1000)
+    consumer.close()
+    return f"median {statistics.median(times):.0f} ms, maximum {max(times):.0f} ms"
+
+
+def record_count(ottla: Ottla) -> int:
+    command = [ottla.binary, "get-offsets", "--bootstrap-server", ottla.broker]
+    lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout.splitlines()
+    return sum(int(line.rpartition(":")[2]) for line in lines)
+
+
+def idle(ottla: Ottla) -> str:
+    for number in range(IDLE_VIEWS):
+        ottla.execute(f"CREATE MATERIALIZED VIEW counts{number} AS {QUERY}; SELECT * FROM counts{number}")
+    time.sleep(IDLE_SECONDS)
+    records = record_count(ottla)
+    cpu_seconds = ottla.cpu_seconds()
+    time.sleep(IDLE_SECONDS)
+    share = (ottla.cpu_seconds() - cpu_seconds) / IDLE_SECONDS
+    return f"{record_count(ottla) - records} records written, {share:.1%} of a core with the broker"
+
+
+def anonymous_megabytes(ottla: Ottla) -> float:
+    status = Path(f"/proc/{ottla.process.pid}/status").read_text()
+    return int(re.findall(r"RssAnon:\s*(\d+)", status)[0]) / 1000
+
+
+def memory(ottla: Ottla) -> str:
+    lines = "".join(f'{{"customer": "c{number % 200_000}", "note": "{os.urandom(125).hex()}"}}\n' for number in range(STORED_ORDERS))
+    subprocess.run(["kcat", "-P", "-b", ottla.broker, "-t", "orders"], input=lines, text=True, check=True)
+    before = anonymous_megabytes(ottla)
+    peak = before
+    ottla.execute("CREATE MATERIALIZED VIEW notes AS SELECT region, note FROM orders JOIN customers ON customer = id")
+    while (view := ottla.execute("SHOW VIEWS")[0])[2] == "CATCHING_UP":
+        peak = max(peak, anonymous_megabytes(ottla))
+        time.sleep(0.1)
+    return f"{peak - before:.0f} MB more with the broker, for {int(view[4]) / 1e6:.0f} MB of state; the view is {view[2]}"
+
+
+def matches(ottla: Ottla) -> str:
+    lines = "".join(f'{{"customer": "a", "note": "{number}"}}\n' for number in range(1, STORED_ORDERS))
+    subprocess.run(["kcat", "-P", "-b", ottla.broker, "-t", "orders"], input=lines, text=True, check=True)
+    # A transaction that held all matches would exceed this timeout.
+    ottla.execute(
+        "SET 'producer.transaction.timeout.ms'='3000';"
+        "CREATE MATERIALIZED VIEW notes AS SELECT region, note FROM orders JOIN customers ON customer = id;"
+        "SELECT * FROM notes LIMIT 1"
+    )
+    start = time.monotonic()
+    ottla.execute("INSERT INTO customers VALUES ('a', 'south')")
+    while (view := ottla.execute("SHOW VIEWS")[0])[3] != "0":
+        time.sleep(0.1)
+    seconds = time.monotonic() - start
+    return f"one change took {seconds:.1f} s; the view is {view[2]}, with {ottla.execute('SELECT region, COUNT(*) FROM notes GROUP BY 1')}"
+
+
+def main() -> None:
+    cases = {"latency": latency, "idle": idle, "memory": memory, "matches": matches}
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("binary", type=os.path.abspath)
+    parser.add_argument("--case", choices=cases)
+    arguments = parser.parse_args()
+    for name in [arguments.case] if arguments.case else cases:
+        with start_ottla(arguments.binary) as ottla:
+            ottla.execute(SOURCES)
+            print(f"{name}: {cases[name](ottla)}", flush=True)
+
+
+if __name__ == "__main__":
+    main()
