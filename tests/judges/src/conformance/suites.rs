@@ -60,7 +60,7 @@ pub enum Suite {
     /// Audit events, validated against the published OCSF schema
     Audit,
     /// The programs from `docs/languages.md`, on a plain node and on the secured cluster from
-    /// `docs/security.md`
+    /// `docs/security.md`, and the examples of the SQL pages
     Manual,
     /// A walkthrough of the console's pages in headless Chromium
     Console,
