@@ -39,6 +39,7 @@ def latency(ottla: Ottla) -> str:
         while (record := consumer.poll(30)) is not None and json.loads(record.value() or "{}").get("N") != count:
             pass
         times.append((time.monotonic() - start) * 1000)
+    producer.flush()
     consumer.close()
     return f"median {statistics.median(times):.0f} ms, maximum {max(times):.0f} ms"
 

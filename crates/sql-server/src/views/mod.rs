@@ -47,7 +47,7 @@ pub(crate) struct ViewState {
     is_followed: AtomicBool,
     /// Why the view may have missed records, apart from the gaps in its input.
     omission: Mutex<Option<String>>,
-    /// What has happened to the view's topic, as of the last check.
+    /// The loss of the view's topic, if the last check found one.
     topic_loss: Mutex<Option<String>>,
     gaps_loaded_at: Mutex<Option<Instant>>,
 }
