@@ -91,8 +91,6 @@ pub(crate) struct QueryHandle {
     pub view: ViewState,
     /// When this server learned of the query, in milliseconds since the Unix epoch.
     pub created_at_ms: i64,
-    /// When the query last continued after a pause or a failure.
-    pub starts: watch::Sender<i64>,
     desired_state: watch::Sender<DesiredState>,
     /// Why this server has paused its tasks of the query, whatever the desired state is.
     disk_shortage: Mutex<Option<String>>,
@@ -132,7 +130,6 @@ impl QueryHandle {
             leftovers: None,
             view: ViewState::default(),
             created_at_ms: now_ms(),
-            starts: watch::Sender::default(),
             desired_state: watch::Sender::new(DesiredState::Run),
             disk_shortage: Mutex::default(),
             has_started: watch::Sender::new(false),
@@ -402,10 +399,7 @@ impl QueryHandle {
     ) -> ottla_streams::Result<()> {
         let streams = KafkaStreams::new(&self.query.topology, self.query.config.clone())?;
         match last.take() {
-            Some(last) => {
-                streams.continue_from(&last);
-                self.starts.send_replace(now_ms());
-            }
+            Some(last) => streams.continue_from(&last),
             None => crash::warn_about_repeated_rows(admin, &self.query, &streams).await,
         }
         if self.must_pause() {
@@ -433,11 +427,7 @@ impl QueryHandle {
             match desired_state {
                 DesiredState::Stop | DesiredState::Terminate => break,
                 _ if self.must_pause() => streams.pause(),
-                _ if streams.is_paused() => {
-                    self.starts.send_replace(now_ms());
-                    streams.resume();
-                }
-                _ => {}
+                _ => streams.resume(),
             }
         }
         if !streams.close(CLOSE_TIMEOUT).await {
@@ -460,7 +450,7 @@ impl QueryHandle {
         ottla_streams::main_consumer_config(&self.query.config).ok()
     }
 
-    fn state_directory(&self) -> PathBuf {
+    pub fn state_directory(&self) -> PathBuf {
         state_root(&self.query.config).join(self.query.config.application_id())
     }
 

@@ -8,6 +8,7 @@ mod disk;
 pub(crate) mod offsets;
 mod progress;
 mod retention;
+mod tombstones;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -25,6 +26,7 @@ use crate::server::Server;
 pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
 use progress::{Note, StoredProgress};
 pub(crate) use retention::lost_records;
+use tombstones::TombstoneWatch;
 
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// How long the gaps that other servers have found may stay unknown to this server.
@@ -49,7 +51,8 @@ pub(crate) struct ViewState {
     omission: Mutex<Option<String>>,
     /// The loss of the view's topic, if the last check found one.
     topic_loss: Mutex<Option<String>>,
-    gaps_loaded_at: Mutex<Option<Instant>>,
+    /// Locked while the gaps are loaded, so that no caller gets an outdated answer.
+    gaps_loaded_at: tokio::sync::Mutex<Option<Instant>>,
 }
 
 /// A materialized view with its query.
@@ -75,8 +78,9 @@ impl RunningView {
     /// Returns why the view itself may have missed records or tombstones.
     pub async fn omission(&self, server: &Server) -> Option<String> {
         let state = &self.query.view;
-        if state.gaps_loaded_at.lock().is_none_or(|time| time.elapsed() >= GAPS_AGE_MAX) {
-            *state.gaps_loaded_at.lock() = Some(Instant::now());
+        let mut loaded_at = state.gaps_loaded_at.lock().await;
+        if loaded_at.is_none_or(|time| time.elapsed() >= GAPS_AGE_MAX) {
+            *loaded_at = Some(Instant::now());
             if let ((), Err(error)) = tokio::join!(self.query.load_gaps(), self.load_notes(server))
             {
                 tracing::debug!(view = self.name, %error, "cannot read a view's notes");
@@ -152,8 +156,7 @@ pub(crate) fn follow_new(server: &Arc<Server>) {
 
 async fn follow(server: &Server, view: &RunningView) {
     let state = &view.query.view;
-    let started_at = view.query.created_at_ms;
-    let stored = with_retries(view, || StoredProgress::read(server, view, started_at)).await;
+    let stored = with_retries(view, || StoredProgress::read(server, view, i64::MIN)).await;
     *state.omission.lock() = stored.omission.clone();
     let has_caught_up = stored.has_caught_up;
     state.catch_up.send_replace(if has_caught_up {
@@ -181,7 +184,7 @@ async fn follow(server: &Server, view: &RunningView) {
     tokio::join!(
         catch_up,
         with_retries(view, store_topic_id),
-        check_each_start(server, view, started_at),
+        store_missed_tombstones(server, view),
         store_first_error(server, view)
     );
 }
@@ -195,21 +198,12 @@ async fn store_first_error(server: &Server, view: &RunningView) {
     with_retries(view, || progress::store(server, view, Note::Omission(&reason))).await;
 }
 
-/// Checks for removed tombstones when the view starts, and whenever it continues.
-async fn check_each_start(server: &Server, view: &RunningView, mut started_at: i64) {
-    let mut starts = view.query.starts.subscribe();
-    loop {
-        let check = || retention::missed_tombstones(server, view, started_at);
-        if let Some(reason) = with_retries(view, check).await {
-            tracing::error!(view = view.name, reason, "a view may have missed tombstones");
-            *view.query.view.omission.lock() = Some(reason.clone());
-            with_retries(view, || progress::store(server, view, Note::Omission(&reason))).await;
-            return;
-        }
-        // The sender lives as long as the view.
-        let _ = starts.changed().await;
-        started_at = *starts.borrow_and_update();
-    }
+/// Waits until the view may have missed tombstones, and stores the reason.
+async fn store_missed_tombstones(server: &Server, view: &RunningView) {
+    let Some(reason) = TombstoneWatch::new(server, view).run().await else { return };
+    tracing::error!(view = view.name, reason, "a view may have missed tombstones");
+    *view.query.view.omission.lock() = Some(reason.clone());
+    with_retries(view, || progress::store(server, view, Note::Omission(&reason))).await;
 }
 
 async fn with_retries<T, F: Future<Output = Result<T, Error>>>(

@@ -6,6 +6,7 @@ use twox_hash::XxHash3_64;
 
 use super::environment::{configure_view, read_committed};
 use super::explain::STANDARD_HEADING;
+use super::views::QUERY_PREFIX;
 use super::views::notices::lasting_state;
 use super::{Engine, PersistentQuery, RunningQuery, StandardLayout};
 use crate::catalog::Source;
@@ -68,7 +69,9 @@ impl Engine {
                 self.check_stateless_replacement(id, !new.physical.is_stateful())?;
             }
         } else if self.is_headless
-            && let Some(state_hash) = &new.layout.state_hash
+            // Even without state, a view's rows depend on its whole history.
+            && let Some(state_hash) =
+                new.layout.state_hash.as_deref().or(id.starts_with(QUERY_PREFIX).then_some(""))
         {
             // An edited statement can have the same layout.
             let hash = hash(&format!("{state_hash} {query}"));

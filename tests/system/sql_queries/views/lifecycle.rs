@@ -1,6 +1,7 @@
 //! Creating, reading, pausing, replacing and dropping views.
 
 use ottla_client::ProducerRecord;
+use rustix::process::Signal;
 
 use super::platform::Platform;
 use crate::harness::wait::until_true;
@@ -97,6 +98,64 @@ fn a_view_whose_topic_is_deleted_is_incomplete() {
     platform.run(&format!("CREATE {TOTALS} GROUP BY item; SELECT * FROM totals;"));
     platform.cluster.tool("topics", &["--delete", "--topic", "TOTALS"]);
     until_true("the view is incomplete", || platform.view("TOTALS")["status"] == "INCOMPLETE");
+}
+
+/// Starts a view of a table whose topic is compacted promptly, and keeps tombstones for eight seconds.
+fn with_compacted_users() -> Platform {
+    let platform = Platform::start(1, 1);
+    let topic = "--create --topic users --partitions 1 --config cleanup.policy=compact \
+                 --config delete.retention.ms=8000 --config segment.ms=200 \
+                 --config min.cleanable.dirty.ratio=0.01";
+    platform.cluster.tool("topics", &topic.split_whitespace().collect::<Vec<_>>());
+    write_user(&platform, "first", Some("1"));
+    platform.run(
+        "CREATE TABLE users (id STRING PRIMARY KEY, n INT)
+           WITH (KAFKA_TOPIC='users', VALUE_FORMAT='DELIMITED');
+         CREATE MATERIALIZED VIEW copied AS SELECT * FROM users; SELECT * FROM copied;",
+    );
+    platform
+}
+
+fn write_user(platform: &Platform, key: &'static str, value: Option<&'static str>) {
+    let record = ProducerRecord::new("users", "").with_key(key);
+    platform.produce([ProducerRecord { value: value.map(Into::into), ..record }].into_iter());
+}
+
+/// Deletes the first user, and updates another one until compaction has removed the tombstone.
+fn delete_and_compact(platform: &Platform) {
+    write_user(platform, "first", None);
+    let read =
+        "--topic users --from-beginning --max-messages 1 --formatter-property print.key=true";
+    until_true("the tombstone is gone", || {
+        write_user(platform, "second", Some("2"));
+        !platform
+            .cluster
+            .tool("console-consumer", &Vec::from_iter(read.split(' ')))
+            .contains("first")
+    });
+}
+
+#[test]
+fn a_view_that_is_stalled_while_tombstones_are_removed_is_incomplete() {
+    let platform = with_compacted_users();
+    platform.run("INSERT INTO users VALUES ('second', 1);");
+    platform.wait_for_rows("SELECT * FROM copied;", &["first,1", "second,1"]);
+    platform.servers[0].process.signal(Signal::STOP);
+    // A fetch that is already waiting would still receive the next record.
+    write_user(&platform, "second", Some("3"));
+    delete_and_compact(&platform);
+    platform.servers[0].process.signal(Signal::CONT);
+    until_true("the view is incomplete", || platform.view("COPIED")["status"] == "INCOMPLETE");
+}
+
+#[test]
+fn a_view_that_keeps_up_with_compaction_stays_complete() {
+    let mut platform = with_compacted_users();
+    delete_and_compact(&platform);
+    platform.kill_and_restart(0);
+    write_user(&platform, "second", Some("3"));
+    platform.wait_for_rows("SELECT * FROM copied;", &["second,3"]);
+    assert_eq!(platform.view("COPIED")["status"], "RUNNING");
 }
 
 #[test]

@@ -24,7 +24,7 @@ impl Platform {
         let settings = format!(
             "default.replication.factor={brokers}\noffsets.topic.replication.factor={brokers}\n\
              transaction.state.log.replication.factor={brokers}\ntransaction.state.log.min.isr=1\n\
-             log.retention.ms=-1\n"
+             log.retention.ms=-1\nlog.cleaner.backoff.ms=500\n"
         );
         let cluster = Cluster::start(brokers, Voters::Configured, &settings);
         let bootstrap = cluster.bootstrap();
