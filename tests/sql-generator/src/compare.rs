@@ -104,7 +104,8 @@ impl Case {
         let records: Vec<_> =
             self.late_records().map(|index| self.records[index].clone()).collect();
         !self.query.reads_tables()
-            && !self.query.uses(&[Construct::GlobalAggregate])
+            // Deduplication discards a repeated row as a duplicate, which is not late.
+            && !self.query.uses(&[Construct::GlobalAggregate, Construct::FirstRow])
             && Oracle::new(&self.query, &records)
                 .is_some_and(|oracle| !oracle.continuous(FOREVER).is_empty())
     }
