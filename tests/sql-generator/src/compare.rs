@@ -90,7 +90,11 @@ impl Case {
     /// Returns the indexes of the records that the query must drop if they are produced again after
     /// it has settled.
     pub fn late_records(&self) -> impl Iterator<Item = usize> {
-        let drops_rows = self.query.timing.is_some_and(|timing| timing.drops_late_rows);
+        // A repeated row can match a newer table row, and then has a key that deduplication passes.
+        let may_have_new_keys =
+            self.query.uses(&[Construct::FirstRow]) && self.query.reads_tables();
+        let drops_rows =
+            !may_have_new_keys && self.query.timing.is_some_and(|timing| timing.drops_late_rows);
         (0..self.records.len()).filter(move |index| {
             let record = &self.records[*index];
             drops_rows
