@@ -88,10 +88,10 @@ impl HttpRegistry {
     }
 
     /// Waits for a schema that the registry may not have.
-    fn find(
+    fn find<T: Send + 'static>(
         &self,
-        request: impl Future<Output = Result<RegisteredSchema, ClientError>> + Send + 'static,
-    ) -> Result<Option<RegisteredSchema>, String> {
+        request: impl Future<Output = Result<T, ClientError>> + Send + 'static,
+    ) -> Result<Option<T>, String> {
         self.block_on(async move {
             match request.await {
                 Ok(schema) => Ok(Some(schema)),
@@ -168,6 +168,27 @@ impl Schemas for HttpRegistry {
             let id = latest.id.unwrap_or_default().unsigned_abs();
             with_dependencies(&client, &rules, id, &latest).await
         })
+    }
+
+    fn try_earlier(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        let client = Arc::clone(&self.client);
+        let subject = subject.to_owned();
+        let rules = Arc::clone(&self.rules);
+        let found = self.find(async move {
+            let latest = client.latest_details(&subject).await?;
+            let version = latest.version.unwrap_or_default() - i32::from(distance);
+            if version < 1 {
+                return Ok(None);
+            }
+            let earlier = client.version_details(&subject, version).await?;
+            let id = earlier.id.unwrap_or_default().unsigned_abs();
+            with_dependencies(&client, &rules, id, &earlier).await.map(Some)
+        });
+        found.map(Option::flatten)
     }
 
     fn has_several_versions(&self, subject: &str) -> Result<bool, String> {

@@ -57,6 +57,16 @@ pub trait Schemas: Send + Sync {
         Ok(self.by_id(id))
     }
 
+    /// Returns the version that precedes a subject's latest version by `distance`. Fails if the
+    /// registry is unavailable.
+    fn try_earlier(
+        &self,
+        _subject: &str,
+        _distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        Ok(None)
+    }
+
     /// Returns true if a subject has had more than one version. Fails if the registry is
     /// unavailable.
     fn has_several_versions(&self, _subject: &str) -> Result<bool, String> {
@@ -160,6 +170,16 @@ impl Schemas for MemorySchemas {
         Ok(())
     }
 
+    fn try_earlier(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        let state = self.state();
+        let mut ids = state.subjects.get(subject).into_iter().flatten().rev();
+        Ok(ids.nth(distance.into()).and_then(|id| state.schemas.get(id)).cloned())
+    }
+
     fn has_several_versions(&self, subject: &str) -> Result<bool, String> {
         Ok(self.state().subjects.get(subject).is_some_and(|versions| versions.len() > 1))
     }
@@ -208,6 +228,14 @@ impl Schemas for DryRunSchemas {
 
     fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         self.inner.try_by_guid(guid)
+    }
+
+    fn try_earlier(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        self.inner.try_earlier(subject, distance)
     }
 
     fn register(&self, subject: &str, kind: SchemaType, text: &str) -> Result<u32, String> {

@@ -268,6 +268,22 @@ fn missing_protobuf_fields_are_found_by_number_or_are_unset() {
 }
 
 #[test]
+fn a_column_outlives_the_name_of_its_field() {
+    let versions = ["int32 x = 1;", "int32 y = 1;", "int32 y = 1; int32 z = 2;"]
+        .map(|fields| format!(r#"syntax = "proto3"; message R {{ {fields} }}"#));
+    let versions = versions.each_ref().map(String::as_str);
+    let codec = codec_for(SchemaType::Protobuf, &versions, Some(SqlType::Integer));
+    for id in 1..=3 {
+        assert_eq!(leaves(codec.read(&add_framing(id, &[0, 8, 5]))), "=5", "schema {id}");
+    }
+
+    let old = r#"{"type":"record","name":"R","fields":[{"name":"x","type":"int","default":7}]}"#;
+    let new = r#"{"type":"record","name":"R","fields":[{"name":"y","type":"int"}]}"#;
+    let codec = codec_for(SchemaType::Avro, &[old, new], Some(SqlType::Integer));
+    assert_eq!(leaves(codec.read(&add_framing(2, &[10]))), "=7");
+}
+
+#[test]
 fn a_widened_value_matters_only_if_its_column_is_used() {
     let protobuf = r#"syntax = "proto3"; message R { int64 x = 1; }"#;
     let json = r#"{"type":"object","properties":{"x":{"type":"integer"}}}"#;

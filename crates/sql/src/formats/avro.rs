@@ -17,6 +17,7 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, TypeId};
 
 use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
+use super::reader_schema::earlier_version;
 use super::registered::{datum_to_row, row_to_datum, writer_schema};
 use super::text_encoding::TextEncoding;
 use crate::datum::{Datum, Row};
@@ -146,6 +147,8 @@ pub struct AvroCodec {
     top_level_bytes: TopLevelBytes,
     encoding: TextEncoding,
     writer: Option<(u32, AvroSchema)>,
+    /// The schema that records are resolved against, if it is not the writer schema.
+    earlier: Option<AvroSchema>,
     /// Why the writer schema cannot be used for writing, if applicable.
     write_error: Option<String>,
     schemas: Arc<dyn Schemas>,
@@ -157,6 +160,10 @@ impl AvroCodec {
     pub fn new(layout: &Layout<'_>, format: &Format, schemas: &Arc<dyn Schemas>) -> Result<Self> {
         let writer = writer_schema(format, layout.subject, &**schemas)?;
         let write_error = writer.as_ref().and_then(|schema| schema.restrictions.writes.clone());
+        let earlier = match &writer {
+            Some(latest) => earlier_version(format, layout, latest, &**schemas)?,
+            None => None,
+        };
         let writer = writer
             .map(|schema| Ok((schema.id, parse(&schema).map_err(Error::new)?)))
             .transpose()?;
@@ -166,24 +173,11 @@ impl AvroCodec {
             top_level_bytes: TopLevelBytes::from_legacy(format.has_legacy_bytes()),
             encoding: TextEncoding::for_format(format),
             writer,
+            earlier: earlier.and_then(|schema| parse(&schema).ok()),
             write_error,
             schemas: schemas.clone(),
             readers: Mutex::default(),
         })
-    }
-
-    fn read_columns(
-        &self,
-        id: Option<&[u8]>,
-        bytes: &Bytes,
-        is_used: &dyn Fn(usize) -> bool,
-    ) -> std::result::Result<Row, String> {
-        let framed = parse_framing(id, bytes)?;
-        let reader = self.reader(framed.id)?;
-        let resolution = reader.resolution.as_deref();
-        let value = decode(&reader.schema, resolution, framed.data(), self.top_level_bytes)?;
-        let mut budget = Budget::for_input(bytes.len());
-        datum_to_row(value, &self.columns, is_used, self.is_unwrapped, self.encoding, &mut budget)
     }
 
     fn reader(&self, id: SchemaId) -> std::result::Result<Arc<ReaderSchema>, String> {
@@ -192,7 +186,8 @@ impl AvroCodec {
             return Ok(reader.clone());
         }
         let schema = parse(&find(&*self.schemas, id)?)?;
-        let current = self.writer.as_ref().map_or(&schema, |(_, current)| current);
+        let latest = self.writer.as_ref().map_or(&schema, |(_, latest)| latest);
+        let current = self.earlier.as_ref().unwrap_or(latest);
         let resolution = unions::resolve(&schema, current, &self.columns, self.is_unwrapped);
         let reader = Arc::new(ReaderSchema { schema, resolution });
         readers.insert(id, reader.clone());
@@ -229,14 +224,18 @@ impl Codec for AvroCodec {
         self.read_columns(id, bytes, &|_| true)
     }
 
-    fn read_used(
+    fn read_columns(
         &self,
         id: Option<&[u8]>,
         bytes: &Bytes,
-        used: &[bool],
+        is_used: &dyn Fn(usize) -> bool,
     ) -> std::result::Result<Row, String> {
-        let row = self.read_columns(id, bytes, &|index| used[index])?;
-        Ok(if used.contains(&true) { row } else { Row::new() })
+        let framed = parse_framing(id, bytes)?;
+        let reader = self.reader(framed.id)?;
+        let resolution = reader.resolution.as_deref();
+        let value = decode(&reader.schema, resolution, framed.data(), self.top_level_bytes)?;
+        let mut budget = Budget::for_input(bytes.len());
+        datum_to_row(value, &self.columns, is_used, self.is_unwrapped, self.encoding, &mut budget)
     }
 }
 

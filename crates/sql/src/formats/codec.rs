@@ -70,21 +70,29 @@ pub trait Codec: Send + Sync {
         self.read(bytes)
     }
 
-    /// Deserializes a row and sets its unused columns to null. The row is empty if no column is
-    /// used. Unused columns are still validated, unless the format has schemas that can evolve.
+    /// Deserializes a row and sets its unused columns to null. Unused columns are still validated,
+    /// unless the format has schemas that can evolve.
+    fn read_columns(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> std::result::Result<Row, String> {
+        let mut row = self.read_with_id(id, bytes)?;
+        let unused = row.iter_mut().enumerate().filter(|(index, _)| !is_used(*index));
+        unused.for_each(|(_, value)| *value = Datum::Null);
+        Ok(row)
+    }
+
+    /// Like [`read_columns`](Self::read_columns), but the row is empty if no column is used.
     fn read_used(
         &self,
         id: Option<&[u8]>,
         bytes: &Bytes,
         used: &[bool],
     ) -> std::result::Result<Row, String> {
-        let mut row = self.read_with_id(id, bytes)?;
-        if !used.contains(&true) {
-            return Ok(Row::new());
-        }
-        let unused = row.iter_mut().zip(used).filter(|(_, is_used)| !**is_used);
-        unused.for_each(|(value, _)| *value = Datum::Null);
-        Ok(row)
+        let row = self.read_columns(id, bytes, &|index| used.get(index) != Some(&false))?;
+        Ok(if used.contains(&true) { row } else { Row::new() })
     }
 }
 

@@ -77,23 +77,6 @@ impl JsonSchemaCodec {
         })
     }
 
-    fn read_columns(
-        &self,
-        id: Option<&[u8]>,
-        bytes: &Bytes,
-        is_used: &dyn Fn(usize) -> bool,
-    ) -> std::result::Result<Row, String> {
-        let framed = parse_framing(id, bytes)?;
-        let Some(model) = self.reader(framed.id)? else {
-            return self.json.parse_used_columns(framed.data(), is_used);
-        };
-        let mut budget = Budget::for_json(framed.data())?;
-        let document = Json::parse_exact(framed.data())?;
-        let mut scales = Scales::new();
-        find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
-        self.json.document_to_row(&document, &scales, budget, is_used)
-    }
-
     /// Rejects a schema whose rules must be executed on read. Returns the schema's model if it is
     /// needed to read the data.
     fn reader(&self, id: SchemaId) -> std::result::Result<Option<Arc<Model>>, String> {
@@ -157,14 +140,21 @@ impl Codec for JsonSchemaCodec {
         self.read_columns(id, bytes, &|_| true)
     }
 
-    fn read_used(
+    fn read_columns(
         &self,
         id: Option<&[u8]>,
         bytes: &Bytes,
-        used: &[bool],
+        is_used: &dyn Fn(usize) -> bool,
     ) -> std::result::Result<Row, String> {
-        let row = self.read_columns(id, bytes, &|index| used[index])?;
-        Ok(if used.contains(&true) { row } else { Row::new() })
+        let framed = parse_framing(id, bytes)?;
+        let Some(model) = self.reader(framed.id)? else {
+            return self.json.parse_used_columns(framed.data(), is_used);
+        };
+        let mut budget = Budget::for_json(framed.data())?;
+        let document = Json::parse_exact(framed.data())?;
+        let mut scales = Scales::new();
+        find_decimals(&model, model.root(), &document, &mut scales, &mut budget)?;
+        self.json.document_to_row(&document, &scales, budget, is_used)
     }
 }
 

@@ -9,6 +9,7 @@ pub mod json_schema;
 pub mod json_text;
 mod plain;
 pub mod protobuf;
+mod reader_schema;
 pub mod registered;
 pub mod support;
 mod text_encoding;

@@ -19,6 +19,7 @@ use protox::prost_reflect::prost::Message as _;
 
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::infer::root_type;
+use super::reader_schema::earlier_version;
 use super::registered::{datum_to_row, row_to_datum, writer_schema};
 use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind};
@@ -104,6 +105,7 @@ impl ProtobufCodec {
         };
         let mut reader = None;
         let mut readers = HashMap::new();
+        let mut earlier = None;
         let writer = match format.kind {
             FormatKind::ProtobufNosr => {
                 let columns = &widen_columns(layout.columns);
@@ -113,6 +115,8 @@ impl ProtobufCodec {
             _ => match writer_schema(format, layout.subject, &**schemas)? {
                 Some(schema) => {
                     write_error.clone_from(&schema.restrictions.writes);
+                    earlier = earlier_version(format, layout, &schema, &**schemas)?
+                        .and_then(|schema| find_message(&parse(&schema).ok()?, name).ok());
                     let parsed = parse(&schema).map_err(Error::new)?;
                     let message = find_message(&parsed, name).map_err(Error::new)?;
                     if schema.restrictions.reads.is_none() {
@@ -124,7 +128,7 @@ impl ProtobufCodec {
                 None => None,
             },
         };
-        let current = writer.as_ref().map(|(_, message)| message);
+        let current = earlier.as_ref().or(writer.as_ref().map(|(_, message)| message));
         let view = ReaderView {
             structs: StructNames::new(layout.columns, current),
             fields: ReaderFields::new(layout.columns, current.filter(|_| reader.is_none())),
@@ -140,30 +144,6 @@ impl ProtobufCodec {
             schemas: schemas.clone(),
             readers: Mutex::new(readers),
         })
-    }
-
-    fn read_columns(
-        &self,
-        id: Option<&[u8]>,
-        bytes: &Bytes,
-        is_used: &dyn Fn(usize) -> bool,
-    ) -> CodecResult<Row> {
-        let (message, body) = match &self.reader {
-            Some(message) => (message.clone(), &bytes[..]),
-            None => {
-                let framed = parse_framing(id, bytes)?;
-                let schema = self.reader(framed.id)?;
-                let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
-                let message = match &self.name {
-                    Some(name) => find_message(&schema, Some(name))?,
-                    None => schema.message_at(&indexes).ok_or("an unknown message")?,
-                };
-                (message, body)
-            }
-        };
-        let value = decode(&decode_message(message, body)?, &self.view);
-        let mut budget = Budget::for_input(bytes.len());
-        datum_to_row(value, &self.columns, is_used, false, self.encoding, &mut budget)
     }
 
     fn reader(&self, id: SchemaId) -> CodecResult<Arc<ProtobufSchema>> {
@@ -220,9 +200,28 @@ impl Codec for ProtobufCodec {
         self.read_columns(id, bytes, &|_| true)
     }
 
-    fn read_used(&self, id: Option<&[u8]>, bytes: &Bytes, used: &[bool]) -> CodecResult<Row> {
-        let row = self.read_columns(id, bytes, &|index| used[index])?;
-        Ok(if used.contains(&true) { row } else { Row::new() })
+    fn read_columns(
+        &self,
+        id: Option<&[u8]>,
+        bytes: &Bytes,
+        is_used: &dyn Fn(usize) -> bool,
+    ) -> CodecResult<Row> {
+        let (message, body) = match &self.reader {
+            Some(message) => (message.clone(), &bytes[..]),
+            None => {
+                let framed = parse_framing(id, bytes)?;
+                let schema = self.reader(framed.id)?;
+                let (indexes, body) = framed.message().ok_or(UNKNOWN_INDEX)?;
+                let message = match &self.name {
+                    Some(name) => find_message(&schema, Some(name))?,
+                    None => schema.message_at(&indexes).ok_or("an unknown message")?,
+                };
+                (message, body)
+            }
+        };
+        let value = decode(&decode_message(message, body)?, &self.view);
+        let mut budget = Budget::for_input(bytes.len());
+        datum_to_row(value, &self.columns, is_used, false, self.encoding, &mut budget)
     }
 }
 

@@ -12,6 +12,7 @@ use ottla_registry::schema::{ParsedSchema, SchemaType};
 
 use super::codec::{Codec, Layout};
 use super::infer::root_type;
+use super::reader_schema::members;
 use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind, SCHEMA_ID, avro, exact, json_schema, protobuf};
 use crate::datum::Datum;
@@ -71,13 +72,7 @@ pub fn check_distinct(fields: &[(String, SqlType)]) -> Result<()> {
                  their names in backticks."
             );
         }
-        let mut innermost = kind;
-        while let SqlType::Array(element) | SqlType::Map(_, element) = innermost {
-            innermost = element;
-        }
-        if let SqlType::Struct(fields) = innermost {
-            check_distinct(fields)?;
-        }
+        check_distinct(members(kind))?;
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Generated pipelines on three brokers and two SQL servers, compared with SQLite.
+//! Generated pipelines on four brokers, three replicas and two SQL servers, compared with SQLite.
 //!
 //! The pipelines run in groups. While a group's input is produced, a transaction is aborted, a broker
 //! is frozen until it has lost its partitions, and a SQL server is killed. `OTTLA_TEST_ROUNDS=200`
@@ -17,7 +17,7 @@ use crate::sql_queries::standard::{record, results::to_row};
 
 const DEFAULT_SEEDS: u64 = 4;
 const GROUP_PIPELINES: usize = 10;
-const BROKERS: i32 = 3;
+const BROKERS: i32 = 4;
 /// The input is produced in this many parts. The first one is the backlog.
 const STEPS: usize = 6;
 
@@ -63,8 +63,10 @@ fn run_group(group: &[(Pipeline, Vec<Message>)]) {
     platform.produce(part(1));
 
     // The other brokers must be able to report on the frozen one.
-    let frozen = rng.between(2, BROKERS.into()) as i32;
     let topic = &group[0].0.sources[0].name;
+    let partition = platform.cluster.partition_known_to(1, topic, 0).expect("the topic exists");
+    let others: Vec<_> = partition.replica_nodes.into_iter().filter(|id| *id != 1).collect();
+    let frozen = others[rng.below(others.len() as u64) as usize];
     platform.cluster.signal(frozen, Signal::STOP);
     until_true("the frozen broker has left the ISR", || {
         let partition = platform.cluster.partition_known_to(1, topic, 0);

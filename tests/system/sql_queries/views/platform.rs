@@ -21,9 +21,10 @@ pub struct Platform {
 
 impl Platform {
     pub fn start(brokers: usize, servers: u16) -> Self {
+        let replicas = brokers.min(3);
         let settings = format!(
-            "default.replication.factor={brokers}\noffsets.topic.replication.factor={brokers}\n\
-             transaction.state.log.replication.factor={brokers}\ntransaction.state.log.min.isr=1\n\
+            "default.replication.factor={replicas}\noffsets.topic.replication.factor={replicas}\n\
+             transaction.state.log.replication.factor={replicas}\ntransaction.state.log.min.isr=1\n\
              log.retention.ms=-1\nlog.cleaner.backoff.ms=500\n"
         );
         let cluster = Cluster::start(brokers, Voters::Configured, &settings);

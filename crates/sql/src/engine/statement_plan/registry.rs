@@ -99,9 +99,25 @@ impl Schemas for RecordingRegistry {
         self.record(None, self.inner.try_by_id(id))
     }
 
+    fn try_earlier(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        self.record(
+            Some(&earlier_key(subject, distance)),
+            self.inner.try_earlier(subject, distance),
+        )
+    }
+
     fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {
         self.inner.try_by_guid(guid)
     }
+}
+
+/// Returns the name under which a plan stores an earlier version of a subject.
+fn earlier_key(subject: &str, distance: u16) -> String {
+    format!("{subject}~{distance}")
 }
 
 /// A registry wrapper that serves schemas from a stored plan. It queries the real registry only
@@ -131,6 +147,14 @@ impl Schemas for PlannedRegistry {
             Some(schema) => Ok(Some(schema.clone())),
             None => self.inner.try_by_id(id),
         }
+    }
+
+    fn try_earlier(
+        &self,
+        subject: &str,
+        distance: u16,
+    ) -> Result<Option<RegisteredSchema>, String> {
+        Ok(self.latest(&earlier_key(subject, distance)))
     }
 
     fn try_by_guid(&self, guid: Guid) -> Result<Option<RegisteredSchema>, String> {

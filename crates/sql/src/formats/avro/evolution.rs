@@ -1,8 +1,8 @@
 //! Supplies the fields that a writer's record lacks, from aliases and defaults.
 //!
-//! The reader's schema is the version that was the latest when the query was planned. As in Avro's
-//! schema resolution, its aliases find renamed fields, and its defaults replace missing fields. A
-//! writer can also be newer than the columns, so the writer's aliases apply too.
+//! The reader's schema is chosen when the query is planned. As in Avro's schema resolution, its
+//! aliases find renamed fields, and its defaults replace missing fields. A writer can also be newer
+//! than the columns, so the writer's aliases apply too.
 
 use std::collections::HashMap;
 

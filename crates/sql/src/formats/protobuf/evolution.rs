@@ -1,12 +1,13 @@
 //! Supplies the fields that a writer's message lacks.
 //!
-//! The reader's schema is the version that was the latest when the query was planned. As in Protobuf,
-//! a field is identified by its number, so it can be renamed, and a missing field is read as unset.
+//! The reader's schema is chosen when the query is planned. As in Protobuf, a field is identified by
+//! its number, so it can be renamed, and a missing field is read as unset.
 
 use std::collections::{HashMap, HashSet};
 
 use protox::prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 
+use crate::formats::reader_schema::members;
 use crate::types::SqlType;
 
 /// The fields of the reader's messages that have the name of a column or of a struct's field.
@@ -31,13 +32,7 @@ impl ReaderFields {
         let mut pending: Vec<_> = columns.iter().collect();
         while let Some((name, column)) = pending.pop() {
             names.insert(name.to_uppercase());
-            let mut innermost = column;
-            while let SqlType::Array(element) | SqlType::Map(_, element) = innermost {
-                innermost = element;
-            }
-            if let SqlType::Struct(fields) = innermost {
-                pending.extend(fields);
-            }
+            pending.extend(members(column));
         }
         let messages = current.parent_pool().all_messages().map(|message| {
             let fields = message.fields().filter(|one| names.contains(&one.name().to_uppercase()));
