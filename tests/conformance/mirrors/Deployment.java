@@ -135,6 +135,11 @@ final class Deployment {
     }
   }
 
+  /** Kills the brokers that are running. */
+  void kill() {
+    brokers.stream().filter(broker -> !broker.isDown()).forEach(Server::kill);
+  }
+
   void close(boolean keep) {
     brokers.forEach(broker -> broker.close(keep));
     if (zooKeeper != null) {
@@ -153,6 +158,11 @@ final class Deployment {
     private Server(String name, int id) {
       super("mirrors-" + name + "-" + id, 600, 120);
       this.id = id;
+    }
+
+    /** Returns a free port for a program that is not a broker. */
+    static int reservePort() {
+      return freePort();
     }
 
     private String listeners() {

@@ -11,8 +11,8 @@ final class LogDumps {
   private LogDumps() { }
 
   /**
-   * Checks that every replica of a promoted partition has the source's batches, followed only by
-   * the producer reset. A batch's line includes its offsets, leader epoch, producer and CRC.
+   * Checks that every replica of a promoted partition has exactly the source's batches. A batch's
+   * line includes its offsets, leader epoch, producer and CRC.
    */
   static void compare(Deployment source, Deployment destination, String partition) throws Exception {
     List<String> expected = dump(source.brokers.get(0).data.resolve(partition));
@@ -24,10 +24,7 @@ final class LogDumps {
       for (int index = 0; index < Math.min(expected.size(), actual.size()); index++) {
         Judge.equal(expected.get(index), actual.get(index), "line " + index + " of " + directory);
       }
-      Judge.equal(expected.size() + 2, actual.size(), "lines of " + directory);
-      String reset = actual.get(expected.size());
-      Judge.expect(reset.matches(".* producerId: -1 .* isControl: true .* isvalid: true"),
-          "a producer reset, not " + reset);
+      Judge.equal(expected.size(), actual.size(), "lines of " + directory);
     }
     long batches = expected.stream().filter(line -> line.contains(" crc: ")).count();
     Judge.expect(batches > 0, "CRCs in the dump of " + partition);

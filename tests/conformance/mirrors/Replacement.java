@@ -59,7 +59,7 @@ final class Replacement {
     var before = topics.stream().map(cluster::read).toList();
     var crashed = cluster.brokers.get(0);
     for (var broker : cluster.brokers) {
-      // After a crash, Kafka's log recovery also reads the control records of the stops.
+      // After a crash, Kafka's log recovery also reads the abort marker of the stop.
       if (broker == crashed) {
         broker.kill();
       } else {

@@ -50,7 +50,8 @@ pub enum Suite {
     /// an Ottla broker
     MovingGroups,
     /// The steps of `docs/replace-kafka.md`, with cluster mirrors whose source is Apache Kafka 4.4.
-    /// With `--only zookeeper`, the source is Apache Kafka 3.9
+    /// With `--only zookeeper`, the source is Apache Kafka 3.9. `--only applications` runs only the
+    /// promotion of Debezium, kafka-go, Kafka Streams and a materialized view
     Mirrors,
     /// Apache Kafka Connect workers and Ottla workers in the same group
     Connect,
@@ -396,6 +397,8 @@ fn mirrors(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Co
     let mut command = cluster(clients, against, choice, "Mirrors")?;
     command.env("OTTLA_ZOOKEEPER_CLASSPATH", clients.zookeeper_jars()?);
     command.env("OTTLA_PYTHON", clients.python()?);
+    command.env("OTTLA_GO", clients.go_tool()?);
+    command.env("OTTLA_DEBEZIUM_PLUGINS", clients.debezium()?);
     command.current_dir(&clients.root);
     Ok(command)
 }
