@@ -201,6 +201,10 @@ fn apply(registry: &RwLock<Registry>, records: &[ConsumerRecord]) {
         .collect();
     let mut registry = registry.write();
     for (key, value, record, entry) in &decoded {
+        // A tombstone repeats the key of an earlier record.
+        if value.is_some() && registry.has_lost_race(key, record.offset) {
+            continue;
+        }
         match entry {
             Ok(Some(entry)) => registry.apply_written(key, entry, record.timestamp),
             Ok(None) => {}

@@ -1114,3 +1114,17 @@ fn latest_reservation_covers_the_ids_of_all_contexts() {
     assert_eq!(run(&mut compacted, register("s", A)), "8/1");
     assert_eq!(run(&mut compacted, register(":.eu:s", A)), "4/1");
 }
+
+#[test]
+fn redpanda_record_that_is_later_than_its_sequence_has_lost_a_race() {
+    let key = |seq: i64| format!(r#"{{"keytype":"SCHEMA","subject":"s","version":1,"seq":{seq}}}"#);
+    let mut original = Registry::default();
+    assert!(!original.has_lost_race(key(0).as_bytes(), 0));
+    assert!(original.has_lost_race(key(0).as_bytes(), 1));
+    assert!(!original.has_lost_race(br#"{"keytype":"NOOP"}"#, 2));
+
+    // A copy of the topic has other offsets throughout.
+    let mut copy = Registry::default();
+    assert!(!copy.has_lost_race(key(0).as_bytes(), 5));
+    assert!(!copy.has_lost_race(key(1).as_bytes(), 6));
+}

@@ -20,6 +20,8 @@ pub(super) struct ForeignKeys {
     held: BTreeMap<Vec<u8>, BTreeSet<Vec<u8>>>,
     /// Keys, in Ottla's encoding, that were deleted but still have a value under some encoding.
     unfinished: BTreeSet<Vec<u8>>,
+    /// True once a key has had its own offset in `seq`.
+    has_sequences: bool,
 }
 
 impl ForeignKeys {
@@ -56,6 +58,21 @@ impl ForeignKeys {
 }
 
 impl Registry {
+    /// Returns true for a record that Redpanda ignores, because it has lost a race with another writer.
+    /// Call this for every record in order.
+    ///
+    /// Redpanda puts the offset that it expects into the key. A tool that copies the topic changes the
+    /// offsets, so a record counts as late only in a topic in which an earlier record was on time.
+    pub fn has_lost_race(&mut self, key: &[u8], offset: i64) -> bool {
+        #[derive(serde::Deserialize)]
+        struct Sequenced {
+            seq: i64,
+        }
+        let Ok(Sequenced { seq }) = serde_json::from_slice(key) else { return false };
+        self.foreign_keys.has_sequences |= seq == offset;
+        self.foreign_keys.has_sequences && offset > seq
+    }
+
     /// Applies a record that is stored in the topic under the raw `key`.
     pub fn apply_written(&mut self, key: &[u8], entry: &Entry, timestamp_ms: i64) {
         self.foreign_keys.apply(key, entry.key(), entry.is_end());
