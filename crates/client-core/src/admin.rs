@@ -13,6 +13,7 @@ mod features;
 mod group_description;
 mod group_offsets;
 mod groups;
+mod leader_epochs;
 mod log_dirs;
 mod offsets;
 mod placement;

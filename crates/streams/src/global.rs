@@ -19,7 +19,10 @@ use tokio::sync::watch;
 use crate::application::Application;
 use crate::errors::{client_error, streams_error};
 use crate::state::State;
-use crate::state_dir::{OpenError, Positions, TaskState, TopicIds, topic_with_expired_tombstones};
+use crate::state_dir::{
+    LeaderEpochs, OpenError, Positions, TaskState, TopicIds, has_diverged,
+    topic_with_expired_tombstones,
+};
 use crate::task_timeout::TaskTimeout;
 use crate::thread::to_input_record;
 use crate::topics::TOPIC_PROPAGATION_TIMEOUT;
@@ -93,7 +96,11 @@ impl GlobalStores {
                 if deleted.is_empty() {
                     break;
                 }
-                state.write(vec![(Arc::clone(&store.name), deleted)], &Positions::new())?;
+                state.write(
+                    vec![(Arc::clone(&store.name), deleted)],
+                    &Positions::new(),
+                    &LeaderEpochs::default(),
+                )?;
             }
         }
         Ok(())
@@ -340,8 +347,8 @@ impl<'a> GlobalThread<'a> {
         }
         let state = global.state.lock().clone();
         let Some(state) = state else { return Ok(()) };
-        state.write(changes, &positions)?;
         let consumer = &self.reader.consumer;
+        state.write(changes, &positions, &LeaderEpochs::known_to([consumer.cluster()]))?;
         if consumer.assignment().iter().all(|partition| consumer.lag(partition) == Some(0)) {
             state.set_current_at(consumer.cluster().now_ms())?;
         }
@@ -374,7 +381,8 @@ impl GlobalThread<'_> {
         if let Some(state) = application.global.state.lock().clone() {
             let persistent =
                 partitions.into_iter().filter(|one| application.global.is_on_disk(&one.topic));
-            state.write(Vec::new(), &persistent.map(|partition| (partition, 0)).collect())?;
+            let starts = persistent.map(|partition| (partition, 0)).collect();
+            state.write(Vec::new(), &starts, &LeaderEpochs::known_to([consumer.cluster()]))?;
             state.save_topic_ids(&recreated)?;
         }
         self.topics.extend(recreated.clone());
@@ -429,7 +437,10 @@ async fn open_state(
             start_offsets.get(partition).is_some_and(|start| start <= position)
                 && end_offsets.get(partition).is_some_and(|end| position <= end)
         };
-        if state.matches_topic_ids(topics)? && positions.iter().all(is_in_range) {
+        if state.matches_topic_ids(topics)?
+            && positions.iter().all(is_in_range)
+            && !has_diverged(&application.admin, &state, &positions).await?
+        {
             let now = application.admin.cluster().now_ms();
             let current_at = state.current_at()?.filter(|_| !positions.is_empty()).unwrap_or(now);
             let behind = positions.iter().filter(|(key, position)| **position < end_offsets[*key]);

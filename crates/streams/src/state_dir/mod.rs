@@ -2,12 +2,14 @@
 //! task.
 
 mod directory;
+mod divergence;
 mod options;
 mod staleness;
 mod store_rows;
 mod task_state;
 
 pub(crate) use directory::StateDirectory;
+pub(crate) use divergence::{LeaderEpochs, has_diverged};
 pub(crate) use options::EngineOptions;
 pub(crate) use staleness::topic_with_expired_tombstones;
 pub(crate) use task_state::{OpenError, Positions, TaskState, TopicIds};

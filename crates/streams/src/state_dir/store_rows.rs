@@ -243,7 +243,7 @@ fn split(key: &[u8]) -> (&[u8], &[u8]) {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::super::{Positions, TaskState};
+    use super::super::{LeaderEpochs, Positions, TaskState};
     use super::*;
 
     fn key(byte: u8, length: usize, end: &str) -> Bytes {
@@ -263,7 +263,7 @@ mod tests {
         };
         let changes: Vec<_> = (0..=u8::MAX).map(change).collect();
         let writes = stores.iter().map(|store| (store.clone(), changes.clone())).collect();
-        state.write(writes, &Positions::new()).expect("written");
+        state.write(writes, &Positions::new(), &LeaderEpochs::default()).expect("written");
         drop(state);
 
         let state = TaskState::open(directory.path(), &stores).expect("opened");
@@ -289,7 +289,9 @@ mod tests {
         let stores: [Arc<str>; 2] = ["counts".into(), "counts2".into()];
         let state = TaskState::open(directory.path(), &stores).expect("opened");
         let write = |store: &Arc<str>, changes| {
-            state.write(vec![(store.clone(), changes)], &Positions::new()).expect("written");
+            state
+                .write(vec![(store.clone(), changes)], &Positions::new(), &LeaderEpochs::default())
+                .expect("written");
         };
         write(
             &stores[0],

@@ -21,6 +21,7 @@ use ottla_streams_core::store::{RowChange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 
+use super::LeaderEpochs;
 use super::options::EngineOptions;
 use super::store_rows::{OVERFLOW, Overflow, StoreRows};
 
@@ -43,6 +44,9 @@ pub(crate) type TopicIds = BTreeMap<Arc<str>, Uuid>;
 
 /// Sentinel partition number under which a topic's ID is stored in the positions keyspace.
 const TOPIC_ID_PARTITION: i32 = -1;
+/// Precedes a position's key in the key of [`TaskState::position_with_epoch`]. Earlier releases ignore
+/// that entry, because its value does not have the size of an offset.
+const EPOCH_PREFIX: &[u8] = &[0xfe];
 /// The key of [`TaskState::current_at`] in that keyspace. It is too short for a position.
 const CURRENT_AT_KEY: &[u8] = b"t";
 /// The saved time can be this much too early, which only makes the state look older.
@@ -178,6 +182,16 @@ impl TaskState {
         Ok(positions)
     }
 
+    /// Returns the last position in a partition whose leader epoch was known, and that epoch.
+    pub fn position_with_epoch(&self, partition: &TopicPartition) -> Result<Option<(i64, i32)>> {
+        let saved =
+            self.positions.get(epoch_key(partition)).map_err(|error| store_error(&error))?;
+        Ok(saved.and_then(|bytes| {
+            let (position, epoch) = bytes.split_first_chunk()?;
+            Some((i64::from_be_bytes(*position), i32::from_be_bytes(epoch.try_into().ok()?)))
+        }))
+    }
+
     /// Returns the positions for which `predicate` is true and deletes the rest. Earlier releases also
     /// saved positions for in-memory stores, whose rows do not survive a restart.
     pub fn positions_where(
@@ -192,6 +206,7 @@ impl TaskState {
         let mut batch = self.database.batch();
         for partition in others {
             batch.remove(&self.positions, position_key(&partition));
+            batch.remove(&self.positions, epoch_key(&partition));
         }
         if !batch.is_empty() {
             batch.commit().map_err(|error| store_error(&error))?;
@@ -249,6 +264,7 @@ impl TaskState {
         &self,
         changes: Vec<(Arc<str>, Vec<RowChange>)>,
         positions: &Positions,
+        epochs: &LeaderEpochs,
     ) -> Result<()> {
         let mut batch = self.database.batch();
         for (store, changes) in changes {
@@ -259,6 +275,12 @@ impl TaskState {
         if *positions != last.positions {
             for (partition, offset) in positions {
                 batch.insert(&self.positions, position_key(partition), &offset.to_be_bytes()[..]);
+                // A later epoch would vouch for a position that a truncation has overtaken.
+                let has_moved = last.positions.get(partition) != Some(offset);
+                if let Some(epoch) = epochs.get(partition).filter(|_| has_moved) {
+                    let value = [&offset.to_be_bytes()[..], &epoch.to_be_bytes()].concat();
+                    batch.insert(&self.positions, epoch_key(partition), value);
+                }
             }
         }
         if !batch.is_empty() {
@@ -299,6 +321,10 @@ pub(crate) struct StateLock(#[expect(dead_code, reason = "held only for the lock
 
 fn position_key(partition: &TopicPartition) -> Vec<u8> {
     [&partition.partition.to_be_bytes()[..], partition.topic.as_bytes()].concat()
+}
+
+fn epoch_key(partition: &TopicPartition) -> Vec<u8> {
+    [EPOCH_PREFIX, &position_key(partition)].concat()
 }
 
 fn topic_key(topic: &Arc<str>) -> Vec<u8> {
@@ -356,9 +382,15 @@ mod tests {
         };
         let changes = vec![row("a", Some("1")), row("b", Some("2"))];
         let positions = Positions::from([(TopicPartition::new("counts-changelog", 3), 7)]);
-        state.write(vec![(stores[0].clone(), changes)], &positions).expect("written");
         state
-            .write(vec![(stores[0].clone(), vec![row("a", None)])], &Positions::new())
+            .write(vec![(stores[0].clone(), changes)], &positions, &LeaderEpochs::default())
+            .expect("written");
+        state
+            .write(
+                vec![(stores[0].clone(), vec![row("a", None)])],
+                &Positions::new(),
+                &LeaderEpochs::default(),
+            )
             .expect("written");
         assert!(matches!(TaskState::open(directory.path(), &stores), Err(OpenError::Locked)));
         assert!(TaskState::lock(directory.path()).is_none());
@@ -385,9 +417,9 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let state = TaskState::open(directory.path(), &[]).expect("opened");
         let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
-        state.write(Vec::new(), &positions).expect("written");
+        state.write(Vec::new(), &positions, &LeaderEpochs::default()).expect("written");
         let bytes = state.approximate_bytes();
-        state.write(Vec::new(), &positions).expect("written");
+        state.write(Vec::new(), &positions, &LeaderEpochs::default()).expect("written");
         assert_eq!(state.approximate_bytes(), bytes);
     }
 
@@ -397,7 +429,7 @@ mod tests {
         let ids = |id: u8| TopicIds::from([("counts".into(), Uuid::from_bytes([id; 16]))]);
         let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
         let positions = Positions::from([(TopicPartition::new("counts", 0), 7)]);
-        state.write(Vec::new(), &positions).expect("written");
+        state.write(Vec::new(), &positions, &LeaderEpochs::default()).expect("written");
         assert!(
             state.matches_topic_ids(&ids(1)).expect("readable"),
             "earlier releases did not save topic IDs"
@@ -430,7 +462,13 @@ mod tests {
             let directory = tempfile::tempdir().expect("a temporary directory");
             let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
             let row = (Bytes::from_static(b"a"), Some(Bytes::from_static(b"1")));
-            state.write(vec![("counts".into(), vec![row])], &Positions::new()).expect("written");
+            state
+                .write(
+                    vec![("counts".into(), vec![row])],
+                    &Positions::new(),
+                    &LeaderEpochs::default(),
+                )
+                .expect("written");
             drop(state);
             directory
         };
@@ -459,7 +497,7 @@ mod tests {
         let changelogs = ["counts", "names"].map(|store| TopicPartition::new(store, 0));
         let state = TaskState::open(directory.path(), &["counts".into()]).expect("opened");
         let both = changelogs.each_ref().map(|changelog| (changelog.clone(), 7));
-        state.write(Vec::new(), &both.into()).expect("written");
+        state.write(Vec::new(), &both.into(), &LeaderEpochs::default()).expect("written");
         drop(state);
 
         // The store is now persistent, but has no rows on disk yet.

@@ -19,7 +19,8 @@ use crate::errors::{client_error, streams_error};
 use crate::progress::{self, Start};
 use crate::state::ThreadState;
 use crate::state_dir::{
-    EngineOptions, OpenError, Positions, TaskState, TopicIds, topic_with_expired_tombstones,
+    EngineOptions, OpenError, Positions, TaskState, TopicIds, has_diverged,
+    topic_with_expired_tombstones,
 };
 use crate::task_assignor::ReceivedAssignment;
 use crate::{batch_settings, topics};
@@ -58,6 +59,7 @@ impl Worker<'_> {
             tasks.roles()
         };
         self.restorer.retain(&present.keys().copied().collect()).await?;
+        *self.shared.input_cluster.lock() = Some(self.consumer.cluster().clone());
         self.is_assigned = true;
         self.application.mark_joined();
         self.rejected_since = None;
@@ -307,6 +309,7 @@ impl Worker<'_> {
             if state.matches_topic_ids(&topics)?
                 && let Some(changelogs) =
                     self.restorer.find_ranges(changelogs, &positions, &limits).await?
+                && !has_diverged(&self.application.admin, &state, &positions).await?
             {
                 // State without positions is restored from the beginning.
                 let now = self.now();

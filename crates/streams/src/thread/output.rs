@@ -359,6 +359,11 @@ impl RecordCollector {
         self.in_transaction
     }
 
+    /// Returns the producer's view of the cluster.
+    pub fn cluster(&self) -> &Cluster {
+        self.producer.cluster()
+    }
+
     pub fn written(&self) -> &Positions {
         &self.written
     }

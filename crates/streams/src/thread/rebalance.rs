@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_client::{Consumer, RebalanceListener, TopicPartition};
+use ottla_client::{Cluster, Consumer, RebalanceListener, TopicPartition};
 use ottla_streams_core::task::TaskId;
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
@@ -15,6 +15,7 @@ use super::membership::{Membership, current_group};
 use super::output::{CommitOffsets, RecordCollector};
 use super::tasks::TaskManager;
 use crate::application::Application;
+use crate::state_dir::LeaderEpochs;
 
 /// Tasks share the rounds of their atomic commits until their changes reach this size. Flushing all
 /// caches before the first round would need several times the memory of the caches.
@@ -24,6 +25,8 @@ const SHARED_ROUNDS_BYTES: usize = 8 * 1024 * 1024;
 pub(super) struct Shared {
     pub tasks: Arc<Mutex<TaskManager>>,
     pub output: tokio::sync::Mutex<RecordCollector>,
+    /// The main consumer's view of the cluster, once it exists.
+    pub input_cluster: Mutex<Option<Cluster>>,
     pub exactly_once: bool,
     pub membership: Membership,
     pub thread: Arc<ThreadHandle>,
@@ -90,7 +93,7 @@ impl Shared {
         let group = current_group(&self.thread, consumer.as_deref())?;
         output.commit(&offsets, &group).await?;
         let mut tasks = self.tasks.lock();
-        tasks.save(&output.take_written())?;
+        tasks.save(&output.take_written(), &self.leader_epochs(&output))?;
         tasks.mark_committed();
         Ok(Vec::new())
     }
@@ -128,7 +131,7 @@ impl Shared {
         }
         for id in tasks {
             if let Some(local) = self.tasks.lock().get_mut(*id) {
-                local.save(output.written())?;
+                local.save(output.written(), &self.leader_epochs(output))?;
             }
         }
         Ok(())
@@ -136,8 +139,13 @@ impl Shared {
 
     /// Writes the running tasks' stores to disk. Their changelogs must have been flushed.
     pub async fn save(&self) -> Result<()> {
-        let written = self.output.lock().await.take_written();
-        self.tasks.lock().save(&written)
+        let mut output = self.output.lock().await;
+        self.tasks.lock().save(&output.take_written(), &self.leader_epochs(&output))
+    }
+
+    /// Includes the consumer's epochs, because a source topic may double as a changelog.
+    fn leader_epochs(&self, output: &RecordCollector) -> LeaderEpochs {
+        LeaderEpochs::known_to(self.input_cluster.lock().iter().chain([output.cluster()]))
     }
 
     fn record_error(&self, error: Error) {
@@ -226,6 +234,7 @@ mod tests {
             let shared = Shared {
                 tasks: Arc::clone(&thread.tasks),
                 output: tokio::sync::Mutex::new(output.expect("valid")),
+                input_cluster: Mutex::default(),
                 exactly_once,
                 membership: Membership::new(cluster, Duration::from_secs(45), false),
                 thread,

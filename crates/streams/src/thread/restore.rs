@@ -16,7 +16,7 @@ use super::tasks::{TaskManager, TaskRole, to_input_record};
 use crate::application::Application;
 use crate::errors::client_error;
 use crate::listeners::SuspendReason;
-use crate::state_dir::Positions;
+use crate::state_dir::{LeaderEpochs, Positions};
 use crate::{batch_settings, topics};
 
 /// Maximum bytes of restored rows that a task buffers before writing them to disk.
@@ -383,7 +383,7 @@ impl Restorer {
             task.records_to_restore = left.sum();
             if is_due || is_restored || task.task.unwritten_bytes() > unwritten_max {
                 let started_at = Instant::now();
-                task.save(positions)?;
+                task.save(positions, &LeaderEpochs::known_to([self.consumer.cluster()]))?;
                 self.saving_time += started_at.elapsed();
             } else {
                 task.advance(positions);

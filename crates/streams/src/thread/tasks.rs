@@ -17,7 +17,7 @@ use ottla_streams_core::{Metric, Result};
 use super::offset_metadata::OffsetMetadata;
 use super::output::CommitOffsets;
 use crate::progress::{Entry, LastCommit};
-use crate::state_dir::{Positions, TaskState};
+use crate::state_dir::{LeaderEpochs, Positions, TaskState};
 
 /// Maximum number of records that a task processes before other tasks run and its output is sent.
 pub(super) const RECORDS_PER_TURN: usize = 250;
@@ -279,7 +279,7 @@ impl LocalTask {
 
     /// Writes the persistent stores' changes together with their changelog positions. Positions are
     /// not saved for in-memory stores, because those stores are empty after a restart.
-    pub fn save(&mut self, positions: &Positions) -> Result<()> {
+    pub fn save(&mut self, positions: &Positions, epochs: &LeaderEpochs) -> Result<()> {
         self.advance(positions);
         let Some(state) = &self.state else { return Ok(()) };
         let mut changes = Vec::new();
@@ -299,7 +299,7 @@ impl LocalTask {
                 time_ms + i64::try_from(instant.elapsed().as_millis()).unwrap_or(0)
             });
         }
-        state.write(changes, &written)?;
+        state.write(changes, &written, epochs)?;
         match self.current_at {
             Some(time_ms) if self.role != TaskRole::Restoring => state.set_current_at(time_ms),
             _ => Ok(()),
@@ -657,8 +657,8 @@ impl TaskManager {
     }
 
     /// Writes the stores of all running tasks to disk. `written` holds their changelog end offsets.
-    pub fn save(&mut self, written: &Positions) -> Result<()> {
-        self.running().try_for_each(|task| task.save(written))
+    pub fn save(&mut self, written: &Positions, epochs: &LeaderEpochs) -> Result<()> {
+        self.running().try_for_each(|task| task.save(written, epochs))
     }
 
     /// Marks the pending offsets as committed.

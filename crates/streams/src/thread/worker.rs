@@ -133,6 +133,7 @@ impl<'a> Worker<'a> {
         let repartitions = subtopologies.iter().flat_map(|one| one.repartitions.keys());
         let shared = Arc::new(Shared {
             progress_topic: Mutex::default(),
+            input_cluster: Mutex::default(),
             repartition_topics: repartitions.cloned().collect(),
             tasks: Arc::clone(&handle.tasks),
             output: tokio::sync::Mutex::new(create_record_collector(application, handle)?),

@@ -1,13 +1,10 @@
 //! Requests that check whether a partition's log still continues from the end of its table.
 
 use ottla_client::admin::{IsolationLevel, OffsetSpec};
+use ottla_client::wire::messages::FetchRequest;
 use ottla_client::wire::messages::fetch_request::{FetchPartition, FetchTopic};
-use ottla_client::wire::messages::offset_for_leader_epoch_request::{
-    OffsetForLeaderPartition, OffsetForLeaderTopic,
-};
-use ottla_client::wire::messages::{FetchRequest, OffsetForLeaderEpochRequest};
 use ottla_client::wire::records::BatchViews;
-use ottla_client::{Admin, Cluster, Error, ErrorCode, Target, TopicPartition};
+use ottla_client::{Admin, Cluster, Error, Target, TopicPartition};
 use ottla_iceberg::LastRecord;
 
 /// Fetch size when scanning for removed records.
@@ -25,7 +22,8 @@ pub(super) async fn find_truncation(
     last: LastRecord,
     is_lost: bool,
 ) -> Result<Option<i64>, Error> {
-    let is_lost = match epoch_end(cluster, partition, last.leader_epoch).await? {
+    let admin = Admin::new(cluster.clone());
+    let is_lost = match admin.end_of_leader_epoch(partition, last.leader_epoch).await? {
         // The log has no records from that epoch.
         Some((epoch, end)) if epoch < last.leader_epoch => {
             return Ok(Some(end.min(last.epoch_start)));
@@ -38,46 +36,11 @@ pub(super) async fn find_truncation(
         return Ok(None);
     }
     let newer = OffsetSpec::Timestamp(last.timestamp_ms.saturating_add(1).max(0));
-    let admin = Admin::new(cluster.clone());
     let found =
         admin.list_offsets(&[(partition.clone(), newer)], IsolationLevel::default()).await?;
     let found = found.into_iter().next().map(|(_, found)| found).transpose()?;
     let offset = found.map(|found| found.offset).filter(|offset| *offset >= 0);
     Ok(Some(offset.unwrap_or(last.offset).max(last.epoch_start).min(last.offset)))
-}
-
-/// Returns the log's latest epoch up to `leader_epoch`, and its end offset. Returns `None` if the
-/// log has neither that epoch nor a later epoch.
-async fn epoch_end(
-    cluster: &Cluster,
-    partition: &TopicPartition,
-    leader_epoch: i32,
-) -> Result<Option<(i32, i64)>, Error> {
-    let query = OffsetForLeaderPartition {
-        partition: partition.partition,
-        current_leader_epoch: -1,
-        leader_epoch,
-        ..OffsetForLeaderPartition::default()
-    };
-    let topic = OffsetForLeaderTopic {
-        topic: partition.topic.to_string(),
-        partitions: vec![query],
-        ..OffsetForLeaderTopic::default()
-    };
-    let request = OffsetForLeaderEpochRequest {
-        replica_id: -1,
-        topics: vec![topic],
-        ..OffsetForLeaderEpochRequest::default()
-    };
-    let response = cluster.send(&Target::Leader(partition.clone()), &request).await?;
-    let Some(end) = response.topics.into_iter().flat_map(|topic| topic.partitions).next() else {
-        return Err(ErrorCode::UnknownTopicOrPartition.into());
-    };
-    let code = ErrorCode::from_code(end.error_code);
-    if code.is_error() {
-        return Err(code.into());
-    }
-    Ok((end.end_offset >= 0).then_some((end.leader_epoch, end.end_offset)))
 }
 
 /// The result of [`scan`].
