@@ -6,6 +6,7 @@
 //! - `connection`: a connection to one broker (`ottla-connection`, configured for clients)
 //! - `cluster`: bootstrapping, metadata, routing and retries
 //! - `admin`: typed admin operations
+//! - `fetch_session`: incremental fetch sessions, used by consumers and cluster mirrors
 //! - `members`: member subscriptions and assignments, used by consumers and to describe groups
 //! - `metrics`: client metrics for brokers that request them
 //! - `origins`: the topic IDs of offsets that an application passes without one
@@ -17,6 +18,7 @@ pub mod cluster;
 pub mod config;
 pub mod connection;
 mod error;
+pub mod fetch_session;
 pub mod members;
 #[doc(hidden)]
 pub mod metrics;

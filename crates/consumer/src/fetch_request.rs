@@ -4,12 +4,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use ottla_client_core::by_topic;
+use ottla_client_core::fetch_session::SessionRequest;
 use ottla_wire::messages::FetchRequest;
-use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
+use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_wire::{Message, Uuid};
 
 use super::config::ConsumerConfig;
-use super::session::SessionRequest;
 
 /// The first version that identifies topics by ID (KIP-516).
 const TOPIC_IDS_MIN_VERSION: i16 = 13;
@@ -45,11 +45,6 @@ pub(super) fn build(session: &SessionRequest, config: &ConsumerConfig) -> FetchR
         partition_max_bytes: fetch.bytes_max,
         ..FetchPartition::default()
     });
-    let mut forgotten: BTreeMap<(String, [u8; 16]), Vec<i32>> = BTreeMap::new();
-    for (key, id) in &session.forgotten {
-        let topic = (key.topic.to_string(), *id.as_bytes());
-        forgotten.entry(topic).or_default().push(key.partition);
-    }
     FetchRequest {
         max_wait_ms: i32::try_from(config.fetch_wait_max.as_millis()).unwrap_or(i32::MAX),
         min_bytes: config.fetch_bytes_min,
@@ -66,15 +61,7 @@ pub(super) fn build(session: &SessionRequest, config: &ConsumerConfig) -> FetchR
                 ..FetchTopic::default()
             })
             .collect(),
-        forgotten_topics_data: forgotten
-            .into_iter()
-            .map(|((topic, id), partitions)| ForgottenTopic {
-                topic,
-                topic_id: Uuid::from_bytes(id),
-                partitions,
-                ..ForgottenTopic::default()
-            })
-            .collect(),
+        forgotten_topics_data: session.forgotten_topics(),
         rack_id: config.client.rack.clone(),
         ..FetchRequest::default()
     }

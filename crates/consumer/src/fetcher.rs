@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ottla_client_core::admin::IsolationLevel;
 use ottla_client_core::cluster::MetadataImage;
+use ottla_client_core::fetch_session::{FetchSession, PartitionFetch};
 use ottla_client_core::metrics::ClientKind;
 use ottla_client_core::{ApiError, Cluster, Error, Target, TopicPartition};
 use ottla_wire::messages::fetch_response::PartitionData;
@@ -25,7 +26,6 @@ use super::fetched::{CompletedFetch, PollBudget, ReadOptions};
 use super::offsets::ResetPolicy;
 use super::positions::{Lookup, Position, Positions};
 use super::record::ConsumerRecord;
-use super::session::{FetchSession, PartitionFetch};
 
 /// Caps the preferred replica lease, since `metadata.max.age.ms` could overflow an `Instant`.
 const LEASE_MAX: Duration = Duration::from_hours(24 * 365);

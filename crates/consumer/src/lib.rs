@@ -10,7 +10,7 @@
 //! - `rebalance`: subscriptions and rebalances for both group protocols
 //! - `positions`, `offsets`, `discontinuity`: each partition's position, its lookup, and reports
 //!   of lost positions
-//! - `fetcher`, `session`, `fetch_request`, `fetched`: fetch requests, fetch sessions and record
+//! - `fetcher`, `fetch_request`, `fetched`: fetch requests and record
 //!   decoding
 //! - [`group`], `assignors`: group membership and client-side assignors
 //! - `share`: the share consumer
@@ -32,7 +32,6 @@ mod polling;
 mod positions;
 mod rebalance;
 mod record;
-mod session;
 mod share;
 mod stream;
 

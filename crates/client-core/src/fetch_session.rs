@@ -3,22 +3,29 @@
 
 use std::collections::BTreeMap;
 
-use ottla_client_core::TopicPartition;
+use ottla_wire::messages::fetch_request::ForgottenTopic;
 use ottla_wire::{ErrorCode, Uuid};
+
+use crate::TopicPartition;
 
 /// Fetch parameters for a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct PartitionFetch {
-    pub(super) topic_id: Uuid,
-    pub(super) offset: i64,
-    pub(super) bytes_max: i32,
-    pub(super) leader_epoch: i32,
-    pub(super) last_fetched_epoch: i32,
+pub struct PartitionFetch {
+    /// The topic's ID, or zero if it is not known.
+    pub topic_id: Uuid,
+    /// The offset of the first record to return.
+    pub offset: i64,
+    /// The size limit for this partition.
+    pub bytes_max: i32,
+    /// The leader's current epoch, or -1.
+    pub leader_epoch: i32,
+    /// The leader epoch of the last fetched record, or -1.
+    pub last_fetched_epoch: i32,
 }
 
 /// A fetch session with a broker.
 #[derive(Debug, Default)]
-pub(super) struct FetchSession {
+pub struct FetchSession {
     id: i32,
     /// Epoch of the next request; 0 begins a new session.
     epoch: i32,
@@ -31,16 +38,37 @@ pub(super) struct FetchSession {
 
 /// A fetch request's session fields and partitions.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct SessionRequest {
-    pub(super) session_id: i32,
-    pub(super) session_epoch: i32,
-    pub(super) partitions: Vec<(TopicPartition, PartitionFetch)>,
-    pub(super) forgotten: Vec<(TopicPartition, Uuid)>,
+pub struct SessionRequest {
+    /// The session's ID, or 0.
+    pub session_id: i32,
+    /// 0 begins a session, and -1 closes it.
+    pub session_epoch: i32,
+    /// The partitions that are new or have changed.
+    pub partitions: Vec<(TopicPartition, PartitionFetch)>,
+    /// The partitions to remove from the session, with their topic IDs.
+    pub forgotten: Vec<(TopicPartition, Uuid)>,
+}
+
+impl SessionRequest {
+    /// Returns the partitions to remove, in the form of a Fetch request.
+    pub fn forgotten_topics(&self) -> Vec<ForgottenTopic> {
+        let mut forgotten: BTreeMap<(&str, Uuid), Vec<i32>> = BTreeMap::new();
+        for (key, id) in &self.forgotten {
+            forgotten.entry((&key.topic, *id)).or_default().push(key.partition);
+        }
+        let topics = forgotten.into_iter().map(|((topic, topic_id), partitions)| ForgottenTopic {
+            topic: topic.to_owned(),
+            topic_id,
+            partitions,
+            ..ForgottenTopic::default()
+        });
+        topics.collect()
+    }
 }
 
 impl FetchSession {
     /// Builds the request that makes the session fetch exactly `requested`.
-    pub(super) fn request(
+    pub fn request(
         &mut self,
         requested: BTreeMap<TopicPartition, PartitionFetch>,
     ) -> SessionRequest {
@@ -66,17 +94,17 @@ impl FetchSession {
     }
 
     /// Records a partition's end offset.
-    pub(super) fn set_end_offset(&mut self, partition: TopicPartition, end: i64) {
+    pub fn set_end_offset(&mut self, partition: TopicPartition, end: i64) {
         self.ends.insert(partition, end);
     }
 
     /// Returns the end offset of a partition in the session, if known.
-    pub(super) fn end(&self, partition: &TopicPartition) -> Option<i64> {
+    pub fn end(&self, partition: &TopicPartition) -> Option<i64> {
         self.ends.get(partition).copied().filter(|_| self.partitions.contains_key(partition))
     }
 
     /// Returns the request that closes the session, or `None` if no session is open.
-    pub(super) fn close(&self) -> Option<SessionRequest> {
+    pub fn close(&self) -> Option<SessionRequest> {
         (self.id != 0).then_some(SessionRequest {
             session_id: self.id,
             session_epoch: -1,
@@ -86,7 +114,7 @@ impl FetchSession {
     }
 
     /// Updates the session from a response's error code and session ID.
-    pub(super) fn handle_response(&mut self, code: ErrorCode, session_id: i32) {
+    pub fn handle_response(&mut self, code: ErrorCode, session_id: i32) {
         match code {
             ErrorCode::None if session_id == 0 => *self = Self::default(),
             ErrorCode::None if self.epoch == 0 => {
@@ -101,7 +129,7 @@ impl FetchSession {
 
     /// Handles a lost request. The next request replaces the session, which the broker may still
     /// have.
-    pub(super) fn handle_error(&mut self) {
+    pub fn handle_error(&mut self) {
         self.epoch = 0;
     }
 }
