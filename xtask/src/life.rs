@@ -10,6 +10,9 @@ use crate::releases;
 
 const TEST: &str = "life::results";
 
+/// The test of mirrors that needs the last release too.
+const MIRROR_TEST: &str = "mirrors_survive_a_rolling_upgrade";
+
 /// Runs of at least this length always start with an upgrade.
 const LONG_MINUTES: f64 = 30.0;
 
@@ -47,6 +50,7 @@ pub fn run(root: &Path, options: &Options) -> Result<()> {
     }
     if options.upgrade || options.minutes >= LONG_MINUTES {
         command.env("OTTLA_TEST_BEFORE", releases::previous_binary(root)?);
+        command.args(["--include-ignored", MIRROR_TEST]);
     }
     if !command.status().context("cannot run cargo")?.success() {
         bail!("the lifecycle test failed");

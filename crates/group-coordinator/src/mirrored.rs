@@ -60,6 +60,8 @@ pub enum CopyOutcome {
     Differs(Option<i64>),
     /// A member or an operator has taken over the partition in this cluster.
     Moved,
+    /// Like `Moved`, but the source is ahead of this offset, which the group has committed here.
+    Overtaken(i64),
     /// The offset differs, but the group has members, which consume other topics or may be left from
     /// before the topic was mirrored back.
     HasMembers,
@@ -155,7 +157,12 @@ impl GroupCoordinator {
         if is_used_here && !history.is_reversed_since(*partition, stored)
             || self.offsets().pending().has(group_id, topic, *partition)
         {
-            return CopyOutcome::Moved;
+            return match stored {
+                Some(own) if !own.is_copy && own.offset < copy.offset => {
+                    CopyOutcome::Overtaken(own.offset)
+                }
+                _ => CopyOutcome::Moved,
+            };
         }
         let offset = stored.map(|stored| history.position(*partition, stored).0);
         if offset == Some(copy.offset)

@@ -3,11 +3,10 @@
 use ottla_re2::Alphabet;
 
 /// Maximum name length in characters: the file name limit minus the partition suffix.
-pub(crate) const LENGTH_MAX: usize = 249;
+pub const LENGTH_MAX: usize = 249;
 
 /// The characters that a name can contain.
-pub(crate) const ALPHABET: &Alphabet =
-    &['a'..='z', 'A'..='Z', '0'..='9', '.'..='.', '_'..='_', '-'..='-'];
+pub const ALPHABET: &Alphabet = &['a'..='z', 'A'..='Z', '0'..='9', '.'..='.', '_'..='_', '-'..='-'];
 
 /// Validates a topic name.
 ///

@@ -58,9 +58,9 @@ pub const DISKLESS_FEATURE: (&str, VersionRange) =
 pub const AUDIT_FEATURE: (&str, VersionRange) = ("ottla.audit", VersionRange { min: 0, max: 1 });
 
 /// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a node supports
-/// cluster mirrors.
+/// cluster mirrors. From level 2 on, a stop needs no control batch to reset the producers.
 pub const MIRRORS_FEATURE: (&str, VersionRange) =
-    ("ottla.mirrors", VersionRange { min: 0, max: 1 });
+    ("ottla.mirrors", VersionRange { min: 0, max: 2 });
 
 /// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a node is configured
 /// to write Iceberg tables.

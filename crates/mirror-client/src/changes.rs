@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use ottla_mirror::command::Action;
 use ottla_mirror::config::{Patterns, Properties};
-use ottla_mirror::protocol::{Finding, Freshness, Part, PartitionStatus, Request, Response, State};
+use ottla_mirror::protocol::{
+    Finding, Freshness, Part, PartitionStatus, Preview, Request, Response, State,
+};
 
 use crate::client::{SHORT_TIMEOUT, findings};
 use crate::describe::state_message;
@@ -22,6 +24,35 @@ impl MirrorClient {
     ) -> Result<Vec<Finding>, Error> {
         let id = self.cluster.random().next_u64();
         findings(self.change(&Request::Create { mirror: mirror.to_owned(), id, properties }).await?)
+    }
+
+    /// Returns what would happen if the mirror had `properties`, or else its current settings, and if
+    /// `patterns` were started.
+    ///
+    /// # Errors
+    /// Fails if a setting is invalid, or if a broker or the source does not respond.
+    pub async fn preview(
+        &self,
+        mirror: &str,
+        properties: Option<Properties>,
+        patterns: &[String],
+    ) -> Result<Preview, Error> {
+        let patterns = patterns.to_vec();
+        let request = Request::Preview { mirror: mirror.to_owned(), properties, patterns };
+        let mut all = Preview::default();
+        for result in self.call_all(&request, self.cluster.config().request_timeout).await? {
+            let Response::Preview(preview) = result?.response else {
+                return Err(Error::unexpected_response());
+            };
+            all.created.extend(preview.created);
+            all.reversed.extend(preview.reversed);
+            all.tails.extend(preview.tails);
+            all.warnings.extend(preview.warnings);
+        }
+        // Every broker lists a partition without a leader.
+        all.tails.sort_by_key(|tail| (tail.topic.clone(), tail.partition));
+        all.tails.dedup_by_key(|tail| (tail.topic.clone(), tail.partition));
+        Ok(all)
     }
 
     /// Replaces a mirror's settings, and returns warnings.

@@ -122,13 +122,15 @@ pub fn is_rejected(partition: &PartitionStatus) -> bool {
 #[must_use]
 pub fn error_message(partition: &PartitionStatus) -> Option<String> {
     let losses = partition.notices.iter().filter(|notice| notice.is_loss());
-    let losses: Vec<String> = losses.map(ToString::to_string).collect();
+    let losses: Vec<String> =
+        losses.map(ToString::to_string).chain(partition.loss.clone()).collect();
     partition.error.clone().or_else(|| (!losses.is_empty()).then(|| losses.join(" ")))
 }
 
 /// Returns each of a partition's notices after the partition's name.
 pub fn notices(partition: &PartitionStatus) -> impl Iterator<Item = String> {
-    partition.notices.iter().map(|notice| format!("{}: {notice}", name(partition)))
+    let notices = partition.notices.iter().map(ToString::to_string).chain(partition.loss.clone());
+    notices.map(|notice| format!("{}: {notice}", name(partition)))
 }
 
 /// Returns the topics of partitions that are in order.
@@ -215,6 +217,8 @@ pub(crate) mod tests {
             retry_attempt: 0,
             error: None,
             notices: Vec::new(),
+            loss: None,
+            expired: None,
         }
     }
 

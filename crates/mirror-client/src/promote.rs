@@ -11,6 +11,7 @@
 //! steps 4 and 5. Step 6 reports such a record.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use ottla_mirror::command::Action;
@@ -218,6 +219,14 @@ impl Preparation<'_> {
             return Err(Error::Rejected(format!("No topic of mirror '{}' matches.", self.mirror)));
         }
         check_can_catch_up(&active)?;
+        self.promotion.notes.extend(active.iter().filter_map(|row| {
+            let Range { start, end } = row.expired.clone()?;
+            Some(format!(
+                "{}: This cluster has deleted the offsets {start} to {}, which the source still has.",
+                name(row),
+                end - 1
+            ))
+        }));
         let has_caught_up = self.passes(active.iter().filter_map(obstacle).collect());
         let ends = active.into_iter().map(|row| ((row.topic, row.partition), row.source_offset));
         Ok(has_caught_up.then(|| ends.collect()))

@@ -1,16 +1,20 @@
-//! Compares the destination with the source. Whatever cannot be compared counts as a difference.
+//! Compares the destination with the source. A comparison that fails counts as a difference.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::client::LONG_TIMEOUT;
+use crate::client::{LONG_TIMEOUT, POLL_INTERVAL};
 use crate::describe::{name, state_message};
 use crate::{Error, MirrorClient, is_rejected, notices};
 use futures_util::{StreamExt as _, stream};
-use ottla_mirror::config::Patterns;
+use ottla_mirror::config::{Patterns, SCHEMAS_TOPIC};
 use ottla_mirror::protocol::{Finding, Freshness, Part, PartitionStatus, Request, Response, State};
+use tokio::time::sleep;
 
 /// The number of partitions whose records are compared at the same time.
 const PARALLEL_PARTITIONS: usize = 4;
+
+/// How often a step in the comparison of a partition is repeated after an outage.
+const RETRIES_MAX: u32 = 5;
 
 /// The result of a comparison.
 #[derive(Clone, Debug)]
@@ -36,8 +40,13 @@ impl MirrorClient {
     /// Fails if the mirror cannot be described, or if the client lacks the permission.
     pub async fn verify(&self, mirror: &str, patterns: &[String]) -> Result<Verification, Error> {
         let topics = Patterns::new(patterns).map_err(Error::Rejected)?;
-        let partitions = self.select(mirror, &topics, Freshness::Exact).await?;
+        let all = self.describe(Some(mirror), Freshness::Exact).await?;
+        let (partitions, others): (Vec<_>, Vec<_>) =
+            all.into_iter().partition(|row| topics.matches(&row.topic));
         let mut findings: BTreeSet<Finding> = partitions.iter().flat_map(state_findings).collect();
+        // The records of every topic can refer to schemas.
+        let schemas = others.iter().filter(|row| row.topic == SCHEMAS_TOPIC && !is_rejected(row));
+        findings.extend(schemas.flat_map(state_findings).filter(|finding| finding.is_unsafe));
         if partitions.is_empty() {
             findings.insert(Finding::difference(format!("No topic of mirror '{mirror}' matches.")));
         }
@@ -67,6 +76,7 @@ impl MirrorClient {
     pub(crate) async fn compare_records(&self, row: &PartitionStatus) -> Vec<Finding> {
         let mut all = Vec::new();
         let mut from = 0;
+        let mut failures = 0;
         let error = loop {
             let request = Request::VerifyRecords {
                 mirror: row.mirror.clone(),
@@ -78,8 +88,15 @@ impl MirrorClient {
             let (findings, next) = match result.map(|reply| reply.response) {
                 Ok(Response::Compared { findings, next }) => (findings, next),
                 Ok(_) => break Error::unexpected_response(),
+                // A leader on the source may be moving.
+                Err(error) if error.is_retriable() && failures < RETRIES_MAX => {
+                    failures += 1;
+                    sleep(POLL_INTERVAL * failures).await;
+                    continue;
+                }
                 Err(error) => break error,
             };
+            failures = 0;
             all.extend(findings);
             match next.filter(|next| row.destination_offset.is_none_or(|end| *next < end)) {
                 None => return all,
@@ -152,7 +169,7 @@ pub(crate) fn part_name(part: Part) -> &'static str {
 
 fn state_findings(row: &PartitionStatus) -> Vec<Finding> {
     let state = if row.state == State::Stopped && !is_rejected(row) {
-        Some(Finding::note(format!(
+        Some(Finding::unchecked(format!(
             "Topic '{}' is already stopped. Its group offsets are not compared.",
             row.topic
         )))

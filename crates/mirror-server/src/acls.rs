@@ -1,15 +1,18 @@
 //! Copies and compares ACLs. `selection` leaves out the ACLs that would harm this cluster, and `users`
-//! finds the principals that cannot log in here.
+//! finds the principals that cannot log in here. `access` finds the resources that are closed here, and
+//! `reversal` hands this cluster's ACLs to the mirror on the way back.
 //!
 //! Only a list from the source removes copies. They remain if the source cannot list its ACLs, or if
 //! the mirror's rules turn the copying off.
 
+mod access;
+mod reversal;
 mod selection;
 mod users;
 
 use std::collections::BTreeSet;
 
-use ottla_metadata::config::broker::ALLOW_EVERYONE_IF_NO_ACL_FOUND;
+use ottla_metadata::config::broker::{ALLOW_EVERYONE_IF_NO_ACL_FOUND, SUPER_USERS};
 use ottla_metadata::image::VersionRange;
 use ottla_mirror::acl_rules::SourceAcl;
 use ottla_mirror::command::Change;
@@ -18,7 +21,8 @@ use ottla_mirror::state::{CopiedAcl, Mirror, MirrorTopic, Stored, scoped};
 use ottla_security::acl::{Acl, AclFilter};
 use ottla_wire::ErrorCode;
 
-use self::selection::{Destination, Selection};
+pub(crate) use self::selection::Destination;
+use self::selection::{Selection, listed};
 use crate::link::Link;
 use crate::source::MirrorError;
 
@@ -27,13 +31,13 @@ use crate::source::MirrorError;
 pub const AUTHORIZER_FEATURE: (&str, VersionRange) =
     ("ottla.authorizer", VersionRange { min: 0, max: 1 });
 
-/// The number of ACLs or principals that a finding lists.
-const LISTED_MAX: usize = 20;
-
 /// The source's response.
 enum Listing {
-    /// The ACLs that the mirror's rules select.
-    Acls(BTreeSet<Acl>),
+    /// The ACLs that the mirror's rules select, and the others.
+    Acls {
+        selected: BTreeSet<Acl>,
+        excluded: BTreeSet<Acl>,
+    },
     /// The source has no authorizer, or does not support DescribeAcls.
     Unsupported,
     Denied,
@@ -48,7 +52,7 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
     let destination = destination(link);
     let is_enforced = destination.lacks_authorizer.is_empty();
     let source = match listing {
-        Listing::Acls(source) => source,
+        Listing::Acls { selected, .. } => selected,
         Listing::Unsupported => return Ok(as_notes(destination.without_source_acls())),
         Listing::Denied => return Ok(vec![Finding { is_unsafe: is_enforced, ..denied() }]),
     };
@@ -57,6 +61,12 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
     findings.extend(as_notes(users::check(link, &wanted)));
     if is_enforced {
         check_no_cycle(link).await?;
+        let image = link.host.image();
+        if Mirror::get(&image, &link.name).is_some_and(|mirror| mirror.adopts_acls) {
+            let inherited = reversal::inherited(link).await?;
+            let adopted = destination.adoptable(&inherited, &reversal::local_topics(&image));
+            link.change(Change::AdoptAcls(adopted.iter().map(SourceAcl::from).collect())).await?;
+        }
         let change = Change::SyncAcls(wanted.iter().map(SourceAcl::from).collect());
         findings.extend(link.change(change).await?.errors.into_iter().map(Finding::difference));
     }
@@ -65,9 +75,11 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
 
 /// Compares the ACLs, and checks that they take effect here.
 pub(crate) async fn verify(link: &Link) -> Result<Vec<Finding>, MirrorError> {
+    let destination = destination(link);
     let skipped = |reason| {
-        let mut findings = destination(link).fences(&BTreeSet::new());
-        findings.push(Finding::note(format!("ACLs are not compared, because {reason}.")));
+        let mut findings = destination.fences(&BTreeSet::new());
+        findings.extend(destination.closed_topics(&BTreeSet::new()));
+        findings.push(Finding::unchecked(format!("ACLs are not compared, because {reason}.")));
         Ok(findings)
     };
     if !link.config.acls.is_enabled() {
@@ -76,17 +88,35 @@ pub(crate) async fn verify(link: &Link) -> Result<Vec<Finding>, MirrorError> {
     if Mirror::is_stopped(&link.host.image(), &link.name) {
         return skipped("the mirror is stopped");
     }
-    let listing = list(link).await?;
-    let destination = destination(link);
-    let source = match listing {
-        Listing::Acls(source) => source,
-        Listing::Unsupported => return Ok(destination.without_source_acls()),
+    let mut findings = Vec::from_iter(access::transactional_ids(link, &destination).await?);
+    let (source, excluded) = match list(link).await? {
+        Listing::Acls { selected, excluded } => (selected, excluded),
+        Listing::Unsupported => {
+            findings.extend(destination.without_source_acls());
+            // Every client could use these topics on the source.
+            let is_unsafe = users::has_ordinary_user(link, &destination.super_users);
+            let closed = destination.closed_topics(&BTreeSet::new());
+            findings.extend(closed.map(|finding| Finding { is_unsafe, ..finding }));
+            return Ok(findings);
+        }
         Listing::Denied => return Ok(vec![denied()]),
     };
-    let Selection { wanted, mut findings } = destination.select(&source);
-    findings.extend(destination.differences(&source, &wanted));
+    let selection = destination.select(&source);
+    let wanted = selection.wanted;
+    findings.extend(selection.findings);
+    findings.extend(destination.differences(&(&source | &excluded), &wanted));
     findings.extend(destination.closed_topics(&wanted));
     findings.extend(users::check(link, &wanted));
+    if reversal::is_way_back(link, &link.host.image()) {
+        findings.extend(destination.revoked(&reversal::inherited(link).await?, &source));
+    }
+    let omitted = excluded.difference(&destination.others);
+    findings
+        .extend(listed("The mirror does not select these ACLs", omitted).map(Finding::excluded));
+    findings.push(Finding::unchecked(
+        "The source has an authorizer, so it hides any topics and groups that the mirror's user may \
+         not describe. It does not reveal super.users and allow.everyone.if.no.acl.found.",
+    ));
     Ok(findings)
 }
 
@@ -119,7 +149,9 @@ async fn list(link: &Link) -> Result<Listing, MirrorError> {
     let listed = link.source.admin()?.describe_acls(&AclFilter::ANY).await;
     let listing = match listed {
         Ok(all) => {
-            Listing::Acls(all.into_iter().filter(|acl| link.config.acls.selects(acl)).collect())
+            let (selected, excluded) =
+                all.into_iter().partition(|acl| link.config.acls.selects(acl));
+            Listing::Acls { selected, excluded }
         }
         Err(error) => match error.code() {
             Some(ErrorCode::SecurityDisabled | ErrorCode::UnsupportedVersion) => {
@@ -134,10 +166,13 @@ async fn list(link: &Link) -> Result<Listing, MirrorError> {
     Ok(listing)
 }
 
-fn destination(link: &Link) -> Destination {
+/// Returns the state of authorization in this cluster.
+pub(crate) fn destination(link: &Link) -> Destination {
     let image = link.host.image();
+    let super_users = link.host.broker.values().text(SUPER_USERS).unwrap_or_default();
     let mut destination = Destination {
         allows_without_acl: link.host.broker.values().flag(ALLOW_EVERYONE_IF_NO_ACL_FOUND),
+        super_users: super_users.split(';').map(|user| user.trim().to_owned()).collect(),
         ..Destination::default()
     };
     for (id, record) in &image.security.acls {
@@ -166,14 +201,4 @@ fn denied() -> Finding {
 
 fn as_notes(findings: Vec<Finding>) -> Vec<Finding> {
     findings.into_iter().map(|finding| Finding { is_unsafe: false, ..finding }).collect()
-}
-
-/// Returns `subject` followed by the first items, or `None` if there are no items.
-fn sentence(subject: &str, items: impl IntoIterator<Item = impl ToString>) -> Option<String> {
-    let mut items = items.into_iter().fuse();
-    let mut listed: Vec<_> = items.by_ref().take(LISTED_MAX).map(|item| item.to_string()).collect();
-    if let more @ 1.. = items.count() {
-        listed.push(format!("and {more} more"));
-    }
-    (!listed.is_empty()).then(|| format!("{subject}: {}.", listed.join("; ")))
 }

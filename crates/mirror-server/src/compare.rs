@@ -28,6 +28,7 @@ use self::last_values::LastValues;
 use self::source_log::SourceLog;
 use crate::copying::{PartitionCopy, blocking};
 use crate::link::Link;
+use crate::schemas::uses;
 use crate::source::MirrorError;
 
 /// The size of one read from either log.
@@ -77,11 +78,26 @@ pub(crate) async fn records(
     let mut findings = Vec::new();
     let deleted = from.max(source_start)..local.log_start.min(end);
     if !deleted.is_empty() {
-        findings.push(Finding::difference(format!(
+        let text = format!(
             "The destination lacks the offsets {} to {} of {name}, which the source still has.",
             deleted.start,
             deleted.end - 1
-        )));
+        );
+        // Before the way back, each cluster has applied its retention on its own.
+        let is_unsafe = copy.stored.reversed_start.is_none();
+        findings.push(Finding { is_unsafe, ..Finding::note(text) });
+    }
+    let is_sampled = from == 0 && start < end && !uses::has_query_state(topic);
+    if is_sampled && !uses::are_copied(link, &link.host.image()) {
+        let sampled = Arc::clone(&copy);
+        // The last offset can be a transaction marker.
+        let offsets = [start, start.max(end - 2)];
+        let samples = move || {
+            offsets.map(|offset| read_local(&sampled, offset).is_ok_and(uses::has_schema_id))
+        };
+        if blocking(samples).await?.contains(&true) {
+            findings.push(uses::missing(link, topic).await?);
+        }
     }
 
     let is_compacted =

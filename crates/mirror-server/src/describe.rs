@@ -42,6 +42,7 @@ pub(crate) fn partitions(link: &Link, ends: &SourceEnds) -> Vec<PartitionStatus>
             row.notices = stored.notices;
             if let Phase::Stopped(handover) = stored.phase {
                 row.source_offset = Some(handover.offset);
+                row.loss = stored.cutoff.and_then(|cutoff| cutoff.loss(handover.offset));
             }
             if let Some(copy) = copies.get(&id).filter(|_| assigned.leader == link.host.node_id) {
                 add_progress(&mut row, copy, ends.get(&id));
@@ -75,6 +76,8 @@ fn new_row(link: &Link, topic: &str, partition: i32, state: State) -> PartitionS
         retry_attempt: 0,
         error: None,
         notices: Vec::new(),
+        loss: None,
+        expired: None,
     }
 }
 
@@ -100,6 +103,10 @@ fn add_progress(
     if let Ok(offsets) = copy.partition.log_offsets() {
         row.destination_offset = Some(offsets.high_watermark);
         row.is_unstable = offsets.last_stable < offsets.log_end;
+        let expired = progress.source_start.map(|start| start..offsets.log_start);
+        let is_reversed =
+            copy.stored.reversed_start.is_some() && copy.stored.phase.follows_source();
+        row.expired = expired.filter(|expired| is_reversed && !expired.is_empty());
     }
     row.source_offset = row.source_offset.or(progress.source_end);
     if let Some(Ok(end)) = end {

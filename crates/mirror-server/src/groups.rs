@@ -27,6 +27,7 @@ use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 
 use self::destination::{Coordinators, Destination};
 use self::report::Report;
+use crate::acls;
 use crate::link::Link;
 use crate::source::MirrorError;
 
@@ -78,14 +79,17 @@ pub(crate) async fn verify(link: &Link) -> Result<Vec<Finding>, MirrorError> {
 
 async fn run(link: &Link, mode: Mode) -> Result<Vec<Finding>, MirrorError> {
     let mut topics = mirrored_topics(link);
+    let mut report = Report::new(mode);
     if topics.is_empty() || !link.config.copies_groups() {
-        return Ok(Vec::new());
+        if !topics.is_empty() {
+            report.add_omission(Finding::excluded("The mirror does not select any groups."));
+        }
+        return report.finish(link);
     }
-    let mut report = Report::default();
     let mut groups = listing::list(link, &mut report).await?;
     if groups.is_empty() {
         find_leftovers(link, &topics, &groups, &mut report).await?;
-        return report.finish();
+        return report.finish(link);
     }
     let coordinators = Coordinators::find_or_create(&link.host).await?;
     groups.retain(|group| coordinators.is_local(&group.id));
@@ -105,6 +109,17 @@ async fn run(link: &Link, mode: Mode) -> Result<Vec<Finding>, MirrorError> {
         report.add_group(group);
     }
 
+    if mode == Mode::Compare {
+        let access = acls::destination(link);
+        for group in &groups {
+            let names: BTreeSet<_> =
+                group.offsets.keys().map(|partition| &partition.topic).collect();
+            let closed =
+                names.into_iter().filter_map(|topic| access.closed_group(&group.id, topic));
+            closed.for_each(|finding| report.add_omission(finding));
+        }
+    }
+
     let destination = Destination::new(&link.host, &topics, partitions, &mut report).await;
     for groups in groups.chunks(CONCURRENT_GROUPS) {
         let copies: Vec<_> = groups.iter().map(|group| destination.copy(group, mode)).collect();
@@ -120,7 +135,7 @@ async fn run(link: &Link, mode: Mode) -> Result<Vec<Finding>, MirrorError> {
     report.add_source_starts(&starts);
     find_leftovers(link, &topics, &groups, &mut report).await?;
     coordinators.check(&link.host)?;
-    report.finish()
+    report.finish(link)
 }
 
 /// Reports copies of offsets that the source no longer has. They are kept, because the source also

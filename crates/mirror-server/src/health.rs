@@ -34,10 +34,18 @@ const ROUNDS: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
+const GROUPS: JobKind = JobKind {
+    name: "mirror-groups",
+    summary: "A mirror no longer copies the offsets of a group that continues on the source",
+    hint: "After a switch, the group would repeat records. Delete its offsets in this cluster, or add \
+           it to groups.exclude.",
+    grace: Duration::ZERO,
+};
+
 pub(crate) async fn run(link: Arc<Link>) {
     let jobs = link.host.broker.replicas.jobs();
-    let [failed_job, interrupted_job, rounds_job] =
-        [&FAILED, &INTERRUPTED, &ROUNDS].map(|kind| jobs.job(kind));
+    let [failed_job, interrupted_job, rounds_job, groups_job] =
+        [&FAILED, &INTERRUPTED, &ROUNDS, &GROUPS].map(|kind| jobs.job(kind));
     let subject = |name: &str| format!("{name} of mirror {}", link.name);
     loop {
         let mut failed = Vec::new();
@@ -61,6 +69,9 @@ pub(crate) async fn run(link: Arc<Link>) {
         interrupted_job.finish_round(interrupted);
         rounds_job.finish_round(
             link.round_errors.lock().iter().map(|(part, error)| (subject(part), error)),
+        );
+        groups_job.finish_round(
+            link.overtaken_groups.lock().iter().map(|(group, text)| (subject(group), text)),
         );
         tokio::time::sleep(INTERVAL).await;
     }

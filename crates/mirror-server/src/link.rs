@@ -30,6 +30,8 @@ pub(crate) struct Link {
     pub round_locks: [tokio::sync::Mutex<()>; 4],
     /// The error of each part whose last round has failed.
     pub round_errors: Mutex<BTreeMap<&'static str, String>>,
+    /// The groups whose own offsets the source has overtaken, as of the last round, with the details.
+    pub overtaken_groups: Mutex<BTreeMap<String, String>>,
 }
 
 impl Link {
@@ -45,6 +47,7 @@ impl Link {
             schemas: schemas::Progress::default(),
             round_locks: Default::default(),
             round_errors: Mutex::default(),
+            overtaken_groups: Mutex::default(),
         })
     }
 

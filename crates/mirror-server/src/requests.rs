@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use ottla_mirror::command::{Action, Change, Command, Lineage};
-use ottla_mirror::config::{MirrorConfig, Properties};
+use ottla_mirror::config::{MirrorConfig, Patterns, Properties};
 use ottla_mirror::protocol::{
-    Call, Finding, Freshness, Part, PartitionStatus, Request, RequestError, Response,
+    Call, Finding, Freshness, Part, PartitionStatus, Preview, Request, RequestError, Response,
 };
-use ottla_mirror::state::MirrorTopic;
+use ottla_mirror::state::{InheritedAcl, Mirror, Stored};
 use tokio::time::timeout;
 
 use crate::host::HostParts;
 use crate::link::Link;
 use crate::service::Service;
 use crate::source::{MirrorError, Source, SourceMetadata};
-use crate::{compare, copying, describe, rounds, schemas};
+use crate::{compare, copying, describe, preview, rounds, schemas};
 
 /// How long a change waits for the source. The change is made even if the source is down.
 const SOURCE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -39,6 +39,15 @@ pub(crate) async fn handle(service: &Service, call: Call) -> Result<Response, Re
             Response::Partitions(join_all(described).await.concat())
         }
         Request::Lineage { topics } => Response::Lineage(lineage(host, topics)),
+        Request::InheritedAcls { cluster_id } => {
+            let image = host.image();
+            let entries = InheritedAcl::all(&image).into_iter().map(|(_, entry)| entry);
+            let inherited = entries.filter(|entry| entry.cluster_id == cluster_id);
+            Response::Acls(inherited.map(|entry| entry.acl).collect())
+        }
+        Request::Preview { mirror, properties, patterns } => {
+            Response::Preview(Box::pin(preview(host, &mirror, properties, patterns)).await?)
+        }
         Request::Create { mirror, id, properties } => {
             let warnings = check(host, &mirror, &properties).await?;
             host.execute(&Command {
@@ -90,12 +99,37 @@ async fn partitions(link: Arc<Link>, freshness: Freshness) -> Vec<PartitionStatu
 
 fn lineage(host: &HostParts, topics: Vec<String>) -> BTreeMap<String, Lineage> {
     let image = host.image();
-    let known = topics.into_iter().filter_map(|name| {
-        let entry = MirrorTopic::current(&image, &name)?;
-        let writer = MirrorTopic::writer(&image, &name);
-        Some((name, Lineage { handovers: entry.handovers(&image), origin: entry.source, writer }))
-    });
-    known.collect()
+    topics
+        .into_iter()
+        .filter_map(|name| Some((name.clone(), Lineage::find(&image, &name)?)))
+        .collect()
+}
+
+async fn preview(
+    host: &Arc<HostParts>,
+    mirror: &str,
+    properties: Option<Properties>,
+    patterns: Vec<String>,
+) -> Result<Preview, RequestError> {
+    let known = Mirror::get(&host.image(), mirror);
+    let revisited = Patterns::new(&patterns).map_err(RequestError::Rejected)?;
+    let mut started = BTreeSet::from_iter(patterns);
+    started.extend(known.iter().flat_map(|known| known.started.clone()));
+    let is_new = properties.is_some();
+    let properties = properties
+        .or(known.map(|known| known.properties))
+        .ok_or_else(|| RequestError::Rejected(format!("Mirror '{mirror}' does not exist.")))?;
+    let source = Source::new(Arc::clone(host), mirror, properties.clone());
+    let warnings = check_settings(host, &source, &properties).map_err(RequestError::Rejected)?;
+    let config = MirrorConfig::new(&properties, &started).map_err(RequestError::Rejected)?;
+    let finding = preview::run(host, mirror, &source, &config, |topic| revisited.matches(topic));
+    let mut preview = timeout(SOURCE_TIMEOUT, finding).await.unwrap_or_else(|_| Err(late()))?;
+    preview.warnings.extend(warnings.into_iter().filter(|_| is_new).map(|warning| warning.text));
+    Ok(preview)
+}
+
+fn late() -> MirrorError {
+    MirrorError::Unavailable("The source did not respond in time.".to_owned())
 }
 
 /// Rejects settings that cannot work, and returns warnings about the others.
@@ -106,8 +140,8 @@ async fn check(
 ) -> Result<Vec<Finding>, RequestError> {
     let source = Source::new(Arc::clone(host), mirror, properties.clone());
     let mut warnings = check_settings(host, &source, properties).map_err(RequestError::Rejected)?;
-    let late = |_| Err(MirrorError::Unavailable("The source did not respond in time.".to_owned()));
-    match timeout(SOURCE_TIMEOUT, source.metadata(Some(&[]))).await.unwrap_or_else(late) {
+    match timeout(SOURCE_TIMEOUT, source.metadata(Some(&[]))).await.unwrap_or_else(|_| Err(late()))
+    {
         Ok(metadata) if is_this_cluster(host, &metadata) => {
             return Err(RequestError::Rejected(
                 "A cluster cannot mirror itself. Set bootstrap.servers to the source, and \
@@ -148,6 +182,7 @@ fn check_settings(
     let (_, warnings) = source.new_client()?;
     let mut warnings: Vec<_> =
         warnings.iter().map(ToString::to_string).map(Finding::note).collect();
+    warnings.extend(properties.warnings().into_iter().map(Finding::note));
     warnings.extend(schemas::warning(&resolved));
     for (name, value) in &resolved.0 {
         if value.contains("${") && properties.0.get(name) == Some(value) {

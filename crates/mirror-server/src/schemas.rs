@@ -11,17 +11,19 @@
 //! - `versions`: compares and imports versions
 //! - `ids`: protects the source's IDs, even if their versions cannot be imported
 //! - `settings`: compares and copies compatibility settings
+//! - `uses`: finds records whose schemas are not copied
 
 mod catalog;
 mod ids;
 mod mode;
 mod registry;
 mod settings;
+pub(crate) mod uses;
 mod versions;
 
 use std::time::Duration;
 
-use ottla_mirror::config::{Properties, SCHEMAS_URL, SCHEMAS_USER_INFO};
+use ottla_mirror::config::{Properties, SCHEMAS_TOPIC, SCHEMAS_URL, SCHEMAS_USER_INFO};
 use ottla_mirror::protocol::Finding;
 use ottla_mirror::state::{Mirror, MirrorTopic};
 
@@ -54,7 +56,7 @@ pub(crate) fn check_settings(host: &HostParts, resolved: &Properties) -> Result<
     }
     Registry::source(resolved, resolved)?;
     registry::configured(host)?;
-    match MirrorTopic::writer(&host.image(), "_schemas") {
+    match MirrorTopic::writer(&host.image(), SCHEMAS_TOPIC) {
         Some(mirror) => Err(format!(
             "{} cannot be used while the mirror '{mirror}' copies the topic _schemas.",
             SCHEMAS_URL.name

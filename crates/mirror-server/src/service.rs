@@ -94,6 +94,7 @@ impl Service {
                 Mirror {
                     source_cluster_id: None,
                     is_stopped: false,
+                    adopts_acls: false,
                     restarted: BTreeSet::new(),
                     ..mirror
                 },

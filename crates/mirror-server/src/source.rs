@@ -27,6 +27,9 @@ use crate::host::HostParts;
 /// The first Metadata version that can ask for a topic without creating it.
 const METADATA_VERSION_MIN: i16 = 4;
 
+/// The longest throttle time that is honored.
+const THROTTLE_MAX: Duration = Duration::from_mins(1);
+
 /// Client settings whose defaults differ for a mirror. The operating system sizes the socket buffer,
 /// which matters between regions, and a round gives up early because the next one retries.
 const CLIENT_DEFAULTS: [(&str, &str); 2] =
@@ -320,6 +323,13 @@ impl SourceMetadata {
             topic.partitions.iter().map(|each| (topic.topic_id, each.leader_id, each.leader_epoch))
         });
         partitions.collect()
+    }
+}
+
+/// Waits for as long as the source has throttled a connection (KIP-219).
+pub(crate) async fn wait_out(throttle_time_ms: i32) {
+    if let Ok(throttle_ms @ 1..) = throttle_time_ms.try_into() {
+        tokio::time::sleep(Duration::from_millis(throttle_ms).min(THROTTLE_MAX)).await;
     }
 }
 

@@ -1,7 +1,9 @@
 //! Reads the source's topics, partitions and settings, for the controller to copy or for `--verify`.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+mod differences;
+mod omissions;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client_core::admin::{
     ConfigEntry, ConfigResource, ConfigResourceKind, ConfigSource, DescribeConfigsOptions,
@@ -9,13 +11,15 @@ use ottla_client_core::admin::{
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::{Values, resolve, topic};
 use ottla_mirror::command::{Change, Lineage, SourceTopic};
-use ottla_mirror::config::SCHEMAS_URL;
+use ottla_mirror::config::{Properties, SCHEMAS_TOPIC};
 use ottla_mirror::protocol::{Finding, Request, Response};
 use ottla_mirror::state::{Mirror, MirrorTopic, Rejection, Status, Stored, scoped};
 use ottla_wire::Uuid;
+use ottla_wire::messages::metadata_response::MetadataResponseTopic;
 
 use crate::link::Link;
-use crate::source::{MirrorError, SourceMetadata};
+use crate::schemas;
+use crate::source::{MirrorError, Source, SourceMetadata};
 
 /// The settings that decide which records a topic keeps and accepts. They are copied even if the topic
 /// only inherits them, unless this cluster has the same default.
@@ -34,13 +38,18 @@ const INHERITED: [&str; 9] = [
 /// The only excluded setting that is reported, because it changes the meaning of new records.
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 
-const SCHEMAS_TOPIC: &str = "_schemas";
-
 /// The number of topics in one request to the source or to the controller.
 const TOPICS_PER_REQUEST: usize = 200;
 
-/// A selected source topic, and its entry if the mirror already copies it.
-type Selected = (SourceTopic, Option<MirrorTopic>);
+/// A source topic that the mirror copies or should copy.
+struct Selected {
+    source: SourceTopic,
+    /// `None` unless the mirror already copies the topic.
+    entry: Option<MirrorTopic>,
+    /// The values of all settings, if the source describes them.
+    described: Values,
+    replication_factor: usize,
+}
 
 /// Has the controller create and update the topics. Returns what still differs.
 pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
@@ -66,15 +75,16 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
 
     let outdated: Vec<_> = selected
         .iter()
-        .filter(|(source, entry)| {
+        .filter(|Selected { source, entry, .. }| {
             entry.as_ref().is_none_or(|entry| is_outdated(link, &image, source, entry))
         })
-        .map(|(source, _)| source.clone())
+        .map(|selected| selected.source.clone())
         .collect();
     let mut findings = Vec::new();
     for chunk in outdated.chunks(TOPICS_PER_REQUEST) {
         let mut topics = chunk.to_vec();
-        let mut lineage = read_lineage(link, &topics).await?;
+        let names = topics.iter().map(|topic| topic.name.clone()).collect();
+        let mut lineage = read_lineage(&link.source, names).await?;
         for topic in &mut topics {
             topic.lineage = lineage.remove(&topic.name);
         }
@@ -87,10 +97,12 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
         }
     }
     let image = link.host.image();
-    for (source, _) in &selected {
-        findings.extend(compare_layout(link, &image, source));
+    for selected in &selected {
+        findings.extend(differences::layout(link, &image, selected));
         // A setting that still differs was left out, or was changed here on purpose.
-        let settings = compare_settings(link, &image, source).into_iter();
+        let mut settings = differences::settings(link, &image, selected);
+        settings.extend(differences::uncopied(link, &image, selected));
+        let settings = settings.into_iter();
         findings.extend(settings.map(|finding| Finding { is_unsafe: false, ..finding }));
     }
     Ok(findings)
@@ -100,10 +112,13 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
 pub(crate) async fn verify(link: &Link) -> Result<Vec<Finding>, MirrorError> {
     let metadata = link.source.metadata(None).await?;
     let image = link.host.image();
-    let mut findings = Vec::new();
-    for (source, _) in read_selected(link, &image, &metadata).await? {
-        findings.extend(compare_layout(link, &image, &source));
-        findings.extend(compare_settings(link, &image, &source));
+    let all = read_selected(link, &image, &metadata).await?;
+    let mut findings = omissions::topics(link, &image, &metadata, &all);
+    findings.extend(omissions::broker_settings(link, &metadata).await?);
+    for selected in &all {
+        findings.extend(differences::layout(link, &image, selected));
+        findings.extend(differences::settings(link, &image, selected));
+        findings.extend(differences::uncopied(link, &image, selected));
     }
     Ok(findings)
 }
@@ -119,7 +134,7 @@ async fn read_selected(
     for chunk in selected.chunks_mut(TOPICS_PER_REQUEST) {
         let resources: Vec<_> = chunk
             .iter()
-            .map(|(source, _)| ConfigResource {
+            .map(|Selected { source, .. }| ConfigResource {
                 kind: ConfigResourceKind::Topic,
                 name: source.name.clone(),
             })
@@ -127,27 +142,41 @@ async fn read_selected(
         let results =
             admin.describe_configs(&resources, &DescribeConfigsOptions::default()).await?;
         for (resource, result) in results {
-            let Ok(index) = chunk.binary_search_by(|(source, _)| source.name.cmp(&resource.name))
+            let Ok(index) = chunk.binary_search_by(|each| each.source.name.cmp(&resource.name))
             else {
                 continue;
             };
-            chunk[index].0.configs = result.map(|entries| settings_to_copy(link, entries)).map_err(|error| {
-                format!("The topic's settings cannot be read, which needs DescribeConfigs on the source: {error}")
-            });
+            match result {
+                Ok(entries) => chunk[index].add_settings(link, entries),
+                Err(_) if link.config.excludes_all_properties() => {
+                    chunk[index].add_settings(link, Vec::new());
+                }
+                Err(error) => {
+                    chunk[index].source.configs = Err(format!(
+                        "The topic's settings cannot be read. Grant DescribeConfigs on the source, or \
+                         set topic.properties.exclude=.* to do without them: {error}"
+                    ));
+                }
+            }
         }
     }
     Ok(selected)
 }
 
+/// Returns false for a source topic that no pattern selects.
+pub(crate) fn is_eligible(properties: &Properties, topic: &MetadataResponseTopic) -> bool {
+    let is_imported = schemas::has_url(properties) && topic.name.as_deref() == Some(SCHEMAS_TOPIC);
+    !topic.is_internal && !is_imported
+}
+
 fn select(link: &Link, image: &MetadataImage, metadata: &SourceMetadata) -> Vec<Selected> {
-    let mirror = Mirror::get(image, &link.name);
-    let imports_schemas =
-        mirror.is_some_and(|mirror| !mirror.properties.text(&SCHEMAS_URL).is_empty());
     let selected = metadata.topics.iter().filter_map(|(name, found)| {
-        let entry = MirrorTopic::get(image, name).filter(|entry| entry.belongs_to(&link.name));
+        let entry = MirrorTopic::get(image, name).filter(|entry| {
+            entry.belongs_to(&link.name) && !entry.is_superseded(image, found.topic_id)
+        });
         let is_selected = match &entry {
             Some(entry) => entry.status != Status::Stopped,
-            None if found.is_internal || (imports_schemas && name == SCHEMAS_TOPIC) => false,
+            None if !is_eligible(&link.source.properties, found) => false,
             None => {
                 let rejection = Rejection::get(image, &scoped(&link.name, name));
                 link.config.selects_topic(name)
@@ -167,26 +196,43 @@ fn select(link: &Link, image: &MetadataImage, metadata: &SourceMetadata) -> Vec<
                 .map(|partition| partition.leader_epoch)
                 .collect(),
             configs: Err("The source did not describe the topic's settings.".to_owned()),
+            inherited: BTreeSet::new(),
             lineage: None,
         };
-        is_selected.then_some((source, entry))
+        // A partition has additional replicas while it is reassigned.
+        let replica_counts = found.partitions.iter().map(|partition| partition.replica_nodes.len());
+        let replication_factor = replica_counts.min().unwrap_or(0);
+        is_selected.then(|| Selected {
+            source,
+            entry,
+            described: Values::new(),
+            replication_factor,
+        })
     });
     selected.collect()
 }
 
-fn settings_to_copy(link: &Link, entries: Vec<ConfigEntry>) -> Values {
-    let copied = entries.into_iter().filter_map(|ConfigEntry { name, value, source, .. }| {
-        let value = value?;
-        let differs = || effective(link, &name, None).is_some_and(|default| default != value);
-        let is_copied = if link.config.properties_exclude.matches(&name) {
-            name == TIMESTAMP_TYPE && differs()
-        } else {
-            source == ConfigSource::DynamicTopic
-                || (INHERITED.contains(&name.as_str()) && differs())
-        };
-        is_copied.then_some((name, value))
-    });
-    copied.collect()
+impl Selected {
+    /// Stores the source's settings, and chooses those to copy.
+    fn add_settings(&mut self, link: &Link, entries: Vec<ConfigEntry>) {
+        let mut copied = Values::new();
+        for ConfigEntry { name, value, source, .. } in entries {
+            let Some(value) = value else { continue };
+            let is_own = source == ConfigSource::DynamicTopic;
+            let differs = || effective(link, &name, None).is_some_and(|default| default != value);
+            let is_copied = if link.config.properties_exclude.matches(&name) {
+                name == TIMESTAMP_TYPE && differs()
+            } else {
+                is_own || (INHERITED.contains(&name.as_str()) && differs())
+            };
+            if is_copied {
+                copied.insert(name.clone(), value.clone());
+                self.source.inherited.extend((!is_own).then(|| name.clone()));
+            }
+            self.described.insert(name, value);
+        }
+        self.source.configs = Ok(copied);
+    }
 }
 
 fn is_outdated(
@@ -203,62 +249,14 @@ fn is_outdated(
 }
 
 /// Asks an Ottla source where it has mirrored these topics from. Other sources ignore the question.
-async fn read_lineage(
-    link: &Link,
-    topics: &[SourceTopic],
+pub(crate) async fn read_lineage(
+    source: &Source,
+    topics: Vec<String>,
 ) -> Result<BTreeMap<String, Lineage>, MirrorError> {
-    let topics = topics.iter().map(|topic| topic.name.clone()).collect();
-    match link.source.ask_about_mirrors(Request::Lineage { topics }).await? {
+    match source.ask_about_mirrors(Request::Lineage { topics }).await? {
         Some(Response::Lineage(lineage)) => Ok(lineage),
         _ => Ok(BTreeMap::new()),
     }
-}
-
-fn compare_layout(link: &Link, image: &MetadataImage, source: &SourceTopic) -> Option<Finding> {
-    let name = &source.name;
-    let here = partition_count(image, source);
-    let there = source.leader_epochs.len();
-    let text = if let Some(rejection) = Rejection::get(image, &scoped(&link.name, name)) {
-        format!("Topic '{name}' is not mirrored. {}", rejection.reason)
-    } else if !MirrorTopic::current(image, name).is_some_and(|entry| entry.belongs_to(&link.name)) {
-        format!("Topic '{name}' is not mirrored yet.")
-    } else if here != there {
-        format!(
-            "Topic '{name}' has {there} partitions on the source and {here} on the destination."
-        )
-    } else {
-        format!("Topic '{name}' cannot be compared. {}", source.configs.as_ref().err()?)
-    };
-    // The records of every other topic can refer to schemas.
-    let finding = Finding::difference(text);
-    Some(if name == SCHEMAS_TOPIC { finding } else { finding.about(name) })
-}
-
-fn compare_settings(link: &Link, image: &MetadataImage, source: &SourceTopic) -> Vec<Finding> {
-    let topic = &source.name;
-    let entry = MirrorTopic::current(image, topic).filter(|entry| entry.belongs_to(&link.name));
-    let (Some(entry), Ok(theirs)) = (entry, &source.configs) else { return Vec::new() };
-    let own = image.configs.topic(topic).map(Arc::as_ref);
-    let only_here = own.into_iter().flat_map(Values::keys).filter(|name| {
-        !theirs.contains_key(*name)
-            && !link.config.properties_exclude.matches(name)
-            && topic::kafka_names().any(|known| known == *name)
-    });
-    let differences = theirs.keys().chain(only_here).filter_map(|name| {
-        let here = effective(link, name, own);
-        let there = effective(link, name, Some(theirs));
-        match entry.skipped.get(name) {
-            _ if here.is_some() && here == there => None,
-            Some(reason) if entry.copied.get(name) == theirs.get(name) => {
-                Some(Finding::note(format!("Topic '{topic}' was copied without {name}. {reason}")))
-            }
-            _ => Some(Finding::difference(format!(
-                "Topic '{topic}' has {name}={} on the source and {} on the destination.",
-                there?, here?
-            ))),
-        }
-    });
-    differences.map(|finding| finding.about(topic)).collect()
 }
 
 /// Returns the value that a topic with these overrides has on this broker, if the setting exists.

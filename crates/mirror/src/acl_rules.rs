@@ -8,6 +8,7 @@
 use std::fmt::Display;
 
 use ottla_security::acl::{Acl, Operation, Permission, ResourceType};
+use ottla_wire::messages::AccessControlEntryRecord;
 use ottla_wire::messages::create_acls_request::AclCreation;
 use serde::{Deserialize, Serialize};
 
@@ -79,6 +80,23 @@ impl From<&Acl> for SourceAcl {
             operation: acl.operation.code(),
             permission: acl.permission.code(),
         }
+    }
+}
+
+impl SourceAcl {
+    /// Returns `None` if a code is unknown.
+    #[must_use]
+    pub fn to_acl(&self) -> Option<Acl> {
+        Acl::from_record(&AccessControlEntryRecord {
+            resource_type: self.resource,
+            resource_name: self.name.clone(),
+            pattern_type: self.pattern,
+            principal: self.principal.clone(),
+            host: self.host.clone(),
+            operation: self.operation,
+            permission_type: self.permission,
+            ..AccessControlEntryRecord::default()
+        })
     }
 }
 

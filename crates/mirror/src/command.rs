@@ -3,14 +3,18 @@
 //! A [`Command`] travels in a tagged field of an otherwise empty AlterPartition request, which only
 //! nodes may send. A command can arrive twice, so each one is idempotent.
 
+use std::collections::BTreeSet;
+
+use ottla_metadata::MetadataImage;
 use ottla_metadata::config::Values;
 use ottla_wire::Uuid;
 use serde::{Deserialize, Serialize};
 
 use crate::acl_rules::SourceAcl;
 use crate::config::Properties;
+use crate::cutoff::Cutoff;
 use crate::json::{self, Tagged};
-use crate::state::{Handover, Notice, Origin};
+use crate::state::{Handover, MirrorTopic, Notice, Origin};
 
 /// A change to one mirror.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -41,6 +45,8 @@ pub enum Change {
     },
     /// Makes the mirror's copied ACLs equal to this list.
     SyncAcls(Vec<SourceAcl>),
+    /// Turns these ACLs into the mirror's copies, if it has just reversed a topic.
+    AdoptAcls(Vec<SourceAcl>),
     /// Records the progress of partition leaders.
     Report(Vec<Report>),
 }
@@ -68,6 +74,9 @@ pub struct SourceTopic {
     pub leader_epochs: Vec<i32>,
     /// The settings to copy, or why they cannot be read.
     pub configs: Result<Values, String>,
+    /// The settings whose values are defaults of the source's brokers.
+    #[serde(default)]
+    pub inherited: BTreeSet<String>,
     pub lineage: Option<Lineage>,
 }
 
@@ -79,6 +88,45 @@ pub struct Lineage {
     pub handovers: Option<Vec<Handover>>,
     /// The mirror that writes the topic, unless the topic is being stopped.
     pub writer: Option<String>,
+    /// The cutoff of each stopped partition, without its failure.
+    #[serde(default)]
+    pub cutoffs: Vec<Cutoff>,
+}
+
+impl Lineage {
+    /// Returns a topic's lineage in this cluster, or `None` if the topic was never mirrored.
+    #[must_use]
+    pub fn find(image: &MetadataImage, topic: &str) -> Option<Self> {
+        let entry = MirrorTopic::current(image, topic)?;
+        let cutoffs = entry.partitions(image).filter_map(|partition| partition.cutoff);
+        Some(Self {
+            cutoffs: cutoffs.map(|cutoff| Cutoff { failure: None, ..cutoff }).collect(),
+            handovers: entry.handovers(image),
+            origin: entry.source,
+            writer: MirrorTopic::writer(image, topic),
+        })
+    }
+
+    /// Returns the handovers if the other cluster, whose lineage this is, has taken a topic over from
+    /// this cluster and has been the last one to do so.
+    #[must_use]
+    pub fn takeover(
+        &self,
+        image: &MetadataImage,
+        cluster_id: &str,
+        topic: &str,
+    ) -> Option<&[Handover]> {
+        let own_stop = match MirrorTopic::current(image, topic) {
+            Some(own) => own.handovers(image)?,
+            None => Vec::new(),
+        };
+        let is_from_here = self.origin.cluster_id == cluster_id
+            && image.topics.id_of(topic) == Some(self.origin.topic_id);
+        // Each stop has a higher epoch than the stop before it.
+        let first_epoch = |handovers: &[Handover]| handovers.first().map(|first| first.epoch);
+        let handovers = self.handovers.as_deref()?;
+        (is_from_here && first_epoch(handovers) > first_epoch(&own_stop)).then_some(handovers)
+    }
 }
 
 /// A leader's request to change its partition's state. It is ignored in any other leader epoch.
@@ -90,6 +138,17 @@ pub struct Report {
     pub leader_epoch: i32,
     pub event: Event,
     pub notice: Option<Notice>,
+    /// The details of [`Event::Stopped`], which earlier releases neither send nor read.
+    #[serde(default)]
+    pub stop: Option<StopDetails>,
+}
+
+/// What a leader knows when it completes a stop.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct StopDetails {
+    /// See [`MirrorPartition::producer_reset`](crate::state::MirrorPartition::producer_reset).
+    pub producer_reset: Option<i64>,
+    pub cutoff: Cutoff,
 }
 
 /// The reason for a [`Report`].
@@ -107,7 +166,7 @@ pub enum Event {
     },
     /// Every replica has removed those records.
     Truncated,
-    /// The control records of the stop are committed. The mirrored records end at this offset.
+    /// The end of the stop is committed. The mirrored records end at this offset.
     Stopped(i64),
     Failed(String),
     /// The report only carries a notice.

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use ottla_metadata::config::Values;
-use ottla_re2::Regex;
-use ottla_settings::{Key, Kind, Rule, WithoutSecrets};
+use ottla_metadata::topic_name;
+use ottla_re2::{Regex, unmatchable_alternative};
+use ottla_settings::{Key, Kind, Rule, WithoutSecrets, is_secret};
 use serde::{Deserialize, Serialize};
 
 use crate::acl_rules::AclRules;
@@ -20,6 +21,9 @@ const NEVER_MIRRORED: [&str; 7] = [
     "__mirror_state",
     "_ottla-audit-log",
 ];
+
+/// The topic in which a schema registry stores its schemas.
+pub const SCHEMAS_TOPIC: &str = "_schemas";
 
 const TOPICS_INCLUDE: Key =
     Key::new("topics.include", Kind::String, "The topics to mirror.").or(".*");
@@ -99,6 +103,36 @@ impl Properties {
     pub fn text(&self, key: &Key) -> &str {
         self.0.get(key.name).map(|value| value.trim()).or(key.default).unwrap_or_default()
     }
+
+    /// Returns warnings about topic patterns that can match nothing, and about inline secrets.
+    #[must_use]
+    pub fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::new();
+        for key in [&TOPICS_INCLUDE, &TOPICS_EXCLUDE] {
+            warnings.extend(split_patterns(self.text(key)).filter_map(|pattern| {
+                let part =
+                    unmatchable_alternative(pattern, topic_name::ALPHABET, topic_name::LENGTH_MAX)?;
+                Some(format!("{} contains `{part}`, which cannot match any topic name.", key.name))
+            }));
+        }
+        for (name, value) in &self.0 {
+            // A login module such as the one for IAM can work without a secret.
+            let has_secret = if name.contains("jaas") {
+                let options = value.to_ascii_lowercase();
+                options.contains("password") || options.contains("secret")
+            } else {
+                is_secret(name) && !value.trim().is_empty()
+            };
+            if has_secret && !value.contains("${") {
+                warnings.push(format!(
+                    "The value of {name} is stored as text in the metadata log, and stays there after \
+                     the mirror is deleted. To avoid this, set config.providers on the brokers and \
+                     refer to the secret, as in ${{file:/run/secrets/source:login}}."
+                ));
+            }
+        }
+        warnings
+    }
 }
 
 impl fmt::Debug for Properties {
@@ -144,7 +178,20 @@ impl MirrorConfig {
             && self.topics_exclude.matching(name).any(|pattern| !self.started.has(pattern));
         (self.topics_include.matches(name) || self.started.matches(name))
             && !is_excluded
-            && !NEVER_MIRRORED.contains(&name)
+            && !belongs_to_brokers(name)
+    }
+
+    /// Returns true if `topics.exclude` has exactly this name, rather than a wider pattern.
+    #[must_use]
+    pub fn excludes_by_name(&self, name: &str) -> bool {
+        self.topics_exclude.has(name)
+    }
+
+    /// Returns true if `topic.properties.exclude` leaves out every setting.
+    #[must_use]
+    pub fn excludes_all_properties(&self) -> bool {
+        ottla_metadata::config::topic::kafka_names()
+            .all(|name| self.properties_exclude.matches(name))
     }
 
     /// Returns true if the mirror copies a group's offsets.
@@ -190,6 +237,12 @@ impl Patterns {
     fn has(&self, pattern: &str) -> bool {
         self.0.iter().any(|(own, _)| own == pattern)
     }
+}
+
+/// Returns true for a topic that each cluster's brokers keep for themselves.
+#[must_use]
+pub fn belongs_to_brokers(topic: &str) -> bool {
+    NEVER_MIRRORED.contains(&topic)
 }
 
 /// Splits a list of patterns at the commas that are not inside braces or brackets.

@@ -7,12 +7,14 @@
 //! - [`config`]: a mirror's settings, and the topics and groups that they select
 //! - [`acl_rules`]: the ACLs that they select
 //! - [`state`]: what the metadata log stores
+//! - [`cutoff`]: what a stop knows about the records that it lacks
 //! - [`command`]: the changes that brokers request from the controller
 //! - [`protocol`]: the requests that tools send to brokers
 
 pub mod acl_rules;
 pub mod command;
 pub mod config;
+pub mod cutoff;
 mod json;
 pub mod protocol;
 pub mod state;

@@ -3,11 +3,13 @@
 //! KIP-1279 has no API keys yet. Only the brokers can log in to the source, so a tool asks each broker
 //! about the partitions that it leads and the groups that it coordinates.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use ottla_metadata::config::Values;
 use serde::{Deserialize, Serialize};
 
+use crate::acl_rules::SourceAcl;
 use crate::command::{Action, Lineage};
 use crate::config::Properties;
 use crate::json::Tagged;
@@ -49,6 +51,12 @@ pub enum Request {
     Describe { mirror: Option<String>, freshness: Freshness },
     /// Returns [`Response::Lineage`]. A mirror sends this to its source.
     Lineage { topics: Vec<String> },
+    /// Returns [`Response::Acls`] with the ACLs that this cluster has inherited from another one. A
+    /// mirror sends this to its source.
+    InheritedAcls { cluster_id: String },
+    /// Returns [`Response::Preview`] for a mirror with these settings, or else with its current ones,
+    /// and with these additional topic patterns. Changes nothing.
+    Preview { mirror: String, properties: Option<Properties>, patterns: Vec<String> },
     /// Returns warnings as [`Response::Findings`]. `id` is random, and the same in a retry.
     Create { mirror: String, id: u64, properties: Properties },
     /// Returns warnings as [`Response::Findings`].
@@ -94,12 +102,37 @@ pub enum Response {
     Partitions(Vec<PartitionStatus>),
     Lineage(BTreeMap<String, Lineage>),
     Topics(Vec<String>),
+    Acls(Vec<SourceAcl>),
+    Preview(Preview),
     Findings(Vec<Finding>),
     /// `next` is the offset at which to continue, unless the comparison has ended.
     Compared {
         findings: Vec<Finding>,
         next: Option<i64>,
     },
+}
+
+/// The effect that a change would have.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Preview {
+    /// The topics that would be created.
+    pub created: BTreeSet<String>,
+    /// The existing topics that would become read-only and follow the source.
+    pub reversed: BTreeSet<String>,
+    /// The partitions of those topics that have further records. A broker lists those that it leads.
+    pub tails: Vec<Tail>,
+    pub warnings: BTreeSet<String>,
+}
+
+/// The records that a partition has taken since the other cluster's stop.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Tail {
+    pub topic: String,
+    pub partition: i32,
+    /// `None` if the partition has no leader that could count them.
+    pub offset_count: Option<i64>,
+    /// The age of the newest record by its timestamp.
+    pub age_ms: Option<i64>,
 }
 
 /// A mirror, without its secrets.
@@ -139,6 +172,13 @@ pub struct PartitionStatus {
     pub retry_attempt: u32,
     pub error: Option<String>,
     pub notices: Vec<Notice>,
+    /// What a stopped partition is known to lack, as sentences.
+    #[serde(default)]
+    pub loss: Option<String>,
+    /// The source's offsets that had expired here before the partition was mirrored back. Only
+    /// [`Freshness::Exact`] finds them.
+    #[serde(default)]
+    pub expired: Option<Range<i64>>,
 }
 
 /// A partition's state, with the names of KIP-1279.
@@ -164,6 +204,19 @@ pub struct Finding {
     pub topic: Option<String>,
     /// Complete sentences that name their subject.
     pub text: String,
+    #[serde(default)]
+    pub scope: Scope,
+}
+
+/// Whether a [`Finding`] results from a comparison.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Scope {
+    #[default]
+    Compared,
+    /// The source has something that the mirror leaves out on purpose.
+    Excluded,
+    /// Something could not be compared.
+    Unchecked,
 }
 
 impl PartitionStatus {
@@ -195,12 +248,33 @@ impl State {
 impl Finding {
     /// Creates a finding that makes a switch unsafe.
     pub fn difference(text: impl Into<String>) -> Self {
-        Self { is_unsafe: true, topic: None, text: text.into() }
+        Self { is_unsafe: true, ..Self::note(text) }
     }
 
     /// Creates a finding that the operator only has to know about.
     pub fn note(text: impl Into<String>) -> Self {
-        Self { is_unsafe: false, topic: None, text: text.into() }
+        Self { is_unsafe: false, topic: None, text: text.into(), scope: Scope::Compared }
+    }
+
+    /// Creates a finding about something that the mirror leaves out on purpose.
+    pub fn excluded(text: impl Into<String>) -> Self {
+        Self { scope: Scope::Excluded, ..Self::note(text) }
+    }
+
+    /// Creates a finding about something that could not be compared.
+    pub fn unchecked(text: impl Into<String>) -> Self {
+        Self { scope: Scope::Unchecked, ..Self::note(text) }
+    }
+
+    /// Returns the word that precedes the finding in a tool's output.
+    #[must_use]
+    pub fn label(&self) -> &'static str {
+        match self.scope {
+            _ if self.is_unsafe => "UNSAFE",
+            Scope::Compared => "NOTE",
+            Scope::Excluded => "EXCLUDED",
+            Scope::Unchecked => "UNCHECKED",
+        }
     }
 
     /// Limits the finding to a topic.

@@ -11,6 +11,9 @@
 //! | `ottla.partition.TOPIC_ID/INDEX` | [`MirrorPartition`] |
 //! | `ottla.rejection.MIRROR/TOPIC` | [`Rejection`] |
 //! | `ottla.acl.MIRROR/ACL_ID` | [`CopiedAcl`] |
+//! | `ottla.inherited.MIRROR/ACL_ID` | [`InheritedAcl`] |
+//!
+//! Earlier releases ignore unknown keys and members, but cannot read an entry with an unknown variant.
 //!
 //! Every change to a partition's state or to its topic's [`Status`] starts a new leader epoch. A
 //! leader therefore reads the state once per epoch, and the epoch fences its appends and reports.
@@ -21,13 +24,16 @@ use std::ops::Bound;
 
 use ottla_ids::NodeId;
 use ottla_metadata::config::Values;
+use ottla_metadata::version::MIRRORS_FEATURE;
 use ottla_metadata::{ConfigResource, MetadataImage, TopicImage};
 use ottla_wire::messages::{ConfigRecord, MetadataRecord};
-use ottla_wire::{TopicIdPartition, Uuid};
+use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::acl_rules::SourceAcl;
 use crate::config::Properties;
+use crate::cutoff::Cutoff;
 use crate::json;
 
 /// The number of truncations that a partition remembers separately.
@@ -42,6 +48,24 @@ pub fn resource() -> ConfigResource {
 /// Returns the name of an entry that belongs to a mirror or a topic.
 pub fn scoped(owner: impl fmt::Display, name: impl fmt::Display) -> String {
     format!("{owner}/{name}")
+}
+
+/// Returns a registered node whose release lacks a level of [`MIRRORS_FEATURE`].
+#[must_use]
+pub fn node_without_level(image: &MetadataImage, level: i16) -> Option<NodeId> {
+    let feature = MIRRORS_FEATURE.0;
+    let brokers = image.brokers.values();
+    let brokers =
+        brokers.filter(|broker| broker.features.get(feature).is_none_or(|range| range.max < level));
+    // At older metadata versions, the registration of a removed controller remains.
+    let are_current =
+        image.metadata_version().is_none_or(|version| version.unregisters_controllers());
+    let controllers = image.controllers.iter().filter(|(_, controller)| {
+        let mut features = controller.features.iter();
+        are_current
+            && !features.any(|known| known.name == feature && known.max_supported_version >= level)
+    });
+    brokers.map(|broker| broker.id).chain(controllers.map(|(id, _)| *id)).next()
 }
 
 /// A kind of stored entry.
@@ -92,6 +116,10 @@ pub struct Mirror {
     pub is_stopped: bool,
     /// The patterns that `--start` has added since that stop.
     pub restarted: BTreeSet<String>,
+    /// True from the reversal of a topic until the mirror has adopted the ACLs that its source
+    /// inherited from this cluster.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub adopts_acls: bool,
 }
 
 /// A topic that is or was mirrored. The entry outlives both its mirror and its topic, so that a
@@ -151,6 +179,13 @@ pub struct MirrorPartition {
     /// In ascending order of both offset and epoch. They outlive the notices and the mirror.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub truncations: Vec<Truncation>,
+    /// The offset at which the replicas of a stopped partition forget the source's producers. `None`
+    /// if the stop has appended a control batch for that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub producer_reset: Option<i64>,
+    /// `None` before the stop, and after a stop by an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cutoff: Option<Cutoff>,
 }
 
 /// The removal of records that consumers may have read. Other records take their offsets.
@@ -176,7 +211,7 @@ pub enum Phase {
     },
     #[default]
     Mirroring,
-    /// The leader aborts the open transactions and resets the producers. `epoch` is the first leader
+    /// The leader aborts the open transactions. `epoch` is the first leader
     /// epoch that belongs to this cluster, and `is_aligned` is true if the earlier records are the
     /// source's.
     Stopping {
@@ -229,6 +264,19 @@ pub struct Rejection {
 /// Marks an ACL that a mirror has created, and may therefore remove.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CopiedAcl {}
+
+/// An ACL that a mirror's source had in the last round. The entry outlives both the ACL and the mirror,
+/// so that the former source can find out which of its ACLs this cluster has removed.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct InheritedAcl {
+    /// The ID of the source cluster.
+    pub cluster_id: String,
+    pub acl: SourceAcl,
+}
+
+impl Stored for InheritedAcl {
+    const PREFIX: &'static str = "ottla.inherited.";
+}
 
 impl Stored for Mirror {
     const PREFIX: &'static str = "ottla.mirror.";
@@ -286,11 +334,25 @@ impl MirrorTopic {
         self.mirror.as_deref() == Some(mirror)
     }
 
+    /// Returns the state of each mirrored partition.
+    pub fn partitions(&self, image: &MetadataImage) -> impl Iterator<Item = MirrorPartition> {
+        let ids = (0..i32::MAX).map(|index| TopicIdPartition::new(self.topic_id, index));
+        ids.map_while(|id| MirrorPartition::find(image, id))
+    }
+
+    /// Returns true if this is a stopped and deleted copy of a topic that the source has replaced
+    /// with one that has the ID `source_id`.
+    #[must_use]
+    pub fn is_superseded(&self, image: &MetadataImage, source_id: Uuid) -> bool {
+        self.status == Status::Stopped
+            && self.source.topic_id != source_id
+            && image.topics.by_id(self.topic_id).is_none()
+    }
+
     /// Returns the handover of each mirrored partition, or `None` until all of them have stopped.
     #[must_use]
     pub fn handovers(&self, image: &MetadataImage) -> Option<Vec<Handover>> {
-        let ids = (0..i32::MAX).map(|index| TopicIdPartition::new(self.topic_id, index));
-        ids.map_while(|id| MirrorPartition::find(image, id))
+        self.partitions(image)
             .map(|partition| match partition.phase {
                 Phase::Stopped(handover) => Some(handover),
                 _ => None,
@@ -305,6 +367,13 @@ impl MirrorPartition {
     pub fn find(image: &MetadataImage, id: TopicIdPartition) -> Option<Self> {
         image.configs.get(&resource())?;
         Self::get(image, &Self::name(id))
+    }
+
+    /// Returns [`Self::producer_reset`] for a partition of the topic that has this name now.
+    #[must_use]
+    pub fn producer_reset_of(image: &MetadataImage, name: &TopicPartition) -> Option<i64> {
+        let id = TopicIdPartition::new(image.topics.id_of(&name.topic)?, name.partition);
+        Self::find(image, id)?.producer_reset
     }
 
     /// Remembers a truncation. Merging two can make a group repeat records, but not skip any.

@@ -4,6 +4,7 @@
 //! failed query is restarted with exponential backoff.
 
 mod crash;
+mod failover;
 mod leftovers;
 mod partitioning;
 mod placement;
@@ -92,6 +93,8 @@ pub(crate) struct QueryHandle {
     /// When this server learned of the query, in milliseconds since the Unix epoch.
     pub created_at_ms: i64,
     desired_state: watch::Sender<DesiredState>,
+    /// Signals a RESUME of a query that is not paused, which may be waiting after a failover.
+    resumptions: watch::Sender<()>,
     /// Why this server has paused its tasks of the query, whatever the desired state is.
     disk_shortage: Mutex<Option<String>>,
     /// True once the first run has stored its start offsets or has ended.
@@ -131,6 +134,7 @@ impl QueryHandle {
             view: ViewState::default(),
             created_at_ms: now_ms(),
             desired_state: watch::Sender::new(DesiredState::Run),
+            resumptions: watch::Sender::default(),
             disk_shortage: Mutex::default(),
             has_started: watch::Sender::new(false),
             has_stopped: watch::Sender::new(false),
@@ -175,7 +179,7 @@ impl QueryHandle {
             let config = running.consumer_config();
             let placement = &running.partitioning.placement;
             tokio::select! {
-                () = running.supervise(&admin, reporter.clone()) => {}
+                () = running.supervise(&admin, &producer, reporter.clone()) => {}
                 never = placement.watch(&admin, config, &running.query.id, reporter.clone()) => match never {},
                 never = running.partitioning.watch(&admin, &running.query.id) => match never {},
                 never = running.delete_table_leftovers(&admin, &producer) => match never {},
@@ -217,6 +221,9 @@ impl QueryHandle {
     }
 
     pub fn resume(&self) {
+        if !self.is_paused() {
+            self.resumptions.send_replace(());
+        }
         self.set_desired_state(DesiredState::Run);
     }
 
@@ -337,7 +344,7 @@ impl QueryHandle {
         }
     }
 
-    async fn supervise(&self, admin: &Admin, reporter: Option<ErrorReporter>) {
+    async fn supervise(&self, admin: &Admin, producer: &Producer, reporter: Option<ErrorReporter>) {
         let mut desired_states = self.desired_state.subscribe();
         let mut backoff = self.backoff.0;
         let mut last = None;
@@ -352,6 +359,13 @@ impl QueryHandle {
                 // The sender lives as long as `self`.
                 let _ = desired_states.changed().await;
                 continue;
+            }
+            let is_final = |state: &DesiredState| {
+                matches!(state, DesiredState::Stop | DesiredState::Terminate)
+            };
+            tokio::select! {
+                () = self.recover_from_failover(admin, producer) => {}
+                _ = desired_states.wait_for(is_final) => return,
             }
             let outcome = self.run(admin, &mut desired_states, &mut last, reporter.clone()).await;
             self.has_started.send_replace(true);

@@ -17,5 +17,5 @@ mod mirrors;
 mod topic;
 
 pub use follower::{ApplyFn, Follower, RewindFn};
-pub use mirrors::{Mirrored, find_mirror, may_have_been_mirrored};
+pub use mirrors::{Mirrored, find_mirror, lineages, may_have_been_mirrored};
 pub use topic::{Positions, StateTopic, cap_replication_factor, configs, create, is_deleted};

@@ -1,6 +1,7 @@
 //! Asks the brokers whether a cluster mirror writes a state topic. This needs only Describe on the
 //! topic, and a cluster without mirrors ignores the question.
 
+use std::collections::BTreeMap;
 use std::fmt;
 
 use futures_core::future::BoxFuture;
@@ -59,7 +60,23 @@ pub fn may_have_been_mirrored<'a>(cluster: &'a Cluster, topic: &'a str) -> BoxFu
 }
 
 async fn lineage(cluster: &Cluster, topic: &str) -> Result<Option<Lineage>, Error> {
-    let request = Request::Lineage { topics: vec![topic.to_owned()] };
+    Ok(lineages(cluster, vec![topic.to_owned()]).await?.remove(topic))
+}
+
+/// Returns the lineage of those topics that are or were mirrored.
+///
+/// # Errors
+/// Fails if the cluster is unreachable, or denies access to a topic.
+pub fn lineages(
+    cluster: &Cluster,
+    topics: Vec<String>,
+) -> BoxFuture<'_, Result<BTreeMap<String, Lineage>, Error>> {
+    Box::pin(ask(cluster, topics))
+}
+
+async fn ask(cluster: &Cluster, topics: Vec<String>) -> Result<BTreeMap<String, Lineage>, Error> {
+    let topic = topics.join(", ");
+    let request = Request::Lineage { topics };
     let request = DescribeClusterRequest {
         unknown_tagged_fields: vec![Call { min_offset: -1, request }.field()],
         ..DescribeClusterRequest::default()
@@ -67,12 +84,16 @@ async fn lineage(cluster: &Cluster, topic: &str) -> Result<Option<Lineage>, Erro
     let mut retry = cluster.retry("DescribeCluster");
     loop {
         let response = match cluster.send(&Target::Any, &request).await {
-            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => return Ok(None),
+            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => {
+                return Ok(BTreeMap::new());
+            }
             response => response?,
         };
-        let Some(reply) = Reply::find(&response.unknown_tagged_fields) else { return Ok(None) };
+        let Some(reply) = Reply::find(&response.unknown_tagged_fields) else {
+            return Ok(BTreeMap::new());
+        };
         let (code, message) = match reply.map(|reply| reply.result) {
-            Ok(Ok(Response::Lineage(mut topics))) => return Ok(topics.remove(topic)),
+            Ok(Ok(Response::Lineage(topics))) => return Ok(topics),
             Ok(Err(RequestError::Unavailable(message))) => (ErrorCode::RequestTimedOut, message),
             Ok(Err(RequestError::Denied)) => (
                 ErrorCode::TopicAuthorizationFailed,

@@ -23,6 +23,13 @@ pub fn line(text: impl Display) -> Result<(), EarlyExit> {
     Ok(writeln!(io::stdout().lock(), "{text}")?)
 }
 
+/// Prints a question, and returns true if the next line of standard input is `y`.
+pub fn is_confirmed(question: &str) -> Result<bool, EarlyExit> {
+    line(question)?;
+    let mut answer = String::new();
+    Ok(io::stdin().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y"))
+}
+
 /// Prints text without a trailing newline.
 pub fn text(text: impl Display) -> Result<(), EarlyExit> {
     let mut out = io::stdout().lock();

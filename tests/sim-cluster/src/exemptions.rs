@@ -29,7 +29,6 @@ pub(crate) enum Exemption {
     BatchMovedIntoGap,
     OnlyCandidateSurvives,
     TooManyDeadBrokers,
-    MirrorStartsLater,
     DivergenceBeforeStart,
     StopDuringTruncation,
 }
@@ -124,11 +123,6 @@ pub(crate) const REASONS: &[(Exemption, &str)] = &[
     (
         Exemption::TooManyDeadBrokers,
         "The balancer does not replace replicas while more than 40% of the brokers are down.",
-    ),
-    (
-        Exemption::MirrorStartsLater,
-        "A promotion may be refused while the source has records that the destination has deleted, \
-         so the operator stops the mirror instead.",
     ),
     (
         Exemption::DivergenceBeforeStart,

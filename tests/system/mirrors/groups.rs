@@ -235,3 +235,26 @@ fn pending_offsets_and_missing_coordinators_are_unsafe() {
         if output.contains("groups have no coordinator") { Ok(()) } else { Err(output) }
     });
 }
+
+#[test]
+fn trial_commit_is_unsafe_once_the_source_is_ahead() {
+    let pair = Pair::start("");
+    create_topic(&pair.source);
+    let source = Offsets::new(&pair.source);
+    let destination = Offsets::new(&pair.destination);
+    source.commit("g", 2, None);
+    pair.create("");
+    destination.wait_for("g", 2);
+    destination.commit("g", 4, None);
+    pair.wait_until_copied("t");
+    pair.run(VERIFY).success().prints("NOTE: Group 'g' has already moved");
+    source.commit("g", 8, None);
+    pair.run(VERIFY).failure().prints("UNSAFE: Group 'g' has committed offset 4");
+    retry(WAIT_TIMEOUT, || match pair.destination.try_tool("status", &[]) {
+        Err(status) if status.contains("no longer copies the offsets") => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
+    tool(&pair.destination, "consumer-groups", "--delete --group g");
+    destination.wait_for("g", 8);
+    pair.run(VERIFY).success();
+}

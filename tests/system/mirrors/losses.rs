@@ -41,7 +41,7 @@ fn retention_on_the_destination_waits_for_the_stop() {
 }
 
 #[test]
-fn way_back_loses_the_first_records_of_neither_cluster() {
+fn way_back_keeps_older_records_and_reports_expired_ones() {
     let pair = Pair::start("");
     for topic in ["longer", "shorter"] {
         create_with_record(&pair.source, topic, "first");
@@ -54,7 +54,11 @@ fn way_back_loses_the_first_records_of_neither_cluster() {
 
     let pair = pair.reversed();
     pair.create("");
-    assert_not_promoted(&pair, "shorter", "has deleted the offsets 0 to 0");
+    pair.wait_until_copied("shorter");
+    pair.run("--verify --mirror m --topics shorter").success().prints("lacks the offsets 0 to 0");
+    pair.run("--promote --mirror m --topics shorter")
+        .success()
+        .prints("deleted the offsets 0 to 0");
     pair.run("--promote --mirror m --topics longer").success();
     assert_eq!(committed(&pair.destination, "longer"), ["first", "second"]);
 }
@@ -162,4 +166,99 @@ fn hidden_groups_and_foreign_schemas_concern_every_topic() {
         .failure()
         .prints("Topic '_schemas' is not mirrored")
         .prints("may not list the source's groups");
+}
+
+#[test]
+fn failover_reports_its_losses_and_the_way_back_can_be_previewed() {
+    let pair = Pair::start("");
+    create_with_record(&pair.source, "orders", "copied");
+    pair.create("");
+    pair.wait_until_copied("orders");
+    pair.run("--pause --mirror m --topics orders").success();
+    for _ in 0..3 {
+        produce(&pair.source, "orders", "missed").expect("the topic is writable");
+    }
+    pair.wait_for("orders", |row| row["lag"] == 3);
+    let loss = "lost at least 3 offsets (1 to 3)";
+    pair.run("--stop --mirror m --topics orders").success().prints(loss);
+    let mut pair = pair.reversed();
+    pair.source.kill(1);
+    pair.source.restart(1);
+    let described = pair.source.tool("cluster-mirrors", &["--describe", "--json"]);
+    assert!(described.contains(loss), "{described}");
+
+    let tail = "orders-0 has 3 offsets that the source lacks. The newest record is";
+    pair.configure("--create --dry-run", "").success().prints(tail).prints("back 1 topic: orders");
+    assert_eq!(pair.run("--describe --json").success().stdout, "[]\n");
+    assert_eq!(committed(&pair.destination, "orders").len(), 4);
+    pair.create("").prints(tail).prints("Use --dry-run");
+    pair.wait_until_copied("orders");
+    assert_eq!(committed(&pair.destination, "orders"), ["copied"]);
+}
+
+#[test]
+fn later_topic_with_the_name_of_a_stopped_one_is_mirrored() {
+    let pair = Pair::start("");
+    create_with_record(&pair.source, "orders", "earlier");
+    pair.create("");
+    pair.wait_until_copied("orders");
+    pair.run("--stop --mirror m --topics orders").success();
+    for cluster in [&pair.source, &pair.destination] {
+        cluster.tool("topics", &["--delete", "--topic", "orders"]);
+    }
+    create_with_record(&pair.source, "orders", "later");
+    pair.wait_until_copied("orders");
+    assert_eq!(committed(&pair.destination, "orders"), ["later"]);
+}
+
+#[test]
+fn local_setting_survives_a_changed_default() {
+    let pair = Pair::start("");
+    let set_default = |cluster: &Cluster, millis: i64| {
+        let arguments = format!(
+            "--alter --entity-type brokers --entity-default --add-config log.retention.ms={millis}"
+        );
+        cluster.tool("configs", &arguments.split(' ').collect::<Vec<_>>());
+    };
+    let settings = || pair.destination.tool("configs", &["--describe", "--topic", "orders"]);
+    set_default(&pair.source, 1_000_000);
+    create_with_record(&pair.source, "orders", "value");
+    pair.create("");
+    pair.wait_until_copied("orders");
+    set(&pair.destination, "orders", "retention.ms=-1");
+    for (cluster, millis) in [(&pair.destination, 1_000_000), (&pair.source, 2_000_000)] {
+        set_default(cluster, millis);
+        // Another setting shows that a round has run since.
+        let marker = format!("segment.ms={millis}");
+        set(&pair.source, "orders", &marker);
+        until("a round has run", || settings().contains(&marker).then_some(()));
+        assert!(settings().contains("  retention.ms=-1 "), "{}", settings());
+    }
+}
+
+#[test]
+fn acl_that_was_revoked_during_a_failover_stays_revoked() {
+    let pair = Pair::start(&format!("{AUTHORIZER}super.users=User:ANONYMOUS"));
+    create_with_record(&pair.source, "orders", "value");
+    let grant = "--allow-principal User:* --operation Read --topic orders";
+    add_acl(&pair.source, grant);
+    add_acl(&pair.source, "--allow-principal User:* --operation Write --topic orders");
+    pair.create("");
+    pair.run("--promote --mirror m --topics orders").success();
+    let revoke = format!("--remove --force {grant}");
+    pair.destination.tool("acls", &revoke.split(' ').collect::<Vec<_>>());
+
+    let pair = pair.reversed();
+    pair.create("");
+    pair.run("--promote --mirror m --topics orders").success();
+    let acls = pair.destination.tool("acls", &["--list"]);
+    assert!(acls.contains("WRITE") && !acls.contains("READ"), "{acls}");
+}
+
+#[test]
+fn inline_secret_draws_a_warning() {
+    let pair = Pair::start("");
+    let run =
+        pair.create("ottla.schemas.basic.auth.user.info=key:hunter2").prints("config.providers");
+    assert!(!format!("{run:?}").contains("hunter2"), "{run:?}");
 }

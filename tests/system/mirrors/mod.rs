@@ -2,7 +2,10 @@
 
 mod command;
 pub mod fixture;
+mod generated;
 mod groups;
 mod losses;
+mod producers;
 mod schemas;
 mod verification;
+mod views;

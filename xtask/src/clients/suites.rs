@@ -73,7 +73,7 @@ pub fn long(root: &Path) -> Result<Vec<TestSuite>> {
         TestSuite::new("console-kafka", 3.5, &["conformance", "console", "--against", "kafka"]),
         TestSuite::new("iceberg", 3.5, &["conformance", "iceberg"]),
         TestSuite::new("moving-groups", 5.0, &["conformance", "moving-groups"]),
-        TestSuite::new("mirrors", 4.0, &["conformance", "mirrors"]),
+        TestSuite::new("mirrors", 5.5, &["conformance", "mirrors"]),
         TestSuite::new(
             "mirrors-zookeeper",
             3.0,
@@ -131,6 +131,8 @@ fn system_tests() -> Vec<TestSuite> {
             "--test system clients::mirror::comparison -- --ignored",
         )
         .env(ROUNDS, 1),
+        TestSuite::tests("mirror-differences", 8.0, "--test system mirrors::generated")
+            .env(ROUNDS, 50),
         TestSuite::tests("tiered", 4.0, "--test system tiered::outage -- --ignored")
             .env("OTTLA_TEST_OUTAGE_SECONDS", 90),
         TestSuite::tests("faults", 4.0, "--test system faults::faults_of_one_node").env(MINUTES, 3),

@@ -346,6 +346,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "text-files",
             "registry",
             "registry-client",
+            "mirror",
             "client",
             "state-topic",
             "streams",

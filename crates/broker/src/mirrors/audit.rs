@@ -39,7 +39,11 @@ impl<'a> AuditedRequest<'a> {
             Request::Verify { mirror, .. } | Request::VerifyRecords { mirror, .. } => {
                 ("Verify", mirror, false)
             }
-            Request::List | Request::Describe { .. } | Request::Lineage { .. } => return None,
+            Request::Preview { mirror, .. } => ("Preview", mirror, false),
+            Request::List
+            | Request::Describe { .. }
+            | Request::Lineage { .. }
+            | Request::InheritedAcls { .. } => return None,
         };
         let topics = match request {
             Request::Apply { patterns, .. } => format!(", topics: {}", patterns.join(",")),

@@ -93,11 +93,15 @@ impl Controller {
                     return Err(format!("Cluster {source_cluster_id} is not the mirror's source."));
                 }
                 let mut records = self.sync_topics(&name, &mirror, &topics, rng, now, outcome)?;
+                // A started topic that exists already has been reversed.
+                mirror.adopts_acls |=
+                    outcome.topics.iter().any(|topic| self.image.topics.by_name(topic).is_some());
                 let forgotten = vanished.iter().take(RECORDS_PER_STEP);
                 records.extend(forgotten.map(|topic| Rejection::removal(&scoped(&name, topic))));
                 records
             }
-            Change::SyncAcls(acls) => self.sync_mirror_acls(&name, &acls, rng, outcome),
+            Change::SyncAcls(acls) => self.sync_mirror_acls(&name, &mirror, &acls, rng, outcome),
+            Change::AdoptAcls(acls) => self.adopt_acls(&name, &mut mirror, &acls, outcome),
             Change::Report(reports) => self.record_reports(reports),
         };
         // A pattern that starts nothing must not hand the ACLs and schemas back to the source.
@@ -136,6 +140,7 @@ impl Controller {
                 source_cluster_id: None,
                 is_stopped: false,
                 restarted: BTreeSet::new(),
+                adopts_acls: false,
             }
             .record(name),
         ])
@@ -238,7 +243,7 @@ impl Controller {
             records.extend(self.recover_partitions(topic));
         } else if status != entry.status {
             records.push(MirrorTopic { status, ..entry }.record(name));
-            records.extend(self.restart_partitions(topic, status));
+            records.extend(self.restart_partitions(topic, action));
         }
         Some(records)
     }

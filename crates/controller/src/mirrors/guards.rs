@@ -1,8 +1,7 @@
 //! Rejects the changes that would break a mirror.
 
 use ottla_metadata::config::{Values, tiering};
-use ottla_metadata::version::MIRRORS_FEATURE;
-use ottla_mirror::state::{MirrorTopic, Stored, read_only_message};
+use ottla_mirror::state::{MirrorTopic, Stored, node_without_level, read_only_message};
 use ottla_wire::ErrorCode;
 
 use crate::api_error::ApiError;
@@ -40,15 +39,7 @@ impl Controller {
     }
 
     pub(super) fn check_mirror_support(&self) -> Result<(), String> {
-        let feature = MIRRORS_FEATURE.0;
-        let brokers = self.image.brokers.values();
-        let broker = brokers.filter(|broker| !broker.features.contains_key(feature));
-        // At older metadata versions, the registration of a removed controller remains.
-        let controllers = self.image.controllers.iter().filter(|(_, controller)| {
-            self.metadata_version().unregisters_controllers()
-                && controller.features.iter().all(|supported| supported.name != feature)
-        });
-        match broker.map(|broker| broker.id).chain(controllers.map(|(id, _)| *id)).next() {
+        match node_without_level(&self.image, 1) {
             Some(id) => Err(format!(
                 "Node {id} does not support mirrors. Every registered node must run a release of \
                  Ottla that does."

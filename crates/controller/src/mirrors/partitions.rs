@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 
 use ottla_ids::{LeaderEpoch, PartitionEpoch};
 use ottla_metadata::{PartitionImage, TopicImage};
-use ottla_mirror::command::{Event, Report};
-use ottla_mirror::state::{Handover, MirrorPartition, Notice, Phase, Status, Stored};
+use ottla_mirror::command::{Action, Event, Report, StopDetails};
+use ottla_mirror::cutoff::Cutoff;
+use ottla_mirror::state::{Handover, MirrorPartition, Notice, Phase, Stored};
 use ottla_wire::TopicIdPartition;
 use ottla_wire::messages::MetadataRecord;
 
@@ -61,14 +62,21 @@ impl Controller {
             (Event::Stopped(end), Phase::Stopping { epoch, is_aligned }) => {
                 let offset = if is_aligned { end } else { 0 };
                 state.phase = Phase::Stopped(Handover { epoch, offset });
+                if let Some(StopDetails { producer_reset, cutoff }) = report.stop {
+                    state.producer_reset = producer_reset;
+                    state.cutoff = state.cutoff.map(|requested| Cutoff {
+                        is_failover: requested.is_failover,
+                        failure: requested.failure.or(cutoff.failure.map(shortened)),
+                        ..cutoff
+                    });
+                }
                 // A log that was being copied again in full can stop before the common end.
                 if state.truncations.last().is_some_and(|last| end < last.offset) {
                     state.add_truncation(end, report.leader_epoch);
                 }
             }
-            (Event::Failed(mut reason), Phase::Aligning(_) | Phase::Mirroring) => {
-                reason.truncate(reason.floor_char_boundary(FAILURE_BYTES_MAX));
-                state.failure = Some(reason);
+            (Event::Failed(reason), Phase::Aligning(_) | Phase::Mirroring) => {
+                state.failure = Some(shortened(reason));
             }
             (Event::Noticed, Phase::Mirroring) => {}
             _ => return None,
@@ -83,18 +91,22 @@ impl Controller {
         Some(transition(id, partition, &state, source_epoch))
     }
 
-    /// Makes a topic's leaders notice its new status.
+    /// Makes a topic's leaders notice the action that has changed its status.
     pub(super) fn restart_partitions(
         &self,
         topic: &TopicImage,
-        status: Status,
+        action: Action,
     ) -> Vec<MetadataRecord> {
         let changes = self.mirrored_partitions(topic).flat_map(|(id, partition, mut state)| {
-            if status == Status::Stopped {
+            if matches!(action, Action::Stop | Action::Promote) {
                 let epoch = partition.leader_epoch.0 + 1;
                 state.phase =
                     Phase::Stopping { epoch, is_aligned: state.phase == Phase::Mirroring };
-                state.failure = None;
+                state.cutoff = Some(Cutoff {
+                    is_failover: action == Action::Stop,
+                    failure: state.failure.take(),
+                    ..Cutoff::default()
+                });
             }
             transition(id, partition, &state, None)
         });
@@ -148,6 +160,11 @@ pub(super) fn transition(
         // A PartitionChangeRecord can only bump the epoch by one.
         MetadataRecord::Partition(next.to_record(id.topic_id, id.partition)),
     ]
+}
+
+fn shortened(mut failure: String) -> String {
+    failure.truncate(failure.floor_char_boundary(FAILURE_BYTES_MAX));
+    failure
 }
 
 /// Returns the leader epoch for a partition whose source is in `source_epoch`.

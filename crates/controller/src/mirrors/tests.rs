@@ -1,5 +1,7 @@
 //! Tests the decisions that keep a mirror from overwriting or mixing records.
 
+use std::collections::BTreeSet;
+
 use ottla_metadata::config::Values;
 use ottla_metadata::version::MIRRORS_FEATURE;
 use ottla_mirror::Tagged;
@@ -51,7 +53,8 @@ impl Destination {
 
     fn report(&mut self, leader_epoch: i32, event: Event) {
         let topic_id = self.topic_id().unwrap();
-        let report = Report { topic_id, partition: 0, leader_epoch, event, notice: None };
+        let report =
+            Report { topic_id, partition: 0, leader_epoch, event, notice: None, stop: None };
         self.change(Change::Report(vec![report])).unwrap();
     }
 
@@ -88,6 +91,7 @@ fn source(configs: &[(&str, &str)]) -> SourceTopic {
         topic_id: SOURCE_ID,
         leader_epochs: vec![30],
         configs: Ok(values(configs)),
+        inherited: BTreeSet::new(),
         lineage: None,
     }
 }
@@ -98,7 +102,7 @@ fn taken_over(topic_id: Uuid, stop_epoch: Option<i32>) -> SourceTopic {
     let handovers = stop_epoch.map(|epoch| vec![Handover { epoch, offset: 5 }]);
     SourceTopic {
         topic_id,
-        lineage: Some(Lineage { origin, handovers, writer: None }),
+        lineage: Some(Lineage { origin, handovers, writer: None, cutoffs: Vec::new() }),
         ..source(&[])
     }
 }
@@ -246,6 +250,7 @@ fn stop_during_a_full_copy_lowers_the_truncation() {
         leader_epoch: destination.epoch(),
         event: Event::Diverged { offset: 0, source_start: None },
         notice: Some(Notice::SetAside { from: 150, to: 160, broker: 1, path: String::new() }),
+        stop: None,
     };
     destination.change(Change::Report(vec![report])).unwrap();
     destination.report(destination.epoch(), Event::Truncated);

@@ -73,8 +73,10 @@ impl Controller {
                 outcome.is_partial = true;
                 break;
             }
-            match MirrorTopic::get(&self.image, &source.name).filter(|entry| entry.belongs_to(name))
-            {
+            let entry = MirrorTopic::get(&self.image, &source.name).filter(|entry| {
+                entry.belongs_to(name) && !entry.is_superseded(&self.image, source.topic_id)
+            });
+            match entry {
                 None => records.extend(sync.start_or_reject(source, outcome)),
                 Some(entry) if entry.status == Status::Stopped => {}
                 Some(entry) => match sync.update(source, entry) {
@@ -254,21 +256,18 @@ impl TopicSync<'_> {
         let Controller { image, settings, .. } = self.controller;
         let name = &source.name;
         let own = MirrorTopic::current(image, name);
-        let own_stop = match &own {
-            None => None,
-            Some(own) => Some(own.handovers(image).ok_or_else(|| {
-                let mirror = own.mirror.as_deref().unwrap_or_default();
-                format!("Topic '{name}' already belongs to the mirror '{mirror}'.")
-            })?),
-        };
+        if let Some(own) = own.as_ref().filter(|own| own.handovers(image).is_none()) {
+            let mirror = own.mirror.as_deref().unwrap_or_default();
+            return Err(format!("Topic '{name}' already belongs to the mirror '{mirror}'.").into());
+        }
         let this = Origin { cluster_id: settings.cluster_id.clone(), topic_id: topic.id };
         let lineage = source.lineage.as_ref().filter(|lineage| lineage.origin == this);
-        let first_epoch = |handovers: &Vec<Handover>| handovers.first().map(|first| first.epoch);
+        if let Some(handovers) =
+            lineage.and_then(|lineage| lineage.takeover(image, &settings.cluster_id, name))
+        {
+            return Ok(handovers.to_vec());
+        }
         match lineage.map(|lineage| &lineage.handovers) {
-            // Each stop has a higher epoch than the stop before it, so this finds the latest writer.
-            Some(Some(handovers)) if first_epoch(handovers) > own_stop.as_ref().and_then(first_epoch) => {
-                Ok(handovers.clone())
-            }
             // A later stop on the other side must not make this topic read-only by itself.
             Some(None) => Err(Refusal {
                 reason: format!(
@@ -344,17 +343,27 @@ impl TopicSync<'_> {
         entry: &mut MirrorTopic,
     ) -> Result<Vec<(String, Option<String>)>, String> {
         let configs = source.configs.clone()?;
+        // A default in either cluster does not replace a value that was set here.
+        let overrides = self.controller.image.configs.topic(&source.name);
+        let is_set_here = |name: &str| {
+            let own = overrides.and_then(|overrides| overrides.get(name));
+            own.is_some_and(|own| entry.copied.get(name) != Some(own))
+        };
         let mut changes = Vec::new();
         let mut skipped = Values::new();
         for (name, value) in &configs {
             if let Err(reason) = self.check_config(name, value) {
                 skipped.insert(name.clone(), reason);
-            } else if entry.copied.get(name) != Some(value) || entry.skipped.contains_key(name) {
+            } else if (entry.copied.get(name) != Some(value) || entry.skipped.contains_key(name))
+                && !(source.inherited.contains(name) && is_set_here(name))
+            {
                 changes.push((name.clone(), Some(value.clone())));
             }
         }
         let removed = entry.copied.keys().filter(|name| {
-            !configs.contains_key(*name) && !self.config.properties_exclude.matches(name)
+            !configs.contains_key(*name)
+                && !self.config.properties_exclude.matches(name)
+                && !is_set_here(name)
         });
         changes.extend(removed.map(|name| (name.clone(), None)));
         entry.copied = configs;

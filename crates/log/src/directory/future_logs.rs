@@ -66,9 +66,11 @@ impl LogDirectory {
         &self,
         future: &FutureLog,
         config: Arc<LogConfig>,
+        producer_reset_offset: Option<i64>,
         now_ms: i64,
     ) -> Result<Log> {
         let mut options = self.log_options(future.path.clone(), config, now_ms);
+        options.producer_reset_offset = producer_reset_offset;
         options.clean = self.clean_shutdown.is_some();
         Log::open(Arc::clone(&self.disk), options)
     }
@@ -108,6 +110,7 @@ impl LogDirectory {
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
         let mut options = self.log_options(path, Arc::clone(future.config()), now_ms);
         options.clean = true;
+        options.producer_reset_offset = future.producer_reset_offset();
         options.recovery_point = recovered_to;
         options.log_start_offset = log_start;
         let mut log =

@@ -144,6 +144,16 @@ impl Log {
         self.producers.has_open_transaction(producer_id, producer_epoch)
     }
 
+    /// Returns the offset at which the log forgets the producers of a mirror's source.
+    pub fn producer_reset_offset(&self) -> Option<i64> {
+        self.producers.reset_offset
+    }
+
+    /// Sets that offset. Call this before a local producer's batch is appended after it.
+    pub fn set_producer_reset_offset(&mut self, offset: Option<i64>) {
+        self.producers.set_reset_offset(offset);
+    }
+
     /// Expires producers that have been idle for `producer.id.expiration.ms`.
     pub fn expire_producers(&mut self, now_ms: i64) {
         self.producers.expire(now_ms);

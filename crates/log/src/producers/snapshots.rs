@@ -76,6 +76,7 @@ impl Producers {
             }
             self.producers.insert(producer.producer_id, producer);
         }
+        self.reset_on_the_way_to(offset);
     }
 
     /// Loads the snapshot at `offset` into an empty state without modifying any file. Returns false
@@ -174,6 +175,7 @@ impl Producers {
         let mut beginning = Producers::open(disk, &self.directory, self.expiration_ms, snapshots);
         beginning.end_offset = offset;
         beginning.saves_earlier = self.saves_earlier;
+        beginning.reset_offset = self.reset_offset;
         beginning
     }
 

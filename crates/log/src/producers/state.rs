@@ -69,6 +69,8 @@ pub(crate) struct Producers {
     pub(super) expiration_ms: i64,
     /// True if snapshots include all of a producer's retained batches rather than only the last.
     pub(super) saves_earlier: bool,
+    /// The producers before this offset are forgotten when the state reaches it.
+    pub(crate) reset_offset: Option<i64>,
 }
 
 impl Producers {
@@ -96,6 +98,7 @@ impl Producers {
             ends_unread_before: 0,
             expiration_ms,
             saves_earlier: false,
+            reset_offset: None,
         }
     }
 
@@ -120,7 +123,8 @@ impl Producers {
 
     /// Adds the producers from an earlier state that are missing from this state. Skips those
     /// with an open transaction: this log has none of its records, and may have missed its marker.
-    pub(crate) fn add_unknown(&mut self, earlier: Producers) {
+    pub(crate) fn add_unknown(&mut self, mut earlier: Producers) {
+        earlier.reset_on_the_way_to(self.end_offset);
         for (producer_id, producer) in earlier.producers {
             if producer.transaction_start.is_none() {
                 self.producers.entry(producer_id).or_insert(producer);
@@ -134,6 +138,7 @@ impl Producers {
     }
 
     pub(crate) fn set_end_offset(&mut self, offset: i64) {
+        self.reset_on_the_way_to(offset);
         self.end_offset = offset;
     }
 
@@ -194,7 +199,18 @@ impl Producers {
         header: &BatchHeader,
         marker: Option<Marker>,
     ) -> Option<AbortedRange> {
+        self.reset_on_the_way_to(header.base_offset);
         self.end_offset = header.next_offset();
+        let aborted = self.apply_to_producer(header, marker);
+        self.reset_on_the_way_to(self.end_offset);
+        aborted
+    }
+
+    fn apply_to_producer(
+        &mut self,
+        header: &BatchHeader,
+        marker: Option<Marker>,
+    ) -> Option<AbortedRange> {
         if !header.has_producer_id() {
             if is_producer_reset(header) {
                 self.producers.clear();
@@ -296,7 +312,7 @@ impl Producers {
     pub(crate) fn log_start_moved(&mut self, log_start: i64) {
         self.release_before(log_start);
         self.log_start = log_start;
-        self.end_offset = self.end_offset.max(log_start);
+        self.set_end_offset(self.end_offset.max(log_start));
     }
 
     /// Clears all state and snapshots for a log that restarts at `offset`. Returns the offsets of the

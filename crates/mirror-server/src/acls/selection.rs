@@ -4,16 +4,15 @@ use std::collections::BTreeSet;
 
 use ottla_mirror::protocol::Finding;
 use ottla_security::acl::{
-    Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType, WILDCARD,
-    WILDCARD_PRINCIPAL,
+    Acl, Operation, PatternType, Permission, ResourceType, WILDCARD, WILDCARD_PRINCIPAL,
 };
 
-use super::sentence;
 use super::users::user_name;
+use crate::sentence;
 
 /// The state of authorization in this cluster.
 #[derive(Default)]
-pub(super) struct Destination {
+pub(crate) struct Destination {
     /// The ACLs that this mirror has copied.
     pub copies: BTreeSet<Acl>,
     pub others: BTreeSet<Acl>,
@@ -21,6 +20,7 @@ pub(super) struct Destination {
     pub lacks_authorizer: Vec<i32>,
     /// `allow.everyone.if.no.acl.found`.
     pub allows_without_acl: bool,
+    pub super_users: BTreeSet<String>,
     /// The mirror's topics.
     pub topics: Vec<String>,
 }
@@ -32,7 +32,7 @@ pub(super) struct Selection {
 }
 
 impl Destination {
-    pub fn select(&self, source: &BTreeSet<Acl>) -> Selection {
+    pub(super) fn select(&self, source: &BTreeSet<Acl>) -> Selection {
         let (fences, mut wanted): (BTreeSet<_>, _) = source.iter().cloned().partition(is_fence);
         let mut findings = self.fences(source);
         let subject = "ACLs that fence all producers on the source are not copied. If a topic has to \
@@ -87,9 +87,7 @@ impl Destination {
                 continue;
             }
             for topic in &self.topics {
-                let name = Some(topic.clone());
-                let filter = AclFilter { name, pattern: PatternFilter::Match, ..AclFilter::ANY };
-                if filter.matches(fence) {
+                if covers(fence, ResourceType::Topic, topic) {
                     let found = finding(&format!("topic '{topic}'")).about(topic);
                     findings.push(Finding { is_unsafe: !source.contains(fence), ..found });
                 }
@@ -103,9 +101,15 @@ impl Destination {
         let missing = wanted.iter().filter(|acl| !self.has(acl));
         let obsolete = self.copies.difference(wanted);
         let additional = self.others.difference(source).filter(|acl| !is_fence(acl));
+        let (denials, additional): (Vec<_>, Vec<_>) = additional.partition(|acl| {
+            acl.permission == Permission::Deny
+                && self.topics.iter().any(|topic| covers(acl, ResourceType::Topic, topic))
+        });
         let findings = [
             listed("The destination lacks these ACLs", missing).map(Finding::difference),
             listed("The destination still has these obsolete copies of ACLs", obsolete)
+                .map(Finding::difference),
+            listed("Only the destination has these denials on mirrored topics", denials)
                 .map(Finding::difference),
             listed("The destination has these additional ACLs", additional).map(Finding::note),
         ];
@@ -114,21 +118,24 @@ impl Destination {
 
     /// Lists the topics that only super users can use here. The source may allow more by default.
     pub fn closed_topics(&self, wanted: &BTreeSet<Acl>) -> Option<Finding> {
-        if self.allows_without_acl || !self.lacks_authorizer.is_empty() {
-            return None;
-        }
         let closed = self.topics.iter().filter(|topic| {
-            let name = Some((*topic).clone());
-            let filter = AclFilter { name, pattern: PatternFilter::Match, ..AclFilter::ANY };
-            !wanted.iter().chain(&self.others).any(|acl| {
-                acl.resource == ResourceType::Topic
-                    && acl.permission == Permission::Allow
-                    && filter.matches(acl)
-            })
+            self.is_closed(ResourceType::Topic, topic)
+                && !wanted.iter().any(|acl| allows(acl, ResourceType::Topic, topic))
         });
         let subject = "Only super users can use these topics on the destination. Compare super.users \
                        and allow.everyone.if.no.acl.found with the source";
         sentence(subject, closed).map(Finding::note)
+    }
+
+    /// Returns true if a resource without ACLs is only for super users.
+    pub fn denies_by_default(&self) -> bool {
+        !self.allows_without_acl && self.lacks_authorizer.is_empty()
+    }
+
+    /// Returns true if only super users can use a resource, because no ACL allows anything on it.
+    pub fn is_closed(&self, resource: ResourceType, name: &str) -> bool {
+        self.denies_by_default()
+            && !self.copies.iter().chain(&self.others).any(|acl| allows(acl, resource, name))
     }
 
     /// Returns how the ACLs could lock out a node. The nodes' principals are unknown, but a node that
@@ -156,8 +163,21 @@ impl Destination {
     }
 }
 
+/// Returns true if an ACL applies to a resource.
+pub(super) fn covers(acl: &Acl, resource: ResourceType, name: &str) -> bool {
+    acl.resource == resource
+        && match acl.pattern {
+            PatternType::Literal => [WILDCARD, name].contains(&&*acl.name),
+            PatternType::Prefixed => name.starts_with(&*acl.name),
+        }
+}
+
+fn allows(acl: &Acl, resource: ResourceType, name: &str) -> bool {
+    acl.permission == Permission::Allow && covers(acl, resource, name)
+}
+
 /// Returns true for the kind of ACL that keeps producers off a cluster that is being left.
-fn is_fence(acl: &Acl) -> bool {
+pub(super) fn is_fence(acl: &Acl) -> bool {
     acl.resource == ResourceType::Topic
         && acl.permission == Permission::Deny
         && acl.operation == Operation::Write
@@ -181,8 +201,8 @@ fn may_overlap(first: &Acl, second: &Acl) -> bool {
     users.is_none_or(|(first, second)| first == second)
 }
 
-fn listed<'a>(subject: &str, acls: impl Iterator<Item = &'a Acl>) -> Option<String> {
-    sentence(subject, acls.map(describe))
+pub(super) fn listed<'a>(subject: &str, acls: impl IntoIterator<Item = &'a Acl>) -> Option<String> {
+    sentence(subject, acls.into_iter().map(describe))
 }
 
 fn describe(acl: &Acl) -> String {

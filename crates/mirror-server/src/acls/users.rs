@@ -10,8 +10,8 @@ use ottla_security::acl::{Acl, Operation, Permission, WILDCARD, WILDCARD_PRINCIP
 use ottla_security::jaas::{LoginModule, server_modules};
 use ottla_security::sasl::Mechanism;
 
-use super::sentence;
 use crate::link::Link;
+use crate::sentence;
 
 /// The codes of the security protocols without SASL.
 const PLAINTEXT: i16 = 0;
@@ -26,13 +26,24 @@ struct Users {
 }
 
 pub(super) fn check(link: &Link, acls: &BTreeSet<Acl>) -> Vec<Finding> {
+    local_users(link).findings(acls, mirror_user(link).as_deref())
+}
+
+/// Returns true if a user who is not among `super_users` may be able to log in.
+pub(super) fn has_ordinary_user(link: &Link, super_users: &BTreeSet<String>) -> bool {
+    let users = local_users(link);
+    users.is_incomplete
+        || users.names.iter().any(|name| !super_users.contains(&format!("User:{name}")))
+}
+
+fn local_users(link: &Link) -> Users {
     let image = link.host.image();
     let values = link.host.broker.values();
     let mut users = Users::default();
     for endpoint in image.brokers.get(&link.host.node_id).iter().flat_map(|own| &own.endpoints) {
         users.add_listener(endpoint, &values, &image);
     }
-    users.findings(acls, mirror_user(link).as_deref())
+    users
 }
 
 /// Returns the name in a principal that stands for a single user.

@@ -8,16 +8,19 @@ use ottla_client_core::connection::Connection;
 use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_wire::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use ottla_wire::messages::{FetchRequest, ListOffsetsRequest};
+use tokio::time::Instant;
 
 use super::READ_BYTES;
 use crate::copying::PartitionCopy;
-use crate::source::{MirrorError, Source, check};
+use crate::source::{MirrorError, Source, check, wait_out};
 
 /// The Fetch versions that return current batches and identify topics by name.
 const FETCH_VERSIONS: RangeInclusive<i16> = 4..=12;
 
-/// A source that enforces a quota or reads from remote storage can respond without records.
+/// A source that reads from remote storage can respond without records.
 const FETCH_ATTEMPTS: usize = 10;
+/// How long a read continues while the source enforces a quota, which also empties its responses.
+const THROTTLED_TIME_MAX: Duration = Duration::from_mins(2);
 const FETCH_WAIT_MS: i32 = 500;
 
 /// A partition on the source.
@@ -69,7 +72,7 @@ impl<'a> SourceLog<'a> {
             partition_max_bytes: READ_BYTES as i32,
             ..FetchPartition::default()
         }];
-        let request = FetchRequest {
+        let mut request = FetchRequest {
             max_wait_ms: FETCH_WAIT_MS,
             min_bytes: 1,
             max_bytes: READ_BYTES as i32,
@@ -84,7 +87,9 @@ impl<'a> SourceLog<'a> {
         let version =
             connection.versions().newest::<FetchRequest>(connection.address(), &FETCH_VERSIONS)?;
         let timeout = self.source.timeout()?;
-        for _ in 0..FETCH_ATTEMPTS {
+        let deadline = Instant::now() + THROTTLED_TIME_MAX;
+        let mut attempts = 0;
+        while attempts < FETCH_ATTEMPTS && Instant::now() < deadline {
             let response = connection.call(&request, version, timeout).await?;
             check(response.error_code)?;
             for data in response.responses.into_iter().flat_map(|topic| topic.partitions) {
@@ -94,8 +99,13 @@ impl<'a> SourceLog<'a> {
                     return Ok(records.clone());
                 }
             }
-            let throttle_ms = u64::try_from(response.throttle_time_ms).unwrap_or(0);
-            tokio::time::sleep(Duration::from_millis(throttle_ms).min(timeout)).await;
+            if response.throttle_time_ms > 0 {
+                // A smaller response fits into the quota sooner. It still has one whole batch.
+                request.max_bytes = (request.max_bytes / 2).max(1);
+                wait_out(response.throttle_time_ms).await;
+            } else {
+                attempts += 1;
+            }
         }
         Err(MirrorError::Failed(format!("The source returns no records at offset {offset}.")))
     }

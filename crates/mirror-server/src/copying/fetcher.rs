@@ -1,22 +1,23 @@
 //! Fetches from one source broker as a `read_uncommitted` consumer, and appends the batches.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use ottla_client_core::TopicPartition;
 use ottla_client_core::connection::Connection;
+use ottla_client_core::fetch_session::PartitionFetch;
 use ottla_metadata::config::resolve;
 use ottla_metadata::config::topic::DELETE_RETENTION_MS;
 use ottla_mirror::command::Event;
 use ottla_mirror::state::{MirrorTopic, Notice, Stored};
 use ottla_replicas::timestamp;
+use ottla_wire::ErrorCode;
 use ottla_wire::messages::FetchRequest;
-use ottla_wire::messages::fetch_request::{FetchPartition, FetchTopic};
 use ottla_wire::messages::fetch_response::PartitionData;
 use ottla_wire::records::BatchError;
-use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -24,15 +25,13 @@ use tokio::time::Instant;
 use super::alignment::Alignment;
 use super::offsets::{LeaderClient, Routed};
 use super::partition::{Interruption, PartitionCopy, Progress, Step};
+use super::session::{LAST_VERSION_WITH_NAMES, Session};
 use super::{Throttle, batches};
 use crate::link::Link;
-use crate::source::{MirrorError, check};
+use crate::source::{MirrorError, check, wait_out};
 
 /// The first Fetch version with the log start offset.
 const FETCH_VERSION_MIN: i16 = 5;
-
-/// The last Fetch version that identifies topics by name.
-const LAST_VERSION_WITH_NAMES: i16 = 12;
 
 /// The shortest time between fetches while no partition is behind. A fetch costs both clusters CPU
 /// time for each of its partitions, and would otherwise return a single batch.
@@ -51,6 +50,7 @@ pub(super) struct Fetcher {
     throttle: Arc<Throttle>,
     address: String,
     connection: Option<Connection>,
+    session: Session,
     /// In the order of the next request. A partition moves to the end when it receives records.
     partitions: VecDeque<Aligned>,
 }
@@ -62,9 +62,6 @@ struct Aligned {
     /// before that offset are committed, so that the followers stay in sync.
     last_append: (i64, Instant),
 }
-
-/// A topic's name or ID, whichever the Fetch version has, and a partition index.
-type FetchKey = (String, Uuid, i32);
 
 impl Inbox {
     pub fn push(&self, routed: Routed) {
@@ -93,13 +90,8 @@ impl Routed {
         self.copy.offsets().is_ok_and(|offsets| Some(offsets.log_end) < source_end)
     }
 
-    fn key(&self, version: i16) -> FetchKey {
-        let partition = &self.copy.partition;
-        if version <= LAST_VERSION_WITH_NAMES {
-            (partition.topic().to_string(), Uuid::ZERO, partition.index())
-        } else {
-            (String::new(), self.copy.source_topic_id, partition.index())
-        }
+    fn name(&self) -> TopicPartition {
+        TopicPartition::new(Arc::clone(self.copy.partition.topic()), self.copy.partition.index())
     }
 }
 
@@ -110,6 +102,7 @@ impl Fetcher {
             throttle: Arc::clone(throttle),
             address: address.to_owned(),
             connection: None,
+            session: Session::default(),
             partitions: VecDeque::new(),
         }
     }
@@ -135,7 +128,10 @@ impl Fetcher {
         let link = Arc::clone(&self.link);
         let connection = match &self.connection {
             Some(connection) => connection.clone(),
-            None => self.connection.insert(link.source.connect(&self.address).await?).clone(),
+            None => {
+                self.session.restart();
+                self.connection.insert(link.source.connect(&self.address).await?).clone()
+            }
         };
         let client = LeaderClient { source: &link.source, connection: &connection };
         if !added.is_empty() {
@@ -181,29 +177,27 @@ impl Fetcher {
         let version =
             client.connection.versions().newest::<FetchRequest>(&self.address, &versions)?;
         let allowed_bytes = self.throttle.wait(&self.link.host).await;
-        let mut request = self.request(version, allowed_bytes);
-        if !may_wait {
-            request.max_wait_ms = 0;
-        }
-        let wait = Duration::from_millis(request.max_wait_ms.unsigned_abs().into());
-        if request.topics.is_empty() {
+        let (wanted, wait_ms) = self.wanted();
+        let wait_ms = if may_wait { wait_ms } else { 0 };
+        let wait = Duration::from_millis(wait_ms.unsigned_abs().into());
+        if wanted.is_empty() {
             tokio::time::sleep(wait).await;
             return Ok(());
         }
+        let request = FetchRequest {
+            max_wait_ms: wait_ms,
+            min_bytes: 1,
+            max_bytes: self.link.config.response_bytes_max.min(allowed_bytes),
+            ..self.session.request(&wanted, version)
+        };
         let sent_at = Instant::now();
         let response =
             client.connection.call(&request, version, wait + client.source.timeout()?).await?;
-        check(response.error_code)?;
-
-        let mut results = BTreeMap::new();
-        for topic in response.responses {
-            for data in topic.partitions {
-                results.insert((topic.topic.clone(), topic.topic_id, data.partition_index), data);
-            }
-        }
+        let throttle_time_ms = response.throttle_time_ms;
+        let mut results = self.session.results(&wanted, version, response)?;
         let mut served = Vec::new();
         for mut aligned in std::mem::take(&mut self.partitions) {
-            let outcome = match results.remove(&aligned.routed.key(version)) {
+            let outcome = match results.remove(&aligned.routed.name()) {
                 Some(data) => self.process(client, &mut aligned, data).await,
                 None => Ok(false),
             };
@@ -214,20 +208,18 @@ impl Fetcher {
             }
         }
         self.partitions.extend(served);
+        wait_out(throttle_time_ms).await;
         if !self.partitions.iter().any(|aligned| aligned.routed.is_behind()) {
             tokio::time::sleep_until(sent_at + CAUGHT_UP_INTERVAL).await;
         }
         Ok(())
     }
 
-    fn request(&self, version: i16, allowed_bytes: i32) -> FetchRequest {
+    /// Returns the partitions to fetch in order, and how long the source may wait for records.
+    fn wanted(&self) -> (Vec<(TopicPartition, PartitionFetch)>, i32) {
         let config = &self.link.config;
-        let mut request = FetchRequest {
-            max_wait_ms: config.wait_max_ms,
-            min_bytes: 1,
-            max_bytes: config.response_bytes_max.min(allowed_bytes),
-            ..FetchRequest::default()
-        };
+        let mut wanted = Vec::new();
+        let mut wait_ms = config.wait_max_ms;
         for Aligned { routed, last_append: (appended_from, appended_at) } in &self.partitions {
             let offsets = match routed.copy.offsets() {
                 Ok(offsets) => offsets,
@@ -239,26 +231,19 @@ impl Fetcher {
             if offsets.high_watermark < *appended_from {
                 // The wait doubles for as long as the partition is held back.
                 let held_ms = i32::try_from(appended_at.elapsed().as_millis()).unwrap_or(i32::MAX);
-                request.max_wait_ms = request.max_wait_ms.min(held_ms.max(1));
+                wait_ms = wait_ms.min(held_ms.max(1));
                 continue;
             }
-            let (topic, topic_id, partition) = routed.key(version);
-            if request
-                .topics
-                .last()
-                .is_none_or(|last| last.topic != topic || last.topic_id != topic_id)
-            {
-                request.topics.push(FetchTopic { topic, topic_id, ..FetchTopic::default() });
-            }
-            request.topics.last_mut().expect("it was just added").partitions.push(FetchPartition {
-                partition,
-                current_leader_epoch: routed.leader.epoch,
-                fetch_offset: offsets.log_end,
-                partition_max_bytes: config.partition_bytes_max,
-                ..FetchPartition::default()
-            });
+            let fetch = PartitionFetch {
+                topic_id: routed.copy.source_topic_id,
+                offset: offsets.log_end,
+                bytes_max: config.partition_bytes_max,
+                leader_epoch: routed.leader.epoch,
+                last_fetched_epoch: -1,
+            };
+            wanted.push((routed.name(), fetch));
         }
-        request
+        (wanted, wait_ms)
     }
 
     /// Handles a partition's part of a response. Returns true if it had records.
@@ -300,10 +285,15 @@ impl Fetcher {
             .append_mirrored(*leader_epoch, prepared, source_start, now_ms)
             .map_err(MirrorError::from)?;
 
+        if !records.is_empty() || progress.changed_ms.is_none() {
+            progress.changed_ms = Some(now_ms);
+        }
+        let is_complete = routed.copy.offsets()?.log_end >= data.high_watermark;
+        if is_complete {
+            progress.complete_ms = Some(now_ms);
+        }
         // An empty log has no values that a missed tombstone would delete.
-        if routed.copy.offsets()?.log_end >= data.high_watermark
-            || Some(log_end) == routed.copy.stored.start_offset
-        {
+        if is_complete || Some(log_end) == routed.copy.stored.start_offset {
             progress.caught_up_ms = Some(now_ms);
         }
         progress.fetched_from = Some(Arc::clone(&routed.leader));

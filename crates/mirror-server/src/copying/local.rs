@@ -6,17 +6,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_ids::LeaderEpoch;
-use ottla_mirror::command::Event;
-use ottla_mirror::state::{Notice, Phase};
-use ottla_replicas::MirrorEnd;
+use ottla_mirror::command::{Event, StopDetails};
+use ottla_mirror::cutoff::Cutoff;
+use ottla_mirror::state::{Notice, Phase, node_without_level};
+use ottla_replicas::{MirrorEnd, ProducerReset};
 use ottla_wire::TopicIdPartition;
 
-use super::partition::{Interruption, PartitionCopy, Step, blocking};
+use super::partition::{Interruption, PartitionCopy, Progress, Step, blocking};
 use crate::link::Link;
 use crate::source::MirrorError;
 
 /// Time between checks of the followers' progress.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The level of the mirrors' pseudo-feature from which a node reads the producer reset from the metadata.
+const RESET_IN_METADATA_LEVEL: i16 = 2;
 
 /// The number of aborted transactions that a partition's notice lists.
 const TRANSACTIONS_LISTED_MAX: usize = 100;
@@ -83,22 +87,44 @@ async fn stop(
         Entry::Vacant(entry) => {
             let partition = Arc::clone(&copy.partition);
             let now_ms = link.host.clock.now_ms();
+            let reset = match node_without_level(&link.host.image(), RESET_IN_METADATA_LEVEL) {
+                Some(_) => ProducerReset::InLog,
+                None => ProducerReset::InMetadata,
+            };
             let ending =
-                move || partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), now_ms);
+                move || partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), reset, now_ms);
             entry.insert(blocking(ending).await??)
         }
     };
-    if copy.offsets()?.high_watermark < end.log_end {
+    if !copy.partition.has_committed_mirror_end(leader_epoch, end)? {
         let message =
-            "The stop is waiting for enough in-sync replicas to copy its control records.";
+            "The stop is waiting for enough in-sync replicas to reach the end of the log.";
         return Err(MirrorError::Unavailable(message.to_owned()));
     }
+    let mut progress = copy.progress.lock();
+    progress.stop = Some(stop_details(end, &progress));
     let count = end.aborted.len();
     let mut transactions = end.aborted.clone();
     transactions.sort_by_key(|transaction| transaction.first_offset);
     transactions.truncate(TRANSACTIONS_LISTED_MAX);
     let notice = (count > 0).then_some(Notice::Aborted { count, transactions });
     Ok(Interruption::Report(Event::Stopped(end.mirrored_end), notice))
+}
+
+fn stop_details(end: &MirrorEnd, progress: &Progress) -> StopDetails {
+    let is_in_log = end.reset == ProducerReset::InLog;
+    // An earlier leader epoch may have appended the markers.
+    let has_markers = end.log_end - end.mirrored_end > i64::from(is_in_log);
+    StopDetails {
+        producer_reset: (!is_in_log).then_some(end.log_end),
+        cutoff: Cutoff {
+            source_end: progress.source_end,
+            failure: progress.unresolved_failure.clone(),
+            changed_ms: progress.changed_ms,
+            complete_ms: progress.complete_ms.filter(|_| !has_markers),
+            ..Cutoff::default()
+        },
+    }
 }
 
 /// Waits for every replica, even outside the ISR. The source may use the epochs of the truncated

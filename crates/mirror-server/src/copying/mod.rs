@@ -17,6 +17,7 @@ mod partition;
 mod probe;
 mod reporter;
 mod router;
+mod session;
 mod table;
 mod throttle;
 

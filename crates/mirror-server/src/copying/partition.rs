@@ -6,7 +6,7 @@ use std::time::Duration;
 use ottla_ids::LeaderEpoch;
 use ottla_log::Offsets;
 use ottla_metadata::config::broker::MIRROR_FAILED_RETRY_MAX_ATTEMPTS;
-use ottla_mirror::command::Event;
+use ottla_mirror::command::{Event, StopDetails};
 use ottla_mirror::state::{MirrorPartition, Notice};
 use ottla_replicas::{Partition, PartitionAppendError};
 use ottla_time::ExponentialBackoff;
@@ -40,6 +40,16 @@ pub(crate) struct Progress {
     pub step: Step,
     /// The source's last known high watermark.
     pub source_end: Option<i64>,
+    /// The source's log start offset, as of the last exact probe.
+    pub source_start: Option<i64>,
+    /// See [`Cutoff::changed_ms`](ottla_mirror::cutoff::Cutoff::changed_ms).
+    pub changed_ms: Option<i64>,
+    /// See [`Cutoff::complete_ms`](ottla_mirror::cutoff::Cutoff::complete_ms).
+    pub complete_ms: Option<i64>,
+    /// The failure that was being retried when the stop began.
+    pub unresolved_failure: Option<String>,
+    /// Accompanies the report of a stop.
+    pub stop: Option<StopDetails>,
     /// When the log last had all of the source's records, if this broker has seen that.
     pub caught_up_ms: Option<i64>,
     /// The source leader from which a fetch has last succeeded.

@@ -117,27 +117,11 @@ async fn ask_leader(
         let end = committed.get(copy)?;
         copy.progress.lock().source_end = Some(end);
         let Some((starts, log_ends)) = exact else { return Ok(end) };
-        check_start(copy, starts.get(copy)?)?;
+        copy.progress.lock().source_start = Some(starts.get(copy)?);
         let log_end = log_ends.as_ref().and_then(|all| all.get(copy).ok());
         Ok(log_end.map_or(end, |log_end| log_end.max(end)))
     };
     partitions.iter().map(|Routed { copy, .. }| (id_of(copy), end_of(copy))).collect()
-}
-
-/// Fails if this cluster had deleted the source's first records before it mirrored the partition back.
-fn check_start(copy: &PartitionCopy, source_start: i64) -> Result<(), MirrorError> {
-    let log_start = copy.offsets()?.log_start;
-    if copy.stored.reversed_start.is_none()
-        || !copy.stored.phase.follows_source()
-        || log_start <= source_start
-    {
-        return Ok(());
-    }
-    Err(MirrorError::Failed(format!(
-        "This cluster has deleted the offsets {source_start} to {}, which the source still has. Wait \
-         until they expire there, delete them there, or mirror the topic again from the start.",
-        log_start - 1
-    )))
 }
 
 fn reroute_if_replaced(link: &Link, copy: &PartitionCopy, leader: &SourceLeader) {

@@ -36,10 +36,16 @@ pub(super) async fn run(link: Arc<Link>) {
 fn pending(link: &Link) -> (Vec<Arc<PartitionCopy>>, Vec<Report>) {
     let table = link.copies.all();
     let reporting = table.iter().filter_map(|(id, copy)| {
-        let Step::Reporting(event, notice) = copy.progress.lock().step.clone() else { return None };
-        let leader_epoch = copy.leader_epoch.0;
-        let report =
-            Report { topic_id: id.topic_id, partition: id.partition, leader_epoch, event, notice };
+        let progress = copy.progress.lock();
+        let Step::Reporting(event, notice) = progress.step.clone() else { return None };
+        let report = Report {
+            topic_id: id.topic_id,
+            partition: id.partition,
+            leader_epoch: copy.leader_epoch.0,
+            event,
+            notice,
+            stop: progress.stop.clone(),
+        };
         Some((Arc::clone(copy), report))
     });
     reporting.take(REPORTS_MAX).unzip()

@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use super::partition::{PartitionCopy, Progress, Step};
 use crate::link::Link;
+use crate::source::MirrorError;
 
 /// Time between checks for logs that are being opened or created.
 const LOGS_INTERVAL: Duration = Duration::from_millis(200);
@@ -100,8 +101,18 @@ fn first_progress(status: Status, stored: &MirrorPartition, earlier: &Progress) 
         _ if status != Status::Active || stored.failure.is_some() => Step::Idle,
         _ => Step::Routing(Instant::now()),
     };
+    let unresolved_failure = match &earlier.error {
+        _ if stored.phase.follows_source() => None,
+        Some(MirrorError::Failed(reason)) => Some(reason.clone()),
+        _ => earlier.unresolved_failure.clone(),
+    };
+    // A truncation changes the log too.
+    let is_truncated = matches!(stored.phase, Phase::Aligning(_) | Phase::Truncating { .. });
     Progress {
         step,
+        unresolved_failure,
+        changed_ms: earlier.changed_ms.filter(|_| !is_truncated),
+        complete_ms: earlier.complete_ms.filter(|_| !is_truncated),
         source_end: earlier.source_end,
         caught_up_ms: earlier.caught_up_ms,
         attempts: if stored.failure.is_some() { earlier.attempts } else { 0 },

@@ -11,15 +11,16 @@ use futures_util::future::join_all;
 use ottla_client_core::Target;
 use ottla_client_core::connection::Connection;
 use ottla_coordinator_runtime::{OFFSETS_TOPIC, partition_for};
+use ottla_mirror::protocol::Finding;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::ListGroupsRequest;
 
 use super::SourceGroup;
 use super::fetching::{Query, offset_fetch};
 use super::report::Report;
-use crate::acls;
 use crate::link::Link;
 use crate::source::{MirrorError, Source, check};
+use crate::{acls, sentence};
 
 /// Kafka's default for `offsets.topic.num.partitions`, which is assumed if the topic is hidden.
 const DEFAULT_PARTITION_COUNT: i32 = 50;
@@ -40,14 +41,20 @@ pub(super) async fn list(
     let mut covered = BTreeSet::new();
     let mut groups = BTreeMap::new();
     let mut disputed = BTreeSet::new();
+    let mut excluded = BTreeSet::new();
     for listing in join_all(listings).await {
         let Some((listed, coordinated)) = report.check(listing) else { continue };
         covered.extend(coordinated);
         for group in listed {
             if link.config.selects_group(&group.id) {
                 disputed.extend(groups.insert(group.id.clone(), group).map(|other| other.id));
+            } else {
+                excluded.insert(group.id);
             }
         }
+    }
+    if let Some(text) = sentence("The mirror does not select these groups", excluded) {
+        report.add_omission(Finding::excluded(text));
     }
     let has_offsets_topic = count.is_some() || !covered.is_empty();
     if has_offsets_topic && covered.len() < probes.len()

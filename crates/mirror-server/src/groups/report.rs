@@ -7,12 +7,13 @@ use ottla_broker::mirrored_offsets::{CopyOutcome, LogBounds};
 use ottla_mirror::protocol::Finding;
 use ottla_wire::TopicPartition;
 
-use super::SourceGroup;
+use super::{Mode, SourceGroup};
+use crate::link::Link;
 use crate::source::MirrorError;
 
 /// The result of a round so far.
-#[derive(Default)]
 pub(super) struct Report {
+    mode: Mode,
     error: Option<MirrorError>,
     general: BTreeSet<Finding>,
     by_group: BTreeMap<(String, Arc<str>, Kind), String>,
@@ -23,6 +24,7 @@ pub(super) struct Report {
 enum Kind {
     ActiveOnSource,
     Moved,
+    Overtaken,
     Clamped,
     Leftover,
     Repeats,
@@ -40,6 +42,21 @@ struct Truncated {
 }
 
 impl Report {
+    pub fn new(mode: Mode) -> Self {
+        Self {
+            mode,
+            error: None,
+            general: BTreeSet::new(),
+            by_group: BTreeMap::new(),
+            truncated: Vec::new(),
+        }
+    }
+
+    /// Adds a finding that only a comparison reports.
+    pub fn add_omission(&mut self, finding: Finding) {
+        self.general.extend((self.mode == Mode::Compare).then_some(finding));
+    }
+
     /// Makes the round fail in the end, with its first error.
     pub fn fail(&mut self, error: MirrorError) {
         self.error.get_or_insert(error);
@@ -125,6 +142,11 @@ impl Report {
                 "has already moved to the destination, and keeps its own offsets for topic '{topic}'. \
                  The source has offset {offset} for {partition}. To copy it again, delete the offsets here."
             ),
+            CopyOutcome::Overtaken(stored) => format!(
+                "has committed offset {stored} for {partition} on the destination, so its offsets are no \
+                 longer copied. It has reached offset {offset} on the source, and would repeat records \
+                 here. To copy its offsets again, delete them here."
+            ),
             CopyOutcome::Differs(Some(stored)) if stored == offset => {
                 format!("has different commit metadata for {partition} on the destination.")
             }
@@ -148,6 +170,7 @@ impl Report {
         let kind = match outcome {
             CopyOutcome::Equal => Kind::Clamped,
             CopyOutcome::Moved => Kind::Moved,
+            CopyOutcome::Overtaken(_) => Kind::Overtaken,
             _ => Kind::Differs,
         };
         self.add(&group.id, partition, kind, text);
@@ -195,16 +218,28 @@ impl Report {
         }
     }
 
-    pub fn finish(self) -> Result<Vec<Finding>, MirrorError> {
+    /// Returns the findings, and passes the overtaken groups to the link's health check.
+    pub fn finish(self, link: &Link) -> Result<Vec<Finding>, MirrorError> {
         if let Some(error) = self.error {
             return Err(error);
         }
-        let by_group = self.by_group.into_iter().map(|((group_id, topic, kind), text)| Finding {
-            is_unsafe: matches!(kind, Kind::Pending | Kind::Differs | Kind::MissesRecords),
-            topic: Some(topic.to_string()),
-            text: format!("Group '{group_id}' {text}"),
-        });
-        Ok(self.general.into_iter().chain(by_group).collect())
+        let mut overtaken = BTreeMap::new();
+        let mut findings = Vec::from_iter(self.general);
+        for ((group_id, topic, kind), text) in self.by_group {
+            let text = format!("Group '{group_id}' {text}");
+            if kind == Kind::Overtaken {
+                overtaken.insert(group_id, text.clone());
+            }
+            let is_unsafe = match kind {
+                Kind::Pending | Kind::Differs => true,
+                // No further round can resolve these, so a promotion only mentions them.
+                Kind::Overtaken | Kind::MissesRecords => self.mode == Mode::Compare,
+                _ => false,
+            };
+            findings.push(Finding { is_unsafe, ..Finding::note(text).about(&topic) });
+        }
+        *link.overtaken_groups.lock() = overtaken;
+        Ok(findings)
     }
 
     /// Adds a finding whose `text` continues a sentence that starts with the group.

@@ -348,6 +348,7 @@ impl FutureReplica {
 
     /// Adopts the current log's start offset, or returns an adjustment that must come first.
     fn align_with(&mut self, log: &Log) -> Result<Option<Adjustment>, CopyError> {
+        self.log.set_producer_reset_offset(log.producer_reset_offset());
         let log_start = log.log_start_offset();
         let local_start = log.local_log_start_offset();
         let tiering = log.tiering().copied();

@@ -334,6 +334,7 @@ impl Partition {
         state.leadership.full_replicas = self.full_replicas();
         state.leadership.adding_count = self.count_adding(&assignment);
         state.leadership.assignment = assignment;
+        state.update_producer_reset();
         if is_new_epoch {
             state.begin_mirror_truncation();
         }

@@ -4,11 +4,14 @@
 //! in it. Every replica holds a prefix of the source's committed records, so replicas can differ only
 //! in length. No batch is newer than the partition's own leader epoch. The first epoch of the stop is
 //! therefore new to every replica, and ordinary replication takes over from there.
+//!
+//! A stop ends at an offset at which all replicas forget the source's producers. It is complete once
+//! every replica that could be elected cleanly ends exactly there.
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
-use ottla_ids::LeaderEpoch;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{AppendError, AppendInfo, EpochEnd, Log, LogSteps, producer_reset};
 use ottla_metadata::MetadataImage;
 use ottla_mirror::state::{
@@ -28,9 +31,20 @@ pub(crate) struct MirrorRole {
     phase: Phase,
     /// See [`MirrorPartition::start_offset`].
     start_offset: i64,
+    /// See [`MirrorPartition::producer_reset`].
+    producer_reset: Option<i64>,
 }
 
-/// The result of writing the control records of a stop.
+/// How the replicas learn where to forget the source's producers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProducerReset {
+    /// The metadata has the offset.
+    InMetadata,
+    /// A control batch is appended, because a node's release needs it.
+    InLog,
+}
+
+/// The result of writing the control records of a stop, if it needs any.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MirrorEnd {
     /// The offset after the last mirrored record.
@@ -38,12 +52,14 @@ pub struct MirrorEnd {
     /// The offset after the control records.
     pub log_end: i64,
     pub aborted: Vec<OpenTransaction>,
+    pub reset: ProducerReset,
 }
 
 impl MirrorRole {
     pub(crate) fn find(image: &MetadataImage, id: TopicIdPartition) -> Option<Box<Self>> {
-        let MirrorPartition { phase, start_offset, .. } = MirrorPartition::find(image, id)?;
-        Some(Box::new(Self { phase, start_offset: start_offset.unwrap_or(0) }))
+        let MirrorPartition { phase, start_offset, producer_reset, .. } =
+            MirrorPartition::find(image, id)?;
+        Some(Box::new(Self { phase, start_offset: start_offset.unwrap_or(0), producer_reset }))
     }
 
     /// Returns the change that a log ending at `log_end` needs when a leader epoch begins.
@@ -98,20 +114,36 @@ impl PartitionState {
         }
     }
 
-    /// Writes the control records of a stop again if a new leader has lost them in a power failure or
-    /// an unclean election.
+    /// Tells the log where the current assignment resets the producers.
+    pub(super) fn update_producer_reset(&mut self) {
+        let offset =
+            self.leadership.assignment.mirror.as_ref().and_then(|role| role.producer_reset);
+        if let Some(log) = &mut self.log {
+            log.set_producer_reset_offset(offset);
+        }
+    }
+
+    /// Ends the mirrored records again if a power failure or an unclean election has left a new leader
+    /// with another end than the stop's. This needs the control batch, which also takes any offsets up
+    /// to the recorded reset, so that no local producer writes before it.
     pub(super) fn repair_mirror_end(&mut self, now_ms: i64) -> Result<(), ottla_log::Error> {
         let leader_epoch = self.leadership.leader_epoch();
         let (Some(Phase::Stopped(handover)), Some(log)) = (self.mirror_phase(), &mut self.log)
         else {
             return Ok(());
         };
-        let last_epoch = log.epoch_for_offset(log.log_end_offset() - 1);
+        let log_end = log.log_end_offset();
+        let last_epoch = log.epoch_for_offset(log_end - 1);
         let ends_with_mirrored = last_epoch.is_some_and(|epoch| epoch.0 < handover.epoch);
-        if !ends_with_mirrored && (last_epoch.is_some() || log.log_end_offset() > handover.offset) {
+        let is_intact = match log.producer_reset_offset() {
+            Some(reset) if log_end == reset => open_transactions(log).is_empty(),
+            Some(reset) => log_end > reset && !ends_with_mirrored,
+            None => !ends_with_mirrored && (last_epoch.is_some() || log_end > handover.offset),
+        };
+        if is_intact {
             return Ok(());
         }
-        match end_mirrored_producers(log, leader_epoch, now_ms) {
+        match end_mirrored_producers(log, leader_epoch, ProducerReset::InLog, now_ms) {
             Err(AppendError::Storage(error)) if !error.is_disk_full() => return Err(error),
             Err(error) => {
                 tracing::error!(partition = %log.partition(), %error, "cannot reset the producers of a stopped mirror");
@@ -188,6 +220,7 @@ impl Partition {
         self: &Arc<Self>,
         leader_epoch: LeaderEpoch,
         stop_epoch: LeaderEpoch,
+        reset: ProducerReset,
         now_ms: i64,
     ) -> Result<MirrorEnd, PartitionAppendError> {
         // A follower that has skipped ahead would never fetch records at lower offsets.
@@ -197,15 +230,35 @@ impl Partition {
         assert!(matches!(role.phase, Phase::Stopping { .. }), "a phase lasts for a whole epoch");
         let mirrored = log.end_offset_for_epoch(LeaderEpoch(stop_epoch.0 - 1));
         let mirrored_end = mirrored.map_or(log.log_end_offset(), |end| end.end_offset);
-        let open = log.active_producers().into_iter().map(|producer| OpenTransaction {
-            producer_id: producer.producer_id,
-            first_offset: producer.current_transaction_start_offset,
-        });
-        let aborted = open.filter(|transaction| transaction.first_offset >= 0).collect();
-        let outcome = end_mirrored_producers(log, leader_epoch, now_ms);
-        let appended = self.complete_append(state, outcome)?;
+        let aborted = open_transactions(log);
+        let mut log_end = log.log_end_offset();
+        if reset == ProducerReset::InLog || !aborted.is_empty() {
+            let outcome = end_mirrored_producers(log, leader_epoch, reset, now_ms);
+            log_end = self.complete_append(state, outcome)?.last_offset + 1;
+        } else {
+            drop(state);
+        }
         self.request_flush();
-        Ok(MirrorEnd { mirrored_end, log_end: appended.last_offset + 1, aborted })
+        Ok(MirrorEnd { mirrored_end, log_end, aborted, reset })
+    }
+
+    /// Returns true once the end of a stop is committed, and no eligible replica has further records
+    /// from an earlier leader.
+    ///
+    /// # Errors
+    /// The same as for [`Partition::skip_to_source_start`].
+    pub fn has_committed_mirror_end(
+        &self,
+        leader_epoch: LeaderEpoch,
+        end: &MirrorEnd,
+    ) -> Result<bool, PartitionAppendError> {
+        // A follower counts as having fetched only after it has truncated its log.
+        let silent = self.silent_followers(leader_epoch)?;
+        let mut state = self.state.lock();
+        let (log, _) = self.mirrored_log(&mut state, leader_epoch)?;
+        Ok(log.high_watermark() >= end.log_end
+            && state.isr_len() >= state.min_isr()
+            && !silent.into_iter().any(|id| state.leadership.is_in_sync(NodeId(id))))
     }
 
     /// Returns the followers that have not fetched in `leader_epoch`.
@@ -251,11 +304,20 @@ impl Partition {
     }
 }
 
-/// Aborts the open transactions, whose coordinators are in the source cluster, and then resets the
-/// producers.
+fn open_transactions(log: &Log) -> Vec<OpenTransaction> {
+    let open = log.active_producers().into_iter().map(|producer| OpenTransaction {
+        producer_id: producer.producer_id,
+        first_offset: producer.current_transaction_start_offset,
+    });
+    open.filter(|transaction| transaction.first_offset >= 0).collect()
+}
+
+/// Aborts the open transactions, whose coordinators are in the source cluster, and then appends the
+/// producer reset if it belongs in the log.
 fn end_mirrored_producers(
     log: &mut Log,
     leader_epoch: LeaderEpoch,
+    reset: ProducerReset,
     now_ms: i64,
 ) -> Result<AppendInfo, AppendError> {
     let mut batches = Vec::new();
@@ -268,7 +330,11 @@ fn end_mirrored_producers(
             batches.push(batch.expect("the producer and the timestamp are valid"));
         }
     }
-    batches.push(producer_reset(now_ms));
+    if reset == ProducerReset::InLog {
+        let offset = log.log_end_offset() + batches.len() as i64;
+        let lost = log.producer_reset_offset().map_or(0, |reset| reset - offset);
+        batches.push(producer_reset(now_ms, i32::try_from(lost.max(1)).unwrap_or(i32::MAX)));
+    }
 
     let mut records = BytesMut::new();
     for (mut bytes, offset) in batches.into_iter().zip(log.log_end_offset()..=i64::MAX) {

@@ -15,6 +15,7 @@ use ottla_log::{
     DirectoryListing, Error, Log, LogConfig, LogDirectory, RecoveryProgress, UnopenedLog,
 };
 use ottla_metadata::MetadataImage;
+use ottla_mirror::state::MirrorPartition;
 use ottla_wire::TopicPartition;
 use ottla_world::{Worker, worker};
 use parking_lot::Mutex;
@@ -324,6 +325,8 @@ impl<Opened: Fn(&TopicPartition)> Opener<Opened> {
         found: ottla_log::Result<UnopenedLog>,
     ) {
         let watch = &directory_state.watches[self.thread];
+        let reset_offset = MirrorPartition::producer_reset_of(&self.image, name);
+        let found = found.map(|found| found.with_producer_reset_offset(reset_offset));
         let outcome = found.and_then(|found| self.log_directory().open_log(found, watch));
         worker::yield_point().await;
         self.partitions.log_opened(self.directory, name, outcome);

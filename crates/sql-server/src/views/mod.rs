@@ -24,6 +24,7 @@ use crate::persistent::{QueryHandle, topic_id};
 use crate::select::ScanProgress;
 use crate::server::Server;
 pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
+pub(crate) use progress::OMISSION_KEY;
 use progress::{Note, StoredProgress};
 pub(crate) use retention::lost_records;
 use tombstones::TombstoneWatch;

@@ -15,7 +15,7 @@ use super::{RunningView, offsets};
 use crate::server::Server;
 
 const CAUGHT_UP_KEY: &str = "view caught-up";
-const OMISSION_KEY: &str = "view omission";
+pub(crate) const OMISSION_KEY: &str = "view omission";
 const TOPIC_KEY: &str = "view topic";
 const POLL_TIMEOUT: Duration = Duration::from_millis(10);
 

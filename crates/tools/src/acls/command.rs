@@ -1,6 +1,5 @@
 //! The subcommand's entry point and its actions: add, remove and list.
 
-use std::io;
 use std::process::ExitCode;
 
 use ottla_client::admin::{Acl, AclFilter, Admin};
@@ -133,7 +132,7 @@ async fn remove(
                 format!("remove ACLs: \n {listed}\n from resource filter `{resource}`? (y/n)")
             }
         };
-        if !is_forced && !is_confirmed(&format!("Are you sure you want to {question}"))? {
+        if !is_forced && !output::is_confirmed(&format!("Are you sure you want to {question}"))? {
             continue;
         }
         let entry_filter = |acl: &Acl| AclFilter {
@@ -152,12 +151,6 @@ async fn remove(
         }
     }
     Ok(())
-}
-
-fn is_confirmed(question: &str) -> Result<bool, EarlyExit> {
-    output::line(question)?;
-    let mut answer = String::new();
-    Ok(io::stdin().read_line(&mut answer).is_ok() && answer.trim_end().eq_ignore_ascii_case("y"))
 }
 
 /// Returns the ACLs for `resources`, or all ACLs if the list is empty.

@@ -10,7 +10,8 @@ const ABOUT: &str = "Creates and manages cluster mirrors, which copy topics from
                      and keep every offset. Connect to the destination cluster.";
 
 /// The options that only some actions accept.
-const DETAILS: [&str; 6] = ["mirror", "mirror-config", "topics", "timeout", "failed", "json"];
+const DETAILS: [&str; 7] =
+    ["mirror", "mirror-config", "topics", "timeout", "failed", "json", "dry-run"];
 const WITH_FILE: &[&str] = &["mirror", "mirror-config"];
 const WITH_TOPICS: &[&str] = &["mirror", "topics"];
 
@@ -59,6 +60,7 @@ pub(super) struct Arguments {
     pub timeout: Duration,
     pub only_failed: bool,
     pub is_json: bool,
+    pub is_dry_run: bool,
 }
 
 pub(super) fn parser() -> Parser {
@@ -89,6 +91,11 @@ pub(super) fn parser() -> Parser {
         .defaults_to(60);
     parser.flag("failed", "With --describe, show only the failed partitions.");
     parser.flag("json", "With --describe, print JSON.");
+    parser.flag(
+        "dry-run",
+        "With --create, --alter or --start, show which topics would be mirrored and which records \
+         would be set aside, and change nothing.",
+    );
     parser
 }
 
@@ -125,6 +132,7 @@ impl Arguments {
             timeout: Duration::from_secs(seconds.into()),
             only_failed: options.has("failed"),
             is_json: options.has("json"),
+            is_dry_run: options.has("dry-run"),
         })
     }
 }
@@ -133,10 +141,9 @@ impl Action {
     /// Returns the required and the optional [`DETAILS`].
     fn details(self) -> (&'static [&'static str], &'static [&'static str]) {
         match self {
-            Self::Create | Self::Alter => (WITH_FILE, &[]),
-            Self::Start | Self::Pause | Self::Resume | Self::Recover | Self::Stop => {
-                (WITH_TOPICS, &[])
-            }
+            Self::Create | Self::Alter => (WITH_FILE, &["dry-run"]),
+            Self::Start => (WITH_TOPICS, &["dry-run"]),
+            Self::Pause | Self::Resume | Self::Recover | Self::Stop => (WITH_TOPICS, &[]),
             Self::Promote => (WITH_TOPICS, &["timeout"]),
             Self::Verify => (&["mirror"], &["topics"]),
             Self::Delete => (&["mirror"], &[]),

@@ -1,6 +1,8 @@
 //! Runs the actions. Results go to standard output and warnings to standard error, so that scripts
 //! can parse the tables and the JSON.
 
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use ottla_tool_options::{connect, output};
 use tokio::time::Instant;
 
 use super::cli::{self, Action, Arguments};
-use super::display;
+use super::{display, preview};
 
 /// How long to wait for new partitions to leave `LOG_ALIGNMENT`.
 const ALIGNMENT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -46,6 +48,12 @@ impl Command {
     async fn run(&self) -> Result<(), EarlyExit> {
         let client = &self.client;
         let Arguments { action, mirror, properties, topics, .. } = &self.arguments;
+        if self.arguments.is_dry_run {
+            return preview::dry_run(client, &self.arguments).await;
+        }
+        if matches!(action, Action::Create | Action::Alter | Action::Start) {
+            preview::confirm_truncation(client, &self.arguments).await?;
+        }
         match action {
             Action::Create => {
                 let findings = client.create(mirror, properties.clone()).await.map_err(failure)?;
@@ -104,8 +112,8 @@ impl Command {
         print(partitions.iter().flat_map(notices))?;
         self.warn_about_problems(&[]).await;
         output::warn(
-            "If the source is running, it still takes writes, which are no longer copied. Deny Write \
-             on these topics there.",
+            "The copy lacks any records that the source took after its last response. If the source \
+             is running, it still takes writes. Deny Write on these topics there.",
         );
         Ok(())
     }
@@ -124,9 +132,16 @@ impl Command {
     async fn verify(&self) -> Result<(), EarlyExit> {
         let Arguments { mirror, topics, .. } = &self.arguments;
         let verification = self.client.verify(mirror, topics).await.map_err(failure)?;
-        print(verification.findings.iter().map(|finding| {
-            format!("{}: {}", if finding.is_unsafe { "UNSAFE" } else { "NOTE" }, finding.text)
-        }))?;
+        let mut findings = Vec::from_iter(&verification.findings);
+        findings.sort_by_key(|finding| (finding.is_unsafe, Reverse(finding.scope)));
+        let mut lines: Vec<_> = findings
+            .iter()
+            .map(|finding| format!("{}: {}", finding.label(), finding.text))
+            .collect();
+        // A finding about a group is repeated for each of its topics.
+        let mut seen = BTreeSet::new();
+        lines.retain(|line| seen.insert(line.clone()));
+        print(lines)?;
         if !verification.is_safe() {
             return Err(EarlyExit::error("It is not safe to switch to the destination."));
         }
@@ -226,7 +241,7 @@ impl Command {
     }
 }
 
-fn failure(error: Error) -> EarlyExit {
+pub(super) fn failure(error: Error) -> EarlyExit {
     match error {
         Error::Client(error) => EarlyExit::error(connect::message(&error)),
         error => EarlyExit::error(visible(&error.to_string())),
@@ -234,11 +249,11 @@ fn failure(error: Error) -> EarlyExit {
 }
 
 /// Prints lines that can quote the source.
-fn print(lines: impl IntoIterator<Item = String>) -> Result<(), EarlyExit> {
+pub(super) fn print(lines: impl IntoIterator<Item = String>) -> Result<(), EarlyExit> {
     lines.into_iter().try_for_each(|line| output::line(visible(&line)))
 }
 
-fn warn(lines: impl IntoIterator<Item = String>) {
+pub(super) fn warn(lines: impl IntoIterator<Item = String>) {
     for line in lines {
         output::warn(visible(&line));
     }

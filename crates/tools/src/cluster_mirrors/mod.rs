@@ -4,5 +4,6 @@
 mod cli;
 mod command;
 mod display;
+mod preview;
 
 pub use command::run;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
-use ottla_mirror::state::{MirrorPartition, Notice, Phase};
+use ottla_mirror::state::{Handover, MirrorPartition, Notice, Phase};
 use ottla_node::inspect::Inspector;
 use ottla_replicas::{Partition, ReplicaRole, ReplicaStatus};
 use ottla_wire::{TopicIdPartition, TopicPartition};
@@ -106,6 +106,13 @@ impl Invariants {
             matches!(notice, Notice::SetAside { .. }) && !before.notices.contains(notice)
         });
         let tracked = self.partitions.entry(key).or_default();
+        let mut stop_epochs = std::mem::take(&mut tracked.history.ledger.stop_epochs);
+        match state.phase {
+            Phase::Aligning(Handover { epoch, .. })
+            | Phase::Stopping { epoch, .. }
+            | Phase::Stopped(Handover { epoch, .. }) => stop_epochs.push(epoch),
+            Phase::Truncating { .. } | Phase::Mirroring => {}
+        }
         if tracked.is_truncating != is_truncating || has_set_aside {
             let is_partly_truncated =
                 Exemption::StopDuringTruncation.applies_if(!state.phase.follows_source());
@@ -116,6 +123,7 @@ impl Invariants {
             };
         }
         tracked.history.ledger.is_mirrored = true;
+        tracked.history.ledger.stop_epochs = stop_epochs;
         tracked.history.mirror_start = state.start_offset.unwrap_or(0);
     }
 

@@ -20,6 +20,8 @@ pub(super) struct Ledger {
     pub is_internal: bool,
     /// True if the partition is or was mirrored.
     pub is_mirrored: bool,
+    /// The first leader epoch of each stop in either cluster, from which producer IDs are used anew.
+    pub stop_epochs: Vec<i32>,
     /// The highest log start offset of any current or former leader.
     pub deleted_before: i64,
     /// All batches, committed or not, by leader epoch and base offset.
@@ -122,7 +124,11 @@ impl Ledger {
             return Ok(());
         }
         let last = self.producers.insert((batch.producer_id, batch.producer_epoch), *batch);
-        if let Some(last) = last {
+        let is_same_producer = |last: &BatchHeader| {
+            let epochs = last.partition_leader_epoch + 1..=batch.partition_leader_epoch;
+            !self.stop_epochs.iter().any(|epoch| epochs.contains(epoch))
+        };
+        if let Some(last) = last.filter(is_same_producer) {
             require!(
                 batch.base_sequence == last.last_sequence() + 1
                     || Exemption::SequenceGapAfterDeletion
@@ -150,7 +156,8 @@ pub(crate) fn is_same_batch(left: &BatchHeader, right: &BatchHeader, is_compacte
     }
 }
 
-/// Returns true for the batch with which a stopping mirror discards the state of all producers.
+/// Returns true for the batch with which a stopped mirror that has lost records discards the state of
+/// all producers.
 pub(crate) fn is_producer_reset(batch: &BatchHeader) -> bool {
     batch.is_control() && !batch.has_producer_id()
 }

@@ -70,17 +70,25 @@ impl Log {
         Ok(())
     }
 
-    /// Checks that no transaction continues across a stop.
-    pub fn check_transactions_end(&self) -> Result<(), Violation> {
+    /// Checks that the stop in this leader epoch has appended only markers, and that no transaction
+    /// continues across it.
+    pub fn check_stop(&self, stop_epoch: i32) -> Result<(), Violation> {
         let mut open = BTreeMap::new();
         for batch in &self.batches {
-            if is_producer_reset(batch) {
+            require!(
+                !is_producer_reset(batch),
+                "stop appends only markers",
+                "{} has {batch:?}",
+                self.name
+            );
+            if batch.partition_leader_epoch >= stop_epoch && !batch.is_control() {
                 require!(
                     open.is_empty(),
                     "stop aborts open transactions",
                     "{} has no markers for the producers and offsets {open:?}",
                     self.name
                 );
+                break;
             } else if batch.is_control() {
                 open.remove(&batch.producer_id);
             } else if batch.is_transactional() && batch.count > 0 {

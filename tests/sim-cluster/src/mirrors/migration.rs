@@ -233,8 +233,7 @@ impl Migration<'_> {
         let states = self.inspect(to, Side::states).await;
         let has_diverged = self.is_lossy(leg) && states.iter().any(|state| state.failure.is_some());
         let is_stopped = states.iter().any(|state| !state.phase.follows_source());
-        let starts_later = self.starts_later(leg).await;
-        if has_diverged || is_stopped || Exemption::MirrorStartsLater.applies_if(starts_later) {
+        if has_diverged || is_stopped {
             apply(Action::Stop).await?;
             return Ok(false);
         }
@@ -243,13 +242,6 @@ impl Migration<'_> {
             apply(Action::Recover).await?;
         }
         Err(error)
-    }
-
-    /// Returns true if the destination has deleted records that the source still has.
-    async fn starts_later(&self, leg: usize) -> bool {
-        let own = self.inspect(1 - leg, Side::leader_starts).await;
-        let source = self.inspect(leg, Side::leader_starts).await;
-        source.iter().any(|(partition, start)| own.get(partition) > Some(start))
     }
 
     async fn stop_applications(&self) {

@@ -84,13 +84,6 @@ impl Side {
             .any(|(key, it)| key.ends_with(topic) && it.status == Status::Paused)
     }
 
-    pub fn leader_starts(&self, topic: &str) -> BTreeMap<TopicPartition, i64> {
-        self.invariants
-            .leader_starts()
-            .filter(|(partition, _)| *partition.topic == *topic)
-            .collect()
-    }
-
     pub fn partition_count(&self, topic: &str) -> Option<usize> {
         Some(self.cluster.image()?.topics.by_name(topic)?.partitions.len())
     }

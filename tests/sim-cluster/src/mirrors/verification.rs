@@ -1,7 +1,7 @@
 //! Checks both clusters after a topic's last switch, when the faults and the applications have stopped.
 
 use anyhow::{Result, bail};
-use ottla_mirror::state::Phase;
+use ottla_mirror::state::{Handover, Phase};
 use ottla_wire::TopicPartition;
 
 use super::logs::Log;
@@ -29,7 +29,9 @@ impl Migration<'_> {
             for ((copies, originals), end) in copies.iter().zip(&originals).zip(ends) {
                 copies.iter().try_for_each(|copy| copy.check_equal(&originals[0], end))?;
             }
-            copies.iter().chain(&originals).flatten().try_for_each(Log::check_transactions_end)?;
+            for (copies, handover) in copies.iter().zip(self.handovers(to).await?) {
+                copies.iter().try_for_each(|copy| copy.check_stop(handover.epoch))?;
+            }
             self.verify_early_group().await?;
             self.verify_moving_group(last_leg).await?;
         }
@@ -139,9 +141,13 @@ impl Migration<'_> {
     /// Returns where the cluster claims that the mirrored records end. The records before each offset
     /// are compared with the source, and no record after it may come from the source.
     async fn mirrored_ends(&self, side: usize) -> Result<Vec<i64>, Violation> {
+        Ok(self.handovers(side).await?.iter().map(|handover| handover.offset).collect())
+    }
+
+    async fn handovers(&self, side: usize) -> Result<Vec<Handover>, Violation> {
         let states = self.inspect(side, Side::states).await;
         let ends = states.iter().map(|state| match state.phase {
-            Phase::Stopped(handover) => Ok(handover.offset),
+            Phase::Stopped(handover) => Ok(handover),
             phase => Err(Violation::new("stopped topic stays stopped", format!("{phase:?}"))),
         });
         ends.collect()

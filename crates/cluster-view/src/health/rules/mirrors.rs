@@ -137,6 +137,8 @@ mod tests {
             retry_attempt: 0,
             error: Some("No route.".to_owned()),
             notices: vec![Notice::Missed { from: 0, to: 2 }],
+            loss: None,
+            expired: None,
         });
         let found = lines(&facts);
         assert_eq!(found[0], "behind mirror m cannot copy 1 partition: no route");

@@ -505,7 +505,8 @@ fn compaction_survives_crashes() {
 #[test]
 fn producer_reset_is_never_removed() {
     let mut log = open(&disk(1), true, 0);
-    let offset = append(&mut log, AppendOrigin::Coordinator, crate::producer_reset(NOW).freeze());
+    let offset =
+        append(&mut log, AppendOrigin::Coordinator, crate::producer_reset(NOW, 1).freeze());
     put(&mut log, &[pair("key", Some("value"))]);
     log.roll(NOW).unwrap();
     for now_ms in [NOW, NOW + 2000, NOW + 4000] {

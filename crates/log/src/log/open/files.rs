@@ -38,6 +38,13 @@ pub struct UnopenedLog {
 }
 
 impl UnopenedLog {
+    /// Sets [`OpenLogOptions::producer_reset_offset`].
+    #[must_use]
+    pub fn with_producer_reset_offset(mut self, offset: Option<i64>) -> Self {
+        self.options.producer_reset_offset = offset;
+        self
+    }
+
     /// Returns the wall-clock time passed in the open options.
     pub fn now_ms(&self) -> i64 {
         self.options.now_ms

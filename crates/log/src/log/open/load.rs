@@ -124,6 +124,7 @@ impl UnopenedLog {
             unsynced_rollback: None,
             status: LogStatus::Online,
         };
+        log.set_producer_reset_offset(options.producer_reset_offset);
         progress.set_remaining(remaining);
         let synced_to = if options.clean { i64::MAX } else { log.recovery_point };
         let scope = RecoveryScope {

@@ -32,6 +32,8 @@ pub struct OpenLogOptions {
     pub high_watermark: i64,
     /// The checkpointed cleaner offset, or 0. Records below it are compacted.
     pub cleaned_to: i64,
+    /// See [`Log::producer_reset_offset`]. Recovery needs it to rebuild the producer state.
+    pub producer_reset_offset: Option<i64>,
     /// True if the log was closed cleanly and needs no recovery.
     pub clean: bool,
     /// Wall-clock time in milliseconds since the Unix epoch.
@@ -56,6 +58,7 @@ impl OpenLogOptions {
             log_start_offset: 0,
             high_watermark: 0,
             cleaned_to: 0,
+            producer_reset_offset: None,
             clean: false,
             now_ms,
             descriptors: Arc::default(),

@@ -240,7 +240,7 @@ fn producer_reset_frees_the_ids_also_after_recovery() {
         let disk = disk(1);
         let mut log = open(&disk);
         write(&mut log, &[2]);
-        let reset = crate::producer_reset(NOW).freeze();
+        let reset = crate::producer_reset(NOW, 1).freeze();
         log.append(reset, AppendOrigin::Coordinator, leader(0)).unwrap();
         if is_reopened {
             drop(log);
@@ -249,5 +249,35 @@ fn producer_reset_frees_the_ids_also_after_recovery() {
         let first = append(&mut log, sent(0));
         assert_eq!((first.duplicate, first.base_offset), (false, 19));
         assert!(!append(&mut log, sent(1)).duplicate);
+    }
+}
+
+#[test]
+fn reset_offset_frees_the_ids_once_in_every_replay() {
+    const RESET: i64 = 18;
+    let reopen =
+        |disk: &_| open_with(disk, |options, _| options.producer_reset_offset = Some(RESET));
+    for (rolls, reopened_before) in [&[][..], &[2], &[5]]
+        .into_iter()
+        .flat_map(|rolls| (0..4).map(move |reopened_before| (rolls, reopened_before)))
+    {
+        let disk = disk(1);
+        let mut log = open(&disk);
+        write(&mut log, rolls);
+        log.set_producer_reset_offset(Some(RESET));
+        for number in 0..3 {
+            if number == reopened_before {
+                drop(log);
+                log = reopen(&disk);
+            }
+            let context = format!("{rolls:?}, {reopened_before}, {number}");
+            if number > 0 {
+                assert_eq!(append(&mut log, sent(0)).base_offset, RESET, "{context}");
+            }
+            let appended = append(&mut log, sent(number));
+            assert_eq!(appended.base_offset, RESET + 2 * i64::from(number), "{context}");
+        }
+        log.truncate_as_follower(RESET, NOW).unwrap();
+        assert_eq!(log.active_producers(), []);
     }
 }

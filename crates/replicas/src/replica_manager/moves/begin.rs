@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use ottla_log::{Error, FutureLog, Log, LogConfig, can_move};
 use ottla_metadata::MetadataImage;
+use ottla_mirror::state::MirrorPartition;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
 use ottla_world::{OpenMode, worker};
 use parking_lot::Mutex;
@@ -368,7 +369,9 @@ impl ReplicaManager {
         let log_directory = &self.directories[directory].log_directory;
         match log_directory.read_future_topic_id(future)? {
             Some(id) if id == topic_id => {
-                log_directory.open_future(future, config, now_ms).map(Some)
+                let reset_offset =
+                    MirrorPartition::producer_reset_of(&self.cluster.image(), &future.partition);
+                log_directory.open_future(future, config, reset_offset, now_ms).map(Some)
             }
             Some(_) => {
                 self.remove_future_log(directory, future, now_ms);

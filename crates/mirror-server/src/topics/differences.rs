@@ -1,0 +1,172 @@
+//! Compares a mirrored topic's layout and settings with the source's.
+
+use std::sync::Arc;
+
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::{Values, topic};
+use ottla_mirror::config::SCHEMAS_TOPIC;
+use ottla_mirror::protocol::Finding;
+use ottla_mirror::state::{MirrorTopic, Rejection, Stored, scoped};
+
+use super::{Selected, effective, partition_count};
+use crate::link::Link;
+
+const MIN_ISR: &str = "min.insync.replicas";
+const UNCLEAN_ELECTION: &str = "unclean.leader.election.enable";
+
+/// The settings that are not copied by default, although a client can notice another value.
+const NOTICEABLE: [&str; 5] = [
+    "confluent.key.schema.validation",
+    "confluent.value.schema.validation",
+    "message.timestamp.after.max.ms",
+    "message.timestamp.before.max.ms",
+    "message.timestamp.type",
+];
+
+pub(super) fn layout(link: &Link, image: &MetadataImage, selected: &Selected) -> Option<Finding> {
+    let source = &selected.source;
+    let name = &source.name;
+    let here = partition_count(image, source);
+    let there = source.leader_epochs.len();
+    let text = if let Some(rejection) = Rejection::get(image, &scoped(&link.name, name)) {
+        format!("Topic '{name}' is not mirrored. {}", rejection.reason)
+    } else if !is_mirrored(link, image, name) {
+        format!("Topic '{name}' is not mirrored yet.")
+    } else if here != there {
+        format!(
+            "Topic '{name}' has {there} partitions on the source and {here} on the destination."
+        )
+    } else {
+        format!("Topic '{name}' cannot be compared. {}", source.configs.as_ref().err()?)
+    };
+    // The records of every other topic can refer to schemas.
+    let finding = Finding::difference(text);
+    Some(if name == SCHEMAS_TOPIC { finding } else { finding.about(name) })
+}
+
+/// Compares the settings that the mirror copies.
+pub(super) fn settings(link: &Link, image: &MetadataImage, selected: &Selected) -> Vec<Finding> {
+    let topic = &selected.source.name;
+    let entry = MirrorTopic::current(image, topic).filter(|entry| entry.belongs_to(&link.name));
+    let (Some(entry), Ok(theirs)) = (entry, &selected.source.configs) else { return Vec::new() };
+    let own = image.configs.topic(topic).map(Arc::as_ref);
+    let only_here = own.into_iter().flat_map(Values::keys).filter(|name| {
+        !theirs.contains_key(*name)
+            && !link.config.properties_exclude.matches(name)
+            && topic::kafka_names().any(|known| known == *name)
+    });
+    let differences = theirs.keys().chain(only_here).filter_map(|name| {
+        let here = effective(link, name, own);
+        let there = selected.described.get(name).cloned().or_else(|| effective(link, name, None));
+        match entry.skipped.get(name) {
+            _ if here.is_some() && here == there => None,
+            Some(reason) if entry.copied.get(name) == theirs.get(name) => {
+                Some(Finding::note(format!("Topic '{topic}' was copied without {name}. {reason}")))
+            }
+            _ => Some(Finding::difference(differs(topic, name, &there?, &here?))),
+        }
+    });
+    differences.map(|finding| finding.about(topic)).collect()
+}
+
+/// Compares what the mirror does not copy: the durability, and the settings that it leaves out.
+pub(super) fn uncopied(link: &Link, image: &MetadataImage, selected: &Selected) -> Vec<Finding> {
+    let topic = &selected.source.name;
+    let local = image.topics.by_name(topic).filter(|_| is_mirrored(link, image, topic));
+    let (Some(local), Ok(copied)) = (local, &selected.source.configs) else { return Vec::new() };
+    let own = image.configs.topic(topic).map(Arc::as_ref);
+    let replica_counts = local.partitions.values().map(|partition| partition.replicas.len());
+    let durability = |replicas, min_isr: Option<&String>| Durability {
+        replicas,
+        min_isr: min_isr.and_then(|value| value.parse().ok()).unwrap_or(1).min(replicas),
+    };
+    let there = durability(selected.replication_factor, selected.described.get(MIN_ISR));
+    let here =
+        durability(replica_counts.min().unwrap_or(0), effective(link, MIN_ISR, own).as_ref());
+    let mut findings = here.compare(topic, there, image.brokers.len());
+
+    if selected.described.is_empty() {
+        findings.push(Finding::unchecked(format!(
+            "The settings of topic '{topic}' are not compared, because the source does not describe them."
+        )));
+    }
+    for (name, there) in selected.described.iter().filter(|(name, _)| !copied.contains_key(*name)) {
+        let Some(here) = effective(link, name, own).filter(|here| here != there) else { continue };
+        if name == UNCLEAN_ELECTION && here == "true" {
+            findings.push(Finding::difference(format!(
+                "{} An election here can lose acknowledged records.",
+                differs(topic, name, there, &here)
+            )));
+        } else if NOTICEABLE.contains(&name.as_str()) || super::INHERITED.contains(&name.as_str()) {
+            findings.push(Finding::note(differs(topic, name, there, &here)));
+        }
+    }
+    findings.into_iter().map(|finding| finding.about(topic)).collect()
+}
+
+/// The number of copies that a topic's records have.
+#[derive(Clone, Copy)]
+struct Durability {
+    replicas: usize,
+    min_isr: usize,
+}
+
+impl Durability {
+    /// Weaker durability is unsafe unless the destination is too small for more.
+    fn compare(self, topic: &str, source: Self, broker_count: usize) -> Vec<Finding> {
+        let mut findings = Vec::new();
+        if self.replicas < source.replicas {
+            let is_unsafe = self.replicas < broker_count;
+            let advice = if is_unsafe {
+                "Add replicas with `ottla reassign-partitions`, and raise default.replication.factor."
+            } else {
+                "The destination has no further brokers."
+            };
+            let text = format!(
+                "Topic '{topic}' has {} replicas on the source and {} on the destination. {advice}",
+                source.replicas, self.replicas
+            );
+            findings.push(Finding { is_unsafe, ..Finding::note(text) });
+        }
+        if self.min_isr < source.min_isr.min(self.replicas) {
+            let text = format!(
+                "{} A record that is acknowledged here can have fewer copies. Set it on the topic.",
+                differs(topic, MIN_ISR, &source.min_isr.to_string(), &self.min_isr.to_string())
+            );
+            // The source's value would leave no replica to spare.
+            findings
+                .push(Finding { is_unsafe: source.min_isr < self.replicas, ..Finding::note(text) });
+        }
+        findings
+    }
+}
+
+fn is_mirrored(link: &Link, image: &MetadataImage, topic: &str) -> bool {
+    MirrorTopic::current(image, topic).is_some_and(|entry| entry.belongs_to(&link.name))
+}
+
+fn differs(topic: &str, name: &str, there: &str, here: &str) -> String {
+    format!("Topic '{topic}' has {name}={there} on the source and {here} on the destination.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn weaker_durability_is_unsafe_only_if_the_destination_could_do_better() {
+        let source = Durability { replicas: 3, min_isr: 2 };
+        for (replicas, min_isr, broker_count, expected) in [
+            (3, 2, 4, &[][..]),
+            (4, 3, 4, &[]),
+            (1, 1, 3, &[true]),
+            (1, 1, 1, &[false]),
+            (3, 1, 3, &[true]),
+            (2, 1, 2, &[false, false]),
+        ] {
+            let findings = Durability { replicas, min_isr }.compare("t", source, broker_count);
+            let found: Vec<_> = findings.iter().map(|finding| finding.is_unsafe).collect();
+            assert_eq!(found, expected, "{findings:?}");
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Lists what the source has, apart from the topics that the mirror copies.
+
+use std::collections::BTreeSet;
+
+use ottla_client_core::admin::{ConfigResource, ConfigResourceKind, DescribeConfigsOptions};
+use ottla_metadata::MetadataImage;
+use ottla_metadata::config::{broker, resolve};
+use ottla_mirror::config::belongs_to_brokers;
+use ottla_mirror::protocol::Finding;
+use ottla_mirror::state::{MirrorTopic, Status, Stored};
+use ottla_wire::Uuid;
+
+use super::{Selected, is_eligible};
+use crate::link::Link;
+use crate::sentence;
+use crate::source::{MirrorError, SourceMetadata};
+
+/// The broker settings that decide whether a client's request is accepted, or what it does.
+const BROKER_SETTINGS: [&str; 6] = [
+    "auto.create.topics.enable",
+    "group.max.session.timeout.ms",
+    "group.min.session.timeout.ms",
+    "num.partitions",
+    "offsets.retention.minutes",
+    "transaction.max.timeout.ms",
+];
+
+/// Reports the source's topics that are neither `selected` nor stopped here.
+pub(super) fn topics(
+    link: &Link,
+    image: &MetadataImage,
+    metadata: &SourceMetadata,
+    selected: &[Selected],
+) -> Vec<Finding> {
+    let selected: BTreeSet<_> = selected.iter().map(|each| &each.source.name).collect();
+    let mut findings = Vec::new();
+    let mut excluded = Vec::new();
+    let mut dismissed = Vec::new();
+    for (name, topic) in &metadata.topics {
+        if selected.contains(name)
+            || belongs_to_brokers(name)
+            || !is_eligible(&link.source.properties, topic)
+        {
+            continue;
+        }
+        let entry = MirrorTopic::get(image, name).filter(|entry| entry.belongs_to(&link.name));
+        let exists = image.topics.by_name(name).is_some();
+        match (entry, metadata.topic(name, Uuid::ZERO)) {
+            // The partitions have their own findings.
+            (Some(entry), _) if entry.status != Status::Stopped || exists => {}
+            (None, _) if !link.config.selects_topic(name) => excluded.push(name),
+            (_, Ok(_)) => dismissed.push(name),
+            (_, Err(error)) => findings.push(
+                Finding::difference(format!("Topic '{name}' is not mirrored. {error}")).about(name),
+            ),
+        }
+    }
+    let excluded = sentence("The mirror does not select these topics", excluded);
+    let dismissed = sentence("These topics have no copy, because they were stopped", dismissed);
+    findings.extend(excluded.into_iter().chain(dismissed).map(Finding::excluded));
+    findings
+}
+
+/// Compares the settings of one broker in each cluster.
+pub(super) async fn broker_settings(
+    link: &Link,
+    metadata: &SourceMetadata,
+) -> Result<Vec<Finding>, MirrorError> {
+    let ids = metadata.brokers.keys().take(1);
+    let resources: Vec<_> = ids
+        .map(|id| ConfigResource { kind: ConfigResourceKind::Broker, name: id.to_string() })
+        .collect();
+    let keys = Some(BROKER_SETTINGS.map(str::to_owned).into());
+    let options = DescribeConfigsOptions { keys, ..DescribeConfigsOptions::default() };
+    let described = link.source.admin()?.describe_configs(&resources, &options).await;
+    let mut findings = vec![Finding::unchecked(
+        "Client quotas, group settings and passwords are neither copied nor compared.",
+    )];
+    let Some((_, Ok(entries))) = described.into_iter().flatten().next() else {
+        findings.push(Finding::unchecked(
+            "The brokers' settings are not compared, which needs DescribeConfigs on the source cluster.",
+        ));
+        return Ok(findings);
+    };
+    let values = link.host.broker.values();
+    let differences = entries.into_iter().filter_map(|entry| {
+        let key = broker::find(&entry.name)?;
+        let here = resolve::broker(&key.key, &[], values.layers()).into_iter().next()?.value?;
+        let there = entry.value.filter(|there| there.trim() != here.trim())?;
+        Some(Finding::note(format!(
+            "The brokers have {}={there} on the source and {here} on the destination.",
+            entry.name
+        )))
+    });
+    findings.extend(differences);
+    Ok(findings)
+}

@@ -1,0 +1,205 @@
+//! Decides whether a query can continue after its topics have failed over from another cluster.
+//!
+//! A mirror copies each partition on its own, and the group's offsets only once per round. The progress
+//! topic has the offsets that belong to the state, provided that all of the query's topics show the
+//! source at one moment. Otherwise, the query waits for a user's decision.
+//!
+//! The note `failover` in the progress topic has the leader epoch of the last stop that was handled.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use ottla_client::admin::OffsetAndMetadata;
+use ottla_client::{Admin, Error, ErrorCode, Producer, ProducerRecord, TopicPartition, Uuid};
+use ottla_mirror::command::Lineage;
+use ottla_mirror::cutoff::Cutoff;
+use ottla_sql::engine::VIEW_QUERY_PREFIX;
+use ottla_state_topic::lineages;
+use ottla_streams::{ProgressEntry, progress_topic};
+
+use super::QueryHandle;
+use super::ranges::{self, end_offsets};
+use crate::views::OMISSION_KEY;
+
+const NOTE_KEY: &str = "failover";
+/// How often a waiting query checks whether the mirror or another server has released it.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
+const INCONSISTENT: &str = "Its topics were copied up to different moments before a failover, so its \
+    state and its offsets may disagree.";
+
+/// The result of one attempt.
+enum Verdict {
+    Continues,
+    Waits(String),
+}
+
+/// The contents of the progress topic that matter here.
+#[derive(Default)]
+struct Progress {
+    handled_epoch: Option<i32>,
+    commits: BTreeMap<TopicPartition, (Uuid, OffsetAndMetadata)>,
+}
+
+impl QueryHandle {
+    /// Returns once the query may join its group.
+    pub(super) async fn recover_from_failover(&self, admin: &Admin, producer: &Producer) {
+        let mut resumptions = self.resumptions.subscribe();
+        let mut shown = None;
+        loop {
+            // Only a RESUME that follows the explanation accepts the risk.
+            let is_accepted =
+                shown.as_ref().is_some_and(|cause: &String| cause.starts_with(INCONSISTENT))
+                    && resumptions.has_changed().is_ok_and(|has_changed| has_changed);
+            match self.try_to_recover(admin, producer, is_accepted).await {
+                Ok(Verdict::Continues) => return,
+                Ok(Verdict::Waits(cause)) if shown.as_ref() != Some(&cause) => {
+                    tracing::error!(query = %self.query.id, cause, "query is waiting");
+                    resumptions.mark_unchanged();
+                    self.record_error(cause.clone(), false);
+                    self.has_started.send_replace(true);
+                    shown = Some(cause);
+                }
+                Ok(Verdict::Waits(_)) => {}
+                Err(error) => {
+                    tracing::warn!(query = %self.query.id, %error, "cannot check for a failover, will retry");
+                }
+            }
+            tokio::time::sleep(CHECK_INTERVAL).await;
+        }
+    }
+
+    async fn try_to_recover(
+        &self,
+        admin: &Admin,
+        producer: &Producer,
+        is_accepted: bool,
+    ) -> Result<Verdict, Error> {
+        let group = self.query.config.application_id();
+        let topic = progress_topic(group);
+        let own = match lineages(admin.cluster(), vec![topic.clone()]).await {
+            // The query then runs without its progress topic.
+            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => None,
+            found => found?.remove(&topic),
+        };
+        let Some(own) = own else { return Ok(Verdict::Continues) };
+        let written = lineages(admin.cluster(), self.written_topics(&topic)).await?;
+        if let Some((name, _)) = written.iter().find(|(_, lineage)| lineage.handovers.is_none()) {
+            return Ok(Verdict::Waits(format!(
+                "A mirror still copies the query's topic {name}. Promote or stop that topic."
+            )));
+        }
+        let cutoffs = || written.values().flat_map(|lineage| &lineage.cutoffs);
+        let epoch = own.handovers.iter().flatten().next().map(|handover| handover.epoch);
+        let Some(epoch) = epoch.filter(|_| cutoffs().any(|cutoff| cutoff.is_failover)) else {
+            return Ok(Verdict::Continues);
+        };
+        let mut progress = self.read_progress(admin, &topic).await?;
+        if progress.handled_epoch == Some(epoch) {
+            return Ok(Verdict::Continues);
+        }
+
+        let inputs: BTreeSet<_> =
+            progress.commits.keys().map(|key| key.topic.to_string()).collect();
+        let inputs = lineages(admin.cluster(), Vec::from_iter(inputs)).await?;
+        let has_all_input = progress.limit_to_copied(&inputs);
+        let is_consistent = has_all_input && Cutoff::are_consistent(cutoffs());
+        let is_view = self.query.id.starts_with(VIEW_QUERY_PREFIX);
+        if !is_consistent && !is_accepted {
+            let rebuild = if is_view {
+                "Rebuild the view with CREATE OR REPLACE, or drop it and create it again."
+            } else {
+                "To rebuild its result, drop its output and create it again."
+            };
+            return Ok(Verdict::Waits(format!(
+                "{INCONSISTENT} {rebuild} To continue although rows may be missing or counted twice, \
+                 run RESUME {};",
+                self.query.id
+            )));
+        }
+
+        // This fails once another server has started the query, which has then written the note.
+        let offsets: Vec<_> =
+            progress.commits.into_iter().map(|(key, (_, offset))| (key, offset)).collect();
+        if !offsets.is_empty() {
+            for (_, outcome) in admin.alter_group_offsets(group, &offsets).await? {
+                match outcome {
+                    Err(error) if error.code != ErrorCode::UnknownTopicOrPartition => {
+                        return Err(error.into());
+                    }
+                    _ => {}
+                }
+            }
+        }
+        let omission = (is_view && !is_consistent).then(|| (OMISSION_KEY, INCONSISTENT.to_owned()));
+        for (key, value) in omission.into_iter().chain([(NOTE_KEY, epoch.to_string())]) {
+            let record = ProducerRecord::new(&topic[..], value).with_key(key).with_partition(0);
+            producer.send(record).await?.await?;
+        }
+        tracing::info!(query = %self.query.id, is_consistent, "resuming from the progress topic after a failover");
+        Ok(Verdict::Continues)
+    }
+
+    /// Returns the topics that a commit of the query writes to.
+    fn written_topics(&self, progress_topic: &str) -> Vec<String> {
+        let mut topics = BTreeSet::from([progress_topic.to_owned(), self.query.sink_topic.clone()]);
+        for subtopology in self.query.topology.topics(&self.query.config).unwrap_or_default() {
+            topics.extend(subtopology.repartitions.keys().map(ToString::to_string));
+            topics
+                .extend(subtopology.changelogs.iter().map(|changelog| changelog.topic.to_string()));
+        }
+        // A source topic can double as a changelog.
+        topics.retain(|topic| !self.query.source_topics.contains(topic));
+        Vec::from_iter(topics)
+    }
+
+    async fn read_progress(&self, admin: &Admin, topic: &str) -> Result<Progress, Error> {
+        let mut progress = Progress::default();
+        // Invalid settings make the query itself fail.
+        let Some(config) = self.consumer_config() else { return Ok(progress) };
+        let ends = end_offsets(admin, &[topic]).await?;
+        let all = ends.into_iter().map(|(partition, end)| (partition, 0..end)).collect();
+        ranges::read(&config, all, |record| {
+            if let Some((key, value)) = record.key.zip(record.value) {
+                progress.apply(&key, &value);
+            }
+        })
+        .await?;
+        Ok(progress)
+    }
+}
+
+impl Progress {
+    fn apply(&mut self, key: &[u8], value: &[u8]) {
+        if key == NOTE_KEY.as_bytes() {
+            self.handled_epoch = str::from_utf8(value).ok().and_then(|text| text.parse().ok());
+        } else if let Some(ProgressEntry::Partition(partition, commit)) =
+            ProgressEntry::decode(key, value)
+        {
+            let offset = OffsetAndMetadata {
+                offset: commit.offset,
+                leader_epoch: None,
+                metadata: commit.metadata,
+            };
+            self.commits.insert(partition, (commit.topic_id, offset));
+        }
+    }
+
+    /// Keeps the commits in mirrored topics, and moves them back to the end of the copied records.
+    /// Returns false if the query has processed records that were not copied.
+    fn limit_to_copied(&mut self, inputs: &BTreeMap<String, Lineage>) -> bool {
+        let mut has_all_input = true;
+        self.commits.retain(|partition, (topic_id, commit)| {
+            let Some(lineage) = inputs.get(&*partition.topic) else { return false };
+            let index = usize::try_from(partition.partition).ok();
+            let handover = index.and_then(|index| lineage.handovers.as_ref()?.get(index));
+            if let Some(handover) = handover.filter(|handover| handover.offset < commit.offset) {
+                has_all_input = false;
+                commit.offset = handover.offset;
+            }
+            // The commit may belong to an earlier topic with this name.
+            [Uuid::ZERO, lineage.origin.topic_id].contains(topic_id)
+        });
+        has_all_input
+    }
+}
