@@ -277,6 +277,24 @@ fn a_column_outlives_the_name_of_its_field() {
         assert_eq!(leaves(codec.read(&add_framing(id, &[0, 8, 5]))), "=5", "schema {id}");
     }
 
+    // The records' message is not the first one.
+    let versions = ["int32 x = 1;", "int32 y = 1;"]
+        .map(|fields| format!(r#"syntax = "proto3"; message A {{ }} message R {{ {fields} }}"#));
+    let versions = versions.each_ref().map(String::as_str);
+    let codec = codec_for(SchemaType::Protobuf, &versions, Some(SqlType::Integer));
+    assert_eq!(leaves(codec.read(&add_framing(2, &[2, 2, 8, 5]))), "=5");
+
+    // No version has both names.
+    let versions =
+        ["int32 a = 1;", "int32 c = 1; int32 b = 2;", "int32 c = 1; int32 d = 2;"].map(|fields| {
+            format!(r#"syntax = "proto3"; message R {{ S x = 1; message S {{ {fields} }} }}"#)
+        });
+    let versions = versions.each_ref().map(String::as_str);
+    let column = struct_type(&["A", "B"], &SqlType::Integer);
+    let codec = codec_for(SchemaType::Protobuf, &versions, Some(column));
+    let row = leaves(codec.read(&add_framing(3, &[0, 10, 4, 8, 5, 16, 6])));
+    assert!(row.contains("A=5") && row.contains("B=6"), "{row}");
+
     let old = r#"{"type":"record","name":"R","fields":[{"name":"x","type":"int","default":7}]}"#;
     let new = r#"{"type":"record","name":"R","fields":[{"name":"y","type":"int"}]}"#;
     let codec = codec_for(SchemaType::Avro, &[old, new], Some(SqlType::Integer));

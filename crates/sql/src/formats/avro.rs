@@ -17,7 +17,7 @@ use ottla_registry::schema::avro::{AvroSchema, Kind, TypeId};
 
 use super::Format;
 use super::codec::{Codec, Layout, add_framing, parse_framing};
-use super::reader_schema::earlier_version;
+use super::reader_schema::EarlierVersions;
 use super::registered::{datum_to_row, row_to_datum, writer_schema};
 use super::text_encoding::TextEncoding;
 use crate::datum::{Datum, Row};
@@ -161,7 +161,7 @@ impl AvroCodec {
         let writer = writer_schema(format, layout.subject, &**schemas)?;
         let write_error = writer.as_ref().and_then(|schema| schema.restrictions.writes.clone());
         let earlier = match &writer {
-            Some(latest) => earlier_version(format, layout, latest, &**schemas)?,
+            Some(latest) => EarlierVersions::find(format, layout, latest, &**schemas)?.widest,
             None => None,
         };
         let writer = writer

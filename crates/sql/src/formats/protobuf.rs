@@ -19,7 +19,7 @@ use protox::prost_reflect::prost::Message as _;
 
 use super::codec::{Codec, Layout, add_framing, parse_framing};
 use super::infer::root_type;
-use super::reader_schema::earlier_version;
+use super::reader_schema::EarlierVersions;
 use super::registered::{datum_to_row, row_to_datum, writer_schema};
 use super::text_encoding::TextEncoding;
 use super::{FULL_SCHEMA_NAME, Format, FormatKind};
@@ -105,7 +105,7 @@ impl ProtobufCodec {
         };
         let mut reader = None;
         let mut readers = HashMap::new();
-        let mut earlier = None;
+        let mut earlier = EarlierVersions::default();
         let writer = match format.kind {
             FormatKind::ProtobufNosr => {
                 let columns = &widen_columns(layout.columns);
@@ -115,8 +115,7 @@ impl ProtobufCodec {
             _ => match writer_schema(format, layout.subject, &**schemas)? {
                 Some(schema) => {
                     write_error.clone_from(&schema.restrictions.writes);
-                    earlier = earlier_version(format, layout, &schema, &**schemas)?
-                        .and_then(|schema| find_message(&parse(&schema).ok()?, name).ok());
+                    earlier = EarlierVersions::find(format, layout, &schema, &**schemas)?;
                     let parsed = parse(&schema).map_err(Error::new)?;
                     let message = find_message(&parsed, name).map_err(Error::new)?;
                     if schema.restrictions.reads.is_none() {
@@ -128,11 +127,13 @@ impl ProtobufCodec {
                 None => None,
             },
         };
-        let current = earlier.as_ref().or(writer.as_ref().map(|(_, message)| message));
-        let view = ReaderView {
-            structs: StructNames::new(layout.columns, current),
-            fields: ReaderFields::new(layout.columns, current.filter(|_| reader.is_none())),
-        };
+        let message_of = |schema| find_message(&parse(schema).ok()?, name).ok();
+        let latest = writer.as_ref().map(|(_, message)| message.clone());
+        let widest = earlier.widest.as_ref().and_then(message_of);
+        let structs = StructNames::new(layout.columns, widest.as_ref().or(latest.as_ref()));
+        let versions = latest.filter(|_| reader.is_none()).into_iter();
+        let versions = versions.chain(earlier.all.iter().filter_map(message_of));
+        let view = ReaderView { structs, fields: ReaderFields::new(layout.columns, versions) };
         Ok(Self {
             columns: layout.columns.to_vec(),
             view,

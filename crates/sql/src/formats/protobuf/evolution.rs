@@ -1,7 +1,7 @@
 //! Supplies the fields that a writer's message lacks.
 //!
-//! The reader's schema is chosen when the query is planned. As in Protobuf, a field is identified by
-//! its number, so it can be renamed, and a missing field is read as unset.
+//! The reader's versions of the schema are chosen when the query is planned. As in Protobuf, a field is
+//! identified by its number, so it can be renamed, and a missing field is read as unset.
 
 use std::collections::{HashMap, HashSet};
 
@@ -13,8 +13,8 @@ use crate::types::SqlType;
 /// The fields of the reader's messages that have the name of a column or of a struct's field.
 #[derive(Default)]
 pub(super) struct ReaderFields {
-    /// By the full name of their message.
-    messages: HashMap<String, (MessageDescriptor, Vec<FieldDescriptor>)>,
+    /// By the full name of their message. Each is from the most recent version that has its name.
+    messages: HashMap<String, Vec<FieldDescriptor>>,
 }
 
 /// A reader's field whose name the writer's message lacks.
@@ -25,33 +25,42 @@ pub(super) struct MissingField<'a> {
 }
 
 impl ReaderFields {
-    /// `current` is a message from the reader's schema.
-    pub fn new(columns: &[(String, SqlType)], current: Option<&MessageDescriptor>) -> Self {
-        let Some(current) = current else { return Self::default() };
+    /// `versions` has a message from each of the reader's versions, starting with the most recent.
+    pub fn new(
+        columns: &[(String, SqlType)],
+        versions: impl Iterator<Item = MessageDescriptor>,
+    ) -> Self {
         let mut names = HashSet::new();
         let mut pending: Vec<_> = columns.iter().collect();
         while let Some((name, column)) = pending.pop() {
             names.insert(name.to_uppercase());
             pending.extend(members(column));
         }
-        let messages = current.parent_pool().all_messages().map(|message| {
-            let fields = message.fields().filter(|one| names.contains(&one.name().to_uppercase()));
-            let fields = fields.collect();
-            (message.full_name().to_owned(), (message, fields))
-        });
-        Self { messages: messages.collect() }
+        let mut messages = HashMap::<_, Vec<FieldDescriptor>>::new();
+        for version in versions {
+            for message in version.parent_pool().all_messages() {
+                let known = messages.entry(message.full_name().to_owned()).or_default();
+                for field in message.fields() {
+                    let is_known =
+                        known.iter().any(|other| other.name().eq_ignore_ascii_case(field.name()));
+                    if !is_known && names.contains(&field.name().to_uppercase()) {
+                        known.push(field);
+                    }
+                }
+            }
+        }
+        Self { messages }
     }
 
     pub fn missing_from(&self, written: &MessageDescriptor) -> Vec<MissingField<'_>> {
-        let found = self.messages.get(written.full_name());
-        let Some((reader, fields)) = found.filter(|(reader, _)| reader != written) else {
-            return Vec::new();
-        };
+        let fields = self.messages.get(written.full_name()).into_iter().flatten();
         let is_missing = |field: &&FieldDescriptor| {
-            written.get_field_by_name(field.name()).is_none()
+            field.parent_message() != written
+                && written.get_field_by_name(field.name()).is_none()
                 && !written.fields().any(|other| other.name().eq_ignore_ascii_case(field.name()))
         };
-        let missing = fields.iter().filter(is_missing).map(|field| {
+        let missing = fields.filter(is_missing).map(|field| {
+            let reader = field.parent_message();
             // An incompatible version can reuse a number for another field.
             let is_same = |other: &FieldDescriptor| {
                 reader.get_field_by_name(other.name()).is_none() && are_compatible(field, other)

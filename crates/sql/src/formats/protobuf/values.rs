@@ -294,24 +294,29 @@ pub(super) fn decode(message: &DynamicMessage, reader: &ReaderView) -> Datum {
             if is_absent { Datum::Null } else { datum(&field, &message.get_field(&field), reader) };
         (Arc::<str>::from(field.name()), value)
     };
+    let substitute = |MissingField { field, renamed }: &MissingField<'_>| {
+        let value = match renamed {
+            Some(renamed) => column(renamed.clone()).1,
+            None if field.supports_presence() => Datum::Null,
+            None => datum(field, &Value::default_value_for_field(field), reader),
+        };
+        (Arc::from(field.name()), value)
+    };
+    let missing = reader.fields.missing_from(&descriptor);
     let unions = reader
         .structs
         .members(&descriptor)
         .into_iter()
         .filter(|(_, fields)| fields.iter().any(|field| message.has_field(field)))
         .map(|(name, fields)| {
-            (Arc::from(name), Datum::Struct(fields.into_iter().map(column).collect()))
+            let renamed = missing.iter().filter(|missing| {
+                missing.renamed.as_ref().is_some_and(|renamed| fields.contains(renamed))
+            });
+            let members = fields.iter().cloned().map(column).chain(renamed.map(substitute));
+            (Arc::from(name), Datum::Struct(members.collect()))
         });
-    let substitute = |MissingField { field, renamed }| {
-        let value = match renamed {
-            Some(renamed) => column(renamed).1,
-            None if field.supports_presence() => Datum::Null,
-            None => datum(field, &Value::default_value_for_field(field), reader),
-        };
-        (Arc::from(field.name()), value)
-    };
-    let missing = reader.fields.missing_from(&descriptor).into_iter().map(substitute);
-    Datum::Struct(descriptor.fields().map(column).chain(unions).chain(missing).collect())
+    let substitutes = missing.iter().map(substitute);
+    Datum::Struct(descriptor.fields().map(column).chain(unions).chain(substitutes).collect())
 }
 
 /// Converts an unsigned number, which is a decimal if it is too large for a `BIGINT`.
