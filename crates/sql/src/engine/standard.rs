@@ -74,7 +74,9 @@ impl Engine {
                 new.layout.state_hash.as_deref().or(id.starts_with(QUERY_PREFIX).then_some(""))
         {
             // An edited statement can have the same layout.
-            let hash = hash(&format!("{state_hash} {query}"));
+            let inputs =
+                if id.starts_with(QUERY_PREFIX) { identity(&new.plan) } else { String::new() };
+            let hash = hash(&format!("{state_hash} {query}{inputs}"));
             new.application_id = format!("{}{HASH_MARKER}{hash}", new.application_id);
             let mut topics =
                 self.earlier_topics(id, HASH_MARKER).chain(self.earlier_topics(id, "-"));
@@ -247,4 +249,11 @@ fn used_view_columns(plan: &Plan) -> BTreeMap<String, BTreeSet<String>> {
 
 fn hash(text: &str) -> String {
     format!("{:016x}", XxHash3_64::oneshot(text.as_bytes()))
+}
+
+/// Describes what a view's rows depend on besides its query: its sources' topics, and its columns.
+fn identity(plan: &Plan) -> String {
+    let topics = plan.sources().map(|source| source.format.topic.clone());
+    let columns = plan.result().columns.iter().map(|(name, kind)| format!("{name} {kind}"));
+    topics.chain(columns).collect::<Vec<_>>().join(",")
 }

@@ -151,7 +151,10 @@ impl Engine {
     }
 
     fn create_materialized(&mut self, create: &CreateView) -> Result<PersistentQuery> {
-        let id = format!("{QUERY_PREFIX}_{}_{}", create.name, self.next_query_number);
+        // In a queries file, a view keeps its ID when other statements are added or removed.
+        let is_fixed = self.is_headless && !self.catalog.sources.contains_key(&create.name);
+        let number = if is_fixed { 0 } else { self.next_query_number };
+        let id = format!("{QUERY_PREFIX}_{}_{number}", create.name);
         let resolved = self.resolve(&create.query, &self.inferred_for(&create.query));
         let is_own_name = |source: &Arc<Source>| source.name == create.name;
         if resolved.inferred.iter().any(is_own_name) {
