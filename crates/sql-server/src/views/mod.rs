@@ -96,7 +96,7 @@ impl RunningView {
     /// Learns what other servers have found, and checks that the view's topic is still the same.
     async fn load_notes(&self, server: &Server) -> Result<(), Error> {
         let state = &self.query.view;
-        let stored = StoredProgress::read(server, self, i64::MIN).await?;
+        let stored = StoredProgress::read(server, self, i64::MAX).await?;
         if let Some(reason) = stored.omission {
             *state.omission.lock() = Some(reason);
         }
@@ -157,7 +157,7 @@ pub(crate) fn follow_new(server: &Arc<Server>) {
 
 async fn follow(server: &Server, view: &RunningView) {
     let state = &view.query.view;
-    let stored = with_retries(view, || StoredProgress::read(server, view, i64::MIN)).await;
+    let stored = with_retries(view, || StoredProgress::read(server, view, i64::MAX)).await;
     *state.omission.lock() = stored.omission.clone();
     let has_caught_up = stored.has_caught_up;
     state.catch_up.send_replace(if has_caught_up {

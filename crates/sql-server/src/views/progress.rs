@@ -32,7 +32,8 @@ pub(super) struct StoredProgress {
     pub topic_id: Option<String>,
     /// The ID and the start offsets that each source topic had when the view first found it.
     pub first_starts: BTreeMap<String, (Uuid, Vec<i64>)>,
-    pub commits: BTreeMap<TopicPartition, Commit>,
+    /// Each partition's commits that compaction has left, in order.
+    pub commits: BTreeMap<TopicPartition, Vec<Commit>>,
 }
 
 pub(super) struct Commit {
@@ -41,8 +42,9 @@ pub(super) struct Commit {
 }
 
 impl StoredProgress {
-    /// Reads the topic, without the commits from `until_ms` on. It is empty until the view starts.
-    pub async fn read(server: &Server, view: &RunningView, until_ms: i64) -> Result<Self, Error> {
+    /// Reads the topic, which is empty until the view starts. Of the commits before `from_ms`, only
+    /// each partition's last one is kept.
+    pub async fn read(server: &Server, view: &RunningView, from_ms: i64) -> Result<Self, Error> {
         let mut stored = Self::default();
         let name = progress_topic(view.query.query.config.application_id());
         if !server.topics().await?.contains_key(&name) {
@@ -58,7 +60,7 @@ impl StoredProgress {
             while reader.position(&partition).await? < end {
                 for record in reader.poll(POLL_TIMEOUT).await? {
                     if let Some((key, value)) = record.key.as_ref().zip(record.value.as_ref()) {
-                        stored.apply(key, value, record.timestamp, until_ms);
+                        stored.apply(key, value, record.timestamp, from_ms);
                     }
                 }
             }
@@ -66,7 +68,13 @@ impl StoredProgress {
         Ok(stored)
     }
 
-    fn apply(&mut self, key: &[u8], value: &[u8], time_ms: i64, until_ms: i64) {
+    /// Returns the start offset that a partition had when the view first found its topic.
+    pub fn first_start(&self, partition: &TopicPartition) -> Option<i64> {
+        let (_, offsets) = self.first_starts.get(&*partition.topic)?;
+        offsets.get(usize::try_from(partition.partition).ok()?).copied()
+    }
+
+    fn apply(&mut self, key: &[u8], value: &[u8], time_ms: i64, from_ms: i64) {
         self.has_caught_up |= key == CAUGHT_UP_KEY.as_bytes();
         if key == OMISSION_KEY.as_bytes() {
             self.omission = Some(String::from_utf8_lossy(value).into_owned());
@@ -80,8 +88,12 @@ impl StoredProgress {
                     .entry(topic.to_string())
                     .or_insert((start.topic_id, start.offsets));
             }
-            Some(ProgressEntry::Partition(partition, commit)) if time_ms < until_ms => {
-                self.commits.insert(partition, Commit { offset: commit.offset, time_ms });
+            Some(ProgressEntry::Partition(partition, commit)) => {
+                let commits = self.commits.entry(partition).or_default();
+                if time_ms < from_ms {
+                    commits.clear();
+                }
+                commits.push(Commit { offset: commit.offset, time_ms });
             }
             _ => {}
         }

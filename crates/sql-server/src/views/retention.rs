@@ -17,13 +17,12 @@ pub(crate) async fn lost_records(
     let starts = offsets::starts(&server.admin, &partitions).await?;
     let image = server.admin.cluster().metadata();
     let has_lost = |partition: &TopicPartition, start: i64| {
-        let Some((topic_id, offsets)) = stored.first_starts.get(&*partition.topic) else {
+        let Some((topic_id, _)) = stored.first_starts.get(&*partition.topic) else {
             return false;
         };
-        let first = usize::try_from(partition.partition).ok().and_then(|index| offsets.get(index));
         let ids = [*topic_id, image.topic_id(&partition.topic)];
         let is_recreated = ids[0] != ids[1] && !ids.contains(&Uuid::ZERO);
-        is_recreated || start > first.copied().unwrap_or(0)
+        is_recreated || start > stored.first_start(partition).unwrap_or(0)
     };
     let lost = starts.iter().find(|(partition, start)| has_lost(partition, **start));
     Ok(lost.map(|(partition, _)| partition.topic.to_string()))

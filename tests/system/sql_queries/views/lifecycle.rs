@@ -149,6 +149,18 @@ fn a_view_that_is_stalled_while_tombstones_are_removed_is_incomplete() {
 }
 
 #[test]
+fn a_view_that_misses_a_tombstone_at_the_log_start_offset_is_incomplete() {
+    let mut platform = with_compacted_users();
+    let policy = ["--alter", "--topic", "users", "--add-config", "cleanup.policy=[compact,delete]"];
+    platform.cluster.tool("configs", &policy);
+    platform.servers[0].process.stop();
+    platform.cluster.client(1).delete_records("users", 1);
+    delete_and_compact(&platform);
+    platform.servers[0].start();
+    until_true("the view is incomplete", || platform.view("COPIED")["status"] == "INCOMPLETE");
+}
+
+#[test]
 fn a_view_that_keeps_up_with_compaction_stays_complete() {
     let mut platform = with_compacted_users();
     delete_and_compact(&platform);
