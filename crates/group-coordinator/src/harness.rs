@@ -166,6 +166,8 @@ impl Harness {
                 started_ms,
                 copied: Values::new(),
                 skipped: Values::new(),
+                pinned: std::collections::BTreeSet::new(),
+                earlier_failover: None,
             };
             image.apply(&entry.record(name)).expect("a configuration record");
         }

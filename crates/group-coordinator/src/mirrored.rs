@@ -153,9 +153,11 @@ impl GroupCoordinator {
         let history = self.metadata().mirror_history(topic);
         let is_used_here = stored.is_some_and(|stored| !stored.is_copy)
             || active.is_some_and(|group| group.is_subscribed_to(topic));
-        // On the way back, both a commit and a member can be left from before the group moved away.
+        // On the way back, a commit, a member or a transaction can be left from before the group moved
+        // away. If that transaction commits after all, the later copy takes precedence.
+        let mut pending = self.offsets().pending().get(group_id, topic, *partition);
         if is_used_here && !history.is_reversed_since(*partition, stored)
-            || self.offsets().pending().has(group_id, topic, *partition)
+            || pending.any(|offset| !history.is_reversed_since(*partition, Some(offset)))
         {
             return match stored {
                 Some(own) if !own.is_copy && own.offset < copy.offset => {

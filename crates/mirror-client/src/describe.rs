@@ -63,6 +63,21 @@ impl MirrorClient {
         merge(successes(join_all(calls).await)?)
     }
 
+    /// Returns the topics that match `patterns` and that the mirror has never been able to copy.
+    ///
+    /// # Errors
+    /// Fails if the mirror cannot be described, or if a pattern is invalid.
+    pub async fn rejected_topics(
+        &self,
+        mirror: &str,
+        patterns: &[String],
+    ) -> Result<Vec<String>, Error> {
+        let topics = Patterns::new(patterns).map_err(Error::Rejected)?;
+        let mut partitions = self.select(mirror, &topics, Freshness::Cached).await?;
+        partitions.retain(|row| is_rejected(row) && row.state == State::Failed);
+        Ok(topic_names(&partitions))
+    }
+
     /// Describes the partitions of the topics that match `topics`.
     pub(crate) async fn select(
         &self,

@@ -73,22 +73,23 @@ pub(crate) async fn sync(link: &Link) -> Result<Vec<Finding>, MirrorError> {
         link.change(command(Vec::new(), vanished)).await?;
     }
 
+    // A source that is itself a mirror can fail over at any time, and its lineage then changes.
+    let names = selected.iter().map(|selected| selected.source.name.clone());
+    let mut lineage = BTreeMap::new();
+    for chunk in Vec::from_iter(names).chunks(TOPICS_PER_REQUEST) {
+        lineage.extend(read_lineage(&link.source, chunk.to_vec()).await?);
+    }
     let outdated: Vec<_> = selected
         .iter()
-        .filter(|Selected { source, entry, .. }| {
-            entry.as_ref().is_none_or(|entry| is_outdated(link, &image, source, entry))
+        .filter_map(|Selected { source, entry, .. }| {
+            let source = SourceTopic { lineage: lineage.remove(&source.name), ..source.clone() };
+            let entry = entry.as_ref();
+            entry.is_none_or(|entry| is_outdated(link, &image, &source, entry)).then_some(source)
         })
-        .map(|selected| selected.source.clone())
         .collect();
     let mut findings = Vec::new();
     for chunk in outdated.chunks(TOPICS_PER_REQUEST) {
-        let mut topics = chunk.to_vec();
-        let names = topics.iter().map(|topic| topic.name.clone()).collect();
-        let mut lineage = read_lineage(&link.source, names).await?;
-        for topic in &mut topics {
-            topic.lineage = lineage.remove(&topic.name);
-        }
-        let outcome = link.change(command(topics, Vec::new())).await?;
+        let outcome = link.change(command(chunk.to_vec(), Vec::new())).await?;
         for error in outcome.errors {
             let topic =
                 chunk.iter().find(|topic| error.starts_with(&format!("Topic '{}'", topic.name)));
@@ -114,6 +115,7 @@ pub(crate) async fn verify(link: &Link) -> Result<Vec<Finding>, MirrorError> {
     let image = link.host.image();
     let all = read_selected(link, &image, &metadata).await?;
     let mut findings = omissions::topics(link, &image, &metadata, &all);
+    findings.extend(omissions::coordinators(link, &image, &metadata));
     findings.extend(omissions::broker_settings(link, &metadata).await?);
     for selected in &all {
         findings.extend(differences::layout(link, &image, selected));
@@ -246,6 +248,7 @@ fn is_outdated(
     source.configs.as_ref() != Ok(&entry.copied)
         || partition_count(image, source) < source.leader_epochs.len()
         || is_no_longer_excluded
+        || source.lineage.as_ref().and_then(Lineage::last_failover) > entry.earlier_failover
 }
 
 /// Asks an Ottla source where it has mirrored these topics from. Other sources ignore the question.

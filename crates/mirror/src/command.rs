@@ -91,6 +91,9 @@ pub struct Lineage {
     /// The cutoff of each stopped partition, without its failure.
     #[serde(default)]
     pub cutoffs: Vec<Cutoff>,
+    /// See [`MirrorTopic::earlier_failover`].
+    #[serde(default)]
+    pub earlier_failover: Option<i32>,
 }
 
 impl Lineage {
@@ -102,9 +105,28 @@ impl Lineage {
         Some(Self {
             cutoffs: cutoffs.map(|cutoff| Cutoff { failure: None, ..cutoff }).collect(),
             handovers: entry.handovers(image),
+            earlier_failover: entry.earlier_failover,
             origin: entry.source,
             writer: MirrorTopic::writer(image, topic),
         })
+    }
+
+    /// Returns the first partition's leader epoch at the stop.
+    #[must_use]
+    pub fn stop_epoch(&self) -> Option<i32> {
+        self.handovers.as_ref()?.first().map(|first| first.epoch)
+    }
+
+    /// Returns true if the topic was stopped without a promotion.
+    #[must_use]
+    pub fn has_failed_over(&self) -> bool {
+        self.cutoffs.iter().any(|cutoff| cutoff.is_failover)
+    }
+
+    /// Returns the stop epoch of the topic's last failover, in this or an earlier cluster.
+    #[must_use]
+    pub fn last_failover(&self) -> Option<i32> {
+        self.stop_epoch().filter(|_| self.has_failed_over()).or(self.earlier_failover)
     }
 
     /// Returns the handovers if the other cluster, whose lineage this is, has taken a topic over from

@@ -140,6 +140,12 @@ pub struct MirrorTopic {
     pub copied: Values,
     /// The source's settings that were left out, with the reasons.
     pub skipped: Values,
+    /// The copied settings that a user has set here to the same value.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub pinned: BTreeSet<String>,
+    /// The first partition's leader epoch at the last failover before this cluster's copy began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub earlier_failover: Option<i32>,
 }
 
 /// A topic's identity in another cluster.

@@ -14,6 +14,7 @@ mod tasks;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ottla_client::admin::TopicRef;
@@ -92,6 +93,8 @@ pub(crate) struct QueryHandle {
     pub view: ViewState,
     /// When this server learned of the query, in milliseconds since the Unix epoch.
     pub created_at_ms: i64,
+    /// True if the query was already in the command topic when this server started.
+    pub is_restored: AtomicBool,
     desired_state: watch::Sender<DesiredState>,
     /// Signals a RESUME of a query that is not paused, which may be waiting after a failover.
     resumptions: watch::Sender<()>,
@@ -133,6 +136,7 @@ impl QueryHandle {
             leftovers: None,
             view: ViewState::default(),
             created_at_ms: now_ms(),
+            is_restored: AtomicBool::new(false),
             desired_state: watch::Sender::new(DesiredState::Run),
             resumptions: watch::Sender::default(),
             disk_shortage: Mutex::default(),

@@ -21,9 +21,6 @@ const LOGIN: &str = "org.apache.kafka.common.security.plain.PlainLoginModule req
 const LOGIN_PORT: u16 = 9094;
 const REGISTRY_PORT: u16 = 8081;
 
-/// The only line that `--verify` prints before its verdict if the clusters are equal.
-const NEVER_CHECKED: &str = "UNCHECKED: Client quotas, group settings and passwords";
-
 const GRANTS: [&str; 3] = ["--topic orders", "--group billing", "--transactional-id checkout"];
 
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -93,18 +90,20 @@ fn application_works_on_the_destination_unless_a_difference_is_named() {
     let rounds = std::env::var("OTTLA_TEST_ROUNDS").ok().and_then(|text| text.parse().ok());
     // Every difference occurs alone before they are combined.
     let mut singles = random.shuffled(DIFFERENCES.to_vec());
-    let mut failures = Vec::from_iter(check(&[]).err());
+    let never_checked = check(&[], &[]).expect("equal clusters are safe");
+    let mut failures = Vec::new();
     for _ in 1..rounds.unwrap_or(4) {
         let differences = match singles.pop() {
             Some(single) => vec![single],
             None => random.shuffled(DIFFERENCES.to_vec())[..2 + random.below(2)].to_vec(),
         };
-        failures.extend(check(&differences).err());
+        failures.extend(check(&differences, &never_checked).err());
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
-fn check(differences: &[Difference]) -> Result<(), String> {
+/// Returns the findings of `--verify`, apart from those that it prints for equal clusters too.
+fn check(differences: &[Difference], never_checked: &[String]) -> Result<Vec<String>, String> {
     println!("{differences:?}");
     let (pair, schema) = migrate(differences);
     // A difference can keep the mirror from ever becoming safe.
@@ -115,16 +114,15 @@ fn check(differences: &[Difference]) -> Result<(), String> {
     });
     let run = verified.unwrap_or_else(Run::failure);
     let labels = ["UNSAFE", "NOTE", "EXCLUDED", "UNCHECKED"];
-    let lines = run.stdout.lines().filter(|line| !line.starts_with(NEVER_CHECKED));
+    let lines = run.stdout.lines().map(str::to_owned).filter(|line| !never_checked.contains(line));
     let named: Vec<_> =
         lines.filter(|line| labels.iter().any(|label| line.starts_with(label))).collect();
-    if run.code != Some(0) || !named.is_empty() {
+    if differences.is_empty() {
+        let names_none = named.iter().all(|line| line.starts_with("UNCHECKED"));
+        assert!(run.code == Some(0) && names_none, "the clusters are equal: {run:?}");
+    } else if run.code != Some(0) || !named.is_empty() {
         println!("  status {:?}: {named:?} {}", run.code, run.stderr.trim());
-        return if differences.is_empty() {
-            Err(format!("equal clusters: {run:?}"))
-        } else {
-            Ok(())
-        };
+        return Ok(named);
     }
     pair.run("--promote --mirror m --topics .*").success();
     let application = Application::new(&pair.destination);
@@ -133,7 +131,7 @@ fn check(differences: &[Difference]) -> Result<(), String> {
         found => Err(format!("the schema is {found}")),
     });
     println!("  safe: {outcome:?}");
-    outcome.map_err(|error| format!("{differences:?} is not named, but {error}"))
+    outcome.map(|()| named).map_err(|error| format!("{differences:?} is not named, but {error}"))
 }
 
 /// Runs the application on a source, and mirrors it. Returns the application's schema too.

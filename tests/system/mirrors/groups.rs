@@ -167,7 +167,7 @@ fn group_that_read_truncated_records_reads_their_replacements() {
     // A consumer that was left running repeats its commit.
     offsets.commit("ahead", 13, Some(0));
     assert_eq!(offsets.get("ahead"), Some((10, None)));
-    offsets.set_start("later", 13);
+    offsets.set_start("later", 12);
     assert_eq!(next(&pair.destination, "console-share-consumer", "queue"), "x");
     assert_eq!(next(&pair.destination, "console-share-consumer", "later"), "z");
     for value in ["x", "y"] {
@@ -249,7 +249,9 @@ fn trial_commit_is_unsafe_once_the_source_is_ahead() {
     pair.wait_until_copied("t");
     pair.run(VERIFY).success().prints("NOTE: Group 'g' has already moved");
     source.commit("g", 8, None);
-    pair.run(VERIFY).failure().prints("UNSAFE: Group 'g' has committed offset 4");
+    pair.run(VERIFY)
+        .failure()
+        .prints("UNSAFE: Group 'g' has already moved to the destination with offset 4");
     retry(WAIT_TIMEOUT, || match pair.destination.try_tool("status", &[]) {
         Err(status) if status.contains("no longer copies the offsets") => Ok(()),
         other => Err(format!("{other:?}")),

@@ -222,10 +222,12 @@ fn local_setting_survives_a_changed_default() {
     };
     let settings = || pair.destination.tool("configs", &["--describe", "--topic", "orders"]);
     set_default(&pair.source, 1_000_000);
+    create_with_record(&pair.source, "pinned", "value");
     create_with_record(&pair.source, "orders", "value");
     pair.create("");
     pair.wait_until_copied("orders");
     set(&pair.destination, "orders", "retention.ms=-1");
+    set(&pair.destination, "pinned", "retention.ms=1000000");
     for (cluster, millis) in [(&pair.destination, 1_000_000), (&pair.source, 2_000_000)] {
         set_default(cluster, millis);
         // Another setting shows that a round has run since.
@@ -234,6 +236,8 @@ fn local_setting_survives_a_changed_default() {
         until("a round has run", || settings().contains(&marker).then_some(()));
         assert!(settings().contains("  retention.ms=-1 "), "{}", settings());
     }
+    let pinned = pair.destination.tool("configs", &["--describe", "--topic", "pinned"]);
+    assert!(pinned.contains("  retention.ms=1000000 "), "{pinned}");
 }
 
 #[test]
@@ -258,7 +262,6 @@ fn acl_that_was_revoked_during_a_failover_stays_revoked() {
 #[test]
 fn inline_secret_draws_a_warning() {
     let pair = Pair::start("");
-    let run =
-        pair.create("ottla.schemas.basic.auth.user.info=key:hunter2").prints("config.providers");
+    let run = pair.create("ssl.key.password=hunter2").prints("config.providers");
     assert!(!format!("{run:?}").contains("hunter2"), "{run:?}");
 }

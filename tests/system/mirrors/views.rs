@@ -117,7 +117,26 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
     pair.run(STOP).success().prints("The failover lost at least");
 
     let new = start_server(&pair.destination);
-    wait_for_output(&new, "SHOW VIEWS;", "CREATE OR REPLACE");
+    wait_for_output(&new, "SHOW QUERIES;", "Rebuild the view");
     run(&new, &format!("INSERT INTO orders VALUES ('a', 4); CREATE OR REPLACE {TOTALS}"));
     wait_for_totals(&new, &["a,5"]);
+}
+
+#[test]
+fn failover_that_no_server_has_handled_is_remembered_on_the_way_back() {
+    let (pair, mut old) = start();
+    run(&old, "INSERT INTO orders VALUES ('a', 2);");
+    wait_for_totals(&old, &["a,3"]);
+    wait_until_quiet(&pair);
+    old.process.stop();
+    pair.run(STOP).success();
+    let pair = pair.reversed();
+    pair.create("");
+    pair.run("--promote --mirror m --topics .*").success();
+
+    old.start();
+    wait_for_output(&old, "SHOW QUERIES;", "Rebuild the view");
+    run(&old, "RESUME totals; INSERT INTO orders VALUES ('a', 4);");
+    wait_for_totals(&old, &["a,7"]);
+    wait_for_output(&old, "SHOW VIEWS;", "INCOMPLETE");
 }

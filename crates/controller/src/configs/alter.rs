@@ -79,6 +79,7 @@ impl Controller {
         let by_name: BTreeMap<&str, &AlterableConfig> =
             requested.configs.iter().map(|config| (config.name.as_str(), config)).collect();
         let mut changes = Vec::new();
+        let mut unchanged = Vec::new();
         for (name, config) in by_name {
             let before = current.get(name);
             let after = changed_value(&resource, config, before.map(String::as_str))?;
@@ -86,9 +87,13 @@ impl Controller {
             // have changed.
             if after.as_ref() != before || resource.kind == ResourceType::Broker {
                 changes.push((name.to_owned(), after));
+            } else if after.is_some() {
+                unchanged.push(name);
             }
         }
-        self.client_config_records(&resource, changes)
+        let mut records = self.client_config_records(&resource, changes)?;
+        records.extend(self.pin_mirrored_settings(&resource, &unchanged));
+        Ok(records)
     }
 }
 

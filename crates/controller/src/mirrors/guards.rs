@@ -1,13 +1,31 @@
 //! Rejects the changes that would break a mirror.
 
 use ottla_metadata::config::{Values, tiering};
-use ottla_mirror::state::{MirrorTopic, Stored, node_without_level, read_only_message};
+use ottla_metadata::{ConfigResource, ResourceType};
+use ottla_mirror::state::{MirrorTopic, Status, Stored, node_without_level, read_only_message};
 use ottla_wire::ErrorCode;
+use ottla_wire::messages::MetadataRecord;
 
 use crate::api_error::ApiError;
 use crate::controller::Controller;
 
 impl Controller {
+    /// Records which copied settings a user sets to the values that they already have. Nothing else
+    /// would show that they should survive a changed default.
+    pub(crate) fn pin_mirrored_settings(
+        &self,
+        resource: &ConfigResource,
+        names: &[&str],
+    ) -> Option<MetadataRecord> {
+        let mut entry = MirrorTopic::current(&self.image, &resource.name).filter(|entry| {
+            resource.kind == ResourceType::Topic && entry.status != Status::Stopped
+        })?;
+        let count = entry.pinned.len();
+        let copied = names.iter().filter(|name| entry.copied.contains_key(**name));
+        entry.pinned.extend(copied.map(ToString::to_string));
+        (entry.pinned.len() > count).then(|| entry.record(&resource.name))
+    }
+
     /// Fails if a mirror writes the topic.
     pub(crate) fn check_not_mirrored(&self, topic: &str) -> Result<(), ApiError> {
         match MirrorTopic::writer(&self.image, topic) {

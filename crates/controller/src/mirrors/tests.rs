@@ -102,7 +102,13 @@ fn taken_over(topic_id: Uuid, stop_epoch: Option<i32>) -> SourceTopic {
     let handovers = stop_epoch.map(|epoch| vec![Handover { epoch, offset: 5 }]);
     SourceTopic {
         topic_id,
-        lineage: Some(Lineage { origin, handovers, writer: None, cutoffs: Vec::new() }),
+        lineage: Some(Lineage {
+            origin,
+            handovers,
+            writer: None,
+            cutoffs: Vec::new(),
+            earlier_failover: None,
+        }),
         ..source(&[])
     }
 }

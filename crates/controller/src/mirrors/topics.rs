@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use ottla_metadata::config::{Values, topic};
 use ottla_metadata::{ConfigResource, TopicImage};
-use ottla_mirror::command::{Outcome, SourceTopic};
+use ottla_mirror::command::{Lineage, Outcome, SourceTopic};
 use ottla_mirror::config::MirrorConfig;
 use ottla_mirror::state::{
     Handover, Mirror, MirrorPartition, MirrorTopic, Origin, Phase, Rejection, Status, Stored,
@@ -155,6 +155,8 @@ impl TopicSync<'_> {
             started_ms: self.now_ms,
             copied: Values::new(),
             skipped: Values::new(),
+            pinned: BTreeSet::new(),
+            earlier_failover: source.lineage.as_ref().and_then(Lineage::last_failover),
         };
         match controller.image.topics.by_name(&source.name) {
             None => self.create(source, entry),
@@ -308,6 +310,8 @@ impl TopicSync<'_> {
     ) -> Result<Vec<MetadataRecord>, Refusal> {
         let controller = self.controller;
         let before = entry.clone();
+        let failover = source.lineage.as_ref().and_then(Lineage::last_failover);
+        entry.earlier_failover = entry.earlier_failover.max(failover);
         let changes = self.config_changes(source, &mut entry)?;
         let resource = ConfigResource::topic(&source.name);
         let mut records =
@@ -347,7 +351,9 @@ impl TopicSync<'_> {
         let overrides = self.controller.image.configs.topic(&source.name);
         let is_set_here = |name: &str| {
             let own = overrides.and_then(|overrides| overrides.get(name));
-            own.is_some_and(|own| entry.copied.get(name) != Some(own))
+            own.is_some_and(|own| {
+                entry.copied.get(name) != Some(own) || entry.pinned.contains(name)
+            })
         };
         let mut changes = Vec::new();
         let mut skipped = Values::new();
@@ -366,6 +372,7 @@ impl TopicSync<'_> {
                 && !is_set_here(name)
         });
         changes.extend(removed.map(|name| (name.clone(), None)));
+        entry.pinned.retain(|name| changes.iter().all(|(changed, _)| changed != name));
         entry.copied = configs;
         entry.skipped = skipped;
         Ok(changes)

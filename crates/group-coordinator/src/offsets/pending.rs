@@ -65,6 +65,18 @@ impl PendingOffsets {
             && self.producers.contains_key(&(group_id.to_owned(), topic.to_owned(), partition))
     }
 
+    /// Returns the offsets that open transactions have for this partition.
+    pub(crate) fn get(
+        &self,
+        group_id: &str,
+        topic: &str,
+        partition: i32,
+    ) -> impl Iterator<Item = &OffsetAndMetadata> {
+        let key = (group_id.to_owned(), topic.to_owned(), partition);
+        let producers = self.producers.get(&key).into_iter().flatten();
+        producers.filter_map(move |producer_id| self.by_producer.get(producer_id)?.get(&key))
+    }
+
     /// Returns the group's partitions whose pending offsets all belong to deleted topics.
     ///
     /// A tombstone drops the pending offsets of every transaction, so a partition is skipped if

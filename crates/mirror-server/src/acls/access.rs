@@ -34,7 +34,7 @@ pub(super) async fn transactional_ids(
         .collect();
     let subject = "Only super users can use these transactional IDs on the destination. Compare \
                    super.users and allow.everyone.if.no.acl.found with the source";
-    Ok(sentence(subject, closed).map(Finding::note))
+    Ok(sentence(subject, closed).map(Finding::unchecked))
 }
 
 impl Destination {
@@ -63,7 +63,8 @@ impl Destination {
              The source may have allow.everyone.if.no.acl.found=true. Create an ACL for the group, or \
              add it to groups.exclude."
         );
-        Some(Finding { is_unsafe, ..Finding::note(text).about(topic) })
+        let finding = if is_unsafe { Finding::difference(text) } else { Finding::unchecked(text) };
+        Some(finding.about(topic))
     }
 
     fn read_grants(&self) -> impl Iterator<Item = &Acl> {

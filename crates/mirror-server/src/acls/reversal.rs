@@ -10,7 +10,7 @@ use ottla_mirror::acl_rules::SourceAcl;
 use ottla_mirror::config::belongs_to_brokers;
 use ottla_mirror::protocol::{Finding, Request, Response};
 use ottla_mirror::state::MirrorTopic;
-use ottla_security::acl::{Acl, Permission, ResourceType};
+use ottla_security::acl::{Acl, Permission, ResourceType, WILDCARD_PRINCIPAL};
 
 use super::selection::{Destination, covers, is_fence, listed};
 use crate::link::Link;
@@ -51,11 +51,16 @@ impl Destination {
         let is_local =
             |acl: &Acl| local_topics.iter().any(|topic| covers(acl, ResourceType::Topic, topic));
         let own = self.others.iter().filter(|acl| is_local(acl));
-        let local_users: BTreeSet<_> = own.map(|acl| &acl.principal).collect();
+        let local_users: BTreeSet<&str> = own.map(|acl| &*acl.principal).collect();
+        let is_local_user = |principal: &str| {
+            local_users.contains(principal)
+                || local_users.contains(WILDCARD_PRINCIPAL)
+                || (principal == WILDCARD_PRINCIPAL && !local_users.is_empty())
+        };
         let adoptable = inherited.iter().filter(|acl| match acl.resource {
             ResourceType::Cluster => false,
             ResourceType::Topic => !is_local(acl) && !is_fence(acl),
-            _ => !local_users.contains(&acl.principal),
+            _ => !is_local_user(&acl.principal),
         });
         adoptable.cloned().collect()
     }

@@ -124,7 +124,7 @@ impl Destination {
         });
         let subject = "Only super users can use these topics on the destination. Compare super.users \
                        and allow.everyone.if.no.acl.found with the source";
-        sentence(subject, closed).map(Finding::note)
+        sentence(subject, closed).map(Finding::unchecked)
     }
 
     /// Returns true if a resource without ACLs is only for super users.

@@ -38,6 +38,15 @@ impl Alignment<'_> {
                 .set_aside(self.common_end(handover).await?, Some(source_start))
                 .await?);
         }
+        // The source may never have seen such a transaction, and then has no marker for it.
+        if copy
+            .stored
+            .reversed_start
+            .is_some_and(|start| copy.partition.has_transaction_before(start))
+        {
+            let Offsets { log_start, log_end, .. } = copy.offsets()?;
+            return Err(self.set_aside(log_start.min(log_end - 1), None).await?);
+        }
         if Some(copy.offsets()?.log_end) < copy.stored.start_offset {
             let skipping = Arc::clone(copy);
             let now_ms = self.link.host.clock.now_ms();

@@ -143,8 +143,8 @@ impl Report {
                  The source has offset {offset} for {partition}. To copy it again, delete the offsets here."
             ),
             CopyOutcome::Overtaken(stored) => format!(
-                "has committed offset {stored} for {partition} on the destination, so its offsets are no \
-                 longer copied. It has reached offset {offset} on the source, and would repeat records \
+                "has already moved to the destination with offset {stored} for {partition}, so its offsets \
+                 are no longer copied. It has reached offset {offset} on the source, and would repeat records \
                  here. To copy its offsets again, delete them here."
             ),
             CopyOutcome::Differs(Some(stored)) if stored == offset => {

@@ -23,6 +23,19 @@ const NOTICEABLE: [&str; 5] = [
     "message.timestamp.type",
 ];
 
+/// The settings for which a higher value, or -1, allows or keeps more.
+const LIMITS: [&str; 5] = [
+    "delete.retention.ms",
+    "max.message.bytes",
+    "min.compaction.lag.ms",
+    "retention.bytes",
+    "retention.ms",
+];
+
+/// The prefixes of the settings that only affect how records are stored.
+const TUNING: [&str; 6] =
+    ["compression.", "file.", "index.", "min.cleanable.", "preallocate", "segment."];
+
 pub(super) fn layout(link: &Link, image: &MetadataImage, selected: &Selected) -> Option<Finding> {
     let source = &selected.source;
     let name = &source.name;
@@ -63,10 +76,26 @@ pub(super) fn settings(link: &Link, image: &MetadataImage, selected: &Selected) 
             Some(reason) if entry.copied.get(name) == theirs.get(name) => {
                 Some(Finding::note(format!("Topic '{topic}' was copied without {name}. {reason}")))
             }
-            _ => Some(Finding::difference(differs(topic, name, &there?, &here?))),
+            _ => {
+                let (there, here) = there.zip(here)?;
+                let is_unsafe = !is_harmless(name, &there, &here);
+                Some(Finding { is_unsafe, ..Finding::note(differs(topic, name, &there, &here)) })
+            }
         }
     });
     differences.map(|finding| finding.about(topic)).collect()
+}
+
+/// Returns true if a setting's value here neither rejects a client nor deletes a record earlier.
+fn is_harmless(name: &str, there: &str, here: &str) -> bool {
+    let limit = |value: &str| {
+        value.parse::<i64>().ok().map(|limit| u64::try_from(limit).unwrap_or(u64::MAX))
+    };
+    if LIMITS.contains(&name) {
+        limit(here).zip(limit(there)).is_some_and(|(here, there)| here >= there)
+    } else {
+        TUNING.iter().any(|prefix| name.starts_with(prefix))
+    }
 }
 
 /// Compares what the mirror does not copy: the durability, and the settings that it leaves out.
@@ -90,7 +119,12 @@ pub(super) fn uncopied(link: &Link, image: &MetadataImage, selected: &Selected) 
             "The settings of topic '{topic}' are not compared, because the source does not describe them."
         )));
     }
-    for (name, there) in selected.described.iter().filter(|(name, _)| !copied.contains_key(*name)) {
+    let is_compared = |name: &String| {
+        copied.contains_key(name)
+            || own.is_some_and(|own| own.contains_key(name))
+                && !link.config.properties_exclude.matches(name)
+    };
+    for (name, there) in selected.described.iter().filter(|(name, _)| !is_compared(name)) {
         let Some(here) = effective(link, name, own).filter(|here| here != there) else { continue };
         if name == UNCLEAN_ELECTION && here == "true" {
             findings.push(Finding::difference(format!(
@@ -152,6 +186,14 @@ fn differs(topic: &str, name: &str, there: &str, here: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_stricter_limit_is_harmful() {
+        assert!(is_harmless("retention.ms", "1000", "-1"));
+        assert!(is_harmless("segment.ms", "1000", "5"));
+        assert!(!is_harmless("retention.ms", "-1", "1000"));
+        assert!(!is_harmless("cleanup.policy", "delete", "compact"));
+    }
 
     #[test]
     fn weaker_durability_is_unsafe_only_if_the_destination_could_do_better() {

@@ -16,12 +16,13 @@ use crate::sentence;
 use crate::source::{MirrorError, SourceMetadata};
 
 /// The broker settings that decide whether a client's request is accepted, or what it does.
-const BROKER_SETTINGS: [&str; 6] = [
+const BROKER_SETTINGS: [&str; 7] = [
     "auto.create.topics.enable",
     "group.max.session.timeout.ms",
     "group.min.session.timeout.ms",
     "num.partitions",
     "offsets.retention.minutes",
+    "socket.request.max.bytes",
     "transaction.max.timeout.ms",
 ];
 
@@ -59,6 +60,42 @@ pub(super) fn topics(
     let dismissed = sentence("These topics have no copy, because they were stopped", dismissed);
     findings.extend(excluded.into_iter().chain(dismissed).map(Finding::excluded));
     findings
+}
+
+/// Compares the replicas of the coordinators' topics that the source uses.
+pub(super) fn coordinators(
+    link: &Link,
+    image: &MetadataImage,
+    metadata: &SourceMetadata,
+) -> Vec<Finding> {
+    let values = link.host.broker.values();
+    let topics = [
+        ("__consumer_offsets", broker::OFFSETS_TOPIC_REPLICATION_FACTOR),
+        ("__share_group_state", broker::SHARE_COORDINATOR_STATE_TOPIC_REPLICATION_FACTOR),
+        ("__transaction_state", broker::TRANSACTION_STATE_LOG_REPLICATION_FACTOR),
+    ];
+    let findings = topics.into_iter().filter_map(|(name, setting)| {
+        let there = metadata.topics.get(name)?.partitions.first()?.replica_nodes.len();
+        let here = match image.topics.by_name(name) {
+            Some(topic) => topic.partitions.values().next()?.replicas.len(),
+            // By default, the topic gets as many replicas as the cluster's size allows.
+            None if !values.is_configured(setting) => return None,
+            None => usize::try_from(values.int(setting)).ok()?,
+        };
+        if image.topics.by_name(name).is_none() && here > image.brokers.len() {
+            return Some(Finding::difference(format!(
+                "The destination cannot create {name}, which clients need, because {} is higher than \
+                 its number of brokers.",
+                setting.name()
+            )));
+        }
+        (here < there).then(|| {
+            Finding::note(format!(
+                "Topic '{name}' has {there} replicas on the source and {here} on the destination."
+            ))
+        })
+    });
+    findings.collect()
 }
 
 /// Compares the settings of one broker in each cluster.

@@ -261,6 +261,21 @@ impl Partition {
             && !silent.into_iter().any(|id| state.leadership.is_in_sync(NodeId(id))))
     }
 
+    /// Returns true if a mirror has to skip ahead of `offset`. Each replica does that by itself.
+    pub(crate) fn skips_past(&self, offset: i64) -> bool {
+        let state = self.state.lock();
+        let role = state.leadership.assignment.mirror.as_ref();
+        role.is_some_and(|role| {
+            matches!(role.truncation(offset), Some(MirrorTruncation::StartAt(_)))
+        })
+    }
+
+    /// Returns true if a transaction that began before `offset` is open.
+    pub fn has_transaction_before(&self, offset: i64) -> bool {
+        let open = self.with_log(|log| open_transactions(log)).unwrap_or_default();
+        open.iter().any(|transaction| transaction.first_offset < offset)
+    }
+
     /// Returns the followers that have not fetched in `leader_epoch`.
     ///
     /// # Errors

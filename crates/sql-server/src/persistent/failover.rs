@@ -4,9 +4,11 @@
 //! topic has the offsets that belong to the state, provided that all of the query's topics show the
 //! source at one moment. Otherwise, the query waits for a user's decision.
 //!
-//! The note `failover` in the progress topic has the leader epoch of the last stop that was handled.
+//! The note `failover` in the progress topic has the leader epoch of the last stop that was handled. It
+//! is mirrored too, so a later cluster notices a failover that no server has handled.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use ottla_client::admin::OffsetAndMetadata;
@@ -25,8 +27,8 @@ const NOTE_KEY: &str = "failover";
 /// How often a waiting query checks whether the mirror or another server has released it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-const INCONSISTENT: &str = "Its topics were copied up to different moments before a failover, so its \
-    state and its offsets may disagree.";
+const INCONSISTENT: &str = "Its topics are not known to have been copied up to the same moment before a \
+    failover, so its state and its offsets may disagree.";
 
 /// The result of one attempt.
 enum Verdict {
@@ -77,25 +79,33 @@ impl QueryHandle {
     ) -> Result<Verdict, Error> {
         let group = self.query.config.application_id();
         let topic = progress_topic(group);
-        let own = match lineages(admin.cluster(), vec![topic.clone()]).await {
+        let written = match lineages(admin.cluster(), self.written_topics(&topic)).await {
             // The query then runs without its progress topic.
-            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => None,
-            found => found?.remove(&topic),
+            Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => {
+                return Ok(Verdict::Continues);
+            }
+            found => found?,
         };
-        let Some(own) = own else { return Ok(Verdict::Continues) };
-        let written = lineages(admin.cluster(), self.written_topics(&topic)).await?;
+        let has_failed_over = written.values().any(Lineage::has_failed_over);
+        let Some(own) = written.get(&topic) else {
+            // The mirror may have copied the query's output, but not its progress topic.
+            let lacks_progress = has_failed_over
+                && self.is_restored.load(Ordering::Relaxed)
+                && end_offsets(admin, &[&topic]).await?.is_empty();
+            let must_wait = lacks_progress && !is_accepted;
+            return Ok(if must_wait { self.wait_for_decision() } else { Verdict::Continues });
+        };
         if let Some((name, _)) = written.iter().find(|(_, lineage)| lineage.handovers.is_none()) {
             return Ok(Verdict::Waits(format!(
                 "A mirror still copies the query's topic {name}. Promote or stop that topic."
             )));
         }
-        let cutoffs = || written.values().flat_map(|lineage| &lineage.cutoffs);
-        let epoch = own.handovers.iter().flatten().next().map(|handover| handover.epoch);
-        let Some(epoch) = epoch.filter(|_| cutoffs().any(|cutoff| cutoff.is_failover)) else {
+        let Some(epoch) = own.stop_epoch().filter(|_| has_failed_over).or(own.earlier_failover)
+        else {
             return Ok(Verdict::Continues);
         };
         let mut progress = self.read_progress(admin, &topic).await?;
-        if progress.handled_epoch == Some(epoch) {
+        if progress.handled_epoch >= Some(epoch) {
             return Ok(Verdict::Continues);
         }
 
@@ -103,19 +113,12 @@ impl QueryHandle {
             progress.commits.keys().map(|key| key.topic.to_string()).collect();
         let inputs = lineages(admin.cluster(), Vec::from_iter(inputs)).await?;
         let has_all_input = progress.limit_to_copied(&inputs);
-        let is_consistent = has_all_input && Cutoff::are_consistent(cutoffs());
-        let is_view = self.query.id.starts_with(VIEW_QUERY_PREFIX);
+        // Only the cluster that has failed over knows its cutoffs.
+        let is_consistent = has_all_input
+            && progress.handled_epoch >= own.earlier_failover
+            && Cutoff::are_consistent(written.values().flat_map(|lineage| &lineage.cutoffs));
         if !is_consistent && !is_accepted {
-            let rebuild = if is_view {
-                "Rebuild the view with CREATE OR REPLACE, or drop it and create it again."
-            } else {
-                "To rebuild its result, drop its output and create it again."
-            };
-            return Ok(Verdict::Waits(format!(
-                "{INCONSISTENT} {rebuild} To continue although rows may be missing or counted twice, \
-                 run RESUME {};",
-                self.query.id
-            )));
+            return Ok(self.wait_for_decision());
         }
 
         // This fails once another server has started the query, which has then written the note.
@@ -131,6 +134,7 @@ impl QueryHandle {
                 }
             }
         }
+        let is_view = self.query.id.starts_with(VIEW_QUERY_PREFIX);
         let omission = (is_view && !is_consistent).then(|| (OMISSION_KEY, INCONSISTENT.to_owned()));
         for (key, value) in omission.into_iter().chain([(NOTE_KEY, epoch.to_string())]) {
             let record = ProducerRecord::new(&topic[..], value).with_key(key).with_partition(0);
@@ -138,6 +142,19 @@ impl QueryHandle {
         }
         tracing::info!(query = %self.query.id, is_consistent, "resuming from the progress topic after a failover");
         Ok(Verdict::Continues)
+    }
+
+    fn wait_for_decision(&self) -> Verdict {
+        let rebuild = if self.query.id.starts_with(VIEW_QUERY_PREFIX) {
+            "Rebuild the view with CREATE OR REPLACE, or drop it and create it again."
+        } else {
+            "To rebuild its result, drop its output and create it again."
+        };
+        Verdict::Waits(format!(
+            "{INCONSISTENT} {rebuild} To continue although rows may be missing or counted twice, run \
+             RESUME {};",
+            self.query.id
+        ))
     }
 
     /// Returns the topics that a commit of the query writes to.
@@ -190,13 +207,17 @@ impl Progress {
     fn limit_to_copied(&mut self, inputs: &BTreeMap<String, Lineage>) -> bool {
         let mut has_all_input = true;
         self.commits.retain(|partition, (topic_id, commit)| {
-            let Some(lineage) = inputs.get(&*partition.topic) else { return false };
-            let index = usize::try_from(partition.partition).ok();
-            let handover = index.and_then(|index| lineage.handovers.as_ref()?.get(index));
-            if let Some(handover) = handover.filter(|handover| handover.offset < commit.offset) {
+            let lineage = inputs.get(&*partition.topic);
+            // An input that is still mirrored may yet receive the records.
+            let handovers = lineage.map_or(Some(&[][..]), |lineage| lineage.handovers.as_deref());
+            let index = usize::try_from(partition.partition).unwrap_or(usize::MAX);
+            let copied_end = handovers
+                .map(|handovers| handovers.get(index).map_or(0, |handover| handover.offset));
+            if let Some(end) = copied_end.filter(|end| *end < commit.offset) {
                 has_all_input = false;
-                commit.offset = handover.offset;
+                commit.offset = end;
             }
+            let Some(lineage) = lineage else { return false };
             // The commit may belong to an earlier topic with this name.
             [Uuid::ZERO, lineage.origin.topic_id].contains(topic_id)
         });

@@ -107,13 +107,17 @@ impl Command {
 
     async fn stop(&self) -> Result<(), EarlyExit> {
         let Arguments { mirror, topics, .. } = &self.arguments;
+        // A failover must not depend on this list.
+        let rejected = self.client.rejected_topics(mirror, topics).await.unwrap_or_default();
         let partitions = self.client.stop(mirror, topics).await.map_err(failure)?;
         self.report("Stopped", &topic_names(&partitions))?;
         print(partitions.iter().flat_map(notices))?;
+        print(rejected.iter().map(|topic| format!("{topic}: None of its records were copied.")))?;
         self.warn_about_problems(&[]).await;
         output::warn(
-            "The copy lacks any records that the source took after its last response. If the source \
-             is running, it still takes writes. Deny Write on these topics there.",
+            "The copy lacks any records that the source took after its last response, and any topics \
+             and partitions that were added since the last round. If the source is running, it still \
+             takes writes. Deny Write on these topics there.",
         );
         Ok(())
     }

@@ -127,6 +127,10 @@ impl Fetcher {
                 let (start, end) = self.leader_bounds(followed).await.inspect_err(|detail| {
                     tracing::debug!(%topic, partition = index, detail, "cannot get the leader's log start and end offsets");
                 })?;
+                // A full disk can delay the leader's skip.
+                if partition.skips_past(end) {
+                    return Err("the leader has yet to skip to the start of the mirror".to_owned());
+                }
                 tracing::warn!(%topic, partition = index, from = position.fetch_offset, leader_start = start, leader_end = end, "the fetch offset is out of range on the leader: truncating the local log \
                      to match");
                 self.in_background(followed, move |followed| {
