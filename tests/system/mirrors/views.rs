@@ -118,6 +118,9 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
 
     let new = start_server(&pair.destination);
     wait_for_output(&new, "SHOW QUERIES;", "Rebuild the view");
+    let status =
+        pair.destination.try_tool("status", &["--sql", &format!("http://{}", new.address)]);
+    assert!(status.as_ref().is_err_and(|status| status.contains("failover")), "{status:?}");
     run(&new, &format!("INSERT INTO orders VALUES ('a', 4); CREATE OR REPLACE {TOTALS}"));
     wait_for_totals(&new, &["a,5"]);
 }

@@ -131,6 +131,11 @@ pub(super) fn uncopied(link: &Link, image: &MetadataImage, selected: &Selected) 
                 "{} An election here can lose acknowledged records.",
                 differs(topic, name, there, &here)
             )));
+        } else if name == "cleanup.policy" && here.contains("delete") && !there.contains("delete") {
+            findings.push(Finding::difference(format!(
+                "{} Retention would delete its records here.",
+                differs(topic, name, there, &here)
+            )));
         } else if NOTICEABLE.contains(&name.as_str()) || super::INHERITED.contains(&name.as_str()) {
             findings.push(Finding::note(differs(topic, name, there, &here)));
         }
