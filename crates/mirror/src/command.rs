@@ -165,7 +165,7 @@ pub struct Report {
     pub stop: Option<StopDetails>,
 }
 
-/// What a leader knows when it completes a stop.
+/// The knowledge with which a leader completes a stop.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct StopDetails {
     /// See [`MirrorPartition::producer_reset`](crate::state::MirrorPartition::producer_reset).

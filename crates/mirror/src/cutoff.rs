@@ -1,4 +1,4 @@
-//! What a stop knows about the records that the copy lacks. **These names are a stored format.**
+//! Describes the records that a stopped copy lacks. **These names are a stored format.**
 //!
 //! Each partition is copied on its own, so a failover cuts the partitions at different moments. Several
 //! partitions nevertheless show one moment of the source if each of them was seen to be complete after

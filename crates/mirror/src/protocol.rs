@@ -172,7 +172,7 @@ pub struct PartitionStatus {
     pub retry_attempt: u32,
     pub error: Option<String>,
     pub notices: Vec<Notice>,
-    /// What a stopped partition is known to lack, as sentences.
+    /// The records that a stopped partition is known to lack, as sentences.
     #[serde(default)]
     pub loss: Option<String>,
     /// The source's offsets that had expired here before the partition was mirrored back. Only

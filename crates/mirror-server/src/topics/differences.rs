@@ -61,7 +61,8 @@ pub(super) fn layout(link: &Link, image: &MetadataImage, selected: &Selected) ->
 pub(super) fn settings(link: &Link, image: &MetadataImage, selected: &Selected) -> Vec<Finding> {
     let topic = &selected.source.name;
     let entry = MirrorTopic::current(image, topic).filter(|entry| entry.belongs_to(&link.name));
-    let (Some(entry), Ok(theirs)) = (entry, &selected.source.configs) else { return Vec::new() };
+    let Some(entry) = entry else { return Vec::new() };
+    let Ok(theirs) = &selected.source.configs else { return Vec::new() };
     let own = image.configs.topic(topic).map(Arc::as_ref);
     let only_here = own.into_iter().flat_map(Values::keys).filter(|name| {
         !theirs.contains_key(*name)
@@ -102,7 +103,8 @@ fn is_harmless(name: &str, there: &str, here: &str) -> bool {
 pub(super) fn uncopied(link: &Link, image: &MetadataImage, selected: &Selected) -> Vec<Finding> {
     let topic = &selected.source.name;
     let local = image.topics.by_name(topic).filter(|_| is_mirrored(link, image, topic));
-    let (Some(local), Ok(copied)) = (local, &selected.source.configs) else { return Vec::new() };
+    let Some(local) = local else { return Vec::new() };
+    let Ok(copied) = &selected.source.configs else { return Vec::new() };
     let own = image.configs.topic(topic).map(Arc::as_ref);
     let replica_counts = local.partitions.values().map(|partition| partition.replicas.len());
     let durability = |replicas, min_isr: Option<&String>| Durability {
