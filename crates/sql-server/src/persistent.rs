@@ -4,7 +4,7 @@
 //! failed query is restarted with exponential backoff.
 
 mod crash;
-mod failover;
+pub(crate) mod failover;
 mod leftovers;
 mod partitioning;
 mod placement;

@@ -549,7 +549,7 @@ impl Server {
     /// Adds a query in place of any query with the same ID, and starts it if `starts` is true.
     fn start_query(&self, state: &ServiceState, running: &Arc<QueryHandle>, starts: bool) {
         let id = running.query.id.clone();
-        running.is_restored.store(!starts, std::sync::atomic::Ordering::Relaxed);
+        running.is_restored.store(!starts, Ordering::Relaxed);
         let terminating = state.terminating.lock().remove(&id).and_then(|old| old.upgrade());
         // A view's replacement has another ID, but must not write together with its predecessor.
         let terminating = terminating.or_else(|| {

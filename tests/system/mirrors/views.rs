@@ -14,7 +14,7 @@ const TOTALS: &str =
 const STOP: &str = "--stop --mirror m --topics .*";
 
 /// Starts two clusters that copy group offsets only when the tool asks for it, and a view on the source.
-fn start() -> (Pair, Service) {
+fn start(mirror_settings: &str) -> (Pair, Service) {
     let settings = "mirror.metadata.refresh.interval.ms=3600000\ndefault.replication.factor=1\n\
                     transaction.state.log.num.partitions=1\n";
     let start = |nodes| start_cluster(nodes, settings, |setup| setup);
@@ -26,8 +26,8 @@ fn start() -> (Pair, Service) {
     );
     run(&server, &format!("CREATE {TOTALS} INSERT INTO orders VALUES ('a', 1);"));
     wait_for_totals(&server, &["a,1"]);
-    pair.create("");
-    pair.run("--start --mirror m --topics .*").success();
+    pair.create(mirror_settings);
+    pair.wait_until_copied("TOTALS");
     (pair, server)
 }
 
@@ -75,7 +75,7 @@ fn wait_until_quiet(pair: &Pair) {
 
 #[test]
 fn quiet_view_counts_exactly_through_a_failover_and_the_way_back() {
-    let (pair, mut old) = start();
+    let (pair, mut old) = start("");
     // The group's offsets on the standby are now older than the view's state.
     run(&old, "INSERT INTO orders VALUES ('a', 2); INSERT INTO orders VALUES ('b', 4);");
     wait_for_totals(&old, &["a,3", "b,4"]);
@@ -106,7 +106,7 @@ fn quiet_view_counts_exactly_through_a_failover_and_the_way_back() {
 
 #[test]
 fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
-    let (mut pair, mut old) = start();
+    let (mut pair, mut old) = start("");
     pair.wait_until_copied("orders");
     pair.run("--pause --mirror m --topics orders").success();
     run(&old, "INSERT INTO orders VALUES ('a', 2);");
@@ -127,7 +127,7 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
 
 #[test]
 fn failover_that_no_server_has_handled_is_remembered_on_the_way_back() {
-    let (pair, mut old) = start();
+    let (pair, mut old) = start("");
     run(&old, "INSERT INTO orders VALUES ('a', 2);");
     wait_for_totals(&old, &["a,3"]);
     wait_until_quiet(&pair);
@@ -142,4 +142,17 @@ fn failover_that_no_server_has_handled_is_remembered_on_the_way_back() {
     run(&old, "RESUME totals; INSERT INTO orders VALUES ('a', 4);");
     wait_for_totals(&old, &["a,7"]);
     wait_for_output(&old, "SHOW VIEWS;", "INCOMPLETE");
+}
+
+#[test]
+fn view_whose_progress_topic_is_not_mirrored_waits_and_becomes_incomplete() {
+    let (pair, mut old) = start("topics.exclude=__.*,.*ottla-progress.*");
+    wait_until_quiet(&pair);
+    old.process.stop();
+    pair.run(STOP).success();
+
+    let new = start_server(&pair.destination);
+    wait_for_output(&new, "SHOW QUERIES;", "Rebuild the view");
+    run(&new, "RESUME totals;");
+    wait_for_output(&new, "SHOW VIEWS;", "INCOMPLETE");
 }

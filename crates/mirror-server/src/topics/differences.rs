@@ -24,12 +24,13 @@ const NOTICEABLE: [&str; 5] = [
 ];
 
 /// The settings for which a higher value, or -1, allows or keeps more.
-const LIMITS: [&str; 5] = [
+const LIMITS: [&str; 6] = [
     "delete.retention.ms",
     "max.message.bytes",
     "min.compaction.lag.ms",
     "retention.bytes",
     "retention.ms",
+    "segment.bytes",
 ];
 
 /// The prefixes of the settings that only affect how records are stored.

@@ -27,7 +27,7 @@ const NOTE_KEY: &str = "failover";
 /// How often a waiting query checks whether the mirror or another server has released it.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 
-const INCONSISTENT: &str = "Its topics are not known to have been copied up to the same moment before a \
+pub(crate) const INCONSISTENT: &str = "Its topics are not known to have been copied up to the same moment before a \
     failover, so its state and its offsets may disagree.";
 
 /// The result of one attempt.
@@ -90,10 +90,16 @@ impl QueryHandle {
         let Some(own) = written.get(&topic) else {
             // The mirror may have copied the query's output, but not its progress topic.
             let lacks_progress = has_failed_over
-                && self.is_restored.load(Ordering::Relaxed)
-                && end_offsets(admin, &[&topic]).await?.is_empty();
-            let must_wait = lacks_progress && !is_accepted;
-            return Ok(if must_wait { self.wait_for_decision() } else { Verdict::Continues });
+                && end_offsets(admin, &[&topic]).await?.is_empty()
+                && (self.is_restored.load(Ordering::Relaxed)
+                    || !admin.list_group_offsets(group, None).await?.is_empty());
+            if lacks_progress && !is_accepted {
+                return Ok(self.wait_for_decision());
+            }
+            if lacks_progress {
+                self.view.resumed_without_progress.notify_one();
+            }
+            return Ok(Verdict::Continues);
         };
         if let Some((name, _)) = written.iter().find(|(_, lineage)| lineage.handovers.is_none()) {
             return Ok(Verdict::Waits(format!(
@@ -151,8 +157,8 @@ impl QueryHandle {
             "To rebuild its result, drop its output and create it again."
         };
         Verdict::Waits(format!(
-            "{INCONSISTENT} {rebuild} To continue although rows may be missing or counted twice, run \
-             RESUME {};",
+            "{INCONSISTENT} {rebuild} In a queries file, give it another name. To continue although \
+             rows may be missing or counted twice, run RESUME {};",
             self.query.id
         ))
     }

@@ -17,10 +17,10 @@ use std::time::Duration;
 
 use ottla_client::{Error, ErrorCode};
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use crate::persistent::{QueryHandle, topic_id};
+use crate::persistent::{QueryHandle, failover, topic_id};
 use crate::select::ScanProgress;
 use crate::server::Server;
 pub(crate) use disk::{DISK_FREE_MIN, guard_disk};
@@ -46,6 +46,8 @@ pub(crate) enum CatchUp {
 /// This server's knowledge of a view. It stays at its default for any other query.
 #[derive(Default)]
 pub(crate) struct ViewState {
+    /// Signals a RESUME after a failover that has lost the view's progress topic.
+    pub resumed_without_progress: Notify,
     pub catch_up: watch::Sender<CatchUp>,
     is_followed: AtomicBool,
     /// Why the view may have missed records, apart from the gaps in its input.
@@ -186,6 +188,10 @@ async fn follow(server: &Server, view: &RunningView) {
         catch_up,
         with_retries(view, store_topic_id),
         store_missed_tombstones(server, view),
+        async {
+            state.resumed_without_progress.notified().await;
+            store_omission(server, view, failover::INCONSISTENT).await;
+        },
         store_first_error(server, view)
     );
 }
@@ -203,8 +209,12 @@ async fn store_first_error(server: &Server, view: &RunningView) {
 async fn store_missed_tombstones(server: &Server, view: &RunningView) {
     let Some(reason) = TombstoneWatch::new(server, view).run().await else { return };
     tracing::error!(view = view.name, reason, "a view may have missed tombstones");
-    *view.query.view.omission.lock() = Some(reason.clone());
-    with_retries(view, || progress::store(server, view, Note::Omission(&reason))).await;
+    store_omission(server, view, &reason).await;
+}
+
+async fn store_omission(server: &Server, view: &RunningView, reason: &str) {
+    *view.query.view.omission.lock() = Some(reason.to_owned());
+    with_retries(view, || progress::store(server, view, Note::Omission(reason))).await;
 }
 
 async fn with_retries<T, F: Future<Output = Result<T, Error>>>(
