@@ -203,9 +203,12 @@ impl Log {
         self.assert_offsets_ordered();
         self.write_wal_event(WalEvent::Truncated(offset));
         match remaining.producers {
-            Some(producers) => self.producers.rewind_to(producers, self.retained_start_offset()),
-            None => self.reload_producers(now_ms),
+            Some(producers) => self.producers.rewind_to(producers, self.retained_start_offset())?,
+            None => self.reload_producers(now_ms)?,
         }
+        // The replayed markers are committed, even if the high watermark never moves again.
+        self.producers.release_before(self.high_watermark);
+        Ok(())
     }
 
     /// Syncs the truncation. Otherwise, a crash could bring back the removed records in place of

@@ -275,3 +275,14 @@ fn transactions_survive_a_corrupt_index_and_lost_snapshots() {
     assert_eq!(log.last_stable_offset(), 2);
     assert_eq!(contents(&disk, ".txnindex"), expected);
 }
+
+#[test]
+fn truncation_below_the_high_watermark_leaves_ended_transactions_stable() {
+    let mut log = open(&disk(1));
+    append(&mut log, batch_with(in_transaction(1, 0), &[NOW]));
+    log.append(marker(1, true), AppendOrigin::Coordinator, leader(0)).unwrap();
+    append(&mut log, batch_with(in_transaction(2, 0), &[NOW]));
+    log.update_high_watermark(3).unwrap();
+    log.truncate_to(2, NOW).unwrap();
+    assert_eq!(log.last_stable_offset(), 2);
+}
