@@ -1,6 +1,7 @@
 //! Compares the destination with the source. A comparison that fails counts as a difference.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use crate::client::{LONG_TIMEOUT, POLL_INTERVAL};
 use crate::describe::{name, state_message};
@@ -8,10 +9,13 @@ use crate::{Error, MirrorClient, is_rejected, notices};
 use futures_util::{StreamExt as _, stream};
 use ottla_mirror::config::{Patterns, SCHEMAS_TOPIC};
 use ottla_mirror::protocol::{Finding, Freshness, Part, PartitionStatus, Request, Response, State};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// The number of partitions whose records are compared at the same time.
 const PARALLEL_PARTITIONS: usize = 4;
+
+/// How long to wait for a leader that has just begun an epoch to compare its log with the source's.
+const ALIGNMENT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How often a step in the comparison of a partition is repeated after an outage.
 const RETRIES_MAX: u32 = 5;
@@ -40,7 +44,11 @@ impl MirrorClient {
     /// Fails if the mirror cannot be described, or if the client lacks the permission.
     pub async fn verify(&self, mirror: &str, patterns: &[String]) -> Result<Verification, Error> {
         let topics = Patterns::new(patterns).map_err(Error::Rejected)?;
-        let all = self.describe(Some(mirror), Freshness::Exact).await?;
+        let is_settled = |row: &PartitionStatus| {
+            row.state != State::Mirroring || row.is_source_fresh || row.error.is_some()
+        };
+        let deadline = Instant::now() + ALIGNMENT_TIMEOUT;
+        let all = self.describe_until(mirror, Freshness::Exact, deadline, is_settled).await?;
         let (partitions, others): (Vec<_>, Vec<_>) =
             all.into_iter().partition(|row| topics.matches(&row.topic));
         let mut findings: BTreeSet<Finding> = partitions.iter().flat_map(state_findings).collect();
