@@ -160,7 +160,12 @@ impl Migration<'_> {
             coverage::hit("diverged mirror recovered");
             self.allow_truncation(to).await?;
         }
-        let result = self.scan(leg).await?.check_equal(&self.scan(to).await?);
+        let mut result = self.scan(leg).await?.check_equal(&self.scan(to).await?);
+        // If a leader deletes records during a scan and is then replaced, the log start offset can fall
+        // below the first record that the scan has read. A real difference is still there afterward.
+        if result.is_err() && self.spec.has_retention {
+            result = self.scan(leg).await?.check_equal(&self.scan(to).await?);
+        }
         let is_excused = result.is_err() && self.spec.is_compacted && self.is_lossy(0);
         coverage::hit(["mirror converges", "way back converges"][leg]);
         if Exemption::CompactionBeforeLoss.applies_if(is_excused) { Ok(()) } else { result }
