@@ -217,7 +217,12 @@ fn stored_format_is_version_1() {
         ),
         (
             "ottla.partition.AAAAAAAAAAcAAAAAAAAABw/0",
-            r#"{"phase":{"Stopped":{"epoch":41,"offset":100}},"start_offset":null,"reversed_start":null,"failure":null,"notices":[]}"#,
+            // Version 0.3.0 ignores the cutoff.
+            concat!(
+                r#"{"phase":{"Stopped":{"epoch":41,"offset":100}},"start_offset":null,"#,
+                r#""reversed_start":null,"failure":null,"notices":[],"cutoff":{"is_failover":true,"#,
+                r#""source_end":null,"failure":null,"changed_ms":null,"complete_ms":null}}"#,
+            ),
         ),
         (
             "ottla.topic.t",

@@ -60,8 +60,9 @@ fn local_commits_are_replaced_only_on_the_way_back() {
     copy(&mut harness, 7);
     assert_eq!(harness.commit("", -1, 2), ErrorCode::None);
     harness.reload();
-    assert_eq!(copy(&mut harness, 9), Moved);
+    assert_eq!(copy(&mut harness, 9), CopyOutcome::Overtaken(2));
     assert_eq!(stored(&mut harness), Some(2));
+    assert_eq!(copy(&mut harness, 1), Moved);
 
     // The clock stands still.
     for epoch in [0, 20] {
@@ -70,7 +71,7 @@ fn local_commits_are_replaced_only_on_the_way_back() {
         assert_eq!(stored(&mut harness), Some(9));
         assert_eq!(harness.commit("", -1, 2), ErrorCode::None);
         harness.reload();
-        assert_eq!(copy(&mut harness, 9), Moved);
+        assert_eq!(copy(&mut harness, 9), CopyOutcome::Overtaken(2));
     }
 }
 
