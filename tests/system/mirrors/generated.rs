@@ -107,8 +107,8 @@ fn check(differences: &[Difference], never_checked: &[String]) -> Result<Vec<Str
     println!("{differences:?}");
     let (pair, schema) = migrate(differences);
     // A difference can keep the mirror from ever becoming safe.
-    let patience = if differences.is_empty() { WAIT_TIMEOUT } else { Duration::from_secs(5) };
-    let verified = within(patience, || match pair.run("--verify --mirror m") {
+    let timeout = if differences.is_empty() { WAIT_TIMEOUT } else { Duration::from_secs(5) };
+    let verified = within(timeout, || match pair.run("--verify --mirror m") {
         run if run.code == Some(0) => Ok(run),
         run => Err(run),
     });

@@ -20,7 +20,7 @@ pub(super) struct Ledger {
     pub is_internal: bool,
     /// True if the partition is or was mirrored.
     pub is_mirrored: bool,
-    /// The first leader epoch of each stop in either cluster, from which producer IDs are used anew.
+    /// The first leader epoch of each stop in either cluster, from which producer IDs can be reused.
     pub stop_epochs: Vec<i32>,
     /// The highest log start offset of any current or former leader.
     pub deleted_before: i64,
