@@ -12,6 +12,7 @@ use ottla_log::{
     AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions, RemotePart,
     TieringConfig,
 };
+use ottla_wire::Uuid;
 use ottla_world::worker;
 
 use super::Partition;
@@ -201,9 +202,10 @@ impl Partition {
     }
 
     /// Promotes the future log if it lags by at most `bytes_max` bytes. The old log and its
-    /// directory are passed to `retire` before another move can begin.
+    /// directory, whose ID is `origin`, are passed to `retire` before another move can begin.
     pub(crate) fn promote_future(
         &self,
+        origin: Uuid,
         directory: &LogDirectory,
         retire: impl FnOnce(Log, usize),
         bytes_max: usize,
@@ -211,7 +213,7 @@ impl Partition {
     ) -> Result<PromoteOutcome, CopyError> {
         let mut future = self.future.lock();
         self.move_progress.lock().promoting_in = future.as_ref().map(|copy| copy.slot.directory());
-        let outcome = self.promote(&mut future, directory, retire, bytes_max, now_ms);
+        let outcome = self.promote(&mut future, origin, directory, retire, bytes_max, now_ms);
         let mut progress = self.move_progress.lock();
         progress.promoting_in = None;
         if future.is_none() {
@@ -223,6 +225,7 @@ impl Partition {
     fn promote(
         &self,
         guard: &mut Option<FutureReplica>,
+        origin: Uuid,
         directory: &LogDirectory,
         retire: impl FnOnce(Log, usize),
         bytes_max: usize,
@@ -254,6 +257,9 @@ impl Partition {
         if self.cluster.has_store() {
             self.copy_markers(log, future)?;
         }
+        let mut origins = log.read_moved_marker().map_err(|error| self.unreadable(error))?;
+        origins.insert(origin);
+        future.with_log(|copy| copy.write_moved_marker(&origins))?;
         let high_watermark = log.high_watermark();
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();

@@ -163,7 +163,7 @@ impl ReplicaManager {
         }
         let known = |name: &TopicPartition| parts.settings.known_replica(&parts.image, name);
         let unique = || unique_suffix(environment.random.as_ref());
-        moves::settle_duplicate_logs(&parts.directories, &mut listings, known, unique)?;
+        moves::resolve_duplicates(&parts.directories, &states, &mut listings, known, unique)?;
         let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
         let wals = Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let flusher = Flusher::start(&environment.clock, parts.directories.len())

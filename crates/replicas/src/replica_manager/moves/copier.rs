@@ -13,9 +13,11 @@ use std::time::Duration;
 use ottla_log::Log;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::broker::REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND;
+use ottla_wire::Uuid;
 use ottla_world::{Clock, Worker, worker};
 use parking_lot::Mutex;
 
+use super::duplicate_logs::retain_stale_copies;
 use crate::cleaner::Throttle;
 use crate::partition::{CleaningGuard, CopyError, CopyOutcome, Partition, PromoteOutcome};
 use crate::replica_manager::ReplicaManager;
@@ -198,12 +200,33 @@ impl ReplicaManager {
             self.jobs.moves.succeeded(old.partition());
             self.report_assignment(partition.key(), open.id);
             self.delete_future_log(old, directory, now_ms);
+            self.trim_moved_marker(partition, open.id);
         };
-        let promoted = partition.promote_future(&open.log_directory, retire, bytes_max, now_ms)?;
+        let origin = self.directories[partition.directory()].id;
+        let promoted =
+            partition.promote_future(origin, &open.log_directory, retire, bytes_max, now_ms)?;
         if promoted == PromoteOutcome::Done {
             // Without a recovery point, a crash would let recovery truncate any part of the copy.
             self.checkpoint_recovery_points_in(destination);
         }
         Ok(promoted != PromoteOutcome::Lagging)
+    }
+
+    /// Updates the marker of a log that has just moved to the directory `current`.
+    fn trim_moved_marker(&self, partition: &Partition, current: Uuid) {
+        let trim = || {
+            let Some(origins) = partition.with_log(|log| log.read_moved_marker()) else {
+                return Ok(());
+            };
+            let mut origins = origins?;
+            origins.remove(&current);
+            retain_stale_copies(&mut origins, &self.directories, &self.states, &partition.name());
+            partition.with_log(|log| log.write_moved_marker(&origins)).unwrap_or(Ok(()))
+        };
+        if let Err(error) = trim() {
+            let name = partition.name();
+            tracing::warn!(partition = %name, %error, "cannot update the marker of a moved log");
+            partition.report(&error);
+        }
     }
 }

@@ -9,4 +9,4 @@ mod tests;
 
 pub(in crate::replica_manager) use begin::Moves;
 pub use copier::Copiers;
-pub(in crate::replica_manager) use duplicate_logs::resolve_duplicates as settle_duplicate_logs;
+pub(in crate::replica_manager) use duplicate_logs::resolve_duplicates;

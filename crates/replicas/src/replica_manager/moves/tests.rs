@@ -10,7 +10,7 @@ use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::BatchOptions;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
-use ottla_world::memory::{ManualClock, MemoryDisk};
+use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
 use ottla_world::worker::simulation;
 use ottla_world::{Disk, OpenMode};
 
@@ -339,7 +339,7 @@ async fn impossible_moves_get_kafkas_error_codes() {
 #[tokio::test]
 async fn duplicate_logs_are_resolved_by_the_metadata() {
     let before = fixture();
-    copy_to(&before, "/b/t-0");
+    copy_between(&before, "/a/t-0", "/b/t-0");
     before.partitions().shutdown(BrokerEpoch(1), START_MS);
     let known = before.partitions().directory_ids()[0];
     let after = restarted(before, known);
@@ -347,6 +347,45 @@ async fn duplicate_logs_are_resolved_by_the_metadata() {
     assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 3);
     let left = after.subdirectories("/b");
     assert!(left.len() == 1 && left[0].ends_with("-stray"), "{left:?}");
+}
+
+/// Moves the log to `/b` while `/a` cannot rename the original, and appends a fourth record.
+fn moved_without_deleting_the_original() -> Fixture {
+    let fixture = fixture();
+    fixture.partition("t", 0).flush(START_MS);
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    let failing = Faults { directory_error_one_in: 1, ..Faults::default() };
+    fixture.disk.set_faults_under(Path::new("/a"), failing);
+    copy(&fixture);
+    fixture.disk.set_faults_under(Path::new("/a"), Faults::default());
+    assert_eq!(fixture.subdirectories("/a"), ["t-0"]);
+    let partition = fixture.partition("t", 0);
+    partition.append(batch(&["after the move"]), append(1)).expect("appended");
+    partition.flush(START_MS);
+    fixture
+}
+
+#[tokio::test]
+async fn moved_log_replaces_its_original_before_the_metadata_names_it() {
+    let before = moved_without_deleting_the_original();
+    let known = before.partitions().directory_ids()[0];
+    before.disk.crash();
+    let after = restarted(before, known);
+    assert_eq!(after.partition("t", 0).directory(), 1);
+    assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 4);
+    assert!(!after.disk.exists(Path::new("/b/t-0/ottla-moved")).unwrap());
+}
+
+/// The node ran without `/b` and filled a replacement log in `/a`.
+#[tokio::test]
+async fn completed_move_does_not_displace_a_later_replacement() {
+    let before = fixture();
+    assert_eq!(request_move(&before, "/b"), Ok(()));
+    copy(&before);
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
+    copy_between(&before, "/b/t-0", "/a/t-0");
+    let known = before.partitions().directory_ids()[0];
+    assert_eq!(restarted(before, known).partition("t", 0).directory(), 0);
 }
 
 /// The node ran without `/a` and created an empty replacement log.
@@ -425,10 +464,10 @@ async fn copy_is_kept_when_the_original_is_lost_during_a_move() {
 }
 
 /// Copies the only segment of `t-0` into another directory.
-fn copy_to(fixture: &Fixture, directory: &str) {
+fn copy_between(fixture: &Fixture, original: &str, directory: &str) {
     fixture.disk.create_dir_all(Path::new(directory)).expect("an unused name");
     let segment = "00000000000000000000.log";
-    let from = Path::new("/a/t-0").join(segment);
+    let from = Path::new(original).join(segment);
     let records = ottla_world::disk::read_file(&fixture.disk, &from, 10_000).expect("a segment");
     let to = Path::new(directory).join(segment);
     ottla_world::disk::replace_file(&fixture.disk, &to, &records).expect("written");
