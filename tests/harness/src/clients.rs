@@ -76,6 +76,25 @@ impl Clients {
         Ok(directory.join("bin/python"))
     }
 
+    /// Returns the interpreter of a virtual environment with psycopg, pandas and SQLAlchemy.
+    pub fn postgres_python(&self) -> Result<PathBuf> {
+        let directory = self.cache.join("postgres-python");
+        let requirements = self.sources("postgres-clients").join("requirements.txt");
+        self.python_environment(&directory, &requirements)?;
+        Ok(directory.join("bin/python"))
+    }
+
+    /// Returns a class path with PostgreSQL's JDBC driver and its test program.
+    pub fn postgres_jdbc(&self) -> Result<String> {
+        let jars = self.jars_for("postgres-clients", "postgres-jdbc")?;
+        self.compile(&jars, &[self.sources("postgres-clients")], &["-Xlint:all"])
+    }
+
+    /// Returns a directory with node-postgres and a copy of its test program.
+    pub fn node_postgres(&self) -> Result<PathBuf> {
+        self.node_project("postgres-clients", &["node-client.mjs"])
+    }
+
     /// Returns a class path with Apache Iceberg.
     pub fn iceberg_jars(&self) -> Result<String> {
         self.jars_for("iceberg", "iceberg")

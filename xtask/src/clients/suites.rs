@@ -43,6 +43,7 @@ pub fn short() -> Vec<TestSuite> {
         suite("registry-js", 0.5),
         suite("registry-go", 1.0),
         suite("ksqldb-client", 0.5),
+        suite("postgres-clients", 1.0),
         suite("manual", 1.0),
         suite("audit", 0.5),
         suite("console", 3.0),

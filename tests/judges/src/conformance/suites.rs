@@ -34,6 +34,8 @@ pub enum Suite {
     RegistryGo,
     /// ksqldb-client from npm, against the SQL server
     KsqldbClient,
+    /// psql, psycopg, JDBC, node-postgres, pgx and pandas, against the SQL server and PostgreSQL
+    PostgresClients,
     /// Apache Kafka's own integration tests, each on a separate node
     KafkaTests,
     /// Apache Kafka's own request tests for share groups and streams groups
@@ -97,7 +99,7 @@ impl std::fmt::Display for Suite {
 impl Suite {
     /// The suites that run by default. Apache Kafka's own tests, `change-data` and `debezium` take
     /// too long to include.
-    pub const DEFAULT: [Suite; 23] = [
+    pub const DEFAULT: [Suite; 24] = [
         Suite::Kcat,
         Suite::ConfluentKafka,
         Suite::KafkaPython,
@@ -110,6 +112,7 @@ impl Suite {
         Suite::RegistryJs,
         Suite::RegistryGo,
         Suite::KsqldbClient,
+        Suite::PostgresClients,
         Suite::Groups,
         Suite::Exchange,
         Suite::Cluster,
@@ -242,6 +245,7 @@ impl Suite {
                 command.env("OTTLA_DEBEZIUM_PLUGINS", clients.debezium()?);
                 Ok(command)
             }
+            Suite::PostgresClients => postgres_clients(clients, against, choice),
             Suite::Manual => manual(clients, against, choice),
             Suite::KafkaTests => {
                 kafka_tests(clients, against, choice, &clients.kafka_tests()?, "KafkaTests")
@@ -299,6 +303,20 @@ fn manual(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Com
     command.current_dir(clients.sources("manual"));
     command.env("OTTLA_KAFKA_CLASSPATH", clients.jars()?);
     command.env("OTTLA_KAFKAJS", clients.kafkajs()?);
+    command.env("OTTLA_GO", clients.go_tool()?);
+    command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+    Ok(command)
+}
+
+/// This suite starts its own node and PostgreSQL server.
+fn postgres_clients(clients: &Clients, against: &Target, choice: Choice<'_>) -> Result<Command> {
+    if *against != Target::Ottla {
+        bail!("it tests only Ottla");
+    }
+    let mut command = pytest_file(&clients.postgres_python()?, "", choice);
+    command.current_dir(clients.sources("postgres-clients"));
+    command.env("OTTLA_JDBC_CLASSPATH", clients.postgres_jdbc()?);
+    command.env("OTTLA_NODE_POSTGRES", clients.node_postgres()?);
     command.env("OTTLA_GO", clients.go_tool()?);
     command.env("OTTLA_BINARY", ottla_binary(&clients.root));
     Ok(command)
