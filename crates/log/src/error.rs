@@ -80,6 +80,15 @@ pub enum Error {
         /// The log's directory.
         path: PathBuf,
     },
+    /// The current log may be in an offline directory.
+    #[error(
+        "{} may be outdated, because the current log may be in an offline log directory; restore that directory, or remove it from log.dirs",
+        path.display()
+    )]
+    MovedAway {
+        /// The log's former directory.
+        path: PathBuf,
+    },
     /// Another process uses the log directory.
     #[error("{} is locked by another process", path.display())]
     Locked {
@@ -153,6 +162,7 @@ impl Error {
             | Error::DiskFull { path }
             | Error::Stopped { path }
             | Error::Occupied { path }
+            | Error::MovedAway { path }
             | Error::Locked { path } => Some(path),
             Error::CacheMiss => None,
         }

@@ -1,6 +1,5 @@
 //! Inspects and sets aside logs that also exist in another log directory, before either copy is
 //! opened.
-use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use ottla_wire::records::HEADER_BYTES;
@@ -10,7 +9,7 @@ use ottla_world::disk::read_up_to;
 
 use super::log_directory::LogDirectory;
 use crate::error::{Error, Result};
-use crate::log::{read_moved_marker_in, topic_id_in, write_moved_marker_in};
+use crate::log::topic_id_in;
 use crate::names::FileKind;
 
 /// A summary of an unopened log, read from its files.
@@ -32,31 +31,6 @@ impl LogDirectory {
         let has_records =
             key.is_some_and(|key| self.has_wal_records(key)) || self.has_segment_records(&path)?;
         Ok(LogContents { topic_id, has_records })
-    }
-
-    /// Like [`Log::read_moved_marker`](crate::Log::read_moved_marker), but for an unopened log.
-    pub fn read_moved_marker(&self, partition: &TopicPartition) -> Result<BTreeSet<Uuid>> {
-        read_moved_marker_in(self.disk.as_ref(), &self.log_path(partition))
-    }
-
-    /// Like [`Log::write_moved_marker`](crate::Log::write_moved_marker), but for an unopened log.
-    pub fn write_moved_marker(
-        &self,
-        partition: &TopicPartition,
-        origins: &BTreeSet<Uuid>,
-    ) -> Result<()> {
-        write_moved_marker_in(self.disk.as_ref(), &self.log_path(partition), origins)
-    }
-
-    /// Returns true if this directory has no log for the partition, and a power failure cannot
-    /// bring one back.
-    pub fn is_log_durably_gone(&self, partition: &TopicPartition) -> Result<bool> {
-        let path = self.log_path(partition);
-        if self.disk.exists(&path).map_err(Error::io("stat", &path))? {
-            return Ok(false);
-        }
-        self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
-        Ok(true)
     }
 
     /// Returns true if the segments in a log's directory show that it has ever contained records.

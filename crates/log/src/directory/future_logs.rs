@@ -90,10 +90,12 @@ impl LogDirectory {
     /// Promotes a future log to the current log. It is synced and closed, renamed, and then
     /// reopened without visiting its closed segments.
     pub fn promote(&self, mut future: Log, now_ms: i64) -> Result<Log> {
+        self.check_not_withheld(future.partition(), future.topic_id())?;
         let high_watermark = future.high_watermark();
         let log_start = future.log_start_offset();
         let recovered_to = future.close(now_ms)?;
         let path = self.free_log_path(future.partition())?;
+        self.cancel_departure(future.partition())?;
         // The copy may have records that have since been compacted in the original.
         self.remove_from_checkpoints(future.partition())?;
         let retained_start = future.retained_start_offset();

@@ -56,8 +56,10 @@ impl LogDirectory {
     pub fn list(&self) -> Result<DirectoryListing> {
         let mut listing = DirectoryListing::default();
         let entries = self.disk.read_dir(&self.path).map_err(Error::io("list", &self.path))?;
-        for entry in entries.into_iter().filter(|entry| entry.is_dir) {
-            if entry.name.ends_with(DELETE_SUFFIX) {
+        for entry in entries {
+            if !entry.is_dir {
+                self.note_departure(&entry.name);
+            } else if entry.name.ends_with(DELETE_SUFFIX) {
                 listing.deleted.push(self.path.join(&entry.name));
             } else if entry.name.ends_with(STRAY_SUFFIX) {
                 tracing::warn!(
@@ -96,7 +98,8 @@ impl LogDirectory {
         options.high_watermark = row.get(Checkpoint::HighWatermarks).unwrap_or(0);
         options.cleaned_to = self.cleaner_checkpoint.get(partition);
         options.clean = self.clean_shutdown.is_some();
-        let found = UnopenedLog::find(Arc::clone(&self.disk), options);
+        let find = |()| UnopenedLog::find(Arc::clone(&self.disk), options);
+        let found = self.check_not_withheld(partition, None).and_then(find);
         found.inspect_err(|_| self.on_log_open_failed())
     }
 

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use super::checkpoint_table::CheckpointTable;
 use super::checkpoints::{Checkpoint, OffsetsByPartition};
 use super::cleaner_checkpoint::CleanerCheckpoint;
+use super::departures::Departures;
 use super::inventory::Inventory;
 use super::pending_work::WaitingLogs;
 use super::wal::DirectoryWal;
@@ -38,6 +39,7 @@ pub struct LogDirectory {
     pub(super) cleaner_checkpoint: Arc<CleanerCheckpoint>,
     pub(super) waiting_logs: Arc<WaitingLogs>,
     pub(super) inventory: Arc<Inventory>,
+    pub(super) departures: Mutex<Departures>,
     /// True if a power failure could return a deleted or stray log to its former name.
     has_unsynced_renames: Mutex<bool>,
     /// Broker epoch from the clean shutdown marker, read when the directory was opened.
@@ -76,6 +78,7 @@ impl LogDirectory {
             path: path.to_owned(),
             high_watermarks: OffsetsByPartition::new(),
             waiting_logs: Arc::default(),
+            departures: Mutex::default(),
             has_unsynced_renames: Mutex::new(false),
             clean_shutdown: None,
             wal: None,
@@ -219,10 +222,12 @@ impl LogDirectory {
         topic_id: Option<Uuid>,
     ) -> Result<PathBuf> {
         let directory = self.log_path(partition);
+        self.check_not_withheld(partition, topic_id)?;
         if !self.is_free_for(partition, topic_id)? {
             return Err(Error::Occupied { path: directory });
         }
         self.sync_renames()?;
+        self.cancel_departure(partition)?;
         self.remove_from_checkpoints(partition)?;
         Ok(directory)
     }

@@ -2,6 +2,7 @@
 mod checkpoint_table;
 mod checkpoints;
 mod cleaner_checkpoint;
+mod departures;
 mod duplicate;
 mod future_logs;
 mod inventory;

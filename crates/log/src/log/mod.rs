@@ -13,7 +13,6 @@ mod history;
 mod identity;
 mod inspect;
 mod memory_slice;
-mod moved_marker;
 mod offsets;
 mod open;
 mod published;
@@ -53,5 +52,4 @@ pub use tiering::{ClosedSegment, RemotePart, SegmentIndexes, SegmentSummary, Tie
 pub use timestamps::{TimestampSearch, TimestampTarget};
 
 pub(crate) use identity::{topic_id_in, topic_id_written_ms};
-pub(crate) use moved_marker::{read_moved_marker_in, write_moved_marker_in};
 pub(crate) use restore_marker::create_restore_marker_in;

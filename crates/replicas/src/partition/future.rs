@@ -12,11 +12,44 @@ use ottla_log::{
     AppendError, Error, Isolation, Log, LogDirectory, LogRead, ReadError, ReadOptions, RemotePart,
     TieringConfig,
 };
-use ottla_wire::Uuid;
 use ottla_world::worker;
 
 use super::Partition;
 use crate::replica_manager::DirectorySlot;
+
+/// The marker in a log's directory during a promotion. If the promotion fails, the marker is removed
+/// before the log accepts writes again.
+struct Departure<'p> {
+    partition: &'p Partition,
+    origin: &'p LogDirectory,
+    is_complete: bool,
+}
+
+impl<'p> Departure<'p> {
+    fn begin(partition: &'p Partition, origin: &'p LogDirectory) -> Result<Self, CopyError> {
+        let departure = Self { partition, origin, is_complete: false };
+        match origin.mark_departure(&partition.name(), partition.topic_id()) {
+            Ok(()) => {}
+            // A move must be able to free a full directory.
+            Err(error) if error.is_disk_full() => {
+                tracing::warn!(%error, "moving a log without a marker")
+            }
+            Err(error) => return Err(partition.unreadable(error)),
+        }
+        Ok(departure)
+    }
+}
+
+impl Drop for Departure<'_> {
+    fn drop(&mut self) {
+        if !self.is_complete
+            && let Err(error) = self.origin.cancel_departure(&self.partition.name())
+        {
+            tracing::error!(%error, "cannot remove the marker of a move that has failed");
+            self.partition.report(&error);
+        }
+    }
+}
 
 /// How long a report waits for the future log's lock before it repeats the previous figures.
 const USAGE_WAIT: Duration = Duration::from_millis(10);
@@ -202,10 +235,10 @@ impl Partition {
     }
 
     /// Promotes the future log if it lags by at most `bytes_max` bytes. The old log and its
-    /// directory, whose ID is `origin`, are passed to `retire` before another move can begin.
+    /// directory, which is `origin`, are passed to `retire` before another move can begin.
     pub(crate) fn promote_future(
         &self,
-        origin: Uuid,
+        origin: &LogDirectory,
         directory: &LogDirectory,
         retire: impl FnOnce(Log, usize),
         bytes_max: usize,
@@ -225,7 +258,7 @@ impl Partition {
     fn promote(
         &self,
         guard: &mut Option<FutureReplica>,
-        origin: Uuid,
+        origin: &LogDirectory,
         directory: &LogDirectory,
         retire: impl FnOnce(Log, usize),
         bytes_max: usize,
@@ -257,13 +290,11 @@ impl Partition {
         if self.cluster.has_store() {
             self.copy_markers(log, future)?;
         }
-        let mut origins = log.read_moved_marker().map_err(|error| self.unreadable(error))?;
-        origins.insert(origin);
-        future.with_log(|copy| copy.write_moved_marker(&origins))?;
         let high_watermark = log.high_watermark();
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();
         future.with_log(|log| log.update_high_watermark(high_watermark))?;
+        let mut departure = Departure::begin(self, origin)?;
         let Some(FutureReplica { log: copy, slot }) = guard.take() else {
             return Ok(PromoteOutcome::Cancelled);
         };
@@ -274,6 +305,7 @@ impl Partition {
         let path = copy.directory().to_owned();
         let promoted = directory.promote(copy, now_ms);
         if promoted.as_ref().is_err_and(Error::is_disk_full) {
+            drop(departure);
             drop(state);
             // The copy no longer belongs to a move, so nothing else would free its space.
             directory.remove(&path).map_err(failed)?;
@@ -293,6 +325,8 @@ impl Partition {
         }
         self.policy.store(Arc::new(promoted.append_policy()));
         let old = state.log.replace(promoted);
+        state.moves += 1;
+        departure.is_complete = true;
         state.enable_prefix_guarantee_if_needed();
         let old_slot = self.slot.swap(Arc::new(slot));
         old_slot.release();

@@ -37,6 +37,8 @@ pub struct ReplicaStatus {
     pub generation: u64,
     /// Index of the log directory.
     pub directory: usize,
+    /// Number of times that the log has moved to another directory.
+    pub moves: u64,
     /// Number of truncations and compactions since the log was opened.
     pub rewrites: u64,
     pub is_compacted: bool,
@@ -73,6 +75,7 @@ impl Partition {
             journaled_end: state.stored.journaling().map(|journal| journal.end),
             generation: self.generation(),
             directory: self.directory(),
+            moves: state.moves,
             rewrites: log.rewrites(),
             is_compacted: log.config().cleanup_policy.compact,
             is_diskless: state.stored.settings.is_diskless,

@@ -9,9 +9,9 @@ use ottla_ids::NodeId;
 use ottla_log::{
     BrokerCompression, CleanupPolicy, Durability, LogConfig, TieringConfig, TimestampType,
 };
-use ottla_metadata::MetadataImage;
 use ottla_metadata::config::tiering::{is_diskless, snapshots_enabled};
 use ottla_metadata::config::{BrokerValues, Layers, TopicSetting, Values, broker, resolve, topic};
+use ottla_metadata::{MetadataImage, directory};
 use ottla_mirror::state::MirrorTopic;
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::{TopicPartition, Uuid};
@@ -64,6 +64,15 @@ pub struct SettingsSource {
 pub(crate) struct KnownReplica {
     pub topic_id: Uuid,
     pub directory: Uuid,
+    /// Whether the partition has other replicas.
+    pub has_peers: bool,
+}
+
+impl KnownReplica {
+    /// Returns true if the metadata names this directory, which may be full.
+    pub fn is_in(self, id: Uuid) -> bool {
+        [id, directory::full(id)].contains(&self.directory)
+    }
 }
 
 impl SettingsSource {
@@ -74,8 +83,9 @@ impl SettingsSource {
         partition: &TopicPartition,
     ) -> Option<KnownReplica> {
         let topic = image.topics.by_name(&partition.topic)?;
-        let directory = topic.partition(partition.partition)?.directory_of(self.broker_id)?;
-        Some(KnownReplica { topic_id: topic.id, directory })
+        let known = topic.partition(partition.partition)?;
+        let directory = known.directory_of(self.broker_id)?;
+        Some(KnownReplica { topic_id: topic.id, directory, has_peers: known.replicas.len() > 1 })
     }
 
     /// Returns a topic's effective settings.

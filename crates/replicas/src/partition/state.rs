@@ -83,6 +83,8 @@ pub(super) struct PartitionState {
     pub(super) leadership: Leadership,
     /// Number of committed records that this follower was missing at its last fetch.
     pub(super) lag: i64,
+    /// Number of times that a future log has replaced the log.
+    pub(super) moves: u64,
     /// The checkpointed log start offset, which matters when the log starts in the middle of its
     /// first segment.
     pub(super) checkpointed_start: i64,
@@ -111,6 +113,7 @@ impl Partition {
             settings,
             leadership: Leadership::default(),
             lag: 0,
+            moves: 0,
             deletes_on_disable: false,
             stored: ObjectStorageState::default(),
         };

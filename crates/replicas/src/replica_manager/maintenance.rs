@@ -90,6 +90,7 @@ impl ReplicaManager {
             }
         }
         self.forget_removed_damage(directory);
+        self.complete_departures(directory);
         let is_due =
             |deleted: &mut DeletedLog| deleted.directory == directory && deleted.due_ms <= now_ms;
         let due: Vec<DeletedLog> = self.deleted.lock().extract_if(.., is_due).collect();

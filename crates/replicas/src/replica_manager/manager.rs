@@ -158,12 +158,17 @@ impl ReplicaManager {
             let due_ms = now_ms.saturating_add(LogConfig::default().file_delete_delay_ms);
             let gone = std::mem::take(&mut listing.deleted).into_iter();
             deleted.extend(gone.map(|path| DeletedLog { due_ms, directory, path }));
-            moves.add_leftovers(directory, std::mem::take(&mut listing.futures));
+            moves.add_leftovers(directory, listing.futures.clone());
             listings.push(listing);
         }
         let known = |name: &TopicPartition| parts.settings.known_replica(&parts.image, name);
         let unique = || unique_suffix(environment.random.as_ref());
-        moves::resolve_duplicates(&parts.directories, &states, &mut listings, known, unique)?;
+        moves::resolve_duplicates(&parts.directories, &mut listings, known, unique)?;
+        if parts.absent.is_empty() && states.offline_count() == 0 {
+            moves::resolve_originals(&parts.directories, &mut listings, known, unique)?;
+        } else {
+            moves::withhold_outdated(&parts.directories, &listings, &states, known);
+        }
         let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
         let wals = Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let flusher = Flusher::start(&environment.clock, parts.directories.len())

@@ -45,6 +45,8 @@ pub struct Invariants {
     nodes: Vec<NodeSpec>,
     /// The topics whose followers may advance their log start offsets on their own.
     expiring_topics: BTreeSet<String>,
+    /// The topics for which the scenario sends DeleteRecords.
+    trimmed_topics: BTreeSet<String>,
     always_diskless_topics: BTreeSet<String>,
     compacted_topics: BTreeSet<String>,
     may_lose_records: bool,
@@ -63,10 +65,21 @@ struct TrackedPartition {
     /// The nodes that have an online replica in the current sample.
     online: Vec<NodeId>,
     has_changed: bool,
+    /// The highest log end offset of a leader that went offline. It may have passed a deletion on
+    /// to its followers after its last sample.
+    unsampled_deletion_max: i64,
     /// Whether a mirror is removing committed records, which suspends the checks.
     is_truncating: bool,
     /// Whether a stop has interrupted that truncation.
     is_partly_truncated: bool,
+}
+
+impl TrackedPartition {
+    fn on_unsampled(&mut self, last: &ReplicaStatus) {
+        if last.role == ReplicaRole::Leader {
+            self.unsampled_deletion_max = self.unsampled_deletion_max.max(last.offsets.log_end);
+        }
+    }
 }
 
 impl Invariants {
@@ -74,6 +87,7 @@ impl Invariants {
         Self {
             nodes: scenario.cluster.nodes.clone(),
             expiring_topics: scenario.expiring_topics(),
+            trimmed_topics: scenario.trimmed_topics(),
             always_diskless_topics: scenario
                 .always_diskless_topics()
                 .map(|topic| topic.name.clone())
@@ -86,6 +100,11 @@ impl Invariants {
     /// Allows the loss of committed records, except in the metadata log and in diskless topics.
     pub fn permit_loss(&mut self) {
         self.may_lose_records = true;
+    }
+
+    /// Adds topics that get a DeleteRecords request.
+    pub fn expect_deletions(&mut self, topics: BTreeSet<String>) {
+        self.trimmed_topics.extend(topics);
     }
 
     /// Sets the nodes that a recovered cluster consists of.
@@ -139,7 +158,9 @@ impl Invariants {
             changes::report(previous, image);
         }
         for (key, tracked) in &mut self.partitions {
-            tracked.replicas.retain(|node, _| tracked.online.contains(node));
+            let is_offline = |node: &NodeId, _: &mut _| !tracked.online.contains(node);
+            let offline: Vec<_> = tracked.replicas.extract_if(.., is_offline).collect();
+            offline.iter().for_each(|(_, replica)| tracked.on_unsampled(&replica.status));
             tracked.online.clear();
             let has_changed = std::mem::take(&mut tracked.has_changed) || previous.is_some();
             if !has_changed || tracked.is_truncating {
@@ -302,6 +323,8 @@ impl Invariants {
                 let last = tracked.replicas.remove(&id).filter(|_| !has_restarted);
                 if let Some(snapshot) = ReplicaSnapshot::take(&replica, status, last) {
                     tracked.replicas.insert(id, snapshot);
+                } else {
+                    tracked.on_unsampled(&status);
                 }
             }
         }
@@ -314,6 +337,10 @@ impl Invariants {
         if topic.is_some_and(|topic| self.expiring_topics.contains(&*topic.name)) {
             return i64::MAX;
         }
-        self.partitions.get(&key).map_or(0, |tracked| tracked.history.ledger.deleted_before)
+        let is_trimmed = topic.is_some_and(|topic| self.trimmed_topics.contains(&*topic.name));
+        self.partitions.get(&key).map_or(0, |tracked| {
+            let unsampled = if is_trimmed { tracked.unsampled_deletion_max } else { 0 };
+            tracked.history.ledger.deleted_before.max(unsampled)
+        })
     }
 }

@@ -28,9 +28,7 @@ impl ExpiryBound {
             let changes_tiering = scenario.has_operation(|operation| {
                 matches!(*operation, AdminOperation::SetTiering { topic, .. } if topic == index)
             });
-            let deletes_records = scenario.has_operation(|operation| {
-                matches!(*operation, AdminOperation::DeleteRecords { topic, .. } if topic == index)
-            });
+            let deletes_records = scenario.trimmed_topics().contains(&spec.name);
             let may_lose_records = scenario.permits_loss
                 && scenario.always_diskless_topics().all(|topic| topic.name != spec.name);
             changes_tiering && !may_lose_records && !deletes_records && !spec.has_retention

@@ -39,7 +39,7 @@ impl ReplicaSnapshot {
         let last = last.filter(|last| last.status.generation == status.generation);
         let previous = last.as_ref().map(|last| last.status);
         let is_prefix = |last: &Self| {
-            last.status.directory == status.directory && last.status.rewrites == status.rewrites
+            last.status.moves == status.moves && last.status.rewrites == status.rewrites
         };
         let mut snapshot = last.filter(is_prefix).unwrap_or_else(|| Self::new(status));
 

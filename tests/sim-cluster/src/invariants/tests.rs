@@ -34,6 +34,7 @@ fn replica(role: ReplicaRole, end: i64) -> ReplicaSnapshot {
         synced_end: None,
         journaled_end: None,
         generation: 0,
+        moves: 0,
         directory: 0,
         rewrites: 0,
         is_compacted: false,

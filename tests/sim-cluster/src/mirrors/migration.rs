@@ -176,7 +176,7 @@ impl Migration<'_> {
         let to = 1 - leg;
         let states = self.inspect(to, Side::states).await;
         if let Some(failure) = states.iter().find_map(|state| state.failure.as_ref()) {
-            ensure!(self.is_lossy(leg), "the mirror has failed: {failure}");
+            ensure!(self.may_diverge(), "the mirror has failed: {failure}");
             if !self.may_truncate {
                 return Ok(false);
             }
@@ -236,7 +236,7 @@ impl Migration<'_> {
         let Err(error) = apply(Action::Promote).await else { return Ok(true) };
         trace::event(format_args!("{}: the promotion failed: {error}", self.spec.name));
         let states = self.inspect(to, Side::states).await;
-        let has_diverged = self.is_lossy(leg) && states.iter().any(|state| state.failure.is_some());
+        let has_diverged = self.may_diverge() && states.iter().any(|state| state.failure.is_some());
         let is_stopped = states.iter().any(|state| !state.phase.follows_source());
         if has_diverged || is_stopped {
             apply(Action::Stop).await?;
@@ -258,6 +258,12 @@ impl Migration<'_> {
     /// Returns the group that stops before each promotion, and continues after it.
     pub fn moving_group(&self) -> GroupId {
         GroupId(self.operator.scenario.sides[0].workloads.len() + self.topic)
+    }
+
+    /// Returns whether an unclean election can make the two logs differ. On the way back, the first
+    /// cluster may elect a replica with records that it had lost before the mirror copied them.
+    fn may_diverge(&self) -> bool {
+        self.is_lossy(0) || self.is_lossy(1)
     }
 
     pub fn is_lossy(&self, side: usize) -> bool {

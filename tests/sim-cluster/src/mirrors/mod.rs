@@ -50,8 +50,8 @@ impl MirrorSimulation {
         let clients = Clients::new(&scenarios[0]);
         let environment = clients.environment(&first.network, seeds.next_u64());
         let sides = [
-            Side::new(&scenarios[0], first, seeds.next_u64()),
-            Side::new(&scenarios[1], second, seeds.next_u64()),
+            Side::new(&scenarios[0], scenario.trimmed_topics(), first, seeds.next_u64()),
+            Side::new(&scenarios[1], scenario.trimmed_topics(), second, seeds.next_u64()),
         ];
         let sites = scenarios.map(|side| {
             let (_, brokers) = watch::channel(side.cluster.brokers().map(|node| node.id).collect());

@@ -1,7 +1,7 @@
 //! One of the two clusters. The invariants of a single cluster also hold for mirrored partitions,
 //! except while a mirror truncates them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
@@ -25,8 +25,14 @@ pub(super) struct Side {
 }
 
 impl Side {
-    pub fn new(scenario: &Arc<Scenario>, cluster: Cluster, seed: u64) -> Self {
+    pub fn new(
+        scenario: &Arc<Scenario>,
+        trimmed_topics: BTreeSet<String>,
+        cluster: Cluster,
+        seed: u64,
+    ) -> Self {
         let mut invariants = Invariants::new(scenario);
+        invariants.expect_deletions(trimmed_topics);
         if scenario.permits_loss {
             invariants.permit_loss();
         }

@@ -1,5 +1,6 @@
 //! The plan of a run with two clusters, between which mirrors move the topics.
 
+use std::collections::BTreeSet;
 use std::fmt::{self, Display, Formatter};
 use std::ops::Range;
 use std::time::Duration;
@@ -23,6 +24,17 @@ pub struct MirrorScenario {
     pub migrations: Vec<MigrationPlan>,
     /// The steps and their times, in order.
     pub steps: Vec<(Duration, MirrorStep)>,
+}
+
+impl MirrorScenario {
+    /// Returns the topics that get a DeleteRecords request on either side. A mirror passes it on.
+    pub fn trimmed_topics(&self) -> BTreeSet<String> {
+        let actions = self.steps.iter().filter_map(|(_, step)| match step {
+            MirrorStep::Local { action, .. } => Some(action),
+            _ => None,
+        });
+        self.sides[0].topics_trimmed_by(actions)
+    }
 }
 
 /// How an operator moves one topic.

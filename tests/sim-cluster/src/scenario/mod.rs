@@ -86,6 +86,21 @@ impl Scenario {
         with_retention.chain(untiered).map(|topic| topic.name.clone()).collect()
     }
 
+    /// Returns the topics that get a DeleteRecords request.
+    pub fn trimmed_topics(&self) -> BTreeSet<String> {
+        self.topics_trimmed_by(self.steps.iter().map(|step| &step.action))
+    }
+
+    fn topics_trimmed_by<'a>(&self, actions: impl Iterator<Item = &'a Action>) -> BTreeSet<String> {
+        let names = actions.filter_map(|action| match *action {
+            Action::Admin(AdminOperation::DeleteRecords { topic, .. }) => {
+                Some(self.topics[topic].name.clone())
+            }
+            _ => None,
+        });
+        names.collect()
+    }
+
     /// Returns the topics that are compacted at any time.
     pub fn compacted_topics(&self) -> BTreeSet<String> {
         let compacted = self.topics.iter().enumerate().filter(|&(index, spec)| {

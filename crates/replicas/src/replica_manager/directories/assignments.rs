@@ -95,6 +95,14 @@ impl ReplicaManager {
         }
     }
 
+    /// Returns true if the controller has yet to accept a report about this replica.
+    pub(in crate::replica_manager) fn has_pending_assignment(
+        &self,
+        replica: TopicIdPartition,
+    ) -> bool {
+        self.assignments.0.lock().contains_key(&replica)
+    }
+
     /// Returns the next assignments to report, or `None` if there are none.
     #[must_use]
     pub fn next_assignments(&self) -> Option<Vec<DirectoryData>> {

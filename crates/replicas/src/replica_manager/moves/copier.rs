@@ -13,13 +13,14 @@ use std::time::Duration;
 use ottla_log::Log;
 use ottla_metadata::config::BrokerValues;
 use ottla_metadata::config::broker::REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND;
-use ottla_wire::Uuid;
+use ottla_wire::TopicPartition;
 use ottla_world::{Clock, Worker, worker};
 use parking_lot::Mutex;
 
-use super::duplicate_logs::retain_stale_copies;
 use crate::cleaner::Throttle;
-use crate::partition::{CleaningGuard, CopyError, CopyOutcome, Partition, PromoteOutcome};
+use crate::partition::{
+    CleaningGuard, CopyError, CopyOutcome, KnownReplica, Partition, PromoteOutcome,
+};
 use crate::replica_manager::ReplicaManager;
 
 /// Number of bytes copied per step.
@@ -200,9 +201,8 @@ impl ReplicaManager {
             self.jobs.moves.succeeded(old.partition());
             self.report_assignment(partition.key(), open.id);
             self.delete_future_log(old, directory, now_ms);
-            self.trim_moved_marker(partition, open.id);
         };
-        let origin = self.directories[partition.directory()].id;
+        let origin = &self.directories[partition.directory()].log_directory;
         let promoted =
             partition.promote_future(origin, &open.log_directory, retire, bytes_max, now_ms)?;
         if promoted == PromoteOutcome::Done {
@@ -212,21 +212,28 @@ impl ReplicaManager {
         Ok(promoted != PromoteOutcome::Lagging)
     }
 
-    /// Updates the marker of a log that has just moved to the directory `current`.
-    fn trim_moved_marker(&self, partition: &Partition, current: Uuid) {
-        let trim = || {
-            let Some(origins) = partition.with_log(|log| log.read_moved_marker()) else {
-                return Ok(());
-            };
-            let mut origins = origins?;
-            origins.remove(&current);
-            retain_stale_copies(&mut origins, &self.directories, &self.states, &partition.name());
-            partition.with_log(|log| log.write_moved_marker(&origins)).unwrap_or(Ok(()))
-        };
-        if let Err(error) = trim() {
-            let name = partition.name();
-            tracing::warn!(partition = %name, %error, "cannot update the marker of a moved log");
-            partition.report(&error);
+    /// Returns true if the metadata names a log's directory, and no report can still change that.
+    fn is_placement_known(&self, name: &TopicPartition, known: KnownReplica) -> bool {
+        self.get(&name.topic, name.partition).is_some_and(|partition| {
+            known.is_in(self.directories[partition.directory()].id)
+                && !self.has_pending_assignment(partition.key())
+        })
+    }
+
+    /// Removes the markers of the logs that have left a directory, once the metadata agrees.
+    pub(in crate::replica_manager) fn complete_departures(&self, directory: usize) {
+        let open = &self.directories[directory];
+        for (name, topic_id) in open.log_directory.departed() {
+            let known = self.settings.known_replica(&self.cluster.image(), &name);
+            let known = known.filter(|known| known.topic_id == topic_id);
+            if known.is_none_or(|known| self.is_placement_known(&name, known))
+                && self.is_caught_up()
+                && !self.states.is_offline(directory)
+                && let Err(error) = open.log_directory.complete_departure(&name)
+            {
+                tracing::warn!(%error, "cannot remove the marker of a moved log, will retry");
+                self.states.report(directory, &error);
+            }
         }
     }
 }

@@ -10,12 +10,12 @@ use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::BatchOptions;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
-use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
+use ottla_world::memory::{ManualClock, MemoryDisk};
 use ottla_world::worker::simulation;
 use ottla_world::{Disk, OpenMode};
 
 use crate::fixture::remote::Bucket;
-use crate::fixture::{BROKER, Fixture, START_MS, append, batch, batch_with, config};
+use crate::fixture::{BROKER, Directories, Fixture, START_MS, append, batch, batch_with, config};
 use crate::partition::{CopyOutcome, FutureUsage};
 use crate::replica_manager::Copiers;
 
@@ -339,7 +339,7 @@ async fn impossible_moves_get_kafkas_error_codes() {
 #[tokio::test]
 async fn duplicate_logs_are_resolved_by_the_metadata() {
     let before = fixture();
-    copy_between(&before, "/a/t-0", "/b/t-0");
+    copy_to(&before, "/b/t-0");
     before.partitions().shutdown(BrokerEpoch(1), START_MS);
     let known = before.partitions().directory_ids()[0];
     let after = restarted(before, known);
@@ -349,43 +349,122 @@ async fn duplicate_logs_are_resolved_by_the_metadata() {
     assert!(left.len() == 1 && left[0].ends_with("-stray"), "{left:?}");
 }
 
-/// Moves the log to `/b` while `/a` cannot rename the original, and appends a fourth record.
-fn moved_without_deleting_the_original() -> Fixture {
+/// Moves the log to `/b`, and appends a fourth record. The metadata still names `/a`, which keeps
+/// the original if `keeps_original`, as after a failed rename.
+fn moved_unknown_to_the_controller(keeps_original: bool) -> Fixture {
     let fixture = fixture();
-    fixture.partition("t", 0).flush(START_MS);
-    assert_eq!(request_move(&fixture, "/b"), Ok(()));
-    let failing = Faults { directory_error_one_in: 1, ..Faults::default() };
-    fixture.disk.set_faults_under(Path::new("/a"), failing);
-    copy(&fixture);
-    fixture.disk.set_faults_under(Path::new("/a"), Faults::default());
-    assert_eq!(fixture.subdirectories("/a"), ["t-0"]);
     let partition = fixture.partition("t", 0);
-    partition.append(batch(&["after the move"]), append(1)).expect("appended");
     partition.flush(START_MS);
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    copy(&fixture);
+    partition.append(batch(&["after the move"]), append(1)).expect("appended");
+    fixture.partitions().shutdown(BrokerEpoch(1), START_MS);
+    if keeps_original {
+        let deleted = Path::new("/a").join(&fixture.subdirectories("/a")[0]);
+        fixture.disk.rename(&deleted, Path::new("/a/t-0")).expect("renamed");
+    }
     fixture
 }
 
-#[tokio::test]
-async fn moved_log_replaces_its_original_before_the_metadata_names_it() {
-    let before = moved_without_deleting_the_original();
-    let known = before.partitions().directory_ids()[0];
-    before.disk.crash();
-    let after = restarted(before, known);
-    assert_eq!(after.partition("t", 0).directory(), 1);
-    assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 4);
-    assert!(!after.disk.exists(Path::new("/b/t-0/ottla-moved")).unwrap());
+/// Restarts with only `/a`, and metadata that names `known`. `absent` lists the offline directories.
+fn restarted_without_the_destination(before: Fixture, known: Uuid, absent: &[&str]) -> Fixture {
+    let Fixture { disk, clock, image, broker } = before;
+    drop(broker);
+    let directories = Directories { directories: &["/a"], absent, ..Directories::default() };
+    Fixture::with_directories(disk, clock, directories, in_directory(&image, known))
 }
 
-/// The node ran without `/b` and filled a replacement log in `/a`.
 #[tokio::test]
-async fn completed_move_does_not_displace_a_later_replacement() {
-    let before = fixture();
-    assert_eq!(request_move(&before, "/b"), Ok(()));
-    copy(&before);
-    before.partitions().shutdown(BrokerEpoch(1), START_MS);
-    copy_between(&before, "/b/t-0", "/a/t-0");
+async fn moved_log_is_kept_before_the_metadata_names_it() {
+    for keeps_original in [false, true] {
+        let before = moved_unknown_to_the_controller(keeps_original);
+        let known = before.partitions().directory_ids()[0];
+        let offline = restarted_without_the_destination(before, known, &["/b"]);
+        assert!(offline.partitions().all().is_empty(), "no log may replace the moved one");
+
+        let after = restarted(offline, known);
+        assert_eq!(after.partition("t", 0).directory(), 1);
+        assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 4);
+        assert!(has_marker(&after, "/a"));
+        let destination = after.partitions().directory_ids()[1];
+        assert!(!has_marker(&restarted(after, destination), "/a"));
+    }
+}
+
+/// Returns true if a directory has a marker after the broker has removed those that it can.
+fn has_marker(fixture: &Fixture, directory: &str) -> bool {
+    fixture.partitions().remove_deleted(START_MS);
+    let entries = fixture.disk.read_dir(Path::new(directory)).expect("listed");
+    entries.iter().any(|entry| entry.name.ends_with(".moved"))
+}
+
+/// The controller may still apply the report of the first move.
+#[tokio::test]
+async fn marker_stays_while_a_report_is_pending() {
+    let before = moved_unknown_to_the_controller(false);
     let known = before.partitions().directory_ids()[0];
-    assert_eq!(restarted(before, known).partition("t", 0).directory(), 0);
+    let fixture = restarted(before, known);
+    assert_eq!(request_move(&fixture, "/a"), Ok(()));
+    copy(&fixture);
+    assert!(has_marker(&fixture, "/b"));
+    fixture.partitions().assignments_accepted(&fixture.partitions().next_assignments().unwrap());
+    assert!(!has_marker(&fixture, "/b"));
+}
+
+#[tokio::test]
+async fn partial_copy_does_not_replace_an_offline_log() {
+    let before = moved_unknown_to_the_controller(false);
+    let known = before.partitions().directory_ids()[0];
+    let moving_back = restarted(before, known);
+    assert_eq!(request_move(&moving_back, "/a"), Ok(()));
+    moving_back.partitions().shutdown(BrokerEpoch(1), START_MS);
+    assert!(
+        restarted_without_the_destination(moving_back, known, &["/b"])
+            .partitions()
+            .all()
+            .is_empty()
+    );
+}
+
+#[tokio::test]
+async fn log_is_not_used_while_the_directory_in_the_metadata_is_offline() {
+    let before = fixture();
+    let other = before.partitions().directory_ids()[1];
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
+    assert!(
+        restarted_without_the_destination(before, other, &["/b"]).partitions().all().is_empty()
+    );
+}
+
+#[tokio::test]
+async fn original_is_set_aside_if_other_replicas_can_replace_it() {
+    let before = moved_unknown_to_the_controller(true);
+    let change = PartitionChangeRecord {
+        topic_id: before.image.topics.by_name("t").expect("a topic").id,
+        partition_id: 0,
+        replicas: Some(vec![BROKER, BROKER + 1]),
+        directories: Some(before.partitions().directory_ids()),
+        ..PartitionChangeRecord::default()
+    };
+    let Fixture { disk, clock, image, broker } = before;
+    drop(broker);
+    let mut image = MetadataImage::clone(&image);
+    image.apply(&MetadataRecord::PartitionChange(change)).expect("a known partition");
+    let after = Fixture::on(disk, clock, &["/a"], image);
+    assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 0);
+    assert!(after.subdirectories("/a").iter().any(|name| name.ends_with("-stray")));
+}
+
+#[tokio::test]
+async fn original_that_was_used_again_is_kept() {
+    let before = moved_unknown_to_the_controller(true);
+    let known = before.partitions().directory_ids()[0];
+    let without = restarted_without_the_destination(before, known, &[]);
+    without.partition("t", 0).append(batch(&["x", "y"]), append(1)).expect("appended");
+    without.partitions().shutdown(BrokerEpoch(1), START_MS);
+    let after = restarted(without, known);
+    assert_eq!(after.partition("t", 0).directory(), 0);
+    assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 5);
 }
 
 /// The node ran without `/a` and created an empty replacement log.
@@ -464,10 +543,10 @@ async fn copy_is_kept_when_the_original_is_lost_during_a_move() {
 }
 
 /// Copies the only segment of `t-0` into another directory.
-fn copy_between(fixture: &Fixture, original: &str, directory: &str) {
+fn copy_to(fixture: &Fixture, directory: &str) {
     fixture.disk.create_dir_all(Path::new(directory)).expect("an unused name");
     let segment = "00000000000000000000.log";
-    let from = Path::new(original).join(segment);
+    let from = Path::new("/a/t-0").join(segment);
     let records = ottla_world::disk::read_file(&fixture.disk, &from, 10_000).expect("a segment");
     let to = Path::new(directory).join(segment);
     ottla_world::disk::replace_file(&fixture.disk, &to, &records).expect("written");
