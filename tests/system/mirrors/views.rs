@@ -126,6 +126,24 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
 }
 
 #[test]
+fn view_waits_for_an_input_that_is_stopped_after_its_state() {
+    let (mut pair, mut old) = start("");
+    pair.wait_until_copied("orders");
+    pair.run("--pause --mirror m --topics orders").success();
+    run(&old, "INSERT INTO orders VALUES ('a', 2);");
+    wait_for_totals(&old, &["a,3"]);
+    wait_until_quiet(&pair);
+    old.process.kill();
+    pair.source.kill(1);
+    pair.run("--stop --mirror m --topics _confluent.*,TOTALS").success();
+
+    let new = start_server(&pair.destination);
+    wait_for_output(&new, "SHOW QUERIES;", "has not copied all the records of orders");
+    pair.run("--stop --mirror m --topics orders").success();
+    wait_for_output(&new, "SHOW QUERIES;", "Rebuild the view");
+}
+
+#[test]
 fn failover_that_no_server_has_handled_is_remembered_on_the_way_back() {
     let (pair, mut old) = start("");
     run(&old, "INSERT INTO orders VALUES ('a', 2);");

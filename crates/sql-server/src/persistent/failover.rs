@@ -89,9 +89,13 @@ impl QueryHandle {
         let has_failed_over = written.values().any(Lineage::has_failed_over);
         let Some(own) = written.get(&topic) else {
             // The mirror may have copied the query's output, but not its progress topic.
+            let has_state = written
+                .iter()
+                .any(|(name, lineage)| *name != self.query.sink_topic && lineage.has_failed_over());
             let lacks_progress = has_failed_over
                 && end_offsets(admin, &[&topic]).await?.is_empty()
-                && (self.is_restored.load(Ordering::Relaxed)
+                && (has_state
+                    || self.is_restored.load(Ordering::Relaxed)
                     || !admin.list_group_offsets(group, None).await?.is_empty());
             if lacks_progress && !is_accepted {
                 return Ok(self.wait_for_decision());
@@ -118,6 +122,12 @@ impl QueryHandle {
         let inputs: BTreeSet<_> =
             progress.commits.keys().map(|key| key.topic.to_string()).collect();
         let inputs = lineages(admin.cluster(), Vec::from_iter(inputs)).await?;
+        if let Some(name) = progress.lagging_input(admin, &inputs).await? {
+            return Ok(Verdict::Waits(format!(
+                "A mirror has not copied all the records of {name} that the query has processed. \
+                 If its source is gone, stop that topic."
+            )));
+        }
         let has_all_input = progress.limit_to_copied(&inputs);
         // Only the cluster that has failed over knows its cutoffs.
         let is_consistent = has_all_input
@@ -208,13 +218,33 @@ impl Progress {
         }
     }
 
+    /// Returns an input that is still mirrored, and that ends before the query's commit.
+    async fn lagging_input(
+        &self,
+        admin: &Admin,
+        inputs: &BTreeMap<String, Lineage>,
+    ) -> Result<Option<String>, Error> {
+        let mirrored = inputs.iter().filter(|(_, lineage)| lineage.handovers.is_none());
+        let mirrored: Vec<_> = mirrored.map(|(name, _)| &name[..]).collect();
+        if mirrored.is_empty() {
+            return Ok(None);
+        }
+        let ends = end_offsets(admin, &mirrored).await?;
+        let lagging = self.commits.iter().find(|(partition, (topic_id, commit))| {
+            mirrored.contains(&&*partition.topic)
+                && [Uuid::ZERO, inputs[&*partition.topic].origin.topic_id].contains(topic_id)
+                && ends.get(partition).copied().unwrap_or(0) < commit.offset
+        });
+        Ok(lagging.map(|(partition, _)| partition.topic.to_string()))
+    }
+
     /// Keeps the commits in mirrored topics, and moves them back to the end of the copied records.
     /// Returns false if the query has processed records that were not copied.
     fn limit_to_copied(&mut self, inputs: &BTreeMap<String, Lineage>) -> bool {
         let mut has_all_input = true;
         self.commits.retain(|partition, (topic_id, commit)| {
             let lineage = inputs.get(&*partition.topic);
-            // An input that is still mirrored may yet receive the records.
+            // An input that is still mirrored has all the records by now.
             let handovers = lineage.map_or(Some(&[][..]), |lineage| lineage.handovers.as_deref());
             let index = usize::try_from(partition.partition).unwrap_or(usize::MAX);
             let copied_end = handovers

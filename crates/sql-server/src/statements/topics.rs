@@ -106,7 +106,10 @@ pub(super) async fn ensure_topic(
 /// Returns true if a plan's query has internal topics, as after a restart with a queries file.
 fn has_run(plan: &StatementPlan, topics: &BTreeMap<String, TopicSize>) -> bool {
     let application = plan.query.as_ref().and_then(|query| query.application_id.as_ref());
-    application.is_some_and(|id| topics.contains_key(&ottla_streams::progress_topic(id)))
+    // A mirror may have copied the query's state, but not its progress topic.
+    let has_state = |id: &String| topics.keys().any(|topic| topic.starts_with(&format!("{id}-")));
+    application
+        .is_some_and(|id| topics.contains_key(&ottla_streams::progress_topic(id)) || has_state(id))
 }
 
 /// Waits until a statement can create a deleted topic again.
