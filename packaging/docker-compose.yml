@@ -41,11 +41,13 @@ services:
       KAFKA_ADVERTISED_LISTENERS: CONTAINERS://node-1:9094,HOST://localhost:9092,NODES://node-1:9095
       KAFKA_OTTLA_REGISTRY_LISTENER: 0.0.0.0:8081
       KAFKA_OTTLA_SQL_LISTENER: 0.0.0.0:8088
+      KAFKA_OTTLA_SQL_POSTGRES_LISTENER: 0.0.0.0:5439
     ports:
       - 127.0.0.1:9092:9092
       - 127.0.0.1:9021:9021
       - 127.0.0.1:8081:8081
       - 127.0.0.1:8088:8088
+      - 127.0.0.1:5439:5439
     volumes:
       - data-1:/var/lib/ottla
   node-2:

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use ottla_metadata::config::broker::{
     CONFLUENT_SCHEMA_REGISTRY_URL, OTTLA_CONSOLE_LISTENER, OTTLA_REGISTRY_LISTENER,
-    OTTLA_SQL_LISTENER,
+    OTTLA_SQL_LISTENER, OTTLA_SQL_POSTGRES_LISTENER,
 };
 use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
@@ -35,9 +35,10 @@ const REGISTRY_PORT: u16 = 8081;
 
 /// The services embedded in the first node, with their default ports. The other nodes leave these
 /// settings empty and run no services.
-const SERVICES: [(&str, u16); 3] = [
+const SERVICES: [(&str, u16); 4] = [
     (OTTLA_REGISTRY_LISTENER.name(), REGISTRY_PORT),
     (OTTLA_SQL_LISTENER.name(), 8088),
+    (OTTLA_SQL_POSTGRES_LISTENER.name(), 5439),
     (OTTLA_CONSOLE_LISTENER.name(), 9021),
 ];
 
@@ -512,9 +513,10 @@ mod tests {
         let is_free = |port| ![FIRST_PORT + 5, 8088].contains(&port);
         assert_eq!(first_free_port(FIRST_PORT, 6, is_free), Some(FIRST_PORT + PORTS_PER_CLUSTER));
         let own = "ottla.registry.listener=host:8081\nottla.sql.listener=host:8188\n\
-                   ottla.console.listener=host:9021\n";
+                   ottla.sql.postgres.listener=host:5439\nottla.console.listener=host:9021\n";
         assert_eq!(services("host", 1, is_free), own);
-        let none = "ottla.registry.listener=\nottla.sql.listener=\nottla.console.listener=\n";
+        let none = "ottla.registry.listener=\nottla.sql.listener=\nottla.sql.postgres.listener=\n\
+                    ottla.console.listener=\n";
         assert_eq!(services("host", 2, is_free), none);
     }
 }

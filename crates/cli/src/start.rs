@@ -167,6 +167,10 @@ pub(crate) fn configuration(options: &Options) -> Result<(ServerConfig, Vec<Noti
         })?;
     if options.file.is_none() {
         if !config.is_configured(broker::LISTENERS) {
+            // A user who moves or disables SQL does not expect its second port.
+            if !config.is_configured(broker::OTTLA_SQL_LISTENER) {
+                config.set_default(broker::OTTLA_SQL_POSTGRES_LISTENER.name(), "localhost:5439");
+            }
             for (key, value) in EMBEDDED_SERVICES {
                 config.set_default(key, value);
             }

@@ -37,7 +37,10 @@ impl HttpConfig {
 }
 
 fn caller(info: RequestInfo<'_>, user: Option<&str>) -> Caller {
-    let peer = info.extensions.get::<Peer>();
+    peer_caller(info.extensions.get::<Peer>(), user)
+}
+
+pub(crate) fn peer_caller(peer: Option<&Peer>, user: Option<&str>) -> Caller {
     let principal = user.map(Principal::user).or_else(|| peer.map(|peer| peer.principal.clone()));
     Caller {
         principal: principal.unwrap_or_else(Principal::anonymous).as_str().to_owned(),

@@ -10,7 +10,7 @@ use ottla_security::Principal;
 use crate::AccessError;
 
 /// The audit log target, which the broker also uses.
-const AUDIT: &str = "ottla_audit";
+pub(crate) const AUDIT: &str = "ottla_audit";
 
 /// The remote end of a connection. It is attached to each request as an extension.
 #[derive(Clone, Debug)]

@@ -53,18 +53,24 @@ impl Https {
         Ok(Self { tls, settings: Arc::new(settings), checked_at })
     }
 
+    /// Returns the same certificates for a listener of another protocol, given its ALPN name.
+    #[must_use]
+    pub fn for_protocol(&self, protocol: &[u8]) -> Self {
+        let tls = self.tls.clone().with_alpn(&[protocol]);
+        let checked_at = self.checked_at.as_ref().map(|at| Arc::new(Mutex::new(*at.lock())));
+        Self { tls, settings: Arc::clone(&self.settings), checked_at }
+    }
+
     /// Returns whether clients must present a trusted certificate.
-    pub(crate) fn requires_certificate(&self) -> bool {
+    #[must_use]
+    pub fn requires_certificate(&self) -> bool {
         let client_auth = (self.settings)("ssl.client.auth");
         client_auth.is_some_and(|requested| requested.trim().eq_ignore_ascii_case("required"))
     }
 
     /// Performs the TLS handshake and maps the client certificate to a principal. Returns `None` if
     /// either step fails.
-    pub(crate) async fn accept(
-        self,
-        stream: TcpStream,
-    ) -> Option<(ServerStream<TcpStream>, Principal)> {
+    pub async fn accept(self, stream: TcpStream) -> Option<(ServerStream<TcpStream>, Principal)> {
         let Self { tls, settings, checked_at } = self;
         if checked_at.is_some_and(|at| is_due(&at)) {
             let tls = tls.clone();

@@ -21,6 +21,7 @@
 //! - `cors`: CORS
 //! - `response_headers`: headers added to every response
 //! - `login`: Basic authentication
+//! - `session_login`: the same authentication for the connections of another protocol
 //! - `caller`: caller identity and the access log
 //! - `audit`: callers and rejections in the cluster's audit log
 //! - `proxies`: client addresses behind a reverse proxy
@@ -48,6 +49,7 @@ mod query;
 mod quota;
 mod response_headers;
 mod server;
+mod session_login;
 mod start_error;
 
 pub use accept::{TieBreak, negotiate};
@@ -68,5 +70,6 @@ pub use proxies::TrustedProxies;
 pub use query::parameters;
 pub use quota::{Quota, QuotaPermit};
 pub use response_headers::ResponseHeaders;
-pub use server::HttpServer;
+pub use server::{HttpServer, uses_reserved_descriptor};
+pub use session_login::Login;
 pub use start_error::StartError;

@@ -68,7 +68,7 @@ impl HttpListener {
     }
 
     /// Accepts the next connection. Waits if the process is out of file descriptors.
-    pub(crate) async fn accept(&mut self) -> (TcpStream, SocketAddr) {
+    pub async fn accept(&mut self) -> (TcpStream, SocketAddr) {
         let (stream, peer) = axum::serve::Listener::accept(&mut self.socket).await;
         (stream, SocketAddr::new(peer.ip().to_canonical(), peer.port()))
     }

@@ -173,10 +173,15 @@ pub fn authorization_from_file(path: &str) -> Result<HeaderValue, ConfigError> {
     let (Some(name), Some(password)) = (value("username"), value("password")) else {
         return Err(failed(&"Provided credentials file doesn't provide username and password"));
     };
+    Ok(authorization(name, password))
+}
+
+/// Builds the `Authorization` value for a user.
+pub(crate) fn authorization(name: &str, password: &str) -> HeaderValue {
     let value = format!("Basic {}", STANDARD.encode(format!("{name}:{password}")));
-    let mut value = HeaderValue::try_from(value).map_err(|error| failed(&error))?;
+    let mut value = HeaderValue::try_from(value).expect("Base64 is valid in a header");
     value.set_sensitive(true);
-    Ok(value)
+    value
 }
 
 /// Logs a warning if a file containing secrets is readable by other users on this machine.

@@ -86,7 +86,8 @@ fn usable_descriptors() -> u64 {
 
 /// Returns whether a connection uses one of the reserved file descriptors. This works because the
 /// OS assigns the lowest free number.
-fn uses_reserved_descriptor(stream: &TcpStream) -> bool {
+#[must_use]
+pub fn uses_reserved_descriptor(stream: &TcpStream) -> bool {
     u64::try_from(stream.as_raw_fd()).is_ok_and(|number| number >= usable_descriptors())
 }
 

@@ -3,12 +3,16 @@
 //!
 //! # Layout
 //! - [`response`]: decodes the streamed result of a SQL query
+//! - [`entities`]: formats the responses to other SQL statements
 //! - `row`: a row, which may be a deletion
 //! - `writer`: formats a result's header and rows
 //! - [`table`], [`csv`], [`json`]: the formats
+//! - [`csv_reader`]: splits CSV into records
 //! - [`text`]: safe display of user-supplied text
 
 pub mod csv;
+pub mod csv_reader;
+pub mod entities;
 pub mod json;
 pub mod response;
 mod row;

@@ -12,12 +12,14 @@ mod from;
 mod inspect;
 mod lexer;
 mod over;
+mod parameter;
 mod predicate;
 mod print;
 pub mod query;
 pub mod request;
 mod script;
 mod statement;
+mod strings;
 pub mod syntax;
 mod time;
 mod types;
@@ -30,12 +32,15 @@ use crate::error::{Error, Result};
 use crate::types::SqlType;
 pub use ambiguity::Names;
 use cursor::Parser;
-use lexer::TokenKind;
+pub use lexer::{Token, TokenKind, tokenize};
+pub use parameter::{Parameter, Placeholder};
 pub use print::quoted;
 pub use script::{
-    check_size, is_query, parse_script, parse_script_verbatim, statement_heads, statement_ranges,
+    check_size, is_query, parse_script, parse_script_verbatim, parse_with_names,
+    parse_with_parameters, statement_heads, statement_ranges,
 };
 pub use statement::{STATEMENTS, property};
+pub use strings::read_string;
 use syntax::Parsed;
 
 /// Maximum number of bytes that variable substitution may insert. Without a limit, each `DEFINE`

@@ -12,13 +12,11 @@
 //! - `headings`: column headings for a terminal
 //! - `warnings`: a query's notices and processing errors
 //! - `progress`: the progress of a one-time query
-//! - `entities`: formatting response entities
 //! - `output`: what goes to standard output and to standard error
 //! - `error`: the reasons why a statement fails
 mod arguments;
 mod client;
 mod completion;
-mod entities;
 mod error;
 mod headings;
 mod output;

@@ -4,11 +4,10 @@ use std::io::{IsTerminal as _, Write as _, stdout};
 
 use ottla_rows::csv::{BYTE_ORDER_MARK, spreadsheet_line};
 use ottla_rows::text::visible_lines;
-use ottla_rows::{Format, Row, RowWriter, json, response};
+use ottla_rows::{Format, Row, RowWriter, entities, json, response};
 use ottla_sql_language::json::Json;
 use ottla_tool_options::output::plain_error;
 
-use crate::entities;
 use crate::error::ShellError;
 
 /// A narrower terminal is treated as having this width.
@@ -83,7 +82,7 @@ impl Output {
                 let text = self.row_writer(columns).format_rows(&rows);
                 self.write(&text)
             }
-            _ => self.write_text(&visible_lines(&entities::format_entity(entity))),
+            _ => self.write_text(&visible_lines(&entities::format_entity(entity, line_width()))),
         }
     }
 }

@@ -239,6 +239,18 @@ impl SqlConfig {
         Some(properties)
     }
 
+    /// Returns the address for PostgreSQL clients, if one is configured.
+    #[must_use]
+    pub fn postgres_listener(&self) -> Option<&str> {
+        Some(self.setting(keys::POSTGRES_LISTENER)).filter(|address| !address.is_empty())
+    }
+
+    /// Returns the maximum number of connections of PostgreSQL clients.
+    #[must_use]
+    pub fn postgres_connections_max(&self) -> usize {
+        keys::number(&self.settings, keys::POSTGRES_CONNECTIONS_MAX).unwrap_or(0)
+    }
+
     /// Returns a setting's value, or an empty string if it is not set.
     pub(crate) fn setting(&self, key: &str) -> &str {
         self.settings.get(key).map_or("", String::as_str)

@@ -8,7 +8,7 @@ use crate::json::{number, object, text};
 
 /// A failed request, with ksqlDB's error code. The code's first three digits are the HTTP status.
 #[derive(Clone, Debug)]
-pub(crate) struct ApiError {
+pub struct ApiError {
     pub code: u32,
     pub message: String,
     /// The statement that failed, and the results of the preceding statements.
@@ -22,11 +22,11 @@ pub(crate) const BAD_STATEMENT: u32 = 40001;
 /// A query sent to the statement endpoint.
 pub(crate) const QUERY_ENDPOINT: u32 = 40002;
 /// The push query limit was exceeded.
-pub(crate) const TOO_MANY_QUERIES: u32 = 40003;
+pub const TOO_MANY_QUERIES: u32 = 40003;
 pub(crate) const UNAUTHORIZED: u32 = 40100;
 pub(crate) const FORBIDDEN: u32 = 40300;
 /// The server is not authorized to access a topic.
-pub(crate) const FORBIDDEN_TOPIC: u32 = 40301;
+pub const FORBIDDEN_TOPIC: u32 = 40301;
 pub(crate) const NOT_FOUND: u32 = 40400;
 pub(crate) const ASSERTION_FAILED: u32 = 41700;
 pub(crate) const SERVER_ERROR: u32 = 50000;
@@ -35,13 +35,16 @@ pub(crate) const NOT_AUDITED: u32 = 50300;
 /// A command timed out.
 pub(crate) const COMMAND_TIMEOUT: u32 = 50301;
 
+/// Precedes the numbers of the rows that a failed `INSERT` has written.
+pub(crate) const PARTLY_WRITTEN: &str = "only these were written";
+
 impl ApiError {
-    pub fn new(code: u32, message: impl Into<String>) -> Self {
+    pub(crate) fn new(code: u32, message: impl Into<String>) -> Self {
         Self { code, message: message.into(), statement: None }
     }
 
     /// Creates an error for a rejected statement.
-    pub fn for_statement(message: impl Into<String>, statement: &str) -> Self {
+    pub(crate) fn for_statement(message: impl Into<String>, statement: &str) -> Self {
         let statement = Some((format!("{statement};"), Vec::new()));
         Self { code: BAD_STATEMENT, message: message.into(), statement }
     }
@@ -51,8 +54,14 @@ impl ApiError {
         u16::try_from(self.code / 100).unwrap_or(500)
     }
 
+    /// Returns false if the statement was rejected before it changed anything.
+    #[must_use]
+    pub fn may_have_effects(&self) -> bool {
+        self.status() >= 500 || self.message.contains(PARTLY_WRITTEN)
+    }
+
     /// Returns the response body.
-    pub fn to_json(&self) -> Json {
+    pub(crate) fn to_json(&self) -> Json {
         let kind = if self.statement.is_some() { "statement_error" } else { "generic_error" };
         let mut members = object([
             ("@type", text(kind)),

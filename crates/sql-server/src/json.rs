@@ -13,7 +13,8 @@ pub(crate) fn strings(items: impl IntoIterator<Item = impl Into<String>>) -> Jso
 }
 
 /// Converts a value for a result row. Decimals become numbers, and dates and times become strings.
-pub(crate) fn datum(value: &Datum) -> Json {
+#[must_use]
+pub fn datum(value: &Datum) -> Json {
     match value {
         Datum::Null => Json::Null,
         Datum::Boolean(value) => Json::Boolean(*value),

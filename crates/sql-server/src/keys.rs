@@ -13,11 +13,25 @@ use ottla_sql::plan::{REPARTITION_SOURCES, REPARTITION_WINDOWS, TABLE_FIRST};
 const TUNING: &str = "it tunes ksqlDB's own server";
 const METRICS: &str = "it configures Java metrics";
 
+/// The address of the listener for PostgreSQL's protocol.
+pub const POSTGRES_LISTENER: &str = "ottla.sql.postgres.listener";
+/// The maximum number of connections to that listener.
+pub const POSTGRES_CONNECTIONS_MAX: &str = "ottla.sql.postgres.max.connections";
+
 /// Settings that can be set only in the server's configuration file.
 pub static SERVER_KEYS: &[Key] = &[
     Key::new("listeners", List, "Addresses to listen on, starting with http:// or https://.")
         .rule(Rule::AnyItems)
         .or("http://localhost:8088"),
+    Key::new(
+        POSTGRES_LISTENER,
+        Text,
+        "Address for PostgreSQL clients, as host:port. It has the users and the certificates of the HTTP listeners.",
+    )
+    .or(""),
+    Key::new(POSTGRES_CONNECTIONS_MAX, Int, "Maximum number of connections of PostgreSQL clients.")
+        .rule(Rule::AtLeast(1))
+        .or("1000"),
     Key::new(
         crate::views::DISK_FREE_MIN,
         Long,

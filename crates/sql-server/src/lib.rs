@@ -23,9 +23,11 @@
 //! - `lines`: splitting a byte stream into lines
 //! - `schemas`: the engine's schema registry client
 //! - [`http`]: the HTTP API
+//! - [`connection`]: sessions for other protocols
 //! - [`error`]: errors and their HTTP responses
 mod commands;
 pub mod config;
+pub mod connection;
 mod drop_counters;
 pub mod error;
 mod extensions;

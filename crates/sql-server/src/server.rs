@@ -243,7 +243,7 @@ impl Server {
         let mut engine = Engine::new(schemas::schemas(config)?, function_context(&admin));
         engine.settings = config.settings.clone();
         if let Some(directory) = config.extension_dir() {
-            extensions::load(directory, &mut engine.functions)?;
+            extensions::load(directory, Arc::make_mut(&mut engine.functions))?;
         }
         let producer = Producer::with_cluster(admin.cluster().clone(), producer);
         processing_log::create_topic(config, &admin).await.map_err(failed)?;

@@ -40,7 +40,7 @@ use crate::server::Server;
 pub(crate) use access::check_readable;
 use audit::Change;
 pub(crate) use headless::run_file;
-pub(crate) use session::{PARTITIONS, SKIPS_FORWARDING, Session};
+pub(crate) use session::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session, check_overrides};
 
 /// How long to wait for the command in a request's `commandSequenceNumber`.
 const COMMAND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -50,7 +50,7 @@ const COMMAND_WAIT_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) async fn run(
     server: &Arc<Server>,
     statements: &str,
-    mut session: Session,
+    session: Session,
 ) -> Result<Vec<Json>, ApiError> {
     if let Some(number) = session.command_offset
         && server.wait_until_applied(number, COMMAND_WAIT_TIMEOUT).await.is_none()
@@ -63,6 +63,15 @@ pub(crate) async fn run(
         ));
     }
     let parsed = session.parse(server, statements)?;
+    run_parsed(server, parsed, session).await
+}
+
+/// Like [`run`], for statements that have passed [`check_overrides`].
+pub(crate) async fn run_parsed(
+    server: &Arc<Server>,
+    parsed: Vec<Parsed>,
+    mut session: Session,
+) -> Result<Vec<Json>, ApiError> {
     if parsed.is_empty() {
         return Err(ApiError::new(BAD_REQUEST, "The request has no statement"));
     }

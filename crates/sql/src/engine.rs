@@ -167,7 +167,7 @@ pub struct Engine {
     /// The topics that a new view may read without a declaration, by their names in its query.
     pub inferred: BTreeMap<String, Arc<Source>>,
     /// Function registry.
-    pub functions: FunctionRegistry,
+    pub functions: Arc<FunctionRegistry>,
     /// Session settings.
     pub settings: Settings,
     /// The cluster's topics.
@@ -188,6 +188,8 @@ pub struct Engine {
     pub declared_retention_ms: BTreeMap<String, i64>,
     /// The memory that all push queries and one-time queries share.
     pub memory_budget: Arc<MemoryBudget>,
+    /// Whether the client of a one-time query accepts intervals, instead of their text.
+    pub keeps_intervals: bool,
     /// Default time zone for new statements.
     zone: String,
     variables: HashMap<String, String>,
@@ -224,7 +226,7 @@ impl Engine {
         let mut engine = Self {
             catalog: Catalog::default(),
             inferred: BTreeMap::new(),
-            functions: FunctionRegistry::new(&function_context),
+            functions: Arc::new(FunctionRegistry::new(&function_context)),
             settings: Settings::new(),
             topics: BTreeMap::new(),
             schemas,
@@ -235,6 +237,7 @@ impl Engine {
             compressed_size: None,
             declared_retention_ms: BTreeMap::new(),
             memory_budget: MemoryBudget::unlimited(),
+            keeps_intervals: false,
             zone: UTC.to_owned(),
             variables: HashMap::new(),
             next_query_number: 0,
@@ -254,7 +257,8 @@ impl Engine {
     /// Fails if the time zone is unknown.
     pub fn set_zone(&mut self, name: &str) -> Result<()> {
         if self.zone != name {
-            self.functions.set_zone(parse_server_zone(name).map_err(Error::new)?);
+            let zone = parse_server_zone(name).map_err(Error::new)?;
+            Arc::make_mut(&mut self.functions).set_zone(zone);
             name.clone_into(&mut self.zone);
         }
         Ok(())

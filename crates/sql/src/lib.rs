@@ -38,8 +38,8 @@ mod windows;
 
 pub use engine::{Engine, StatementOutcome};
 pub use error::{Error, ErrorKind, Result};
+use ottla_sql_language::stack;
 pub use ottla_sql_language::{
-    budget, datum, error, expression, functions, interval, json, parser, rules, types,
+    budget, datum, error, expression, functions, interval, json, parser, rules, time, types,
 };
-use ottla_sql_language::{stack, time};
 pub use time::set_server_zone;

@@ -26,6 +26,8 @@ pub struct Planner<'p> {
     pub rules: Rules,
     /// The value of `NOW()`, unless the query is continuous.
     pub statement_time: Option<i64>,
+    /// Whether the result may have intervals. Otherwise, they become strings.
+    pub keeps_intervals: bool,
 }
 
 impl Planner<'_> {

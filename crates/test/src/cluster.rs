@@ -43,6 +43,7 @@ struct Addresses {
     cluster_id: String,
     schema_registry: Option<String>,
     sql: Option<String>,
+    postgres: Option<String>,
     console: Option<String>,
 }
 
@@ -91,6 +92,11 @@ impl Cluster {
     /// Returns the URL of the SQL server, if that service was started.
     pub fn sql_url(&self) -> Option<&str> {
         self.addresses.sql.as_deref()
+    }
+
+    /// Returns the URL for PostgreSQL drivers, if the SQL server was started.
+    pub fn postgres_url(&self) -> Option<&str> {
+        self.addresses.postgres.as_deref()
     }
 
     /// Returns the URL of the web console, if that service was started.

@@ -22,6 +22,7 @@ type Cluster struct {
 	ControlURL        string `json:"control"`           // The URL of the control interface.
 	SchemaRegistryURL string `json:"schema_registry"`   // Empty unless Registry was started.
 	SQLURL            string `json:"sql"`               // Empty unless SQL was started.
+	PostgresURL       string `json:"postgres"`          // The URL for PostgreSQL drivers. Empty unless SQL was started.
 	ConsoleURL        string `json:"console"`           // Empty unless Console was started.
 
 	control control

@@ -58,6 +58,12 @@ def test_config_overrides_defaults_but_keeps_the_administrator() -> None:
     assert found["super.users"] == "User:$(ADMIN_USERNAME);User:bob"
 
 
+@pytest.mark.parametrize(("listener", "expected"), [(None, []), ("localhost:5439", []), ("0.0.0.0:5440", [5440])])
+def test_service_has_a_postgres_port_only_if_other_pods_can_reach_the_listener(listener: str | None, expected: list[int]) -> None:
+    ports = render(config={"ottla.sql.postgres.listener": listener})["Service/ottla"]["spec"]["ports"]
+    assert [port["port"] for port in ports] == [9092, *expected]
+
+
 def test_largest_long_is_not_rounded() -> None:
     assert settings(config={"a.ms": 2**63 - 1, "b.ms": 2**53 - 1}).items() >= {("a.ms", str(2**63 - 1)), ("b.ms", str(2**53 - 1))}
 

@@ -93,6 +93,7 @@ def sql_node(folder, number):
             "listeners=PLAINTEXT://localhost:9092",
             "ottla.registry.listener=localhost:8081",
             "ottla.sql.listener=localhost:8088",
+            "ottla.sql.postgres.listener=localhost:5439",
             "ottla.sql.config=sql.properties",
         ]
         place.start_nodes([f"--override={setting}" for setting in settings])
@@ -140,7 +141,7 @@ class Worker(OttlaProcess):
         return "Kafka Connect worker started" in self.log()
 
 
-@pytest.mark.parametrize(("number", "pages"), [(3, ["sql-queries.md", "sql-views.md"]), (4, ["sql-ksqldb-extensions.md"])])
+@pytest.mark.parametrize(("number", "pages"), [(3, ["sql-queries.md", "sql-views.md"]), (4, ["sql-ksqldb-extensions.md"]), (6, ["sql-psql.md"])])
 def test_examples_that_continue_the_tutorial_print_their_output(tmp_path, number, pages):
     with sql_node(tmp_path, number) as place:
         for page in ["sql.md", *pages]:

@@ -14,12 +14,12 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-import psycopg
 import pytest
 from cases import ERRORS, QUERIES, cases_for
 from conftest import Place
 from dataset import CLICKS, CLIENTS, ORDER_COUNT, OTTLA_SETUP, POSTGRES_SETUP
-from harness import BINARY, TIMEOUT_SECONDS, eventually, properties, run
+from harness import BINARY, TIMEOUT_SECONDS, eventually, run
+from node import PORT, connect, running_node
 from test_sql import Postgres, postgres_tool, sql_command
 
 HERE = Path(__file__).parent
@@ -29,7 +29,7 @@ def first_columns(count: int) -> Callable[[list[list[str]]], list[list[str]]]:
     return lambda rows: [row[:count] for row in rows]
 
 
-# The exceptions to equality: the part that is compared, by the start of a case's name. See also TZ in `results`.
+# The exceptions to equality: the part that is compared, by the start of a case's name.
 COMPARED: dict[str, Callable[[Any], object]] = {
     # Relations and schemas have no owners.
     "list relations": first_columns(3),
@@ -39,6 +39,8 @@ COMPARED: dict[str, Callable[[Any], object]] = {
     # A key is not a constraint or an index, so nullability and primary keys can differ.
     "describe": first_columns(2),
     "primary keys": lambda _: None,
+    # There is one type for strings, so a `varchar` parameter that is selected is `text`.
+    "hostile": lambda result: json.loads(json.dumps(result).replace('"v varchar"', '"v text"')),
 }
 
 
@@ -56,31 +58,17 @@ def running_postgres(number: int) -> Iterator[str]:
 
 @contextmanager
 def running_ottla(folder: Path) -> Iterator[str]:
-    with Place(folder, 3) as place:
-        # PostgreSQL has no processing log to list.
-        no_log = {f"ksql.logging.processing.{kind}.auto.create": "false" for kind in ("stream", "topic")}
-        (folder / "sql.properties").write_text(properties(no_log))
-        settings = [
-            "listeners=PLAINTEXT://localhost:9092",
-            "ottla.sql.listener=localhost:8088",
-            "ottla.sql.postgres.listener=localhost:5439",
-            "ottla.sql.config=sql.properties",
-        ]
-        place.start_nodes([f"--override={setting}" for setting in settings])
+    with running_node(folder, 3) as place:
         # The rows do not arrive through the listener, so a bug in writing cannot hide a bug in reading.
         place.run(*sql_command(place, "".join(f"{statement};\n" for statement in OTTLA_SETUP)))
         topic = ["--bootstrap-server", f"{place.host}:9092", "--topic", "clicks"]
         place.run(BINARY, "topics", "--create", *topic)
         keys = ["--property", "parse.key=true", "--property", "key.separator=|"]
         run(BINARY, "console-producer", *topic, *keys, stdin=CLICKS, timeout=TIMEOUT_SECONDS)
-        address = f"{place.host}:5439"
+        address = f"{place.host}:{PORT}"
         with connect(address) as connection:
             eventually(lambda: connection.execute("SELECT SUM(placed) FROM totals").fetchone() == (ORDER_COUNT,), 60)
         yield address
-
-
-def connect(address: str) -> psycopg.Connection:
-    return psycopg.connect(f"postgresql://postgres@{address}/postgres", autocommit=True, prepare_threshold=None)
 
 
 @pytest.fixture(scope="module")
@@ -108,8 +96,8 @@ def program(client: str, folder: Path) -> list[str | Path]:
 
 
 def results(client: str, command: list[str | Path], address: str) -> dict[str, dict[str, Any]]:
-    # A timestamp's offset is never ignored (docs/sql-postgresql.md), and JDBC and node-postgres send the local offset.
-    environment = {"PATH": os.environ["PATH"], "TZ": "UTC", "LC_ALL": "C.UTF-8", "PSQL": postgres_tool("psql")[-1]}
+    # JDBC and node-postgres send timestamps with the local offset.
+    environment = {"PATH": os.environ["PATH"], "TZ": "Asia/Tokyo", "LC_ALL": "C.UTF-8", "PSQL": postgres_tool("psql")[-1]}
     output = run(*command, address, stdin=json.dumps(cases_for(client)), env=environment, timeout=TIMEOUT_SECONDS)
     found = {}
     for line in map(json.loads, output.splitlines()):

@@ -356,6 +356,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "http-server",
         ],
     ),
+    ("sql-postgres", &["java", "security", "rows", "sql", "sql-server", "http-server"]),
     ("sql-prompt", &["tool-options", "http-client", "rows", "sql-language", "tls"]),
     ("connect-api", &["java", "settings"]),
     ("connect-warnings", &[]),

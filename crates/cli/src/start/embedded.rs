@@ -64,7 +64,8 @@ fn check_authentication<P: HttpService>(
     values: &Values,
     config: &P::Config,
 ) -> Result<()> {
-    let addresses = P::listeners(config).iter().filter_map(|listener| Address::parse(listener));
+    let listeners = P::listeners(config);
+    let addresses = listeners.iter().filter_map(|listener| Address::parse(listener));
     let is_open = |address: &Address| !P::http(config).requires_authentication(address.is_secure);
     let open: Vec<Address> = addresses.filter(is_open).collect();
     let Some(first) = open.first() else { return Ok(()) };
@@ -174,9 +175,9 @@ mod tests {
     use std::io::Write as _;
 
     use ottla_registry_server::RegistryServer;
-    use ottla_sql_server::SqlServer;
 
     use super::*;
+    use crate::start::sql::Sql;
 
     fn values(pairs: &[(&str, &str)]) -> Values {
         pairs.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
@@ -232,10 +233,9 @@ mod tests {
             (host_names, ""),
             ("ksql.streams.state.dir", "/state"),
         ];
-        let own = read::<SqlServer>("", &others);
+        let own = read::<Sql>("", &others);
         assert_eq!(own.get(host_names).map(String::as_str), Some(""));
-        let other =
-            read::<SqlServer>("ksql.schema.registry.url=https://schemas.example.org", &others);
+        let other = read::<Sql>("ksql.schema.registry.url=https://schemas.example.org", &others);
         assert_eq!(other.get(host_names), None);
         assert_eq!(other.get("ksql.streams.state.dir").map(String::as_str), Some("/state"));
     }

@@ -55,7 +55,7 @@ pub(super) trait HttpService: ClientService + Sized {
     fn auditor(config: &Self::Config) -> Auditor;
 
     /// Returns the addresses to listen on.
-    fn listeners(config: &Self::Config) -> &[String];
+    fn listeners(config: &Self::Config) -> Vec<String>;
 
     /// Starts listening.
     async fn start(config: Self::Config) -> Result<Self>;

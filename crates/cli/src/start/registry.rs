@@ -96,8 +96,8 @@ impl HttpService for RegistryServer {
         ottla_audit_client::auditor(Self::AUDITED_AS, config.client.clone())
     }
 
-    fn listeners(config: &RegistryConfig) -> &[String] {
-        &config.listeners
+    fn listeners(config: &RegistryConfig) -> Vec<String> {
+        config.listeners.clone()
     }
 
     async fn start(config: RegistryConfig) -> Result<Self> {

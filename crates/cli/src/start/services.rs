@@ -11,12 +11,13 @@ use ottla_cluster_view::services::ServiceKind;
 use ottla_metadata::config::{BrokerSetting, ServerConfig, broker};
 use ottla_node::Node;
 use ottla_registry_server::RegistryServer;
-use ottla_sql_server::SqlServer;
 use ottla_supervision::panics::Scope;
 use ottla_web_console::ConsoleServer;
 use tokio::runtime::{Builder, Runtime};
 
 use super::embedded::{self, HostNode};
+use super::http_service::HttpService as _;
+use super::sql::Sql;
 use super::tables::Tables;
 use super::{console, schema_validation, sql};
 
@@ -82,7 +83,7 @@ impl Drop for ServicesRuntime {
 #[derive(Default)]
 pub(super) struct EmbeddedServices {
     registry: Option<RegistryServer>,
-    sql: Option<SqlServer>,
+    sql: Option<Sql>,
     console: Option<ConsoleServer>,
     tables: Tables,
 }
@@ -97,7 +98,7 @@ impl EmbeddedServices {
         self.sql = sql::start_embedded(host, self.registry.as_ref(), uses_defaults).await;
         let servers = [
             (ServiceKind::Registry, self.registry.as_ref().map(RegistryServer::urls)),
-            (ServiceKind::Sql, self.sql.as_ref().map(SqlServer::urls)),
+            (ServiceKind::Sql, self.sql.as_ref().map(Sql::urls)),
         ];
         self.console = console::start_embedded(host, servers).await;
         self.tables = Tables::start_embedded(node, host, self.registry.as_ref()).await;
@@ -108,12 +109,14 @@ impl EmbeddedServices {
     pub(super) fn addresses(&self) -> String {
         let catalog = self.tables.catalog.as_ref();
         let console = self.console.as_ref();
+        let postgres = self.sql.as_ref().and_then(Sql::postgres_address);
         let annotate = |url: String, requires_authentication: bool| {
             vec![if requires_authentication { format!("{url} (login required)") } else { url }]
         };
         let services = [
             ("schemas", self.registry.as_ref().map(RegistryServer::urls)),
-            ("SQL", self.sql.as_ref().map(SqlServer::urls)),
+            ("SQL", self.sql.as_ref().map(Sql::urls)),
+            ("psql", postgres.map(|address| vec![address.to_string()])),
             (
                 "tables",
                 catalog.map(|catalog| annotate(catalog.url(), catalog.requires_authentication())),

@@ -1,16 +1,20 @@
 //! Runs the SQL server, either standalone as `ottla sql-server [ksql-server.properties]` or
 //! embedded in a node.
 
+use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use anyhow::Result;
 use ottla_audit::{Auditor, Service};
 use ottla_http_server::HttpConfig;
 use ottla_metadata::config::ServerConfig;
-use ottla_metadata::config::broker::{LOG_DIR, LOG_DIRS, OTTLA_SQL_LISTENER};
+use ottla_metadata::config::broker::{
+    LOG_DIR, LOG_DIRS, OTTLA_SQL_LISTENER, OTTLA_SQL_POSTGRES_LISTENER,
+};
 use ottla_node::KnownTopics;
 use ottla_registry_server::RegistryServer;
-use ottla_sql_server::{SqlConfig, SqlServer};
+use ottla_sql_postgres::PostgresServer;
+use ottla_sql_server::{SqlConfig, SqlServer, StartError};
 use ottla_tool_options::options::{EarlyExit, finish};
 
 use super::embedded::{self, HostNode};
@@ -57,17 +61,31 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         }
     }
     let others = queries.map(|queries| ("ksql.queries.file".to_owned(), queries));
-    http_service::run::<SqlServer>(file.as_deref(), others.into_iter().collect())
+    http_service::run::<Sql>(file.as_deref(), others.into_iter().collect())
 }
 
-impl ClientService for SqlServer {
+/// The SQL server and its listener for PostgreSQL clients.
+pub(super) struct Sql {
+    server: SqlServer,
+    /// An error fails a standalone server, but a node continues without the listener.
+    postgres: Result<Option<PostgresServer>, StartError>,
+}
+
+impl Sql {
+    /// Returns the address for PostgreSQL clients.
+    pub(super) fn postgres_address(&self) -> Option<SocketAddr> {
+        self.postgres.as_ref().ok()?.as_ref().map(PostgresServer::address)
+    }
+}
+
+impl ClientService for Sql {
     const NAME: &'static str = "sql";
     const TITLE: &'static str = "SQL";
     const CLIENT_PREFIX: &'static str = "";
     const OPTIONS: &'static [&'static str] = &["KSQL_OPTS", "KAFKA_OPTS"];
 }
 
-impl HttpService for SqlServer {
+impl HttpService for Sql {
     type Config = SqlConfig;
 
     const SERVES: &'static str = "SQL";
@@ -93,29 +111,42 @@ impl HttpService for SqlServer {
         ottla_audit_client::auditor(Self::AUDITED_AS, config.client.clone())
     }
 
-    fn listeners(config: &SqlConfig) -> &[String] {
-        &config.listeners
+    fn listeners(config: &SqlConfig) -> Vec<String> {
+        // PostgreSQL clients need a certificate if HTTPS clients do.
+        let scheme = if config.http.https.is_some() { "https://" } else { "" };
+        let postgres = config.postgres_listener().map(|address| format!("{scheme}{address}"));
+        config.listeners.iter().cloned().chain(postgres).collect()
     }
 
     async fn start(config: SqlConfig) -> Result<Self> {
-        Ok(SqlServer::start(config).await?)
+        let server = SqlServer::start(config).await?;
+        let postgres = PostgresServer::start(server.service()).await;
+        Ok(Self { server, postgres })
     }
 
     async fn load(&self) -> Result<()> {
-        Ok(SqlServer::load(self).await?)
+        self.postgres.as_ref().map_err(StartError::clone)?;
+        Ok(self.server.load().await?)
     }
 
     fn urls(&self) -> Vec<String> {
-        SqlServer::urls(self)
+        self.server.urls()
     }
 
     fn first_command(&self) -> String {
-        let urls = SqlServer::urls(self);
-        format!("  try          ottla sql {}\n", urls.first().map_or("", String::as_str))
+        let urls = self.server.urls();
+        let psql = self.postgres_address().map(|address| {
+            format!("  or           psql -h {} -p {}\n", address.ip(), address.port())
+        });
+        let url = urls.first().map_or("", String::as_str);
+        format!("  try          ottla sql {url}\n{}", psql.unwrap_or_default())
     }
 
     async fn stop(self) {
-        SqlServer::stop(self).await;
+        if let Ok(Some(postgres)) = self.postgres {
+            postgres.stop().await;
+        }
+        self.server.stop().await;
     }
 }
 
@@ -125,7 +156,7 @@ pub(super) async fn start_embedded(
     node: HostNode<'_>,
     registry: Option<&RegistryServer>,
     uses_defaults: bool,
-) -> Option<SqlServer> {
+) -> Option<Sql> {
     let mut values = registry::for_clients(node, registry, "ksql.schema.registry.");
     let directories = node.config.text(LOG_DIRS).or_else(|| node.config.text(LOG_DIR));
     if let Some(first) = directories.and_then(|directories| directories.split(',').next()) {
@@ -138,18 +169,22 @@ pub(super) async fn start_embedded(
             values.insert(key, "true".to_owned());
         }
     }
-    embedded::start(node, values).await
+    if let Some(address) = node.config.text(OTTLA_SQL_POSTGRES_LISTENER) {
+        values.insert(OTTLA_SQL_POSTGRES_LISTENER.name().to_owned(), address.to_owned());
+    }
+    let sql: Sql = embedded::start(node, values).await?;
+    if let Err(error) = &sql.postgres {
+        let error = anyhow::Error::from(error.clone());
+        embedded::warn(&error.context("the node runs without the listener for PostgreSQL clients"));
+    }
+    Some(sql)
 }
 
 /// Resumes existing queries when the node starts, without waiting for a request. If SQL is
 /// disabled, stopped queries would go unnoticed, so a warning is logged unless the listener is
 /// explicitly set to an empty value.
-pub(super) fn start_queries(
-    server: Option<&SqlServer>,
-    config: &ServerConfig,
-    topics: KnownTopics,
-) {
-    if let Some(server) = server {
+pub(super) fn start_queries(sql: Option<&Sql>, config: &ServerConfig, topics: KnownTopics) {
+    if let Some(Sql { server, .. }) = sql {
         let topic = server.command_topic();
         server.start_queries(async move { topics.wait_for(&topic).await });
         return;

@@ -56,7 +56,19 @@ impl Compiler<'_> {
     }
 
     fn compile_node(&mut self, expression: &Expr) -> Result<TypedExpr> {
+        self.infer_placeholders(expression)?;
         match expression {
+            Expr::Placeholder(placeholder) => {
+                Ok(TypedExpr::literal(placeholder.kind().cloned(), Datum::Null))
+            }
+            // A literal alone does not show the types of its elements.
+            Expr::Cast(inner, kind)
+                if let Expr::Literal(
+                    value @ (Datum::Array(_) | Datum::Map(_) | Datum::Struct(_)),
+                ) = &**inner =>
+            {
+                Ok(TypedExpr::literal(Some(kind.clone()), value.clone()))
+            }
             Expr::Literal(value) => Ok(TypedExpr::literal(literal_type(value), value.clone())),
             Expr::Unit(unit) => Ok(TypedExpr::literal(None, Datum::string(unit))),
             Expr::Column(_, name, _) => {

@@ -13,6 +13,7 @@ mod lambda;
 mod like;
 pub mod memory;
 pub mod operators;
+mod placeholders;
 mod scope;
 mod supervisor;
 mod temporal;

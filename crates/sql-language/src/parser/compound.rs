@@ -198,18 +198,25 @@ impl Parser<'_> {
         if self.eat_keywords(&["LIMIT", "ALL"]) {
             return Ok(None);
         }
+        let count = |parser: &mut Self| {
+            if parser.is_parameter(0) {
+                parser.row_count_parameter()
+            } else {
+                parser.limit().map(Some)
+            }
+        };
         if self.eat_keyword("LIMIT") {
-            return self.limit().map(Some);
+            return count(self);
         }
         if !self.eat_keywords(&["FETCH", "FIRST"]) && !self.eat_keywords(&["FETCH", "NEXT"]) {
             return Ok(None);
         }
-        let limit = if self.is_identifier(0) { 1 } else { self.limit()? };
+        let limit = if self.is_identifier(0) { Some(1) } else { count(self)? };
         if !self.eat_keyword("ROW") {
             self.expect_keyword("ROWS")?;
         }
         self.expect_keyword("ONLY")?;
-        Ok(Some(limit))
+        Ok(limit)
     }
 
     /// Parses an optional `ORDER BY` clause.
@@ -247,11 +254,15 @@ impl Parser<'_> {
         if !self.eat_keyword("OFFSET") {
             return Ok(None);
         }
-        let offset = self.integer_literal()?;
+        let offset = if self.is_parameter(0) {
+            self.row_count_parameter()?
+        } else {
+            Some(self.integer_literal()?)
+        };
         if !self.eat_keyword("ROWS") {
             self.eat_keyword("ROW");
         }
-        Ok(Some(offset))
+        Ok(offset)
     }
 }
 

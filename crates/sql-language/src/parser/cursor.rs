@@ -2,7 +2,7 @@
 
 use super::lexer::{Token, TokenKind, tokenize};
 use super::syntax::{Expr, Location};
-use super::{CustomTypes, RESERVED};
+use super::{CustomTypes, Parameter, RESERVED};
 use crate::error::{Error, Result};
 use crate::stack::ensure_stack;
 
@@ -26,6 +26,9 @@ pub(super) struct Parser<'t> {
     pub(super) lambda_variables: Vec<String>,
     /// The number of set operations in the current statement. Each nests its left operand.
     pub(super) set_operations: usize,
+    pub(super) parameters: &'t [Parameter],
+    /// The indexes of the tokens that were parsed as identifiers.
+    pub(super) names: Vec<usize>,
 }
 
 impl<'t> Parser<'t> {
@@ -42,6 +45,8 @@ impl<'t> Parser<'t> {
             height: 0,
             lambda_variables,
             set_operations: 0,
+            parameters: &[],
+            names: Vec::new(),
         })
     }
 }
@@ -175,6 +180,12 @@ impl Parser<'_> {
 
     /// Parses an identifier, which is either quoted or not a reserved word.
     pub(super) fn identifier(&mut self) -> Result<String> {
+        self.names.push(self.position);
+        self.term()
+    }
+
+    /// Like [`identifier`](Self::identifier), for a function, a type, a unit or a property.
+    pub(super) fn term(&mut self) -> Result<String> {
         match &self.peek().kind {
             TokenKind::Word(word) if RESERVED.contains(&&word[..]) => Err(self.error_at(
                 self.peek().location,
@@ -198,7 +209,7 @@ impl Parser<'_> {
     /// Parses a variable name, preserving its case.
     pub(super) fn variable(&mut self) -> Result<String> {
         let written = self.peek().text.clone();
-        self.identifier().map(|_| written)
+        self.term().map(|_| written)
     }
 
     pub(super) fn is_identifier(&self, lookahead: usize) -> bool {

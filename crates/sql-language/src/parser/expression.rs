@@ -9,6 +9,10 @@ use crate::error::{Error, Result, refuse};
 use crate::time;
 use crate::types::SqlType;
 
+/// PostgreSQL's types for the objects in its catalog. A cast to one of them calls the function of
+/// the same name, which only its protocol provides.
+const OBJECT_TYPES: [&str; 3] = ["REGCLASS", "REGNAMESPACE", "REGTYPE"];
+
 impl Parser<'_> {
     /// Parses an expression.
     pub(super) fn expression(&mut self) -> Result<Expr> {
@@ -136,6 +140,10 @@ impl Parser<'_> {
             self.next();
             return Ok(Expr::call("NUMERIC", [value]));
         }
+        if let Some(name) = OBJECT_TYPES.into_iter().find(|name| is_builtin(self, name)) {
+            self.next();
+            return Ok(Expr::call(name, [value]));
+        }
         let is_padded = (is_builtin(self, "CHAR") || is_builtin(self, "CHARACTER"))
             && !self.is_keyword(1, "VARYING");
         if is_padded {
@@ -147,6 +155,9 @@ impl Parser<'_> {
         } else {
             self.sql_type()?
         };
+        if value == Expr::Array(Vec::new()) && matches!(kind, SqlType::Array(_)) {
+            return Ok(Expr::constant(Datum::array([]), &kind));
+        }
         Ok(Expr::Cast(Box::new(value), kind))
     }
 
@@ -186,6 +197,7 @@ impl Parser<'_> {
                 self.next();
                 Ok(Expr::Literal(Datum::string(text)))
             }
+            TokenKind::Parameter(_) => self.parameter(),
             TokenKind::Symbol("(") => {
                 if let Some(lambda) = self.lambda()? {
                     return Ok(lambda);
@@ -337,6 +349,7 @@ impl Parser<'_> {
                 self.next();
                 word
             }
+            _ if is_call => self.term()?,
             _ => self.identifier()?,
         };
         if is_call {

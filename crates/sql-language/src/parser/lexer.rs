@@ -1,11 +1,12 @@
 //! The lexer, which splits SQL text into tokens.
 
+use super::strings::{read_string, starts_string};
 use super::syntax::Location;
 use crate::error::{Error, Result};
 
 /// The type of a token.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum TokenKind {
+pub enum TokenKind {
     /// A keyword or an unquoted identifier, in uppercase.
     Word(String),
     /// A quoted identifier, with its case preserved.
@@ -18,6 +19,8 @@ pub(super) enum TokenKind {
     Decimal,
     /// A number with an exponent.
     Float,
+    /// A parameter such as `$1`, with its number.
+    Parameter(usize),
     /// An operator or a bracket.
     Symbol(&'static str),
     /// End of the text.
@@ -26,7 +29,7 @@ pub(super) enum TokenKind {
 
 /// A token and its location.
 #[derive(Clone, Debug)]
-pub(super) struct Token {
+pub struct Token {
     pub kind: TokenKind,
     /// The token's source text.
     pub text: String,
@@ -41,8 +44,8 @@ const SYMBOLS: [&str; 34] = [
     "[", "]", "{", "}", ",", ".", ";", "=", "<", ">", "+", "-", "*", "/", "%", ":", "?", "$",
 ];
 
-/// Splits the input into tokens.
-pub(super) fn tokenize(text: &str) -> Result<Vec<Token>> {
+/// Splits the input into tokens, the last of which is [`TokenKind::End`].
+pub fn tokenize(text: &str) -> Result<Vec<Token>> {
     let mut lexer = Lexer { text, position: 0, line: 1, column: 1 };
     let mut tokens = Vec::new();
     loop {
@@ -121,6 +124,23 @@ impl Lexer<'_> {
         let rest = self.rest();
         let kind = match rest.chars().next() {
             None => TokenKind::End,
+            Some(_) if starts_string(rest) => {
+                let (content, length) = read_string(rest).ok_or_else(|| {
+                    let Location { line, column } = location;
+                    Error::parse(format!(
+                        "line {line}:{column}: Syntax Error\nThe text is not terminated, or has \
+                         an invalid escape sequence"
+                    ))
+                })?;
+                self.advance(length);
+                TokenKind::Text(content)
+            }
+            Some('$') if rest[1..].starts_with(|c: char| c.is_ascii_digit()) => {
+                let length = 1 + rest[1..].bytes().take_while(u8::is_ascii_digit).count();
+                let number = rest[1..length].parse().unwrap_or(usize::MAX);
+                self.advance(length);
+                TokenKind::Parameter(number)
+            }
             Some(quote @ ('\'' | '"' | '`')) => {
                 let (content, length) = self.quoted(quote)?;
                 self.advance(length);

@@ -111,6 +111,7 @@ impl Expr {
             }
             Self::Literal(Datum::Null) => f.write_str("null"),
             Self::Literal(value) => write!(f, "{value}"),
+            Self::Placeholder(_) => f.write_str("?"),
             Self::Column(Some(source), name, _) => write!(f, "{}.{}", quoted(source), quoted(name)),
             Self::Column(None, name, _) if name == "*" => f.write_str(name),
             Self::Column(None, name, _) => f.write_str(&quoted(name)),

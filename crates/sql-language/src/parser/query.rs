@@ -125,6 +125,7 @@ impl Parser<'_> {
             }
             "OFFSET" => {
                 matches!(self.peek_nth(index + 1).kind, TokenKind::Integer | TokenKind::Symbol("-"))
+                    || self.is_parameter(index + 1)
             }
             "FETCH" => is_before(&["FIRST", "NEXT"]),
             "FOR" => is_before(&["SYSTEM_TIME"]),
@@ -137,7 +138,7 @@ impl Parser<'_> {
     pub(super) fn duration(&mut self) -> Result<i64> {
         let number = self.integer_literal()?;
         let location = self.peek().location;
-        let unit = self.identifier()?;
+        let unit = self.term()?;
         let milliseconds = unit_milliseconds(&unit).ok_or_else(|| {
             self.error_at(location, &format!("Syntax Error\nUnknown unit of time '{unit}'"))
         })?;
@@ -153,7 +154,7 @@ impl Parser<'_> {
             self.identifier()?;
         }
         let location = self.peek().location;
-        let name = self.identifier()?;
+        let name = self.term()?;
         self.expect_symbol("(")?;
         let kind = match &name[..] {
             "SESSION" => WindowKind::Session(self.duration()?),

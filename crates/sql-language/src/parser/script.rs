@@ -4,8 +4,9 @@ use std::collections::HashMap;
 
 use super::lexer::scan;
 use super::request::Command;
+use super::strings::{read_string, starts_string};
 use super::syntax::Statement;
-use super::{CustomTypes, Parser, TokenKind, substitute_within};
+use super::{CustomTypes, Parameter, Parser, Token, TokenKind, substitute_within};
 use crate::error::{Error, Result};
 
 /// Maximum number of tokens in a request. A parsed token takes more than 100 bytes.
@@ -81,12 +82,35 @@ pub fn parse_script(
 
 /// Parses statements of any kind without substituting variables, as required for stored statements.
 pub fn parse_script_verbatim(text: &str, types: &mut CustomTypes) -> Result<Vec<Command>> {
-    let mut parser = Parser::new(text, types)?;
+    parse_with_parameters(text, types, &[])
+}
+
+/// Like [`parse_script_verbatim`], for statements that may have parameters.
+pub fn parse_with_parameters(
+    text: &str,
+    types: &mut CustomTypes,
+    parameters: &[Parameter],
+) -> Result<Vec<Command>> {
+    let mut parser = Parser { parameters, ..Parser::new(text, types)? };
     let mut commands = Vec::new();
     while parser.peek().kind != TokenKind::End {
         commands.push(parser.command()?);
     }
     Ok(commands)
+}
+
+/// Parses the first statement. Also returns its tokens that name a source, a column or a field, in
+/// the order of the text.
+pub fn parse_with_names(
+    text: &str,
+    types: &mut CustomTypes,
+    parameters: &[Parameter],
+) -> Result<(Command, Vec<Token>)> {
+    let mut parser = Parser { parameters, ..Parser::new(text, types)? };
+    let command = parser.command()?;
+    parser.names.sort_unstable();
+    parser.names.dedup();
+    Ok((command, parser.names.iter().map(|index| parser.tokens[*index].clone()).collect()))
 }
 
 /// Returns the byte range of each statement, including its semicolon. The last statement may have
@@ -95,7 +119,7 @@ pub fn statement_ranges(text: &str) -> Vec<(usize, usize)> {
     let mut start = 0;
     let mut position = 0;
     let mut found = Vec::new();
-    while let Some(index) = text[position..].find([';', '\'', '"', '`', '-', '/']) {
+    while let Some(index) = text[position..].find([';', '\'', '"', '`', '-', '/', '$', 'E', 'e']) {
         position += index;
         let rest = &text[position..];
         let end_of = |end: &str, first: usize| {
@@ -108,6 +132,12 @@ pub fn statement_ranges(text: &str) -> Vec<(usize, usize)> {
                 1
             }
             quote @ (b'\'' | b'"' | b'`') => end_of(char::from(quote).encode_utf8(&mut [0]), 1),
+            b'E' | b'e'
+                if text[..position].ends_with(|c: char| c.is_alphanumeric() || c == '_') =>
+            {
+                1
+            }
+            _ if starts_string(rest) => read_string(rest).map_or(rest.len(), |(_, length)| length),
             _ if rest.starts_with("--") => end_of("\n", 2),
             _ if rest.starts_with("/*") => end_of("*/", 2),
             _ => 1,
@@ -128,12 +158,19 @@ mod tests {
 
     #[test]
     fn statements_end_at_semicolons_outside_of_quotes_and_comments() {
-        let text = "SELECT ';' FROM a; -- no; end\n/* ; */ SHOW `a;b`; rest";
+        let text =
+            "SELECT ';' FROM a; -- no; end\n/* ; */ SHOW `a;b`; E'\\';' $$;$$ DATE'\\'; rest";
         let parts: Vec<_> = statement_ranges(text)
             .into_iter()
             .map(|(start, end)| text[start..end].trim())
             .collect();
-        assert_eq!(parts, ["SELECT ';' FROM a;", "-- no; end\n/* ; */ SHOW `a;b`;", "rest"]);
+        let expected = [
+            "SELECT ';' FROM a;",
+            "-- no; end\n/* ; */ SHOW `a;b`;",
+            r"E'\';' $$;$$ DATE'\';",
+            "rest",
+        ];
+        assert_eq!(parts, expected);
     }
 
     #[test]

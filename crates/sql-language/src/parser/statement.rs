@@ -223,7 +223,7 @@ impl Parser<'_> {
             self.list(|parser| {
                 let name = match &parser.peek().kind {
                     TokenKind::Text(_) => parser.string_literal()?,
-                    _ => parser.identifier()?,
+                    _ => parser.term()?,
                 };
                 parser.expect_symbol("=")?;
                 let location = parser.peek().location;

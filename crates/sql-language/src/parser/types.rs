@@ -53,7 +53,7 @@ impl Parser<'_> {
 
     fn plain_type(&mut self) -> Result<SqlType> {
         let start = self.position;
-        let name = self.identifier()?;
+        let name = self.term()?;
         let is_quoted = matches!(self.tokens[start].kind, TokenKind::Quoted(_));
         match &name[..] {
             _ if is_quoted => {}

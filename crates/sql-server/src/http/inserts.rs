@@ -301,6 +301,27 @@ fn record(
     record.map_err(|error| bad_request(error.message))
 }
 
+/// Converts a JSON value to an expression for a column, or returns `None` if it has another type or
+/// a member that is not a field.
+#[must_use]
+pub fn json_value(value: &Json, kind: &SqlType) -> Option<Expr> {
+    (fits(value, kind) && has_only_fields(value, kind)).then(|| expression(value, Some(kind)))
+}
+
+fn has_only_fields(value: &Json, kind: &SqlType) -> bool {
+    match kind {
+        SqlType::Array(kind) => value.elements().iter().all(|value| has_only_fields(value, kind)),
+        SqlType::Map(_, kind) => {
+            value.members().iter().all(|(_, value)| has_only_fields(value, kind))
+        }
+        SqlType::Struct(fields) => value.members().iter().all(|(name, value)| {
+            let field = fields.iter().find(|(field, _)| field.eq_ignore_ascii_case(name));
+            field.is_some_and(|(_, kind)| has_only_fields(value, kind))
+        }),
+        _ => true,
+    }
+}
+
 /// Returns true if a JSON value can be converted to the type. Fractional numbers are not valid
 /// integers.
 fn fits(value: &Json, kind: &SqlType) -> bool {

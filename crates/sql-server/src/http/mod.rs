@@ -1,7 +1,7 @@
 //! The HTTP API.
 
 pub(crate) mod cluster;
-mod inserts;
+pub(crate) mod inserts;
 mod media_types;
 mod metrics;
 mod queries;
@@ -23,6 +23,7 @@ use ottla_sql::json::Json;
 use ottla_streams::State;
 
 use crate::config::SqlConfig;
+use crate::connection::SqlService;
 use crate::error::{ApiError, SERVER_ERROR, StartError};
 use crate::persistent::QueryHandle;
 use crate::server::Server;
@@ -34,7 +35,7 @@ struct JsonValue;
 
 /// State shared by all requests.
 pub(crate) struct App {
-    config: SqlConfig,
+    pub(crate) config: SqlConfig,
     start: Arc<Startup>,
 }
 
@@ -45,7 +46,7 @@ impl App {
         self.start.server(&self.config).await
     }
 
-    async fn server(self: &Arc<Self>) -> Result<&Arc<Server>, ApiError> {
+    pub(crate) async fn server(self: &Arc<Self>) -> Result<&Arc<Server>, ApiError> {
         self.load().await.map_err(|error| {
             tracing::error!("the SQL server cannot start: {error}");
             ApiError::new(SERVER_ERROR, format!("The server cannot start: {error}"))
@@ -100,6 +101,11 @@ impl SqlServer {
     /// Returns the listeners' URLs, such as `http://127.0.0.1:8088`.
     pub fn urls(&self) -> Vec<String> {
         self.servers.iter().map(HttpServer::url).collect()
+    }
+
+    /// Returns a handle with which the listener of another protocol opens sessions.
+    pub fn service(&self) -> SqlService {
+        SqlService(Arc::clone(&self.app))
     }
 
     /// Replays the stored statements and starts their queries now.

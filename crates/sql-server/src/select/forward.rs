@@ -17,7 +17,7 @@ use super::warnings::{Warning, WarningCollector};
 use crate::json::{map, object, text};
 use crate::lines::LineBuffer;
 use crate::server::Server;
-use crate::statements::{PARTITIONS, SKIPS_FORWARDING, Session};
+use crate::statements::{PARAMETERS, PARTITIONS, SKIPS_FORWARDING, Session};
 
 /// Idle timeout for a response. A server sends blank lines while it has no rows.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -64,8 +64,11 @@ impl ForwardedRows {
         timeout: Duration,
     ) -> Result<Self, ReadError> {
         let partitions: Vec<_> = partitions.iter().map(ToString::to_string).collect();
-        let request_properties =
-            object([(SKIPS_FORWARDING, text("true")), (PARTITIONS, text(partitions.join(",")))]);
+        let request_properties = object([
+            (SKIPS_FORWARDING, text("true")),
+            (PARTITIONS, text(partitions.join(","))),
+            (PARAMETERS, session.parameters_to_json()),
+        ]);
         let body = object([
             ("ksql", text(format!("{statement};"))),
             ("streamsProperties", map(&session.properties)),

@@ -4,7 +4,7 @@ mod backlog;
 mod forward;
 pub(crate) mod notices;
 pub(crate) mod output;
-mod print;
+pub(crate) mod print;
 mod pull;
 mod push;
 mod running;
@@ -36,7 +36,7 @@ pub(crate) use print::PrintedTopic;
 use running::Registration;
 pub(crate) use running::{ClientQueries, ClientQueryDescription};
 pub(crate) use standard::{ScanProgress, is_intact};
-pub(crate) use undeclared::infer_sources;
+pub(crate) use undeclared::{infer_sources, visible_topics};
 use views::AwaitedViews;
 use warnings::Warning;
 
@@ -46,6 +46,9 @@ const QUEUE_CAPACITY: usize = 1000;
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 /// How long to wait for a newly created topic to appear in the metadata.
 const CREATION_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The final message of a push query that was terminated.
+pub(crate) const TERMINATED: &str = "Query Terminated";
 
 /// An item in a result stream.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -138,18 +141,8 @@ pub(crate) async fn run(
     match last {
         Some(Parsed::Statement(parsed)) => match &parsed.statement {
             Statement::Select(query) => {
-                let with_statement = |error: ApiError| match error.statement {
-                    None if error.code == BAD_REQUEST => {
-                        ApiError::for_statement(error.message, &parsed.text)
-                    }
-                    _ => error,
-                };
-                let prepared = notices::prepare(server, query, &mut session).await;
-                let notices = prepared.map_err(with_statement)?;
-                match select(server, query, &parsed.text, &session).await {
-                    Ok(result) => Ok(QueryOutput::RowStream(result, notices)),
-                    Err(error) => Err(with_statement(notices.explain(error))),
-                }
+                let (result, notices) = start(server, query, &parsed.text, session).await?;
+                Ok(QueryOutput::RowStream(result, notices))
             }
             _ => Err(not_a_query(&parsed.text)),
         },
@@ -159,6 +152,38 @@ pub(crate) async fn run(
         Some(other) => Err(not_a_query(other.text())),
         None => Err(ApiError::new(BAD_REQUEST, "The request has no statement")),
     }
+}
+
+/// Starts a query whose statement is `text`.
+pub(crate) async fn start(
+    server: &Arc<Server>,
+    query: &Query,
+    text: &str,
+    mut session: Session,
+) -> Result<(QueryResult, Notices), ApiError> {
+    let with_statement = |error: ApiError| match error.statement {
+        None if error.code == BAD_REQUEST => ApiError::for_statement(error.message, text),
+        _ => error,
+    };
+    let notices = notices::prepare(server, query, &mut session).await.map_err(with_statement)?;
+    match select(server, query, text, &session).await {
+        Ok(result) => Ok((result, notices)),
+        Err(error) => Err(with_statement(notices.explain(error))),
+    }
+}
+
+/// Returns a query's columns without running it.
+pub(crate) async fn describe(
+    server: &Arc<Server>,
+    query: &Query,
+    mut session: Session,
+) -> Result<Vec<Column>, ApiError> {
+    let notices = notices::prepare(server, query, &mut session).await?;
+    let mut engine = server.metastore().engine.clone();
+    session.apply_to(&mut engine);
+    let query = query.clone();
+    let plan = move || engine.result_columns(&query).map_err(|error| error.message);
+    push::run_blocking(plan).await.map_err(|error| notices.explain(error))
 }
 
 fn not_a_query(text: &str) -> ApiError {

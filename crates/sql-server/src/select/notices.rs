@@ -36,7 +36,10 @@ pub(crate) async fn prepare(
     let metastore = server.metastore();
     let expanded = metastore.engine.catalog.expand_views(query);
     let names: Vec<_> = expanded.sources().collect();
-    session.inferred = infer_sources(server, session, &names).await?;
+    let is_inferred = |name: &str| session.inferred.iter().any(|input| input.source.name == name);
+    let unknown: Vec<_> = names.iter().copied().filter(|name| !is_inferred(name)).collect();
+    let inferred = infer_sources(server, session, &unknown).await?;
+    session.inferred.extend(inferred);
     let mut notices = Notices::for_inferred(&session.inferred);
     if !session.skips_forwarding {
         notices.cautions = AwaitedViews::new(server, names).warnings(server).await;
@@ -149,7 +152,7 @@ impl Notices {
         warning
     }
 
-    fn lines(&self) -> impl Iterator<Item = &String> {
+    pub fn lines(&self) -> impl Iterator<Item = &String> {
         self.inferences.iter().chain(&self.cautions)
     }
 }

@@ -52,7 +52,7 @@ struct Field {
     is_announced: bool,
 }
 
-pub(super) async fn run(
+pub(crate) async fn run(
     server: &Arc<Server>,
     print: &Print,
     statement: &str,

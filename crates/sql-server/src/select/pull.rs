@@ -61,7 +61,7 @@ pub(super) async fn run(
     let warnings = WarningCollector::default();
     let reporter = warnings.reporter(&id, metastore.engine.reporter.clone());
     let prepare = move || {
-        let pull = if owned_session.properties.is_empty() {
+        let pull = if owned_session.properties.is_empty() && owned_session.functions.is_none() {
             metastore.engine.pull_query(&query, &reporter)
         } else {
             let mut engine = metastore.engine.clone();

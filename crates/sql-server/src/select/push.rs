@@ -133,11 +133,11 @@ impl PushExecution {
             outcome = self.read(&sender) => outcome,
             () = sender.closed() => return,
             // The sender is dropped when the server stops.
-            _ = registration.cancelled.changed() => Ok("Query Terminated"),
+            _ = registration.cancelled.changed() => Ok(super::TERMINATED),
         };
         // The supervisor may have noticed the termination first.
         let is_terminated = registration.cancelled.has_changed().unwrap_or(true);
-        let outcome = if is_terminated { Ok("Query Terminated") } else { outcome };
+        let outcome = if is_terminated { Ok(super::TERMINATED) } else { outcome };
         // Free the query's state now, because a stalled client may never take the last item.
         drop(self);
         drop(registration);

@@ -330,7 +330,7 @@ impl Client {
         let last = match outcome {
             Ok(message) => ResultItem::Final(message),
             Err(message) if !self.is_canceled() => ResultItem::Error(message),
-            Err(_) if is_push => ResultItem::Final("Query Terminated"),
+            Err(_) if is_push => ResultItem::Final(super::TERMINATED),
             // Some formats omit the final message, and a partial answer must not look complete.
             Err(_) => ResultItem::Error(
                 "The query was terminated before its result was complete.".to_owned(),

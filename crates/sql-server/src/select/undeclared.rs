@@ -5,11 +5,12 @@
 
 mod sampling;
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use ottla_client::{Error, ErrorCode};
 use ottla_sql::Engine;
-use ottla_sql::engine::TopicFilter;
+use ottla_sql::engine::{TopicFilter, TopicSize};
 use ottla_sql::undeclared::{InferredSource, TopicDescription, find_topic};
 
 use crate::error::{ApiError, BAD_REQUEST, SERVER_ERROR};
@@ -32,10 +33,7 @@ pub(crate) async fn infer_sources(
     if undeclared.is_empty() || !session.allows_standard(server) {
         return Ok(Vec::new());
     }
-    let hidden = TopicFilter::hidden(&server.config.settings)
-        .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
-    let mut topics = server.topics().await?;
-    topics.retain(|topic, _| !hidden.contains(topic) && !is_internal(topic));
+    let topics = visible_topics(server).await?;
     let mut engine = metastore.engine.clone();
     session.apply_to(&mut engine);
     let mut sources = Vec::new();
@@ -50,9 +48,20 @@ pub(crate) async fn infer_sources(
             replicas: topics[topic].replicas,
             is_compacted: is_compacted(server, topic).await?,
         };
-        sources.push(infer_source(server, &engine, name, description).await?);
+        sources.push(Box::pin(infer_source(server, &engine, name, description)).await?);
     }
     Ok(sources)
+}
+
+/// Returns the topics that are not hidden.
+pub(crate) async fn visible_topics(
+    server: &Server,
+) -> Result<BTreeMap<String, TopicSize>, ApiError> {
+    let hidden = TopicFilter::hidden(&server.config.settings)
+        .map_err(|error| ApiError::new(SERVER_ERROR, error.message))?;
+    let mut topics = server.topics().await?;
+    topics.retain(|topic, _| !hidden.contains(topic) && !is_internal(topic));
+    Ok(topics)
 }
 
 /// Returns true for the brokers' own topics, which stay hidden whatever `ksql.hidden.topics` lists.

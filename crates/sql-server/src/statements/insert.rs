@@ -10,11 +10,11 @@ use ottla_sql::engine::InsertedRecord;
 use ottla_sql::expression::Settings;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::Command as Parsed;
-use ottla_sql::parser::syntax::Statement;
+use ottla_sql::parser::syntax::{Expr, Statement};
 
 use super::connectors::warning;
 use super::{Session, is_session_statement};
-use crate::error::{ApiError, SERVER_ERROR};
+use crate::error::{ApiError, BAD_STATEMENT, PARTLY_WRITTEN, SERVER_ERROR};
 use crate::server::{Metastore, Server};
 
 /// Maximum number of unacknowledged records.
@@ -22,6 +22,17 @@ const IN_FLIGHT_MAX: usize = 500;
 
 const DISABLED: &str = "The server has disabled INSERT INTO ... VALUES functionality. To enable it, restart your ksqlDB \
                         server with 'ksql.insert.into.values.enabled'=true";
+
+const ENABLED_SETTING: &str = "ksql.insert.into.values.enabled";
+
+/// The result of inserting several rows.
+#[derive(Default)]
+pub struct InsertOutcome {
+    /// The indexes of the rows that were written.
+    pub written: Vec<Range<usize>>,
+    /// The index and the error of the first row that failed.
+    pub failure: Option<(usize, ApiError)>,
+}
 
 /// Unacknowledged records, oldest first.
 #[derive(Default)]
@@ -111,7 +122,7 @@ pub(super) async fn run(
                 let mut values = rows.iter().flatten();
                 values.find_map(|value| metastore.engine.insert_warning(value, &settings))
             });
-            if !session.is_enabled(&owned_server, "ksql.insert.into.values.enabled") {
+            if !session.is_enabled(&owned_server, ENABLED_SETTING) {
                 is_disabled = is_disabled.or_else(|| Some(rejection(DISABLED)));
             }
         }
@@ -122,17 +133,55 @@ pub(super) async fn run(
         .await
         .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}")))?;
     let (records, first_warning) = made?;
-    produce(server, records).await?;
-    Ok(first_warning.map(warning))
+    let (records, texts): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+    let InsertOutcome { written, failure } = produce(server, records).await;
+    let Some((index, ApiError { mut message, .. })) = failure else {
+        return Ok(first_warning.map(warning));
+    };
+    if texts.len() > 1 {
+        message = format!("{message}\n{}", describe_written(&written, texts.len()));
+    }
+    Err(ApiError::for_statement(message, &texts[index]))
 }
 
-/// Produces records, each of which comes with its statement. After a failure, this function waits
-/// for the records in flight, so that the error can say which were written.
-async fn produce(
+/// Inserts the rows that precede the first invalid one.
+pub(crate) async fn write_rows(
     server: &Server,
-    records: Vec<(InsertedRecord, Arc<str>)>,
-) -> Result<(), ApiError> {
-    let (records, texts): (Vec<_>, Vec<_>) = records.into_iter().unzip();
+    session: &Session,
+    target: &str,
+    columns: &[String],
+    rows: Vec<Vec<Expr>>,
+) -> InsertOutcome {
+    if !session.is_enabled(server, ENABLED_SETTING) {
+        let failure = Some((0, ApiError::new(BAD_STATEMENT, DISABLED)));
+        return InsertOutcome { failure, ..InsertOutcome::default() };
+    }
+    let metastore = server.metastore();
+    let settings = effective_settings(&metastore, session);
+    let target = target.to_owned();
+    let columns = columns.to_vec();
+    let make = move || {
+        let mut records = Vec::new();
+        for values in &rows {
+            match metastore.engine.build_insert_record(&target, &columns, values, &settings) {
+                Ok(record) => records.push(record),
+                Err(error) => return (records, Some(ApiError::new(BAD_STATEMENT, error.message))),
+            }
+        }
+        (records, None)
+    };
+    // Schema lookups may block.
+    let (records, rejection) = tokio::task::spawn_blocking(make).await.unwrap_or_else(|error| {
+        (Vec::new(), Some(ApiError::new(SERVER_ERROR, format!("Error while inserting: {error}"))))
+    });
+    let rejection = rejection.map(|error| (records.len(), error));
+    let InsertOutcome { written, failure } = produce(server, records).await;
+    InsertOutcome { written, failure: failure.or(rejection) }
+}
+
+/// Produces records. After a failure, this function waits for the records in flight, so that the
+/// outcome shows which were written.
+async fn produce(server: &Server, records: Vec<InsertedRecord>) -> InsertOutcome {
     let mut records = records.into_iter();
     let mut in_flight = InFlight::default();
     let mut finished = 0;
@@ -151,16 +200,12 @@ async fn produce(
                 Some(last) if last.end == finished => last.end += 1,
                 _ => written.push(finished..finished + 1),
             },
-            Some(Err(error)) => failure = failure.or(Some((finished, error.message))),
+            Some(Err(error)) => failure = failure.or(Some((finished, error))),
             None => break,
         }
         finished += 1;
     }
-    let Some((index, mut message)) = failure else { return Ok(()) };
-    if texts.len() > 1 {
-        message = format!("{message}\n{}", describe_written(&written, texts.len()));
-    }
-    Err(ApiError::for_statement(message, &texts[index]))
+    InsertOutcome { written, failure }
 }
 
 /// Lists the written rows by number. A valid row fails too if it shares a batch with a rejected one.
@@ -173,5 +218,5 @@ fn describe_written(written: &[Range<usize>], count: usize) -> String {
         _ => format!("{} to {}", rows.start + 1, rows.end),
     };
     let numbers: Vec<_> = written.iter().map(numbers).collect();
-    format!("Of the {count} rows, only these were written: {}.", numbers.join(", "))
+    format!("Of the {count} rows, {PARTLY_WRITTEN}: {}.", numbers.join(", "))
 }

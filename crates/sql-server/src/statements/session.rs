@@ -5,14 +5,20 @@ use std::sync::Arc;
 
 use axum::http::header::AUTHORIZATION;
 use axum::http::{HeaderMap, HeaderValue};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
 use ottla_audit::{Caller, Effects};
 use ottla_sql::Engine;
+use ottla_sql::engine::{columns_from_json, columns_to_json};
 use ottla_sql::expression::{Settings, is_enabled};
+use ottla_sql::functions::FunctionRegistry;
 use ottla_sql::json::Json;
 use ottla_sql::parser::request::{Command as Parsed, Request};
 use ottla_sql::parser::syntax::Statement;
-use ottla_sql::parser::{check_size, parse_script, parse_script_verbatim};
+use ottla_sql::parser::{Parameter, check_size, parse_script, parse_with_parameters};
 use ottla_sql::rules::STANDARD_SETTING;
+use ottla_sql::stored::{read_row, write_row};
+use ottla_sql::types::Column;
 use ottla_sql::undeclared::InferredSource;
 
 use crate::config::{SqlConfig, strip_streams_prefix};
@@ -21,12 +27,13 @@ use crate::overrides;
 use crate::server::Server;
 
 /// Fields of `requestProperties` in a forwarded pull query: a flag that prevents further
-/// forwarding, and the partitions to read.
+/// forwarding, the partitions to read, and the values of the query's parameters.
 pub(crate) const SKIPS_FORWARDING: &str = "request.ksql.query.pull.skip.forwarding";
 pub(crate) const PARTITIONS: &str = "request.ksql.query.pull.partitions";
+pub(crate) const PARAMETERS: &str = "request.ottla.query.parameters";
 
 /// Settings and variables that come with a request's statements.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Session {
     /// Settings, without the `ksql.streams.` prefix.
     pub properties: BTreeMap<String, String>,
@@ -50,6 +57,31 @@ pub(crate) struct Session {
     pub view_inputs: Vec<InferredSource>,
     /// Whether the sources were found sufficient to rebuild the view that the statement replaces.
     pub is_rebuild_checked: bool,
+    /// The values of `$1`, `$2` and so on.
+    pub parameters: Vec<Parameter>,
+    /// Replaces the server's functions for the running `SELECT`.
+    pub functions: Option<Arc<FunctionRegistry>>,
+    /// Whether the client accepts intervals, instead of their text.
+    pub keeps_intervals: bool,
+}
+
+/// Rejects a statement that overrides a setting, unless the server allows that.
+pub(crate) fn check_overrides(config: &SqlConfig, command: &Parsed) -> Result<(), ApiError> {
+    match command {
+        Parsed::Request(Request::AlterSystem(key, value), _) => check(config, key, value),
+        Parsed::Statement(parsed) if let Statement::Set(key, value) = &parsed.statement => {
+            check(config, key, value)
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Reads the output of [`Session::parameters_to_json`].
+fn parameters_from_json(json: &Json) -> Option<Vec<Parameter>> {
+    let columns = columns_from_json(json.get("columns")?).ok()?;
+    let values = read_row(&STANDARD.decode(json.get("values")?.as_str()?).ok()?.into())?;
+    let parameters = columns.into_iter().zip(values);
+    Some(parameters.map(|(column, value)| Parameter::Bound(column.kind, value)).collect())
 }
 
 /// Rejects a setting that requests may not override.
@@ -90,7 +122,28 @@ impl Session {
             .map_err(|_| {
                 ApiError::new(BAD_REQUEST, format!("{PARTITIONS} is not a list of numbers"))
             })?;
+        let parameters = body.get("requestProperties").and_then(|all| all.get(PARAMETERS));
+        if let Some(parameters) = parameters.filter(|parameters| !parameters.is_null()) {
+            session.parameters = parameters_from_json(parameters)
+                .ok_or_else(|| ApiError::new(BAD_REQUEST, format!("{PARAMETERS} is invalid")))?;
+        }
         Ok(session)
+    }
+
+    /// Encodes the parameters for a forwarded query.
+    pub fn parameters_to_json(&self) -> Json {
+        if self.parameters.is_empty() {
+            return Json::Null;
+        }
+        let bound = self.parameters.iter().filter_map(|parameter| match parameter {
+            Parameter::Bound(kind, value) => Some((Column::value("", kind.clone()), value.clone())),
+            Parameter::Untyped(_) => None,
+        });
+        let (columns, values): (Vec<_>, Vec<_>) = bound.unzip();
+        Json::object([
+            ("columns", columns_to_json(&columns)),
+            ("values", Json::String(STANDARD.encode(write_row(&values)))),
+        ])
     }
 
     /// Adds the request's credentials to the session.
@@ -126,6 +179,10 @@ impl Session {
         }
         let inputs = self.view_inputs.iter().map(|input| &input.source);
         engine.inferred = inputs.map(|source| (source.name.clone(), Arc::clone(source))).collect();
+        if let Some(functions) = &self.functions {
+            engine.functions = Arc::clone(functions);
+        }
+        engine.keeps_intervals = self.keeps_intervals;
         request_property
     }
 
@@ -146,15 +203,22 @@ impl Session {
             && server_settings.iter().all(|settings| is_enabled(settings, key))
     }
 
+    /// Returns true if `${name}` refers to a variable. The variables of a forwarded query have
+    /// already been replaced.
+    pub fn substitutes_variables(&self, server: &Server) -> bool {
+        self.partitions.is_none() && self.is_enabled(server, "ksql.variable.substitution.enable")
+    }
+
     /// Parses statements with the current variables and custom types, and rejects overrides that
     /// the server does not allow.
     pub fn parse(&self, server: &Server, statements: &str) -> Result<Vec<Parsed>, ApiError> {
         let metastore = server.metastore();
         let mut types = metastore.engine.catalog.types.clone();
-        let parsed = if self.is_enabled(server, "ksql.variable.substitution.enable") {
+        let parsed = if self.substitutes_variables(server) {
             parse_script(statements, &self.variables, &mut types)
         } else {
-            check_size(statements).and_then(|()| parse_script_verbatim(statements, &mut types))
+            check_size(statements)
+                .and_then(|()| parse_with_parameters(statements, &mut types, &self.parameters))
         };
         let parsed = parsed.map_err(|error| ApiError {
             code: BAD_STATEMENT,
@@ -162,17 +226,7 @@ impl Session {
             statement: Some((statements.to_owned(), Vec::new())),
         })?;
         for command in &parsed {
-            match command {
-                Parsed::Request(Request::AlterSystem(key, value), _) => {
-                    check(&server.config, key, value)?;
-                }
-                Parsed::Statement(parsed) => {
-                    if let Statement::Set(key, value) = &parsed.statement {
-                        check(&server.config, key, value)?;
-                    }
-                }
-                _ => {}
-            }
+            check_overrides(&server.config, command)?;
         }
         Ok(parsed)
     }

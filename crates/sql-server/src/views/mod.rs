@@ -84,8 +84,9 @@ impl RunningView {
         let mut loaded_at = state.gaps_loaded_at.lock().await;
         if loaded_at.is_none_or(|time| time.elapsed() >= GAPS_AGE_MAX) {
             *loaded_at = Some(Instant::now());
-            if let ((), Err(error)) = tokio::join!(self.query.load_gaps(), self.load_notes(server))
-            {
+            // Every query of a view comes here, so the large futures must not be part of this one.
+            let gaps = Box::pin(self.query.load_gaps());
+            if let ((), Err(error)) = tokio::join!(gaps, Box::pin(self.load_notes(server))) {
                 tracing::debug!(view = self.name, %error, "cannot read a view's notes");
             }
         }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{Engine, StatementOutcome};
 use crate::error::{Result, refuse};
 use crate::parser::syntax::{Parsed, Query, Statement};
+use crate::processing_errors::ErrorReporter;
 use crate::schemas::DryRunSchemas;
 use crate::types::Column;
 
@@ -44,6 +45,18 @@ impl Engine {
             topology: query.topology.describe().to_string(),
             plan: running.explanation,
         })
+    }
+
+    /// Returns the columns that a query would return to a client.
+    pub fn result_columns(&self, query: &Query) -> Result<Vec<Column>> {
+        // A lookup is allowed even if scans are disabled.
+        if query.emit.is_none() && self.reads_table(query) {
+            let discard: ErrorReporter = Arc::new(|_| {});
+            if let Ok(lookup) = self.pull_query(query, &discard) {
+                return Ok(lookup.columns);
+            }
+        }
+        Ok(self.explain_select(query)?.columns)
     }
 
     fn explain_select(&self, query: &Query) -> Result<Explanation> {

@@ -37,6 +37,7 @@ impl Engine {
             settings: &self.settings,
             rules: self.context.rules,
             statement_time: None,
+            keeps_intervals: false,
         }
     }
 
@@ -46,6 +47,7 @@ impl Engine {
         Planner {
             rules: if is_standard { Rules::Standard } else { Rules::Ksqldb },
             statement_time: Some((self.function_context.now)()),
+            keeps_intervals: self.keeps_intervals,
             ..self.planner()
         }
     }

@@ -43,6 +43,7 @@ fn with_planner<T>(run: impl FnOnce(&Planner<'_>) -> T) -> T {
     }
     let Engine { catalog, functions, settings, .. } = &engine;
     run(&Planner {
+        keeps_intervals: false,
         catalog,
         functions,
         settings,

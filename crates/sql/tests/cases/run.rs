@@ -73,7 +73,7 @@ fn engine(case: &Case) -> Result<Engine, String> {
     let function_context =
         FunctionContext { now: Arc::new(|| 1_600_000_000_000), ..FunctionContext::default() };
     let mut engine = Engine::new(schemas.clone(), function_context);
-    functions::register(&mut engine.functions);
+    functions::register(Arc::make_mut(&mut engine.functions));
     let settings = [
         ("ksql.service.id", "some.ksql.service.id"),
         ("ksql.streams.cache.max.bytes.buffering", "0"),

@@ -13,7 +13,7 @@ import subprocess
 import sys
 import tempfile
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from decimal import Decimal
@@ -27,14 +27,14 @@ SEPARATOR = "----"
 # The object IDs of bigint, smallint, integer, real, double precision and numeric.
 NUMBER_TYPES = {20, 21, 23, 700, 701, 1700}
 TIMESTAMPTZ = 1184
-SETTINGS = "-c listen_addresses= -c fsync=off -c jit=off -c timezone=UTC -c statement_timeout=60s"
+SETTINGS = "-c fsync=off -c jit=off -c timezone=UTC -c statement_timeout=60s"
 
 Rows = list[list[str]]
 
 
 @dataclass
 class Record:
-    """A statement or a query that applies to PostgreSQL."""
+    """A statement or a query that applies to the database."""
 
     # The lines up to the expected result, including comments and conditions.
     lines: list[str]
@@ -48,27 +48,34 @@ def read_blocks(path: Path) -> list[list[str]]:
     return [block.splitlines() for block in re.split(r"\n\n+", path.read_text(encoding="utf-8").strip())]
 
 
-def parse(block: list[str]) -> Record | None:
-    """Returns None unless the block has SQL for PostgreSQL."""
+def parse(block: list[str], engines: Collection[str] = (ENGINE,)) -> Record | None:
+    """Returns None unless the block has SQL for a database that has these names."""
     end = block.index(SEPARATOR) if SEPARATOR in block else len(block)
     for index, line in enumerate(block):
         match line.split():
-            case ["skipif", engine, *_] if engine == ENGINE:
+            case ["skipif", engine, *_] if engine in engines:
                 return None
-            case ["onlyif", engine, *_] if engine != ENGINE:
+            case ["onlyif", engine, *_] if engine not in engines:
                 return None
             case ["statement" | "query", *_] as header:
                 return Record(block[:end], header, "\n".join(block[index + 1 : end]), block[end + 1 :])
     return None
 
 
-@contextmanager
-def connect() -> Iterator[Any]:
-    """Starts a server that listens only on a Unix socket, and returns a connection to it."""
+def find_programs() -> Path:
+    """Returns the directory of PostgreSQL's programs."""
     installed = sorted(Path("/usr/lib/postgresql").glob("*/bin"))
     programs = os.environ.get("OTTLA_TEST_POSTGRES") or next(iter(installed), None)
     if programs is None:
         sys.exit("PostgreSQL is not installed. Install it, or set OTTLA_TEST_POSTGRES.")
+    return Path(programs)
+
+
+@contextmanager
+def connect(address: str = ":5432") -> Iterator[Any]:
+    """Starts a server, and returns a connection to it. Without a host in `address`, it listens only on a Unix socket."""
+    programs = find_programs()
+    host, port = address.split(":")
     # The server cannot run as root.
     user = "postgres" if os.geteuid() == 0 else None
     with tempfile.TemporaryDirectory() as directory:
@@ -80,9 +87,9 @@ def connect() -> Iterator[Any]:
         if user:
             shutil.chown(directory, user)
         run("initdb", "-U", "postgres", "-A", "trust", "-E", "UTF8", "--lc-collate=C", "--lc-ctype=C.UTF-8", "--locale=C", "--no-sync")
-        run("pg_ctl", "start", "-l", "log", "-o", f"-k {directory} {SETTINGS}")
+        run("pg_ctl", "start", "-l", "log", "-o", f"-k {directory} -c listen_addresses={host} -p {port} {SETTINGS}")
         try:
-            with psycopg.connect(host=directory, user="postgres", autocommit=True, prepare_threshold=None) as connection:
+            with psycopg.connect(host=directory, port=port, user="postgres", autocommit=True, prepare_threshold=None) as connection:
                 yield connection
         finally:
             run("pg_ctl", "stop", "-m", "immediate")

@@ -66,6 +66,14 @@ of the map that receives the settings, a prefix and the nested map.
 {{ toYaml $settings }}
 {{- end -}}
 
+{{/* The port for PostgreSQL clients, if `config` opens that listener to other pods. */}}
+{{- define "ottla.postgresPort" -}}
+{{- $address := get (include "ottla.userSettings" . | fromYaml) "ottla.sql.postgres.listener" -}}
+{{- if not (regexMatch "^(localhost:|127\\.|\\[::1\\])" $address) -}}
+{{ regexFind "[0-9]+$" $address }}
+{{- end -}}
+{{- end -}}
+
 {{/* The address that a node advertises to clients outside Kubernetes. */}}
 {{- define "ottla.externalAddress" -}}
 {{- $isNodePort := eq .Values.external.type "NodePort" -}}

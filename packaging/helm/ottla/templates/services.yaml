@@ -10,6 +10,9 @@ spec:
     {{- include "ottla.selectorLabels" . | nindent 4 }}
   ports:
     - {name: kafka, port: 9092, targetPort: 9092}
+    {{- with include "ottla.postgresPort" . }}
+    - {name: postgres, port: {{ . }}, targetPort: {{ . }}}
+    {{- end }}
 ---
 apiVersion: v1
 kind: Service

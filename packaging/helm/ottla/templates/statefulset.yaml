@@ -118,6 +118,9 @@ spec:
             - {name: external, containerPort: 9095}
             {{- end }}
             - {name: metrics, containerPort: 9464}
+            {{- with include "ottla.postgresPort" . }}
+            - {name: postgres, containerPort: {{ . }}}
+            {{- end }}
           # This path also succeeds while the node waits for the seeds or recovers its logs.
           livenessProbe:
             httpGet:

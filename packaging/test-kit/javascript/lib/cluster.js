@@ -98,6 +98,7 @@ class Cluster {
     this.controlUrl = addresses.control;
     this.schemaRegistryUrl = addresses.schema_registry;
     this.sqlUrl = addresses.sql;
+    this.postgresUrl = addresses.postgres;
     this.consoleUrl = addresses.console;
   }
 

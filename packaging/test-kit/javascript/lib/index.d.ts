@@ -42,6 +42,8 @@ export interface Cluster extends AsyncDisposable {
   readonly schemaRegistryUrl: string | undefined;
   /** The URL of the SQL server, if that service was started. */
   readonly sqlUrl: string | undefined;
+  /** The URL for PostgreSQL drivers, if the SQL server was started. */
+  readonly postgresUrl: string | undefined;
   /** The URL of the web console, if that service was started. */
   readonly consoleUrl: string | undefined;
 

@@ -40,7 +40,7 @@ func TestAPIOptions(t *testing.T) {
 	if cluster.BootstrapServers != listener.Addr().String() {
 		t.Errorf("got %s, want %s", cluster.BootstrapServers, listener.Addr())
 	}
-	if cluster.ClusterID == "" || cluster.SchemaRegistryURL == "" || cluster.SQLURL == "" || cluster.ConsoleURL == "" {
+	if cluster.ClusterID == "" || cluster.SchemaRegistryURL == "" || cluster.SQLURL == "" || cluster.PostgresURL == "" || cluster.ConsoleURL == "" {
 		t.Errorf("a field is empty in %+v", cluster)
 	}
 	must(t, cluster.Stop())

@@ -27,6 +27,7 @@ test("options", async (t) => {
   await once(listener.close(), "close");
   const cluster = await start(t, { ports: [port], services: ["registry", "sql", "console"] });
   assert.equal(cluster.bootstrapServers, `127.0.0.1:${port}`);
+  assert.match(cluster.postgresUrl, /^postgresql:/);
   for (const url of [cluster.schemaRegistryUrl, cluster.sqlUrl, cluster.consoleUrl]) {
     assert.match(url, /^http:/);
   }

@@ -32,6 +32,7 @@ def test_options():
     settings = {"auto.create.topics.enable": False}
     with ottla.Cluster(ports=[port], services=["registry", "sql", "console"], topics=["orders"], settings=settings) as cluster:
         assert cluster.bootstrap_servers == f"127.0.0.1:{port}"
+        assert cluster.postgres_url.startswith("postgresql://")
         assert all(url.startswith("http://") for url in [cluster.schema_registry_url, cluster.sql_url, cluster.console_url])
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap_servers, "allow.auto.create.topics": True})
         assert admin.list_topics("absent", timeout=30).cluster_id == cluster.cluster_id

@@ -19,6 +19,7 @@ async fn options_reach_the_cluster() -> Result<(), Error> {
     let cluster = builder.service(Service::Sql).service(Service::Console).start().await?;
     assert_eq!(cluster.bootstrap_servers(), address.to_string());
     assert!(!cluster.cluster_id().is_empty());
+    assert!(cluster.postgres_url().unwrap().starts_with("postgresql://"));
     for url in [cluster.schema_registry_url(), cluster.sql_url(), cluster.console_url()] {
         assert!(url.unwrap().starts_with("http://"));
     }

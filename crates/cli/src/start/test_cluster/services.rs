@@ -9,19 +9,22 @@ use futures_core::future::BoxFuture;
 use ottla_cluster_view::services::{Service, ServiceKind};
 use ottla_metadata::config::broker::OTTLA_CONSOLE_LISTENER;
 use ottla_registry_server::RegistryServer;
-use ottla_sql_server::SqlServer;
+use ottla_sql_server::keys::POSTGRES_LISTENER;
 use ottla_test_cluster::{ReservedPort, Services};
 use ottla_web_console::ConsoleServer;
 
 use crate::start::console;
 use crate::start::http_service::{HttpService, Values};
 use crate::start::services::ServicesRuntime;
+use crate::start::sql::Sql;
 
 /// A value of `--with`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum ServiceName {
     Registry,
     Sql,
+    /// The SQL server's listener for PostgreSQL clients, which `sql` includes.
+    Postgres,
     Console,
 }
 
@@ -46,6 +49,7 @@ impl ServiceName {
         match self {
             Self::Registry => "schema_registry",
             Self::Sql => "sql",
+            Self::Postgres => "postgres",
             Self::Console => "console",
         }
     }
@@ -66,7 +70,7 @@ struct Running {
 #[derive(Default)]
 struct Servers {
     registry: Option<RegistryServer>,
-    sql: Option<SqlServer>,
+    sql: Option<Sql>,
     console: Option<ConsoleServer>,
 }
 
@@ -74,7 +78,8 @@ impl TestServices {
     /// Reserves a free port for each service, other than the `requested` ports of the nodes.
     pub(super) fn reserve(names: &[ServiceName], requested: &[u16]) -> Result<Self> {
         let mut ports = BTreeMap::new();
-        for name in names {
+        let postgres = names.contains(&ServiceName::Sql).then_some(&ServiceName::Postgres);
+        for name in names.iter().chain(postgres) {
             let mut candidates = std::iter::repeat_with(|| ReservedPort::new(0));
             let is_requested = |port: &ReservedPort| requested.contains(&port.address().port());
             let port = candidates.find(|port| !port.as_ref().is_ok_and(is_requested));
@@ -90,7 +95,11 @@ impl TestServices {
     }
 
     pub(super) fn url(&self, name: ServiceName) -> Option<String> {
-        Some(format!("http://{}", self.ports.get(&name)?.address()))
+        let address = self.ports.get(&name)?.address();
+        Some(match name {
+            ServiceName::Postgres => format!("postgresql://ottla@{address}/ottla"),
+            _ => format!("http://{address}"),
+        })
     }
 
     async fn start_servers(&self, bootstrap_servers: &str, directory: &Path) -> Result<Servers> {
@@ -106,6 +115,7 @@ impl TestServices {
             let mut values = values([
                 ("listeners", url),
                 ("bootstrap.servers", bootstrap_servers),
+                (POSTGRES_LISTENER, &self.ports[&ServiceName::Postgres].address().to_string()),
                 ("ksql.streams.state.dir", &directory.display().to_string()),
             ]);
             let registry = registry_url.clone();

@@ -205,6 +205,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
          authentication.",
     ),
     *OTTLA_SQL_LISTENER.entry(),
+    *OTTLA_SQL_POSTGRES_LISTENER.entry(),
     *PROCESS_ROLES.entry(),
     *REPLICA_ALTER_LOG_DIRS_IO_MAX_BYTES_PER_SECOND.entry(),
     *REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS.entry(),
@@ -608,6 +609,18 @@ pub const OTTLA_SQL_LISTENER: BrokerSetting<String> = key(
     Effect::Full,
     "The address of the SQL server that runs alongside the broker, as host:port or \
      https://host:port; the server is disabled if this is not set.",
+)
+.typed();
+
+pub const OTTLA_SQL_POSTGRES_LISTENER: BrokerSetting<String> = key(
+    "ottla.sql.postgres.listener",
+    Kind::String,
+    None,
+    Rule::Any,
+    UpdateMode::ReadOnly,
+    Effect::Full,
+    "The address at which the SQL server that runs alongside the broker accepts PostgreSQL \
+     clients, as host:port; the listener is disabled if this is not set.",
 )
 .typed();
 

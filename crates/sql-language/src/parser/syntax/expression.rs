@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::{Location, Query};
 use crate::datum::Datum;
 use crate::interval::Interval;
+use crate::parser::Placeholder;
 use crate::stack::ensure_stack;
 use crate::types::SqlType;
 
@@ -80,6 +81,8 @@ pub enum Expr {
     Literal(Datum),
     /// A column, optionally qualified with its source.
     Column(Option<String>, String, Location),
+    /// A parameter whose type is being inferred. Its value is NULL.
+    Placeholder(Placeholder),
     /// A lambda variable.
     Variable(String),
     /// `struct->field`
@@ -358,6 +361,7 @@ impl Expr {
             | Self::Unit(_)
             | Self::Interval(..)
             | Self::Resolved(_)
+            | Self::Placeholder(_)
             | Self::Outer(_) => {}
             Self::Field(inner, _)
             | Self::Lambda(_, inner)
@@ -423,6 +427,7 @@ impl Expr {
             | Self::Unit(_)
             | Self::Interval(..)
             | Self::Resolved(_)
+            | Self::Placeholder(_)
             | Self::Outer(_) => self.clone(),
             Self::Field(inner, name) => Self::Field(Box::new(one(inner)?), name.clone()),
             Self::Lambda(names, inner) => Self::Lambda(names.clone(), Box::new(one(inner)?)),

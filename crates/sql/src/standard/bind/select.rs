@@ -93,7 +93,9 @@ impl Binder<'_> {
         };
         if level == Level::Outermost {
             let selected = &mut columns[..items.len()];
-            relation = self.format_intervals(relation, selected, location)?;
+            if !self.graph.planner.keeps_intervals {
+                relation = self.format_intervals(relation, selected, location)?;
+            }
             if self.graph.is_view() {
                 // A one-time query also orders ties by the selected values.
                 relation = self.limit(relation, query, &order, selected)?;

@@ -49,6 +49,7 @@ class Cluster:
         control_url: The URL of the control interface.
         schema_registry_url: The URL of the schema registry, if that service was started.
         sql_url: The URL of the SQL server, if that service was started.
+        postgres_url: The URL for PostgreSQL drivers, if the SQL server was started.
         console_url: The URL of the web console, if that service was started.
 
     Raises:
@@ -89,6 +90,7 @@ class Cluster:
             ) from None
         self.schema_registry_url: str | None = addresses.get("schema_registry")
         self.sql_url: str | None = addresses.get("sql")
+        self.postgres_url: str | None = addresses.get("postgres")
         self.console_url: str | None = addresses.get("console")
         self._control = Control(self.control_url, timeout)
 

@@ -31,6 +31,7 @@ class ApiTest {
     try (cluster) {
       assertEquals("127.0.0.1:" + port, cluster.bootstrapServers());
       assertEquals(22, cluster.clusterId().length());
+      assertTrue(cluster.postgresUrl().orElseThrow().startsWith("jdbc:postgresql://127.0.0.1:"));
       for (var url : List.of(cluster.schemaRegistryUrl(), cluster.sqlUrl(), cluster.consoleUrl())) {
         assertTrue(url.orElseThrow().startsWith("http://"));
       }

@@ -65,6 +65,12 @@ public final class OttlaCluster implements AutoCloseable {
     return Optional.ofNullable((String) addresses.get("sql"));
   }
 
+  /** Returns the JDBC URL for PostgreSQL's driver, if the SQL server was started. */
+  public Optional<String> postgresUrl() {
+    return Optional.ofNullable((String) addresses.get("postgres"))
+        .map(url -> "jdbc:" + url.replace("//ottla@", "//"));
+  }
+
   /** Returns the URL of the web console, if that service was started. */
   public Optional<String> consoleUrl() {
     return Optional.ofNullable((String) addresses.get("console"));

@@ -1,10 +1,9 @@
-//! Formats the server's response entities as human-readable text.
+//! Formats a SQL server's response entities as human-readable text.
 
-use ottla_rows::table::Table;
-use ottla_rows::text::value_text;
-use ottla_sql_language::json::Json;
+use ottla_java::json::Json;
 
-use crate::output::line_width;
+use crate::table::Table;
+use crate::text::value_text;
 
 /// Entities displayed as tables: the entity type, the field that holds the items, and the columns.
 const LISTS: [(&str, &str, &[(&str, &str)]); 13] = [
@@ -96,13 +95,14 @@ fn member(json: &Json, name: &str) -> String {
     }
 }
 
-fn table(header: &[&str], rows: &[Vec<String>]) -> String {
+fn table(header: &[&str], rows: &[Vec<String>], line_width: Option<usize>) -> String {
     let header = header.iter().map(|name| (*name).to_owned()).collect();
-    Table::new(header, line_width()).format_rows(rows)
+    Table::new(header, line_width).format_rows(rows)
 }
 
 /// Returns the message of an entity that only reports a statement's outcome.
-pub(crate) fn status(entity: &Json) -> Option<String> {
+#[must_use]
+pub fn status(entity: &Json) -> Option<String> {
     Some(match entity.get("@type")?.as_str()? {
         "currentStatus" => member(entity.get("commandStatus")?, "message"),
         "terminate_query" => "Query terminated.".to_owned(),
@@ -115,7 +115,8 @@ pub(crate) fn status(entity: &Json) -> Option<String> {
 }
 
 /// Returns the header and rows of a list entity.
-pub(crate) fn rows(entity: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
+#[must_use]
+pub fn rows(entity: &Json) -> Option<(Vec<&'static str>, Vec<Vec<String>>)> {
     let kind = entity.get("@type")?.as_str()?;
     if kind == "type_list" {
         let types = entity.get("types")?.members().iter();
@@ -156,7 +157,9 @@ fn type_name(schema: &Json) -> String {
     }
 }
 
-fn fields(description: &Json) -> String {
+/// Returns the header and the rows that list the fields in the description of a source or a query.
+#[must_use]
+pub fn field_rows(description: &Json) -> (Vec<&'static str>, Vec<Vec<String>>) {
     let row = |field: &Json| {
         let role = match field.get("type").and_then(Json::as_str) {
             Some("KEY") => " (key)",
@@ -168,11 +171,16 @@ fn fields(description: &Json) -> String {
     };
     let rows: Vec<_> =
         description.get("fields").map_or(&[][..], Json::elements).iter().map(row).collect();
-    table(&["Field", "Type"], &rows)
+    (vec!["Field", "Type"], rows)
+}
+
+fn fields(description: &Json, line_width: Option<usize>) -> String {
+    let (header, rows) = field_rows(description);
+    table(&header, &rows, line_width)
 }
 
 /// Formats the offsets and lag of the queries that write to a source.
-fn offsets(source: &Json) -> String {
+fn offsets(source: &Json, line_width: Option<usize>) -> String {
     let list = |item: &Json, name: &str| item.get(name).map_or(&[][..], Json::elements).to_vec();
     let mut rows = Vec::new();
     for group in list(source, "queryOffsetSummaries") {
@@ -196,7 +204,7 @@ fn offsets(source: &Json) -> String {
         String::new()
     } else {
         let header = ["Consumer group", "Topic", "Partition", "Offset", "End offset", "Lag"];
-        table(&header, &rows)
+        table(&header, &rows, line_width)
     }
 }
 
@@ -209,7 +217,8 @@ fn statistics(description: &Json) -> String {
 }
 
 /// Formats the statistics in a list of extended descriptions, and the remarks in a list of views.
-fn listed_statistics(entity: &Json) -> String {
+#[must_use]
+pub fn listed_statistics(entity: &Json) -> String {
     let list = |name| entity.get(name).map_or(&[][..], Json::elements);
     let mut text: String = list("sourceDescriptions").iter().map(statistics).collect();
     for query in list("queryDescriptions").iter().filter(|query| query.get("statistics").is_some())
@@ -229,53 +238,59 @@ fn view_remarks(entity: &Json) -> impl Iterator<Item = String> {
     })
 }
 
+/// Formats the description of a source, except for its name and its fields.
+#[must_use]
+pub fn source_details(source: &Json, line_width: Option<usize>) -> String {
+    if source.get("topic").is_none() {
+        return format!("{}\n", member(source, "statement"));
+    }
+    let mut text = format!(
+        "topic {} ({} partitions), keys {}, values {}\n",
+        member(source, "topic"),
+        member(source, "partitions"),
+        member(source, "keyFormat"),
+        member(source, "valueFormat")
+    );
+    for (title, name) in [("read by", "readQueries"), ("written by", "writeQueries")] {
+        for query in source.get(name).map_or(&[][..], Json::elements) {
+            text += &format!("{title} {} ({})\n", member(query, "id"), member(query, "state"));
+            if query.get("cause").is_some() {
+                text += &format!("  {}\n", member(query, "cause"));
+            }
+        }
+    }
+    if source.get("extended") == Some(&Json::Boolean(true)) {
+        let problems = source.get("errorStats").and_then(Json::as_str).unwrap_or_default();
+        // The cause of a failure is already listed with its query.
+        let new: Vec<_> = problems.lines().filter(|line| !text.contains(line)).collect();
+        text.extend(new.iter().map(|line| format!("{line}\n")));
+        text += &statistics(source);
+        text += &format!("{}\n{}", member(source, "statement"), offsets(source, line_width));
+    }
+    text
+}
+
 /// Formats a response entity that is not a [`status`].
-pub(crate) fn format_entity(entity: &Json) -> String {
+#[must_use]
+pub fn format_entity(entity: &Json, line_width: Option<usize>) -> String {
     if let Some((header, rows)) = rows(entity) {
         return if rows.is_empty() {
             "No results.\n".to_owned()
         } else {
-            table(&header, &rows) + &listed_statistics(entity)
+            table(&header, &rows, line_width) + &listed_statistics(entity)
         };
     }
     let kind = entity.get("@type").and_then(Json::as_str).unwrap_or_default();
     match kind {
         "sourceDescription" => {
             let source = entity.get("sourceDescription").cloned().unwrap_or(Json::Null);
-            let mut text = format!("{} {}\n", member(&source, "type"), member(&source, "name"));
-            text += &fields(&source);
-            if source.get("topic").is_none() {
-                return format!("{text}{}\n", member(&source, "statement"));
-            }
-            text += &format!(
-                "topic {} ({} partitions), keys {}, values {}\n",
-                member(&source, "topic"),
-                member(&source, "partitions"),
-                member(&source, "keyFormat"),
-                member(&source, "valueFormat")
-            );
-            for (title, name) in [("read by", "readQueries"), ("written by", "writeQueries")] {
-                for query in source.get(name).map_or(&[][..], Json::elements) {
-                    text +=
-                        &format!("{title} {} ({})\n", member(query, "id"), member(query, "state"));
-                    if query.get("cause").is_some() {
-                        text += &format!("  {}\n", member(query, "cause"));
-                    }
-                }
-            }
-            if source.get("extended") == Some(&Json::Boolean(true)) {
-                let problems = source.get("errorStats").and_then(Json::as_str).unwrap_or_default();
-                // The cause of a failure is already listed with its query.
-                let new: Vec<_> = problems.lines().filter(|line| !text.contains(line)).collect();
-                text.extend(new.iter().map(|line| format!("{line}\n")));
-                text += &statistics(&source);
-                text += &format!("{}\n{}", member(&source, "statement"), offsets(&source));
-            }
-            text
+            let title = format!("{} {}\n", member(&source, "type"), member(&source, "name"));
+            title + &fields(&source, line_width) + &source_details(&source, line_width)
         }
         "queryDescription" => {
             let query = entity.get("queryDescription").cloned().unwrap_or(Json::Null);
-            let mut text = format!("{}\n{}", member(&query, "statementText"), fields(&query));
+            let mut text =
+                format!("{}\n{}", member(&query, "statementText"), fields(&query, line_width));
             text += &format!("\n{}\n", member(&query, "executionPlan"));
             text += &statistics(&query);
             for error in query.get("queryErrors").map_or(&[][..], Json::elements) {

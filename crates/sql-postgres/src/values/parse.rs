@@ -1,0 +1,193 @@
+//! Reads values in PostgreSQL's text format.
+
+use std::num::{IntErrorKind, ParseIntError};
+use std::str::FromStr;
+
+use ottla_java::decimal::{Decimal, Rounding};
+use ottla_sql::datum::Datum;
+use ottla_sql::interval::Interval;
+use ottla_sql::time;
+
+use super::excerpt;
+use crate::error::{Error, Result, code};
+use crate::types::{Scalar, WireType};
+
+/// Maximum number of elements in an array.
+pub(super) const ELEMENTS_MAX: usize = 100_000;
+/// Maximum length of a decimal's text. Reading it takes quadratic time.
+pub(super) const DIGITS_MAX: usize = 2000;
+
+pub(super) fn value(text: &str, kind: WireType) -> Result<Datum> {
+    if kind.is_array {
+        let elements = array_elements(text).ok_or_else(|| invalid(text, kind))?;
+        let element = |text: Option<String>| match text {
+            Some(text) => value(&text, kind.element()),
+            None => Ok(Datum::Null),
+        };
+        return elements.into_iter().map(element).collect::<Result<_>>().map(Datum::Array);
+    }
+    let trimmed = text.trim();
+    let value = match kind.base.scalar {
+        Scalar::Text | Scalar::Json | Scalar::Jsonb | Scalar::Uuid => Some(Datum::string(text)),
+        Scalar::Boolean => boolean(trimmed).map(Datum::Boolean),
+        Scalar::Int2 | Scalar::Int4 => Some(Datum::Integer(integer(trimmed, kind)?)),
+        Scalar::Int8 => Some(Datum::Bigint(integer(trimmed, kind)?)),
+        Scalar::Float4 | Scalar::Float8 => double(trimmed).map(Datum::Double),
+        Scalar::Numeric => decimal(trimmed).map(Datum::Decimal),
+        Scalar::Bytea => bytes(text).map(|bytes| Datum::Bytes(bytes.into())),
+        Scalar::Date => date(trimmed).map(Datum::Date),
+        Scalar::Time => time_of_day(trimmed).map(Datum::Time),
+        Scalar::Timestamp => local_timestamp(trimmed).map(Datum::Timestamp),
+        Scalar::TimestampWithZone => timestamp(trimmed).map(Datum::Timestamp),
+        Scalar::Interval => Interval::parse(trimmed).map(Datum::Interval),
+    };
+    value.ok_or_else(|| invalid(text, kind))
+}
+
+fn invalid(text: &str, kind: WireType) -> Error {
+    let (code, hint) = match kind.base.scalar {
+        _ if kind.is_array => (code::INVALID_TEXT_REPRESENTATION, " Write it as {1,2,3}."),
+        Scalar::Date => (code::INVALID_DATETIME_FORMAT, " Write it as 2026-01-31."),
+        Scalar::Time => (code::INVALID_DATETIME_FORMAT, " Write it as 14:30:00."),
+        Scalar::Timestamp | Scalar::TimestampWithZone => {
+            (code::INVALID_DATETIME_FORMAT, " Write it as 2026-01-31 14:30:00.")
+        }
+        Scalar::Int2 | Scalar::Int4 | Scalar::Int8 => {
+            (code::INVALID_TEXT_REPRESENTATION, " Write only its sign and its digits.")
+        }
+        Scalar::Float4 | Scalar::Float8 | Scalar::Numeric => (
+            code::INVALID_TEXT_REPRESENTATION,
+            " Write it with a decimal point, and without a unit or a thousands separator.",
+        ),
+        _ => (code::INVALID_TEXT_REPRESENTATION, ""),
+    };
+    Error::new(
+        code,
+        format!("invalid input syntax for type {}: {}.{hint}", kind.title(-1), excerpt(text)),
+    )
+}
+
+fn boolean(text: &str) -> Option<bool> {
+    let text = text.to_ascii_lowercase();
+    match &text[..] {
+        "" => None,
+        "1" | "on" => Some(true),
+        "0" | "of" | "off" => Some(false),
+        _ if "true".starts_with(&text) || "yes".starts_with(&text) => Some(true),
+        _ if "false".starts_with(&text) || "no".starts_with(&text) => Some(false),
+        _ => None,
+    }
+}
+
+fn integer<N: FromStr<Err = ParseIntError>>(text: &str, kind: WireType) -> Result<N> {
+    text.parse().map_err(|error: ParseIntError| match error.kind() {
+        IntErrorKind::PosOverflow | IntErrorKind::NegOverflow => Error::new(
+            code::NUMERIC_VALUE_OUT_OF_RANGE,
+            format!("{} is out of range for type {}.", excerpt(text), kind.title(-1)),
+        ),
+        _ => invalid(text, kind),
+    })
+}
+
+fn double(text: &str) -> Option<f64> {
+    let has_digits = text.contains(|next: char| next.is_ascii_digit());
+    text.parse().ok().filter(|number: &f64| number.is_finite() || !has_digits)
+}
+
+pub(super) fn decimal(text: &str) -> Option<Decimal> {
+    let number = (text.len() <= DIGITS_MAX).then(|| Decimal::parse(text))??;
+    Some(number.with_scale(number.scale.max(0), Rounding::Down))
+}
+
+/// Reads `\x0aff`, or text in which `\\` and `\012` are bytes.
+fn bytes(text: &str) -> Option<Vec<u8>> {
+    let number = |digits: &[u8], radix| {
+        let digit =
+            |number: u32, digit: &u8| Some(number * radix + char::from(*digit).to_digit(radix)?);
+        u8::try_from(digits.iter().try_fold(0, digit)?).ok()
+    };
+    if let Some(digits) = text.strip_prefix("\\x") {
+        let pairs = digits.as_bytes().chunks(2);
+        return pairs.map(|pair| number(pair, 16).filter(|_| pair.len() == 2)).collect();
+    }
+    let mut bytes = Vec::new();
+    let mut rest = text.as_bytes();
+    loop {
+        let (byte, length) = match rest {
+            [] => return Some(bytes),
+            [b'\\', b'\\', ..] => (b'\\', 2),
+            [b'\\', ..] => (number(rest.get(1..4)?, 8)?, 4),
+            [byte, ..] => (*byte, 1),
+        };
+        bytes.push(byte);
+        rest = &rest[length..];
+    }
+}
+
+/// Splits a text into a complete date and the rest. A short year would be ambiguous.
+fn split_date(text: &str) -> Option<(&str, &str)> {
+    let (date, rest) = text.split_once([' ', 'T', 't']).unwrap_or((text, ""));
+    let parts: Vec<_> = date.split('-').collect();
+    matches!(parts[..], [year, _, _] if (4..=6).contains(&year.len())).then(|| (date, rest.trim()))
+}
+
+/// Removes a final offset, such as `Z` or `+02:00`.
+fn without_offset(text: &str) -> Option<&str> {
+    let Some(start) = text.find(['Z', 'z', '+', '-']) else { return Some(text) };
+    time::parse_zone(&text[start..]).ok()?;
+    Some(text[..start].trim_end())
+}
+
+fn date(text: &str) -> Option<i32> {
+    local_timestamp(text)?;
+    time::parse_date(split_date(text)?.0)
+}
+
+fn time_of_day(text: &str) -> Option<i32> {
+    without_offset(text).filter(|time| time.contains(':')).and_then(time::parse_time)
+}
+
+/// Reads a timestamp and ignores its offset, as PostgreSQL does. Drivers send their local time with
+/// an offset, and interpret a result as local time.
+fn local_timestamp(text: &str) -> Option<i64> {
+    let (date, rest) = split_date(text)?;
+    timestamp(format!("{date} {}", without_offset(rest)?).trim_end())
+}
+
+fn timestamp(text: &str) -> Option<i64> {
+    split_date(text)?;
+    time::parse_timestamp(text)
+}
+
+/// Splits an array with one dimension, such as `{a,"b c",NULL}`.
+pub(crate) fn array_elements(text: &str) -> Option<Vec<Option<String>>> {
+    let content = text.trim().strip_prefix('{')?.strip_suffix('}')?.trim();
+    let mut elements = Vec::new();
+    if content.is_empty() {
+        return Some(elements);
+    }
+    let mut characters = content.chars().peekable();
+    while elements.len() < ELEMENTS_MAX {
+        while characters.next_if(char::is_ascii_whitespace).is_some() {}
+        let is_quoted = characters.next_if_eq(&'"').is_some();
+        let is_content = |next: &char| *next != '"' && (is_quoted || !"{},".contains(*next));
+        let mut element = String::new();
+        while let Some(next) = characters.next_if(is_content) {
+            element.push(if next == '\\' { characters.next()? } else { next });
+        }
+        if is_quoted {
+            characters.next()?;
+            while characters.next_if(char::is_ascii_whitespace).is_some() {}
+            elements.push(Some(element));
+        } else {
+            let element = Some(element.trim_ascii_end()).filter(|element| !element.is_empty())?;
+            elements.push((!element.eq_ignore_ascii_case("null")).then(|| element.to_owned()));
+        }
+        match characters.next() {
+            None => return Some(elements),
+            Some(',') => {}
+            Some(_) => return None,
+        }
+    }
+    None
+}

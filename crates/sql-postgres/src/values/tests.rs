@@ -1,0 +1,82 @@
+//! The expected texts and bytes are those of PostgreSQL 15.
+
+use super::*;
+
+fn wire_type(oid: u32) -> WireType {
+    WireType::from_oid(oid).unwrap()
+}
+
+fn read(bytes: &[u8], oid: u32, format: Format) -> Result<Datum> {
+    match decode(Some(bytes), wire_type(oid), format)? {
+        Parameter::Bound(_, value) => Ok(value),
+        Parameter::Untyped(_) => panic!("a value has a type"),
+    }
+}
+
+#[test]
+fn values_have_postgresqls_text_and_bytes() {
+    for (oid, expected, hexadecimal) in [
+        (16, "t", "01"),
+        (23, "-2", "fffffffe"),
+        (701, "1e+15", "430c6bf526340000"),
+        (701, "1.5e-05", "3eef75104d551d69"),
+        (701, "-Infinity", "fff0000000000000"),
+        (1700, "0.00", "0000000000000002"),
+        (1700, "-12345.6780", "0003000140000004000109291a7c"),
+        (1700, "0.00001", "0001fffe0000000503e8"),
+        (1700, "10000", "00010001000000000001"),
+        (17, "\\x00ff", "00ff"),
+        (1082, "1999-12-31", "ffffffff"),
+        (1083, "00:00:10", "0000000000989680"),
+        (1114, "1999-12-31 23:59:59.9", "fffffffffffe7960"),
+        (1186, "1 mon 2 days 00:00:10", "00000000009896800000000200000001"),
+        (1007, "{}", "000000000000000000000017"),
+        (1009, "{\"a b\",NULL}", "000000010000000100000019000000020000000100000003612062ffffffff"),
+    ] {
+        let value = read(expected.as_bytes(), oid, Format::Text).unwrap();
+        assert_eq!(text(&value, wire_type(oid)), expected);
+        let mut bytes = BytesMut::new();
+        binary::encode(&value, wire_type(oid), &mut bytes).unwrap();
+        assert_eq!(format!("{bytes:x}"), hexadecimal, "{expected}");
+        assert_eq!(text(&read(&bytes, oid, Format::Binary).unwrap(), wire_type(oid)), expected);
+        if oid != 17 {
+            assert!(read(&bytes[..bytes.len() - 1], oid, Format::Binary).is_err(), "{expected}");
+        }
+    }
+}
+
+#[test]
+fn ambiguous_and_invalid_texts_are_rejected() {
+    for (oid, text, code) in [
+        (16, "maybe", "22P02"),
+        (23, "2.7", "22P02"),
+        (23, "2147483648", "22003"),
+        (701, "1,5", "22P02"),
+        (701, "1e999", "22P02"),
+        (1700, "NaN", "22P02"),
+        (17, "\\x0", "22P02"),
+        (1082, "01-02-24", "22007"),
+        (1082, "2026-03", "22007"),
+        (1083, "10:20 PM", "22007"),
+        (1114, "2026-01-02 10:20 PM", "22007"),
+        (1007, "{{1},{2}}", "22P02"),
+        (1009, "{a,}", "22P02"),
+    ] {
+        assert_eq!(read(text.as_bytes(), oid, Format::Text).unwrap_err().code, code, "{text}");
+    }
+}
+
+#[test]
+fn only_a_parameter_without_a_time_zone_ignores_its_offset() {
+    let text = "1970-01-01 02:00:00+02";
+    assert_eq!(read(text.as_bytes(), 1114, Format::Text), Ok(Datum::Timestamp(7_200_000)));
+    assert_eq!(read(text.as_bytes(), 1184, Format::Text), Ok(Datum::Timestamp(0)));
+    assert_eq!(parse_for_column(text, &SqlType::Timestamp), Ok(Expr::Literal(Datum::Timestamp(0))));
+}
+
+#[test]
+fn json_with_an_unknown_field_is_rejected() {
+    let kind = SqlType::Struct(vec![("A".to_owned(), SqlType::Integer)]);
+    assert!(parse_for_column(r#"{"a": 1}"#, &kind).is_ok());
+    assert!(parse_for_column(r#"{"a": 1, "b": 2}"#, &kind).is_err());
+}
