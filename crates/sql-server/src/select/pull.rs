@@ -17,7 +17,7 @@ use std::time::Duration;
 
 use ottla_http_client::authority;
 use ottla_sql::engine::PullQuery;
-use ottla_sql::parser::syntax::Query;
+use ottla_sql::parser::syntax::{Expr, Query};
 use ottla_sql::row::RowValue;
 use ottla_streams::value::Value;
 use ottla_streams::{KafkaStreams, KeyQueryMetadata, State};
@@ -60,6 +60,7 @@ pub(super) async fn run(
     let id = format!("query_{}", server.next_query_number());
     let warnings = WarningCollector::default();
     let reporter = warnings.reporter(&id, metastore.engine.reporter.clone());
+    let is_quick = is_quick_to_plan(&query, text);
     let prepare = move || {
         let pull = if owned_session.properties.is_empty() && owned_session.functions.is_none() {
             metastore.engine.pull_query(&query, &reporter)
@@ -70,9 +71,13 @@ pub(super) async fn run(
         };
         pull.map_err(|error| error.message)
     };
-    let prepared = tokio::task::spawn_blocking(prepare)
-        .await
-        .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while reading: {error}")))?;
+    let prepared = if is_quick {
+        prepare()
+    } else {
+        tokio::task::spawn_blocking(prepare)
+            .await
+            .map_err(|error| ApiError::new(SERVER_ERROR, format!("Error while reading: {error}")))?
+    };
     let query = Arc::new(prepared.map_err(|message| ApiError::new(BAD_REQUEST, message))?);
     let Some(running) = server.query(&query.query) else {
         return Err(ApiError::new(BAD_REQUEST, format!("Query {} is not running", query.query)));
@@ -96,6 +101,16 @@ pub(super) async fn run(
         rows: RowStream::Table(receiver),
         is_subscription: false,
     })
+}
+
+/// Returns true for a short query that only compares columns with constants. Planning it takes less
+/// time than a switch to another thread.
+fn is_quick_to_plan(query: &Query, text: &str) -> bool {
+    const TEXT_BYTES_MAX: usize = 500;
+    let computes = |part: &Expr| {
+        !matches!(part, Expr::Column(..) | Expr::Literal(_) | Expr::Compare(..) | Expr::And(..))
+    };
+    text.len() <= TEXT_BYTES_MAX && !query.expressions().any(|expression| expression.any(&computes))
 }
 
 /// Tracks which partitions have been read.
@@ -411,6 +426,11 @@ impl PullExecution {
         mut stored: StoreCursor,
         result: &mut ResultSender,
     ) -> Result<(), String> {
+        let has_one_key = self.query.keys.as_ref().is_some_and(|keys| keys.len() == 1);
+        if has_one_key && result.needs_rows() && !self.session.skips_forwarding {
+            result.add(stored.collect().await?).await;
+            return Ok(());
+        }
         while result.needs_rows()
             && let Some((rest, rows)) = stored.next().await?
         {

@@ -56,9 +56,21 @@ impl StoreCursor {
     /// Returns the next rows, or `None` at the end. The list is empty if no row in a batch matches,
     /// and on the first call, which only opens the stores.
     pub async fn next(self) -> Result<Option<(Self, RowBatch)>, String> {
-        // Block on the stream thread but never on the client, which could exhaust the thread pool.
-        let read = tokio::task::spawn_blocking(move || self.read().map_err(error_message));
-        read.await.map_err(|error| format!("the reader has failed: {error}"))?
+        read_blocking(move || self.read()).await
+    }
+
+    /// Returns all rows at once, which saves a lookup most of its switches between threads.
+    pub async fn collect(mut self) -> Result<RowBatch, String> {
+        read_blocking(move || {
+            let mut all = RowBatch::default();
+            while let Some((rest, batch)) = self.read()? {
+                self = rest;
+                all.rows.extend(batch.rows);
+                all.keys.extend(batch.keys);
+            }
+            Ok(all)
+        })
+        .await
     }
 
     fn read(mut self) -> ottla_streams::Result<Option<(Self, RowBatch)>> {
@@ -82,6 +94,15 @@ impl StoreCursor {
         let keys = key_index.filter(|_| !rows.is_empty()).into_iter().collect();
         Ok(Some((self, RowBatch { rows, keys })))
     }
+}
+
+/// Runs a read that waits for the stream thread. It must never wait for the client, which could
+/// exhaust the thread pool.
+async fn read_blocking<T: Send + 'static>(
+    read: impl FnOnce() -> ottla_streams::Result<T> + Send + 'static,
+) -> Result<T, String> {
+    let outcome = tokio::task::spawn_blocking(read).await;
+    outcome.map_err(|error| format!("the reader has failed: {error}"))?.map_err(error_message)
 }
 
 /// Opens the stores for the requested partitions. Fails if a partition is not available on this
