@@ -4,7 +4,7 @@
 
 use std::collections::HashMap;
 
-use ottla_sql_language::parser::request::{Command, Request};
+use ottla_sql_language::parser::request::Command;
 use ottla_sql_language::parser::syntax::Statement;
 use ottla_sql_language::parser::{parse_script, statement_ranges};
 
@@ -55,23 +55,7 @@ fn only_reads(command: &Command) -> bool {
                 | Statement::Define(..)
                 | Statement::Undefine(_)
         ),
-        Command::Request(request, _) => matches!(
-            request,
-            Request::Sources { .. }
-                | Request::Queries { .. }
-                | Request::Views
-                | Request::Topics { .. }
-                | Request::Functions
-                | Request::Properties
-                | Request::Types
-                | Request::Variables
-                | Request::Connectors(_)
-                | Request::ConnectorPlugins
-                | Request::Describe { .. }
-                | Request::DescribeFunction(_)
-                | Request::DescribeConnector(_)
-                | Request::Print(_)
-        ),
+        Command::Request(request, _) => request.only_reads(),
         _ => false,
     }
 }

@@ -52,6 +52,7 @@ const COMPONENTS: &[&str] = &[
     "ottla_replicas",
     "ottla_schema_validation",
     "ottla_serializers",
+    "ottla_sql_postgres",
     "ottla_sql_server",
     "ottla_state_topic",
     "ottla_streams",

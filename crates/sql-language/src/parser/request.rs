@@ -114,6 +114,34 @@ pub enum Command {
     Request(Request, String),
 }
 
+impl Request {
+    /// Returns true if the request changes nothing.
+    #[must_use]
+    pub fn only_reads(&self) -> bool {
+        match self {
+            Self::Sources { .. }
+            | Self::Views
+            | Self::Queries { .. }
+            | Self::Topics { .. }
+            | Self::Functions
+            | Self::Properties
+            | Self::Types
+            | Self::Variables
+            | Self::Connectors(_)
+            | Self::ConnectorPlugins
+            | Self::Describe { .. }
+            | Self::DescribeFunction(_)
+            | Self::DescribeConnector(_)
+            | Self::Print(_) => true,
+            Self::Pause(_)
+            | Self::Resume(_)
+            | Self::AlterSystem(..)
+            | Self::CreateConnector { .. }
+            | Self::DropConnector { .. } => false,
+        }
+    }
+}
+
 impl Command {
     /// Returns the statement's text without the semicolon. Connector setting values are masked
     /// because they may contain passwords.

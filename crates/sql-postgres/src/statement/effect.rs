@@ -1,6 +1,6 @@
 //! Classifies the SQL server's statements by their effects, and names them as PostgreSQL does.
 
-use ottla_sql::parser::request::{Command, Request};
+use ottla_sql::parser::request::Command;
 use ottla_sql::parser::syntax::Statement;
 
 /// The effect of a statement.
@@ -27,23 +27,7 @@ impl Effect {
                 | Statement::Assert(_) => Self::Session,
                 _ => Self::Write,
             },
-            Command::Request(
-                Request::Sources { .. }
-                | Request::Views
-                | Request::Queries { .. }
-                | Request::Topics { .. }
-                | Request::Functions
-                | Request::Properties
-                | Request::Types
-                | Request::Variables
-                | Request::Connectors(_)
-                | Request::ConnectorPlugins
-                | Request::Describe { .. }
-                | Request::DescribeFunction(_)
-                | Request::DescribeConnector(_)
-                | Request::Print(_),
-                _,
-            ) => Self::Rows,
+            Command::Request(request, _) if request.only_reads() => Self::Rows,
             _ => Self::Write,
         }
     }
