@@ -104,13 +104,13 @@ def free_address() -> str:
 
 
 @contextmanager
-def start_ottla(binary: str) -> Iterator[Ottla]:
+def start_ottla(binary: str, *overrides: str) -> Iterator[Ottla]:
     broker = free_address()
     sql = free_address()
     with tempfile.TemporaryDirectory() as directory:
         settings = [f"listeners=PLAINTEXT://{broker}", f"ottla.sql.listener={sql}", f"num.partitions={PARTITIONS}"]
-        settings += ["ottla.registry.listener=", "ottla.console.listener="]
-        command = [binary, "start", *(argument for setting in settings for argument in ("--override", setting))]
+        settings += ["ottla.registry.listener=", "ottla.console.listener=", *overrides]
+        command = [str(Path(binary).resolve()), "start", *(argument for setting in settings for argument in ("--override", setting))]
         ottla = Ottla(binary, command, directory, broker, f"http://{sql}")
         try:
             ottla.start()
