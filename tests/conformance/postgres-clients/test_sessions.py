@@ -127,6 +127,14 @@ def test_psql_describes_a_stream_in_detail(place: Place, stream: str) -> None:
     assert "integer" in output
 
 
+def test_ignored_offset_is_reported_once(connection: psycopg.Connection) -> None:
+    notices = collect_notices(connection)
+    for offset, warnings in [("", 0), ("Z", 0), ("+02:00", 1), ("-05:00", 1)]:
+        query = "SELECT TIMESTAMP '2026-01-31 10:00:00' = %s"
+        assert connection.execute(query, [f"2026-01-31 10:00:00{offset}"]).fetchone() == (True,)
+        assert len(notices) == warnings
+
+
 def test_value_that_cannot_be_computed_is_a_warning(connection: psycopg.Connection) -> None:
     notices = collect_notices(connection)
     assert connection.execute("SELECT 1 / 0").fetchone() == (None,)

@@ -93,6 +93,14 @@ pub(crate) fn decode(bytes: Option<&[u8]>, kind: WireType, format: Format) -> Re
     }
 }
 
+/// Returns true for a `timestamp` parameter that would be another instant if its offset applied.
+pub(crate) fn ignores_offset(bytes: Option<&[u8]>, kind: WireType, format: Format) -> bool {
+    let read = |kind| parse::value(str::from_utf8(bytes?).ok()?, kind).ok();
+    format == Format::Text
+        && kind.base.scalar == Scalar::Timestamp
+        && read(kind) != read(kind.with_zone())
+}
+
 /// Reads a value for a column. An offset in a timestamp applies, as it does in SQL.
 pub(crate) fn parse_for_column(text: &str, kind: &SqlType) -> Result<Expr> {
     let mut wire_type = WireType::from_sql(kind);
