@@ -348,9 +348,11 @@ test("transactions are all or nothing", async () => {
 test("offsets move with their transaction", async () => {
   const topic = await create(unique("moved"));
   const groupId = unique("group");
-  const client = kafka.producer({ idempotent: true, maxInFlightRequests: 1, transactionalId: unique("id") });
-  await connected(client, async () => {
-    for (const [isCommitted, expected] of [[false, "-1"], [true, "7"]]) {
+  const transactionalId = unique("id");
+  for (const [isCommitted, expected] of [[false, "-1"], [true, "7"]]) {
+    // A new producer waits until the previous transaction is complete. `sendOffsets` does not.
+    const client = kafka.producer({ idempotent: true, maxInFlightRequests: 1, transactionalId });
+    await connected(client, async () => {
       const transaction = await client.transaction();
       const topics = [{ topic, partitions: [{ partition: 0, offset: "7" }] }];
       await transaction.sendOffsets({ consumerGroupId: groupId, topics });
@@ -358,6 +360,6 @@ test("offsets move with their transaction", async () => {
       const offset = async () =>
         (await admin.fetchOffsets({ groupId, topics: [topic] }))[0].partitions[0].offset;
       await until(async () => (await offset()) === expected, `an offset of ${expected}`);
-    }
-  });
+    });
+  }
 });
