@@ -95,11 +95,21 @@ fn application_works_on_the_destination_unless_a_difference_is_named() {
     for _ in 1..rounds.unwrap_or(4) {
         let differences = match singles.pop() {
             Some(single) => vec![single],
-            None => random.shuffled(DIFFERENCES.to_vec())[..2 + random.below(2)].to_vec(),
+            None => combination(&mut random),
         };
         failures.extend(check(&differences, &never_checked).err());
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+fn combination(random: &mut Random) -> Vec<Difference> {
+    let mut differences = random.shuffled(DIFFERENCES.to_vec());
+    differences.truncate(2 + random.below(2));
+    // Several of these settings keep the destination's registry from accepting any schema.
+    if differences.iter().any(|difference| matches!(difference, Difference::DestinationBroker(_))) {
+        differences.retain(|difference| *difference != Difference::ForeignSchema);
+    }
+    differences
 }
 
 /// Returns the findings of `--verify`, apart from those that it prints for equal clusters too.
