@@ -203,6 +203,8 @@ fn with_hung_move(fixture: &mut Fixture, suffix: &'static str, test: impl FnOnce
     test(fixture);
     drop(gate);
     copiers.stop();
+    // Otherwise, a later call on this disk could take the hang that is meant for the next test.
+    fixture.disk.set_observer(|_, _| {});
 }
 
 #[tokio::test]
