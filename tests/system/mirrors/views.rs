@@ -104,8 +104,8 @@ fn quiet_view_counts_exactly_through_a_failover_and_the_way_back() {
     assert!(run(&old, "SHOW VIEWS;").contains("RUNNING"));
 }
 
-#[test]
-fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
+/// Kills the source after the mirror has copied the view's state, but not its last input.
+fn lose_source_with_uncopied_input() -> Pair {
     let (mut pair, mut old) = start("");
     pair.wait_until_copied("orders");
     pair.run("--pause --mirror m --topics orders").success();
@@ -114,6 +114,12 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
     wait_until_quiet(&pair);
     old.process.kill();
     pair.source.kill(1);
+    pair
+}
+
+#[test]
+fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
+    let pair = lose_source_with_uncopied_input();
     pair.run(STOP).success().prints("The failover lost at least");
 
     let new = start_server(&pair.destination);
@@ -127,14 +133,7 @@ fn view_whose_input_is_behind_its_state_waits_until_it_is_rebuilt() {
 
 #[test]
 fn view_waits_for_an_input_that_is_stopped_after_its_state() {
-    let (mut pair, mut old) = start("");
-    pair.wait_until_copied("orders");
-    pair.run("--pause --mirror m --topics orders").success();
-    run(&old, "INSERT INTO orders VALUES ('a', 2);");
-    wait_for_totals(&old, &["a,3"]);
-    wait_until_quiet(&pair);
-    old.process.kill();
-    pair.source.kill(1);
+    let pair = lose_source_with_uncopied_input();
     pair.run("--stop --mirror m --topics _confluent.*,TOTALS").success();
 
     let new = start_server(&pair.destination);
