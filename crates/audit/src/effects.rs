@@ -3,6 +3,9 @@
 //! A request's text does not say what it changes: a name can be an alias, `latest` stands for a
 //! version, and a statement can fail after its first step. The text therefore describes only the
 //! announcement of a change, and a request that has no known effects.
+//!
+//! The code that makes a change adds each object and its outcome to the request's `Effects`. A
+//! leader returns them to the server that forwarded the request.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

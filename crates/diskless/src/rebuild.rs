@@ -2,6 +2,9 @@
 //!
 //! After every step, the local log is a prefix of the stored log, so a crash at any point is
 //! harmless.
+//!
+//! Restore and failover both use this procedure. The new leader does not serve or delete any data
+//! until the rebuild completes.
 use std::ops::Range;
 use std::pin::pin;
 

@@ -30,6 +30,9 @@
 //! the commit succeeded. If the table's progress, schema and partition specs are unchanged, the
 //! writer plans the commit again on the current snapshot. Otherwise another writer has changed the
 //! table, and this writer fails with `Error::ConcurrentWrite`.
+//!
+//! The cluster stores no table state. The offsets are in the table's snapshots, and the bucket
+//! holds the table's current version.
 
 mod key_schemas;
 mod keys;

@@ -4,6 +4,9 @@
 //! offsets to the bucket. Every broker reads them from there and passes them to its logs, whose
 //! retention and compaction wait for the table. A missing or stale copy only makes a log retain
 //! more data. Each partition leader also reports the table's state.
+//!
+//! Until a log receives the offsets, for example after a restart, it retains all records up to the
+//! topic's limit.
 
 mod report;
 

@@ -1,4 +1,8 @@
 //! The rules by which expressions are compiled. The form of a statement selects them.
+//!
+//! One compiler implements standard SQL's expressions, and ksqlDB's rules are wrappers around its
+//! operations (`expression::dialect`). A stored plan keeps its rules, because a changed filter
+//! could fail to retract a row.
 
 use std::cmp::Ordering;
 

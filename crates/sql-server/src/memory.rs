@@ -1,4 +1,8 @@
 //! The memory budget that all queries of the process share.
+//!
+//! One-time queries, push queries and console filters reserve memory from this budget, so that
+//! together they cannot exhaust the memory of the broker that hosts them. Operators reserve their
+//! state, and the expression supervisor reserves the temporary values of the running step.
 
 use std::sync::{Arc, LazyLock};
 

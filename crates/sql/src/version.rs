@@ -1,4 +1,6 @@
 //! The versions of the planning rules.
+//!
+//! A stored query keeps the plan version that it was created with.
 
 /// The rules used to plan a statement. A stored statement keeps its version, because its columns
 /// and its query's state depend on it.

@@ -12,6 +12,8 @@
 //!
 //! A complete partition can still lack records that producers are retrying. A confirmation
 //! therefore also says when the partition's leader last changed or was slow to respond.
+//!
+//! Stream threads and SQL's push queries both use this module.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -506,17 +506,6 @@ const ARROWS: &[(&str, &[&str])] = &[
     ("xtask", &[]),
 ];
 
-/// Formats one line per crate with its allowed dependencies.
-pub fn table() -> String {
-    let width = ARROWS.iter().map(|(name, _)| name.len()).max().unwrap_or_default();
-    let line = |(name, allowed): &(&str, &[&str])| {
-        let allowed = if allowed.is_empty() { "-".to_owned() } else { allowed.join(" ") };
-        format!("{name:width$}  -> {allowed}\n")
-    };
-    let cli = format!("{:width$}  -> all\n", "cli");
-    ARROWS.iter().map(line).chain([cli]).collect()
-}
-
 pub fn check(tree: &Tree, findings: &mut Vec<Finding>) {
     for file in tree.files.iter().filter(|file| file.name() == "Cargo.toml") {
         let crate_name = file.crate_name();

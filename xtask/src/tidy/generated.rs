@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 
-use super::{Finding, arrows};
+use super::Finding;
 use crate::clients::catalog;
 use crate::generate;
 
@@ -16,14 +16,8 @@ struct Section {
     render: fn(&Path) -> Result<String>,
 }
 
-const SECTIONS: [Section; 2] = [
-    Section {
-        page: "ARCHITECTURE.md",
-        name: "arrows",
-        render: |_| Ok(format!("```\n{}```\n", arrows::table())),
-    },
-    Section { page: "docs/testing.md", name: "suites", render: catalog::table },
-];
+const SECTIONS: [Section; 1] =
+    [Section { page: "docs/testing.md", name: "suites", render: catalog::table }];
 
 impl Section {
     /// Returns the page with new content in this section, or `None` if it lacks the section.

@@ -79,7 +79,6 @@ fn every_rule_can_fail() {
             "/// One.\n///\n/// ```\n/// let a = 1;\n/// ```\nstruct A;\n".to_owned(),
             "examples crates/wire/Cargo.toml",
         ),
-        ("arrows", "ARCHITECTURE.md", "# Architecture\n".to_owned(), "generated ARCHITECTURE.md"),
         (
             "promise",
             "crates/wire/src/lib.rs",

@@ -1,4 +1,7 @@
 //! The schema history topic, which has one partition and unlimited retention.
+//!
+//! Rows in the binary log have no column names. The connector tracks DDL statements and stores them
+//! in this topic, so that each row is decoded with the schema that applied when it was written.
 
 use std::time::Duration;
 

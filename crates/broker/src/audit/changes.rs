@@ -2,6 +2,8 @@
 //!
 //! The node that receives a request from the client records it, because only that node knows the
 //! client's connection and sees the requests that never reach the controller.
+//!
+//! A controller records a forwarded request only if the broker did not.
 
 use std::collections::BTreeMap;
 

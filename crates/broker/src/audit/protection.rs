@@ -8,6 +8,9 @@
 //! | Dead-letter records | `shares::dead_letters` |
 //!
 //! Reassignments and leader elections stay possible, because they repair the topic.
+//!
+//! ACLs cannot distinguish a broker from a super user. A broker that writes to the audit topic
+//! therefore presents its incarnation ID, which only the metadata log holds.
 
 use ottla_audit::TOPIC;
 use ottla_coordinator_runtime::TransactionMarker;

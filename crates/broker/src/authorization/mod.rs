@@ -1,4 +1,8 @@
 //! Authorization of client requests.
+//!
+//! Handlers check the client's permissions with `checks`. A forwarded request is authorized only
+//! once, in `gate`, just before the controller processes it. Without an authorizer, the checks are
+//! skipped.
 mod audit;
 mod cache;
 mod checks;

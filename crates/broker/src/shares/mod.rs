@@ -1,4 +1,7 @@
 //! The partition leader's side of share groups (KIP-932).
+//!
+//! Keys and backoff delays are not part of a share partition's persistent state, so an Apache Kafka
+//! broker can take over at any time.
 mod acquire;
 mod dead_letters;
 mod groups;

@@ -1,5 +1,8 @@
 //! A connection's write buffer. Encoded bytes and small file slices are coalesced into one write,
 //! and large file slices are sent with `sendfile`.
+//!
+//! Fetches are zero-copy: a response contains `Records::Slot` placeholders, which the connection
+//! fills from file slices.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};

@@ -1,4 +1,8 @@
 //! The log cleaner, a pool of threads that compact logs, dirtiest first.
+//!
+//! The threads compact closed segments without holding the log's lock. The log owns the cleaned
+//! offset, and gives each compaction a lease on its segments. The cleaner checkpoints the recovery
+//! point first, so that recovery never mistakes the gaps of a compaction for lost records.
 mod hold;
 mod metrics;
 mod peers;

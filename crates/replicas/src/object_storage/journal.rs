@@ -1,4 +1,6 @@
 //! The task that uploads records from a broker's diskless partitions, one object at a time.
+//!
+//! The task skips a partition whose lock hangs.
 
 use std::fmt;
 use std::sync::{Arc, Weak};

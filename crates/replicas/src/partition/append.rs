@@ -5,6 +5,10 @@
 //! are. Depending on the settings, that requires replication (`acks=all`), a disk sync
 //! (`ottla.durability=fsync` or `flush.messages`), or an upload to object storage (diskless
 //! partitions).
+//!
+//! Each batch is written to its segment before it is acknowledged (ADR 13). With
+//! `ottla.durability=fsync`, it is also written to the log directory's WAL, which a single thread
+//! syncs. The high watermark waits for that sync, and so does everything that waits for a commit.
 
 use std::ops::DerefMut;
 use std::sync::Arc;

@@ -6,6 +6,10 @@
 //! The lock is held during writes, so a slow disk can keep it for a long time. Work that serves many
 //! partitions uses [`PartitionLock::lock_unless_stuck`], and returns to the partition when it is woken.
 //! Such work does not queue for the lock, so queued writes leave it a turn before they continue.
+//!
+//! Retention, truncation and compaction take the lock once per bounded step. Some work holds it for
+//! longer: the rewrite of unsynced segments after a sync has failed on a full disk, reads of
+//! transaction indexes, one timestamp scan, and an append that completes a full truncation.
 
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;

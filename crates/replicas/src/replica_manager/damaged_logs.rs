@@ -4,6 +4,9 @@
 //! take its place, the broker therefore first reports it as lost. Once another broker leads the
 //! partition, the log is set aside and replicated again. The damaged log is never deleted, and it
 //! stays in place if it may be the only complete copy.
+//!
+//! Startup never truncates a log below its recovery point. A log with damage there stays closed
+//! until it is replicated again or salvaged.
 
 use ottla_metadata::{MetadataImage, PartitionImage, directory};
 use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};

@@ -4,6 +4,8 @@
 //! logs that need little recovery. The remaining logs follow, smallest first. A partition becomes
 //! available as soon as its log is open. Until then, requests get the same retriable errors as
 //! during a leader change.
+//!
+//! The node therefore accepts connections during a long recovery.
 
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;

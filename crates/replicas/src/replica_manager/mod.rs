@@ -3,6 +3,8 @@
 //! Lookups are lock-free and do not allocate. Only the metadata determines which partitions exist.
 //! A log that is opened before the metadata is available stays *unclaimed* until it is matched to a
 //! replica.
+//!
+//! Each log directory has its own background workers.
 mod checkpoints;
 mod creation;
 mod damaged_logs;

@@ -3,6 +3,8 @@
 //! The plan has the topic's end offsets from before the replacement. Once the query has caught up, a
 //! key whose last record precedes those offsets is left over. Waiting only spares the other keys a
 //! temporary deletion: the [`Ledger`] makes the result right whenever the query writes them.
+//!
+//! The deletion runs beside the query, outside its tasks.
 
 mod ledger;
 

@@ -3,6 +3,8 @@
 //! The check samples the latest keys of the joined topics. A key outside the partition of Java's
 //! default partitioner is harmless if all sides of the join agree on its partition, so it is only
 //! reported together with evidence that they disagree.
+//!
+//! The check runs beside the query, outside its tasks.
 
 use std::collections::{BTreeMap, HashMap};
 use std::convert::Infallible;

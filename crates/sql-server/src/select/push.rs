@@ -3,6 +3,8 @@
 //! A push query runs the same tasks as a persistent query, with its state in memory. It has no
 //! consumer group, internal topics or files, so nothing needs to be cleaned up when the client
 //! disconnects.
+//!
+//! The query has one task per partition.
 
 mod inputs;
 mod tasks;

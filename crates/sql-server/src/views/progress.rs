@@ -2,6 +2,9 @@
 //!
 //! Kafka Streams ignores the keys of the notes. The value of `view caught-up` is `1`, that of
 //! `view omission` is the reason as text, and that of `view topic` is the ID of the view's topic.
+//!
+//! The first server to find that a view has caught up, or may have missed tombstones, writes a
+//! note. The conclusion then survives a restart, even if the view is paused.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

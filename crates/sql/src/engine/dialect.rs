@@ -3,6 +3,9 @@
 //! A statement that ksqlDB accepts keeps its meaning. The decision has no side effects, and neither
 //! a schema registry outage nor a rejected replacement changes it. The stored plan records it, so it
 //! is never made again on replay.
+//!
+//! A query that the ksqlDB planner rejects can go to the standard planner. Both planners share
+//! expressions, functions and formats.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,5 +1,7 @@
 //! Translates ksqlDB's plan for a pull query on a stream to a one-time plan, so that one reader and
 //! one executor answer every finite query over a topic.
+//!
+//! Only a lookup in a table's state has another path, which is `select::pull` in the SQL server.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

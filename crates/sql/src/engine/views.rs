@@ -1,4 +1,8 @@
 //! `CREATE VIEW`, `CREATE MATERIALIZED VIEW` and `DROP VIEW`.
+//!
+//! A materialized view has no separate engine. It uses the standard planner and the batch executor,
+//! with standard SQL's expressions and exactly-once processing. `standard::views` rejects a view
+//! that cannot be maintained. `catalog::views` expands a plain view into a `WITH` query.
 
 mod lookup;
 pub(super) mod notices;

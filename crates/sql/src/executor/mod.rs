@@ -3,6 +3,9 @@
 //! A [`PhysicalPlan`] chooses the operators and the shuffles between them, and a dataflow passes
 //! batches through those operators. A persistent query hosts its dataflows in Kafka Streams tasks.
 //! A push or one-time query is a [`LocalQuery`], which has one dataflow with its state in memory.
+//!
+//! A batch has typed columns, and a negative weight retracts a row. A persistent query has a
+//! stateless stage for each source topic and at most one stateful stage (ADR 12).
 
 mod byte_map;
 pub(crate) mod collect;

@@ -4,6 +4,8 @@
 //! To give up a task, the thread commits it, closes it, and only then reports that it no longer
 //! holds the task. The coordinator waits for that report before it assigns the task to another
 //! member.
+//!
+//! The group assigns only tasks, so each thread assigns their partitions to its own consumer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
