@@ -36,8 +36,8 @@ fn each_link_leads_to_a_file_and_a_heading() {
     let link = Regex::new(r"\]\(([^):#\s]*)(?:#([^)]+))?\)").expect("a pattern");
     let code = Regex::new("`[^`\n]*`").expect("a pattern");
     let mut broken = Vec::new();
-    for page in ["", "bench/", "docs/", "docs/adr/", "docs/connectors/"].into_iter().flat_map(pages)
-    {
+    let directories = ["", "bench/", "changelogs/", "docs/", "docs/adr/", "docs/connectors/"];
+    for page in directories.into_iter().flat_map(pages) {
         let own = path(&page);
         for found in link.captures_iter(&code.replace_all(&prose(&read(&page)), "")) {
             let target =

@@ -30,6 +30,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     }
     write(&directory.join("config/server.properties"), package.settings()?.as_bytes(), 0o644)?;
     copy_all(&package.root.join("docs"), &directory.join("docs"))?;
+    copy_all(&package.root.join("changelogs"), &directory.join("changelogs"))?;
     copy_all(&package.root.join("packaging/monitoring"), &directory.join("monitoring"))?;
     if package.target.os == Os::Linux {
         copy(

@@ -35,6 +35,7 @@ pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     let documents = tree.join("usr/share/doc/ottla");
     copy(&package.root.join("LICENSE"), &documents.join("copyright"), 0o644)?;
     copy(&package.root.join("CHANGELOG.md"), &documents.join("CHANGELOG.md"), 0o644)?;
+    copy_all(&package.root.join("changelogs"), &documents.join("changelogs"))?;
     copy_all(&package.root.join("docs"), &documents)?;
     copy_all(&package.root.join("config"), &tree.join("usr/share/ottla/config"))?;
     copy_all(&package.root.join("packaging/monitoring"), &tree.join("usr/share/ottla/monitoring"))?;

@@ -17,7 +17,7 @@ pub fn build(package: &Package) -> Result<PathBuf> {
     let top = package.directory_name();
     let mut zip = ZipWriter::new(File::create(&path)?);
     add(&mut zip, &package.binary, &format!("{top}/bin/ottla.exe"))?;
-    for name in ["bin/windows", "config", "docs"].into_iter().chain(DOCUMENTS) {
+    for name in ["bin/windows", "changelogs", "config", "docs"].into_iter().chain(DOCUMENTS) {
         add(&mut zip, &package.root.join(name), &format!("{top}/{name}"))?;
     }
     zip.finish()?;

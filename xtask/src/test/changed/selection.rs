@@ -16,11 +16,12 @@ const TIDY: &str = "xtask";
 /// Paths outside the packages, with the names of the targets that read them through a computed
 /// path. [`Reference`]s cover the readers that spell the path out. An empty list means that there
 /// are no other readers.
-pub const READERS: [(&str, &[&str]); 22] = [
+pub const READERS: [(&str, &[&str]); 23] = [
     ("docs", &["system", "ottla-judges", "ottla-bench"]),
     ("README.md", &["system"]),
     ("ARCHITECTURE.md", &["system"]),
     ("CHANGELOG.md", &["system"]),
+    ("changelogs", &["system"]),
     ("CONTRIBUTING.md", &["system"]),
     ("SECURITY.md", &["system"]),
     ("LICENSE", &["system"]),
