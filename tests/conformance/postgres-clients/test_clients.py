@@ -20,7 +20,7 @@ from conftest import Place
 from dataset import CLICKS, CLIENTS, ORDER_COUNT, OTTLA_SETUP, POSTGRES_SETUP
 from harness import BINARY, TIMEOUT_SECONDS, eventually, run
 from node import PORT, connect, running_node
-from test_sql import Postgres, postgres_tool, sql_command
+from postgres_server import Postgres, postgres_tool
 
 HERE = Path(__file__).parent
 
@@ -60,7 +60,7 @@ def running_postgres(number: int) -> Iterator[str]:
 def running_ottla(folder: Path) -> Iterator[str]:
     with running_node(folder, 3) as place:
         # The rows do not arrive through the listener, so a bug in writing cannot hide a bug in reading.
-        place.run(*sql_command(place, "".join(f"{statement};\n" for statement in OTTLA_SETUP)))
+        place.run(BINARY, "sql", f"http://{place.host}:8088", "-e", place.adapt("".join(f"{statement};\n" for statement in OTTLA_SETUP)))
         topic = ["--bootstrap-server", f"{place.host}:9092", "--topic", "clicks"]
         place.run(BINARY, "topics", "--create", *topic)
         keys = ["--property", "parse.key=true", "--property", "key.separator=|"]

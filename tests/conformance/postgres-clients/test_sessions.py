@@ -8,8 +8,8 @@ import pytest
 from conftest import Place
 from harness import BINARY, TIMEOUT_SECONDS, OttlaProcess, eventually, properties, run
 from node import PORT, collect_notices, connect, create_stream, running_node, session
+from postgres_server import postgres_tool
 from psycopg.rows import dict_row
-from test_sql import postgres_tool
 
 CLEAN_CSV = 'id,name\n1,Zoë\n2,"a, b"\n'
 ROWS = [(1, "Zoë"), (2, "a, b")]
