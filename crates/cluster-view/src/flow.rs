@@ -6,7 +6,7 @@ mod derived;
 mod record_status;
 mod sources;
 
-pub use self::backlog::{backlog, unread_count};
+pub use self::backlog::backlog;
 pub use self::derived::{DerivedRecord, DerivedRecords, Evidence};
 pub use self::record_status::RecordStatus;
 use crate::groups::{Group, Position};

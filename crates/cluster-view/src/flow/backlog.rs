@@ -34,9 +34,3 @@ pub async fn backlog(
         };
     Ok(logs.into_iter().map(position).collect())
 }
-
-/// Returns the backlog of a reader that starts at the earliest offset, as sinks do.
-#[must_use]
-pub fn unread_count(position: &Position) -> Option<i64> {
-    position.lag().or_else(|| position.log.as_ref().map(|log| log.end - log.start))
-}

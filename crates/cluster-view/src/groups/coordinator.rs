@@ -227,5 +227,8 @@ fn with_assignments(mut group: Group) -> Group {
             positions.entry(partition.clone()).or_insert_with(new).member = Some(index);
         }
     }
+    for position in positions.values_mut() {
+        position.is_shared = group.kind == GroupKind::Share;
+    }
     Group { positions: positions.into_values().collect(), ..group }
 }

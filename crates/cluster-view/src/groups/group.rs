@@ -38,7 +38,8 @@ pub struct Group {
     /// Empty if no assignor is selected.
     pub assignor: String,
     pub members: Vec<Member>,
-    /// Partitions with an offset or a member, sorted.
+    /// All partitions of the topics in which the group has an offset or an assignment, sorted. A
+    /// share group has only the partitions with an offset or a member.
     pub positions: Vec<Position>,
     /// `None` on Apache Kafka brokers.
     pub history: Option<History>,
@@ -79,6 +80,8 @@ pub struct Position {
     pub expires_at_ms: Option<i64>,
     /// From the log start offset to the high watermark. `None` if the leader did not respond.
     pub log: Option<Range<i64>>,
+    /// Whether the position is a share group's, which by default starts at the latest offset.
+    pub is_shared: bool,
     /// Number of records that a share group has not finished. This can be less than the number of
     /// records after its start offset.
     pub unfinished: Option<i64>,
@@ -153,6 +156,17 @@ impl Group {
             || (self.kind == GroupKind::Share && self.id.ends_with(PROGRESS_SUFFIX))
     }
 
+    /// Adds a position for each of these partitions that has none.
+    pub(super) fn add_partitions(&mut self, mut partitions: Vec<TopicPartition>) {
+        partitions.retain(|partition| {
+            self.positions.binary_search_by(|known| known.partition.cmp(partition)).is_err()
+        });
+        let is_shared = self.kind == GroupKind::Share;
+        let position = |partition| Position { is_shared, ..Position::new(partition) };
+        self.positions.extend(partitions.into_iter().map(position));
+        self.positions.sort_by(|left, right| left.partition.cmp(&right.partition));
+    }
+
     /// Returns whether the group has members, including members that the user may not see.
     #[must_use]
     pub fn is_active(&self) -> bool {
@@ -165,12 +179,19 @@ impl Group {
         self.positions.iter().filter_map(Position::lag).reduce(i64::saturating_add)
     }
 
-    /// Returns the number of partitions that have a committed offset but unknown lag.
+    /// Returns the part of the lag that is in partitions without a committed offset.
+    #[must_use]
+    pub fn uncommitted_lag(&self) -> i64 {
+        let uncommitted = self.positions.iter().filter(|position| position.committed.is_none());
+        uncommitted.filter_map(Position::lag).fold(0, i64::saturating_add)
+    }
+
+    /// Returns the number of partitions whose lag is unknown because their leader did not respond.
     #[must_use]
     pub fn unknown_lags(&self) -> usize {
         self.positions
             .iter()
-            .filter(|position| position.committed.is_some() && position.lag().is_none())
+            .filter(|position| position.has_start() && position.lag().is_none())
             .count()
     }
 
@@ -222,6 +243,7 @@ impl Position {
             committed_at_ms: None,
             expires_at_ms: None,
             log: None,
+            is_shared: false,
             unfinished: None,
             may_trail: false,
             member: None,
@@ -230,13 +252,22 @@ impl Position {
         }
     }
 
+    /// Returns whether it is known where the group continues. Without a committed offset, all of a
+    /// partition's records are unread, except in a share group.
+    pub(super) fn has_start(&self) -> bool {
+        self.committed.is_some() || !self.is_shared
+    }
+
+    /// Returns the first offset in the log that the group has not committed.
+    pub(super) fn next_offset(&self) -> Option<i64> {
+        let log = self.log.as_ref().filter(|_| self.has_start())?;
+        Some(self.committed.map_or(log.start, |committed| committed.max(log.start)))
+    }
+
     /// Returns the number of unread records, excluding deleted records.
     #[must_use]
     pub fn lag(&self) -> Option<i64> {
-        let after_offset = || {
-            let log = self.log.as_ref()?;
-            Some((log.end - self.committed?.max(log.start)).max(0))
-        };
+        let after_offset = || Some((self.log.as_ref()?.end - self.next_offset()?).max(0));
         self.unfinished.or_else(after_offset)
     }
 
@@ -245,7 +276,7 @@ impl Position {
     #[must_use]
     pub fn first_unread(&self) -> Option<RangeInclusive<i64>> {
         let log = self.log.as_ref()?;
-        let earliest = self.committed?.max(log.start);
+        let earliest = self.next_offset()?;
         let unfinished = self.unfinished.filter(|_| self.may_trail);
         Some(earliest..=unfinished.map_or(earliest, |count| earliest.max(log.end - count)))
     }
@@ -306,6 +337,16 @@ mod tests {
         group.positions = positions.into();
         group.positions.push(Position { log: None, ..position(5, 0..0) });
         assert_eq!((group.lag(), group.unknown_lags()), (Some(90), 1));
+    }
+
+    #[test]
+    fn lag_includes_partitions_without_a_commit_except_in_share_groups() {
+        let uncommitted = Position { committed: None, ..position(0, 30..100) };
+        let mut group = Group::new("g".to_owned(), GroupKind::Classic);
+        group.positions = vec![position(9, 0..10), uncommitted.clone()];
+        assert_eq!((group.lag(), group.uncommitted_lag()), (Some(71), 70));
+        assert_eq!(uncommitted.first_unread(), Some(30..=30));
+        assert_eq!(Position { is_shared: true, ..uncommitted }.lag(), None);
     }
 
     #[test]

@@ -9,7 +9,7 @@ use ottla_client::admin::{IsolationLevel, OffsetSpec, ResolvedOffset};
 use ottla_client::cluster::Topics;
 use ottla_client::{Admin, TopicPartition};
 
-use super::group::{Group, Position};
+use super::group::{Group, GroupKind, Position};
 use crate::timeouts::{list_offsets, with_timeout};
 use crate::{topics, traffic};
 
@@ -19,17 +19,27 @@ const AGE_MS_MAX: f64 = 1e12;
 /// Number of bisection steps, which gives an error of 2%.
 const SEARCH_STEPS: usize = 10;
 
-/// Fills in the log offsets and write rates for the groups' positions.
+/// Adds the partitions without a committed offset to the groups' positions, and fills in the log
+/// offsets and write rates.
 pub(super) async fn add_log_offsets(admin: &Admin, groups: &mut [Group]) {
+    let positions = groups.iter().flat_map(|group| &group.positions);
+    let names: BTreeSet<&str> = positions.map(|position| &*position.partition.topic).collect();
+    let names: Vec<&str> = names.into_iter().collect();
+    if names.is_empty() {
+        return;
+    }
+    let named = Topics::Named { names: &names, create: false };
+    let Ok(image) = with_timeout("Metadata", admin.cluster().refresh(named)).await else { return };
+    for group in groups.iter_mut().filter(|group| group.kind != GroupKind::Share) {
+        let mut names: Vec<&str> =
+            group.positions.iter().map(|position| &*position.partition.topic).collect();
+        names.dedup();
+        let partitions = names.into_iter().flat_map(|name| image.partitions_of(name)).collect();
+        group.add_partitions(partitions);
+    }
     let positions = groups.iter().flat_map(|group| &group.positions);
     let partitions: BTreeSet<_> = positions.map(|position| position.partition.clone()).collect();
     let partitions: Vec<_> = partitions.into_iter().collect();
-    let mut names: Vec<&str> = partitions.iter().map(|partition| &*partition.topic).collect();
-    names.dedup();
-    let named = Topics::Named { names: &names, create: false };
-    if names.is_empty() || with_timeout("Metadata", admin.cluster().refresh(named)).await.is_err() {
-        return;
-    }
     let (logs, rates) =
         join(topics::offsets_with_timeout(admin, &partitions), traffic::rates(admin, &partitions))
             .await;

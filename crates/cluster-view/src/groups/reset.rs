@@ -43,25 +43,17 @@ pub struct ResetPlan {
 }
 
 /// Returns the positions that a reset affects: every partition of `topic` if given, otherwise every
-/// partition with a committed offset.
+/// partition of the group's topics.
 pub async fn scope(admin: &Admin, group: &Group, topic: Option<&str>) -> Vec<Position> {
-    let mut positions = group.positions.clone();
+    let mut group = group.clone();
     let Some(topic) = topic else {
-        positions.retain(|position| position.committed.is_some());
-        return positions;
+        group.positions.retain(Position::has_start);
+        return group.positions;
     };
-    positions.retain(|position| *position.partition.topic == *topic);
-    let partitions = admin.cluster().metadata().partitions_of(topic).into_iter();
-    let unread = partitions
-        .filter(|key| positions.binary_search_by(|known| known.partition.cmp(key)).is_err());
-    let mut unread = [Group {
-        positions: unread.map(Position::new).collect(),
-        ..Group::new(String::new(), group.kind)
-    }];
-    add_log_offsets(admin, &mut unread).await;
-    positions.append(&mut unread[0].positions);
-    positions.sort_by(|left, right| left.partition.cmp(&right.partition));
-    positions
+    group.positions.retain(|position| *position.partition.topic == *topic);
+    group.add_partitions(admin.cluster().metadata().partitions_of(topic));
+    add_log_offsets(admin, std::slice::from_mut(&mut group)).await;
+    group.positions
 }
 
 /// Plans a reset of these positions.
@@ -133,7 +125,8 @@ fn plan_with(
     found: &HashMap<TopicPartition, i64>,
 ) -> Result<ResetPlan, ApiError> {
     let mut plan = ResetPlan::default();
-    for Position { partition, committed, log, unfinished, .. } in positions {
+    for position in positions {
+        let Position { partition, log, unfinished, .. } = position;
         let no_response = || ApiError {
             code: ErrorCode::LeaderNotAvailable,
             message: Some(format!("the leader of {partition} did not return its offsets")),
@@ -150,7 +143,7 @@ fn plan_with(
             },
         };
         let new = requested.clamp(start, end);
-        let old = committed.unwrap_or(end).clamp(start, end);
+        let old = position.next_offset().unwrap_or(end).clamp(start, end);
         // A share group finishes records out of order, and a reset discards that progress.
         let finished = unfinished.map_or(0, |unfinished| (end - old - unfinished).max(0));
         plan.reprocessed += (old - new).max(0) + finished.min(end - new);

@@ -178,6 +178,21 @@ impl NodeFacts {
     }
 }
 
+/// The numbers of partitions that a broker leads.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct LeaderCounts {
+    /// Partitions that [`Facts::summary`] counts.
+    pub external: usize,
+    pub internal: usize,
+}
+
+impl LeaderCounts {
+    #[must_use]
+    pub fn total(self) -> usize {
+        self.external + self.internal
+    }
+}
+
 impl Facts {
     /// Returns all partitions with their topics.
     pub(super) fn partitions(&self) -> impl Iterator<Item = (&TopicMetadata, &PartitionMetadata)> {
@@ -227,10 +242,19 @@ impl Facts {
         partition.replicas.len().saturating_sub(self.moving.get(&key).copied().unwrap_or(0))
     }
 
-    /// Returns the number of partitions that a broker leads.
+    /// Counts the partitions that a broker leads.
     #[must_use]
-    pub fn leader_count(&self, broker: i32) -> usize {
-        self.partitions().filter(|(_, partition)| partition.leader == Some(broker)).count()
+    pub fn leader_counts(&self, broker: i32) -> LeaderCounts {
+        let mut counts = LeaderCounts::default();
+        let led = self.partitions().filter(|(_, partition)| partition.leader == Some(broker));
+        for (topic, _) in led {
+            if is_internal(topic) {
+                counts.internal += 1;
+            } else {
+                counts.external += 1;
+            }
+        }
+        counts
     }
 
     /// Returns the number of out-of-sync replicas on a broker, excluding partitions being

@@ -36,8 +36,8 @@ impl StartPosition {
             parse_duration_ms(text).map(|age| now_ms.saturating_sub(age)).or_else(|| epoch_ms(text))
         };
         match text.to_lowercase().as_str() {
-            "" | "newest" => Ok(Self::Newest),
-            "oldest" => Ok(Self::Oldest),
+            "" | "newest" | "latest" | "end" => Ok(Self::Newest),
+            "oldest" | "earliest" | "beginning" => Ok(Self::Oldest),
             // Negative timestamps have special meanings in ListOffsets.
             _ => offset().or_else(|| time().map(|time| Self::Time(time.max(0)))).ok_or_else(|| {
                 format!("{text} is not newest, oldest, an age (10m), a time (2026-03-01 14:00) or an offset")
@@ -90,6 +90,7 @@ mod tests {
         for (text, expected) in [
             ("", StartPosition::Newest),
             ("Oldest", StartPosition::Oldest),
+            ("earliest", StartPosition::Oldest),
             ("10m", StartPosition::Time(400_000)),
             ("9 d", StartPosition::Time(0)),
             ("18,403,129", StartPosition::Offset(18_403_129)),

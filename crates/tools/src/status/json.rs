@@ -52,7 +52,7 @@ fn node(facts: &Facts, id: i32, node: &NodeFacts) -> Value {
         "id": id,
         "address": node.address,
         "role": facts.role(id),
-        "leads": facts.leader_count(id),
+        "leads": facts.leader_counts(id).total(),
         "free_bytes": node.disk_space().map(|(free, _)| free),
         "bytes_in_per_second": now.map(|now| now.rates.bytes_in),
         "bytes_out_per_second": now.map(|now| now.rates.bytes_out),

@@ -67,13 +67,14 @@ fn nodes(facts: &Facts) -> Vec<String> {
     shown.truncate(NODES_MAX);
     shown.sort_by_key(|(id, _)| **id);
     let mut rows = vec![
-        ["NODE", "ROLE", "LEADERS", "DISK FREE", "IN/S", "OUT/S", "PRODUCE P99"].map(str::to_owned),
+        ["NODE", "ROLE", "LEADERS", "INTERNAL", "DISK FREE", "IN/S", "OUT/S", "PRODUCE P99"]
+            .map(str::to_owned),
     ];
     rows.extend(shown.iter().map(|(id, node)| row(facts, **id, node)));
     let width = |column: usize| {
         rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default()
     };
-    let line = |row: &[String; 7]| {
+    let line = |row: &[String; 8]| {
         let cells = row.iter().enumerate().map(|(column, cell)| match (column, width(column)) {
             (..2, width) => format!("{cell:<width$}"),
             (_, width) => format!("{cell:>width$}"),
@@ -87,12 +88,14 @@ fn nodes(facts: &Facts) -> Vec<String> {
     lines
 }
 
-fn row(facts: &Facts, id: i32, node: &NodeFacts) -> [String; 7] {
+fn row(facts: &Facts, id: i32, node: &NodeFacts) -> [String; 8] {
     let now = node.report.as_ref().map(|report| report.now);
+    let leaders = facts.leader_counts(id);
     let cells = [
         Some(format!("{id} {}", visible(node.address.as_deref().unwrap_or_default()))),
         Some(facts.role(id)),
-        node.address.as_ref().map(|_| count(facts.leader_count(id))),
+        node.address.as_ref().map(|_| count(leaders.external)),
+        node.address.as_ref().map(|_| count(leaders.internal)),
         node.disk_space().map(|(free, _)| bytes(free)),
         now.map(|now| bytes(now.rates.bytes_in as i64)),
         now.map(|now| bytes(now.rates.bytes_out as i64)),

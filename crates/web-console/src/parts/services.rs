@@ -68,7 +68,6 @@ pub(crate) fn backlog(
     context: &RequestContext,
     group: &str,
     positions: Option<Result<Vec<Position>, Error>>,
-    lag: fn(&Position) -> Option<i64>,
 ) -> Markup {
     let positions = match positions {
         Some(Ok(positions)) => positions,
@@ -91,11 +90,11 @@ pub(crate) fn backlog(
                         offset => (or_dash(offset.map(|offset| offset.to_string()))),
                     }
                 }
-                td.number { (or_dash(lag(position).map(count))) }
+                td.number { (or_dash(position.lag().map(count))) }
             }
         }
     };
-    let total = positions.iter().filter_map(lag).reduce(i64::saturating_add);
+    let total = positions.iter().filter_map(Position::lag).reduce(i64::saturating_add);
     html! {
         h2 { "Lag" @if let Some(total) = total { ": " (count(total)) } }
         @if positions.iter().any(|position| position.committed.is_some()) {

@@ -180,9 +180,10 @@ pub(super) fn expiring(facts: &Facts) -> Vec<Finding> {
             1..DAY_MS => format!("will lose its offsets in {}", duration(left_ms)),
             _ => return None,
         };
+        // Nothing is at risk yet if the partitions with an offset have no lag.
+        let is_at_risk = group.lag() > Some(group.uncommitted_lag());
         Some(Finding {
-            // Nothing is at risk yet if there is no lag.
-            urgency: if group.lag() > Some(0) { Urgency::Soon } else { Urgency::Info },
+            urgency: if is_at_risk { Urgency::Soon } else { Urgency::Info },
             rule: "offsets-expire",
             subject: Subject::Group(group.id.clone()),
             summary,
@@ -229,9 +230,13 @@ fn is_inactive(group: &Group) -> bool {
 }
 
 fn describe_lag(group: &Group) -> String {
-    match group.lag().unwrap_or_default() {
+    let waiting = match group.lag().unwrap_or_default() {
         1 => "1 record is waiting".to_owned(),
         lag => format!("{} records are waiting", count(lag)),
+    };
+    match group.uncommitted_lag() {
+        0 => waiting,
+        lag => format!("{waiting} ({} in partitions without a committed offset)", count(lag)),
     }
 }
 

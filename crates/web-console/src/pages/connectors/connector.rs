@@ -73,7 +73,7 @@ async fn status(context: &RequestContext, service: &Service, connector: &Connect
             let topics = connector.read_topics(&used);
             let positions =
                 context.with_deadline(flow::backlog(context.admin(), group, &topics)).await;
-            (positions.is_none(), backlog(context, group, positions, flow::unread_count))
+            (positions.is_none(), backlog(context, group, positions))
         }
         None => (
             false,

@@ -89,6 +89,12 @@ async fn partitions(context: &RequestContext, group: &Group) -> Markup {
         div #partitions data-late[ages.is_none()] {
             @if shown.is_empty() { p.soft { "The group has no offsets and no assigned partitions." } }
             @else { (table("Partitions", head, rows)) (pager) }
+            @if group.uncommitted_lag() > 0 {
+                p.soft {
+                    "The lag includes " (pluralize(group.uncommitted_lag(), "record"))
+                    " in partitions without a committed offset. A consumer with auto.offset.reset=latest skips them."
+                }
+            }
             @if is_queue && !shown.is_empty() {
                 p.soft {
                     @if shown.iter().any(is_uncertain) {

@@ -41,7 +41,8 @@ pub(super) fn charts(facts: &Facts) -> Markup {
 
 pub(super) fn nodes(context: &RequestContext, facts: &Facts) -> Markup {
     let head = html! {
-        th { "Node" } th { "Role" } th.number { "Leaders" } th.number.wide { "Out of sync" } th.number { "Disk free" }
+        th { "Node" } th { "Role" } th.number { "Leaders" } th.number.wide { "Internal leaders" }
+        th.number.wide { "Out of sync" } th.number { "Disk free" }
         th.number.wide { "In" } th.number.wide { "Out" } th.number.wide { "Produce p99 (ms)" }
     };
     let rows = html! { @for (id, known) in &facts.nodes { (node(context, facts, *id, known)) } };
@@ -50,6 +51,7 @@ pub(super) fn nodes(context: &RequestContext, facts: &Facts) -> Markup {
 
 fn node(context: &RequestContext, facts: &Facts, id: i32, node: &NodeFacts) -> Markup {
     let now = node.report.as_ref().map(|report| report.now);
+    let leaders = facts.leader_counts(id);
     let slow_write_ms = now.map(|now| now.slow_write_ms).filter(|ms| *ms > 0.0);
     html! {
         tr {
@@ -63,7 +65,8 @@ fn node(context: &RequestContext, facts: &Facts, id: i32, node: &NodeFacts) -> M
                 @if let Some(rack) = &node.rack { " " span.soft { (visible(rack)) } }
             }
             td.bad[node.is_down()] { (facts.role(id)) }
-            td.number { (count(facts.leader_count(id))) }
+            td.number { (count(leaders.external)) }
+            td.number.wide { (count(leaders.internal)) }
             td.number.wide { (count(facts.out_of_sync(id))) }
             td.number { (or_dash(node.disk_space().map(|(free, _)| bytes(free)))) }
             td.number.wide { (or_dash(now.map(|now| byte_rate(now.rates.bytes_in)))) }

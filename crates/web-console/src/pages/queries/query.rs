@@ -5,7 +5,6 @@ use maud::{Markup, html};
 use ottla_client::Error;
 use ottla_cluster_view::flow;
 use ottla_cluster_view::format::count;
-use ottla_cluster_view::groups::Position;
 use ottla_cluster_view::services::Service;
 use ottla_cluster_view::services::sql::{
     self, Catalog, ENTRIES_MAX, PAUSED, Query, SkippedRecord, Source,
@@ -59,7 +58,7 @@ pub(super) async fn show(context: &RequestContext, catalog: &Catalog, id: &str) 
             (statistics(query))
             h2 { "Skipped records" }
             (skipped_records(context, id, skipped))
-            (backlog(context, &query.group, positions, Position::lag))
+            (backlog(context, &query.group, positions))
         }
         (context.collapsed_form("Terminate", TERMINATE, html! {
             p.full {
