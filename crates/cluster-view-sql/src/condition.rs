@@ -32,7 +32,7 @@ const REFERENCES_MAX: usize = 64;
 const UNRESERVED_BYTES_MAX: usize = 1 << 20;
 /// Functions that a filter may call. Anyone who can read a topic can run a filter, so this list
 /// excludes functions that can produce a large output from a small input.
-const FUNCTIONS: [&str; 22] = [
+const FUNCTIONS: [&str; 25] = [
     "ABS",
     "ARRAY_CONTAINS",
     "ARRAY_LENGTH",
@@ -47,6 +47,8 @@ const FUNCTIONS: [&str; 22] = [
     "JSON_ARRAY_CONTAINS",
     "LCASE",
     "LEN",
+    "LENGTH",
+    "LOWER",
     "PARSE_TIMESTAMP",
     "REGEXP_EXTRACT",
     "SUBSTRING",
@@ -55,6 +57,7 @@ const FUNCTIONS: [&str; 22] = [
     "TRIM",
     "UCASE",
     "UNIX_TIMESTAMP",
+    "UPPER",
 ];
 
 /// A parsed condition.

@@ -244,10 +244,11 @@ pub fn source_details(source: &Json, line_width: Option<usize>) -> String {
     if source.get("topic").is_none() {
         return format!("{}\n", member(source, "statement"));
     }
+    let partitions = member(source, "partitions");
+    let plural = if partitions == "1" { "" } else { "s" };
     let mut text = format!(
-        "topic {} ({} partitions), keys {}, values {}\n",
+        "topic {} ({partitions} partition{plural}), keys {}, values {}\n",
         member(source, "topic"),
-        member(source, "partitions"),
         member(source, "keyFormat"),
         member(source, "valueFormat")
     );

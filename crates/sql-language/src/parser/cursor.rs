@@ -141,13 +141,14 @@ impl Parser<'_> {
         }
     }
 
-    /// Returns an error at a location, including the statement's text.
+    /// Returns an error at a location, including the start of the statement's text.
     pub(super) fn error_at(&self, location: Location, message: &str) -> Error {
+        const QUOTED_BYTES_MAX: usize = 1000;
         let Location { line, column } = location;
-        Error::parse(format!(
-            "line {line}:{column}: {message}\nStatement: {}",
-            self.statement_text()
-        ))
+        let statement = self.statement_text();
+        let quoted = &statement[..statement.floor_char_boundary(QUOTED_BYTES_MAX)];
+        let ellipsis = if quoted.len() < statement.len() { " …" } else { "" };
+        Error::parse(format!("line {line}:{column}: {message}\nStatement: {quoted}{ellipsis}"))
     }
 
     /// Returns an error that lists the tokens expected at the current position.

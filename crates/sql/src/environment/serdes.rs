@@ -92,7 +92,8 @@ impl Serde for CodecSerde {
         let value =
             |row: RowValue| if row.is_empty() { self.empty.clone() } else { Value::new(row) };
         row.map(value).map_err(|error| {
-            let message = format!("Failed to deserialize value from topic: {topic}. {error}");
+            let part = if self.id_header == KEY_HEADER { "key" } else { "value" };
+            let message = format!("Failed to deserialize {part} from topic: {topic}. {error}");
             let kind = if error.starts_with(OUTAGE) {
                 ErrorKind::Timeout
             } else {

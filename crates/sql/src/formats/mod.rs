@@ -64,6 +64,7 @@ impl FormatKind {
         let uppercase = name.to_uppercase();
         match FORMATS.iter().find(|(format, _)| *format == uppercase) {
             Some((_, format)) => Ok(*format),
+            None if uppercase == "CSV" => refuse!("Unknown format: CSV. Use DELIMITED instead."),
             None => refuse!("Unknown format: {uppercase}"),
         }
     }
