@@ -9,6 +9,7 @@ use std::process::ExitCode;
 
 use ottla_tool_options::mode::Mode;
 use ottla_tool_options::options::{EarlyExit, finish};
+use ottla_tool_options::{output, profile};
 
 use crate::{platform, subcommands};
 
@@ -82,6 +83,11 @@ fn print_options(words: &[String]) -> ExitCode {
     if name == "help" {
         return print_options(rest);
     }
+    if subcommands::find(name).is_some_and(|subcommand| subcommand.uses_profile)
+        && let Err(exit) = output::line(profile::OPTION)
+    {
+        return finish(Err(exit));
+    }
     let mut options = OPTIONS.iter().chain(platform::SERVER_OPTIONS);
     if let Some((_, names)) = options.find(|(subcommand, _)| subcommand == name) {
         return finish(Err(EarlyExit::with_output(lines(names))));
@@ -89,7 +95,7 @@ fn print_options(words: &[String]) -> ExitCode {
     match subcommands::find(name) {
         // In completion mode, the option parser prints its names for any command line, but parsers
         // with subcommands do so only for `--help`.
-        Some(subcommand) => (subcommand.run)(&[rest, &["--help".to_owned()]].concat()),
+        Some(subcommand) => subcommand.execute(&[rest, &["--help".to_owned()]].concat()),
         None => ExitCode::SUCCESS,
     }
 }

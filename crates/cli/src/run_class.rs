@@ -61,7 +61,7 @@ pub(crate) fn run(arguments: &[String]) -> ExitCode {
         return finish(Err(EarlyExit::with_output(format!("{usage}{classes}"))));
     }
     match subcommand_for(class).and_then(subcommands::find) {
-        Some(subcommand) => (subcommand.run)(rest),
+        Some(subcommand) => subcommand.execute(rest),
         None => finish(Err(EarlyExit::error(format_args!(
             "error: no tool for the class {class}\n  hint: `ottla --help` lists the subcommands"
         )))),

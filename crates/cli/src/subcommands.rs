@@ -4,11 +4,12 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use ottla_console_tools::{
-    console_consumer, console_producer, consumer_perf_test, producer_perf_test, schema_formats,
-    tail, verifiable_consumer, verifiable_producer,
+    console_consumer, console_producer, consumer_perf_test, load, producer_perf_test,
+    schema_formats, tail, verifiable_consumer, verifiable_producer,
 };
 use ottla_tool_options::mode::{Mode, set_subcommand};
 use ottla_tool_options::options::{EarlyExit, KAFKA_VERSION, finish, most_similar};
+use ottla_tool_options::profile;
 use ottla_tools::{
     acls, broker_api_versions, client_metrics, cluster, cluster_mirrors, configs, consumer_groups,
     delegation_tokens, delete_records, dump_log, features, get_offsets, groups, leader_election,
@@ -22,11 +23,36 @@ use crate::{completion, platform, run_class};
 /// makes all tools behave like the Apache tools; `ottla` selects Ottla's behavior.
 const MODE: &str = "OTTLA_TOOLS";
 
+const PROFILE_HELP: &str =
+    "--profile NAME or OTTLA_PROFILE=NAME selects a cluster that `ottla profile` has saved.";
+
 /// A subcommand of `ottla`. The help shows `about` next to its name.
 pub(crate) struct Subcommand {
     pub(crate) name: &'static str,
     about: &'static str,
-    pub(crate) run: fn(&[String]) -> ExitCode,
+    run: fn(&[String]) -> ExitCode,
+    /// Whether the subcommand is a client of a cluster, which a profile can name.
+    pub(crate) uses_profile: bool,
+}
+
+impl Subcommand {
+    /// Runs the subcommand with the profile that the arguments or the environment select.
+    pub(crate) fn execute(&self, arguments: &[String]) -> ExitCode {
+        set_subcommand(self.name);
+        if !self.uses_profile || Mode::current() == Mode::Complete {
+            return (self.run)(arguments);
+        }
+        let arguments = match profile::select(arguments) {
+            Ok(arguments) => arguments,
+            Err(exit) => return finish(Err(exit)),
+        };
+        let code = (self.run)(&arguments);
+        let shows_help = arguments.iter().any(|word| word == "--help" || word == "-h");
+        if shows_help && code == ExitCode::SUCCESS && Mode::current() == Mode::Ottla {
+            return finish(Err(EarlyExit::with_output(format!("\n{PROFILE_HELP}\n"))));
+        }
+        code
+    }
 }
 
 const fn subcommand(
@@ -34,7 +60,15 @@ const fn subcommand(
     about: &'static str,
     run: fn(&[String]) -> ExitCode,
 ) -> Subcommand {
-    Subcommand { name, about, run }
+    Subcommand { name, about, run, uses_profile: false }
+}
+
+const fn tool(
+    name: &'static str,
+    about: &'static str,
+    run: fn(&[String]) -> ExitCode,
+) -> Subcommand {
+    Subcommand { name, about, run, uses_profile: true }
 }
 
 /// The parts of `ottla --help` that depend on the operating system.
@@ -64,7 +98,7 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
             ),
             subcommand("stop", "stop the nodes that run on this machine", platform::stop),
             subcommand("storage", "format, inspect and restore log directories", platform::storage),
-            subcommand("console", "serve the web console for any Kafka cluster", platform::console),
+            tool("console", "serve the web console for any Kafka cluster", platform::console),
             subcommand("registry", "run a schema registry for a cluster", platform::registry),
             subcommand(
                 "sql-server",
@@ -102,52 +136,49 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         "Write and read records",
         &[
-            subcommand(
-                "tail",
-                "print a topic's records as they arrive, decoded and filtered",
-                tail::run,
-            ),
-            subcommand(
+            tool("tail", "print a topic's last or new records, decoded and filtered", tail::run),
+            tool("load", "write a CSV or JSON Lines file to a topic", load::run),
+            tool(
                 "console-producer",
                 "send each line of standard input to a topic",
                 console_producer::run,
             ),
-            subcommand(
+            tool(
                 "console-consumer",
                 "print the records of topics to standard output",
                 console_consumer::run,
             ),
-            subcommand(
+            tool(
                 "producer-perf-test",
                 "measure how fast records are written",
                 producer_perf_test::run,
             ),
-            subcommand(
+            tool(
                 "consumer-perf-test",
                 "measure how fast records are read",
                 consumer_perf_test::run,
             ),
-            subcommand(
+            tool(
                 "verifiable-producer",
                 "write numbers, report each acknowledgement",
                 verifiable_producer::run,
             ),
-            subcommand(
+            tool(
                 "verifiable-consumer",
                 "read as a member of a group, report each event",
                 verifiable_consumer::run,
             ),
-            subcommand(
+            tool(
                 "console-share-consumer",
                 "print and acknowledge records as a member of a share group",
                 console_consumer::share::run,
             ),
-            subcommand(
+            tool(
                 "share-consumer-perf-test",
                 "measure how fast a share group reads",
                 consumer_perf_test::share::run,
             ),
-            subcommand(
+            tool(
                 "verifiable-share-consumer",
                 "read as a member of a share group, report each event",
                 verifiable_consumer::share::run,
@@ -156,67 +187,55 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     ),
     (
         "Query streams and tables",
-        &[subcommand("sql", "open a SQL prompt, or run statements", ottla_sql_prompt::run)],
+        &[tool("sql", "open a SQL prompt, or run statements", ottla_sql_prompt::run)],
     ),
     (
         "Manage a cluster",
         &[
-            subcommand(
-                "status",
-                "show what needs attention, on one screen",
-                ottla_tools::status::run,
-            ),
-            subcommand("topics", "create, list, describe, alter and delete topics", topics::run),
-            subcommand(
-                "configs",
-                "show and change settings, quotas and SCRAM credentials",
-                configs::run,
-            ),
-            subcommand("acls", "add, remove and list ACLs", acls::run),
-            subcommand(
+            tool("status", "show what needs attention, on one screen", ottla_tools::status::run),
+            tool("topics", "create, list, describe, alter and delete topics", topics::run),
+            tool("configs", "show and change settings, quotas and SCRAM credentials", configs::run),
+            tool("acls", "add, remove and list ACLs", acls::run),
+            tool(
                 "delegation-tokens",
                 "create, describe, renew and expire short-lived credentials",
                 delegation_tokens::run,
             ),
-            subcommand("get-offsets", "print offsets of partitions", get_offsets::run),
-            subcommand("delete-records", "delete records before an offset", delete_records::run),
-            subcommand(
+            tool("get-offsets", "print offsets of partitions", get_offsets::run),
+            tool("delete-records", "delete records before an offset", delete_records::run),
+            tool(
                 "cluster",
                 "list, balance and decommission nodes, check if one is safe to stop",
                 cluster::run,
             ),
-            subcommand(
+            tool(
                 "cluster-mirrors",
                 "copy another cluster with its offsets, and switch over",
                 cluster_mirrors::run,
             ),
-            subcommand(
-                "features",
-                "show and change the feature levels of a cluster",
-                features::run,
-            ),
-            subcommand("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
-            subcommand(
+            tool("features", "show and change the feature levels of a cluster", features::run),
+            tool("log-dirs", "print the sizes of replicas by log directory", log_dirs::run),
+            tool(
                 "reassign-partitions",
                 "move partitions to other brokers and directories",
                 reassign_partitions::run,
             ),
-            subcommand(
+            tool(
                 "replica-verification",
                 "check that replicas hold the same records",
                 replica_verification::run,
             ),
-            subcommand(
+            tool(
                 "leader-election",
                 "trigger preferred or unclean leader elections",
                 leader_election::run,
             ),
-            subcommand(
+            tool(
                 "metadata-quorum",
                 "describe the quorum, add and remove controllers",
                 metadata_quorum::run,
             ),
-            subcommand(
+            tool(
                 "broker-api-versions",
                 "print the API versions of each broker",
                 broker_api_versions::run,
@@ -226,33 +245,29 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
     (
         "Manage consumers and producers",
         &[
-            subcommand(
+            tool(
                 "consumer-groups",
                 "list, describe and delete groups, reset their offsets",
                 consumer_groups::run,
             ),
-            subcommand(
+            tool(
                 "streams-groups",
                 "list, describe and delete streams groups, reset their offsets",
                 streams_groups::run,
             ),
-            subcommand(
-                "client-metrics",
-                "choose the metrics that clients push",
-                client_metrics::run,
-            ),
-            subcommand(
+            tool("client-metrics", "choose the metrics that clients push", client_metrics::run),
+            tool(
                 "share-groups",
                 "manage share groups and offsets, redrive dead-letter records",
                 share_groups::run,
             ),
-            subcommand("groups", "list groups of all types", groups::run),
-            subcommand(
+            tool("groups", "list groups of all types", groups::run),
+            tool(
                 "transactions",
                 "list and describe transactions, abort hanging ones",
                 transactions::run,
             ),
-            subcommand(
+            tool(
                 "streams-application-reset",
                 "reset a Kafka Streams application to reprocess its input",
                 streams_application_reset::run,
@@ -267,6 +282,11 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
         "Use from a shell",
         &[
             subcommand(
+                "profile",
+                "save a cluster's addresses and settings under a name",
+                ottla_tools::profile::run,
+            ),
+            subcommand(
                 "completion",
                 "print a completion script for bash, zsh or fish",
                 completion::run,
@@ -278,12 +298,12 @@ const GROUPS: &[(&str, &[Subcommand])] = &[
 
 /// The console tools for records with schemas, which the help summarizes in one line.
 const SCHEMA_TOOLS: [Subcommand; 6] = [
-    subcommand("avro-console-producer", "", schema_formats::avro_producer),
-    subcommand("avro-console-consumer", "", schema_formats::avro_consumer),
-    subcommand("json-schema-console-producer", "", schema_formats::json_schema_producer),
-    subcommand("json-schema-console-consumer", "", schema_formats::json_schema_consumer),
-    subcommand("protobuf-console-producer", "", schema_formats::protobuf_producer),
-    subcommand("protobuf-console-consumer", "", schema_formats::protobuf_consumer),
+    tool("avro-console-producer", "", schema_formats::avro_producer),
+    tool("avro-console-consumer", "", schema_formats::avro_consumer),
+    tool("json-schema-console-producer", "", schema_formats::json_schema_producer),
+    tool("json-schema-console-consumer", "", schema_formats::json_schema_consumer),
+    tool("protobuf-console-producer", "", schema_formats::protobuf_producer),
+    tool("protobuf-console-consumer", "", schema_formats::protobuf_consumer),
 ];
 
 /// The entry point of the container image, which the help omits.
@@ -306,13 +326,18 @@ pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
     }
     .set_current();
     if let Some(subcommand) = script {
-        set_subcommand(subcommand.name);
-        return (subcommand.run)(arguments);
+        return subcommand.execute(arguments);
     }
     let Some((name, rest)) = arguments.split_first() else { return platform::start(&[]) };
     match (name.as_str(), rest) {
         ("help", [name, rest @ ..]) if find(name).is_some() => {
             run_subcommand(name, &[rest, &["--help".to_owned()]].concat())
+        }
+        (profile::OPTION, [value, name, rest @ ..]) => {
+            run_subcommand(name, &[&[profile::OPTION.to_owned(), value.clone()], rest].concat())
+        }
+        (option, [name, rest @ ..]) if option.starts_with("--profile=") => {
+            run_subcommand(name, &[&[option.to_owned()], rest].concat())
         }
         ("-h" | "--help" | "help", _) => finish(Err(EarlyExit::with_output(help(&platform::HELP)))),
         ("-V" | "--version" | "version", _) => {
@@ -327,8 +352,7 @@ pub(crate) fn run(program: &str, arguments: &[String]) -> ExitCode {
 
 fn run_subcommand(name: &str, arguments: &[String]) -> ExitCode {
     if let Some(subcommand) = find(name) {
-        set_subcommand(subcommand.name);
-        return (subcommand.run)(arguments);
+        return subcommand.execute(arguments);
     }
     if name.starts_with('-') {
         let err = format!(
@@ -408,6 +432,7 @@ fn help(platform: &PlatformHelp) -> String {
          Tools take the options of Apache Kafka's scripts: bin/kafka-topics.sh is `ottla \
          topics`.\n\
          Without --bootstrap-server they connect to localhost:9092.\n\
+         {PROFILE_HELP}\n\
          Records with schemas: avro-console-producer and -consumer, and the same with \
          json-schema- and protobuf-.\n\n\
          Try\n  {start_example}\n  ottla topics --create --topic first\n  ottla topics \

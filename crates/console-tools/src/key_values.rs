@@ -6,8 +6,8 @@ use ottla_tool_options::connect::{self, Properties};
 use ottla_tool_options::options::{EarlyExit, Options};
 use ottla_tool_options::output;
 
-/// Reads the properties file given by the option `file`, and overrides it with the values of the
-/// option `property_option`.
+/// Returns the client settings of [`read_file`], overridden by the values of the option
+/// `property_option`.
 pub(crate) fn collect(
     options: &Options<'_>,
     file: &str,
@@ -18,8 +18,20 @@ pub(crate) fn collect(
     Ok(properties)
 }
 
-/// Reads the properties file named by the `file` option. The result is empty if the option is
-/// absent.
+/// Like [`collect`], for the properties of a reader or formatter, to which a profile's client
+/// settings do not apply.
+pub(crate) fn collect_without_profile(
+    options: &Options<'_>,
+    file: &str,
+    property_option: &str,
+) -> Result<Properties, EarlyExit> {
+    let file = options.value(file)?;
+    let mut properties = file.map(connect::resolved_file).transpose()?.unwrap_or_default();
+    properties.extend(parse_entries(options.values(property_option)));
+    Ok(properties)
+}
+
+/// Returns the client settings of the profile and of the file named by the `file` option.
 pub(crate) fn read_file(options: &Options<'_>, file: &str) -> Result<Properties, EarlyExit> {
     connect::command_config(options.value(file)?)
 }

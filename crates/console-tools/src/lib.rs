@@ -7,6 +7,8 @@
 //! # Layout
 //! - [`console_producer`], [`console_consumer`]: producing from and consuming to a terminal
 //! - [`tail`]: printing records as the web console shows them
+//! - [`load`]: writing a CSV or JSON Lines file to a topic
+//! - `cluster_options`: the connection options of those two tools
 //! - [`producer_perf_test`], [`consumer_perf_test`]: performance tests
 //! - [`verifiable_producer`], [`verifiable_consumer`]: clients that print every event as JSON
 //!   (`verifiable_events`, `verifiable_options`)
@@ -14,12 +16,14 @@
 //! - `key_values`: properties on the command line
 //! - `rewind`: keeping unreported records out of commits
 //! - `interrupt`: clean shutdown on Ctrl-C
+mod cluster_options;
 pub mod console_consumer;
 pub mod console_producer;
 pub mod consumer_perf_test;
 mod in_flight;
 mod interrupt;
 mod key_values;
+pub mod load;
 pub mod producer_perf_test;
 mod rewind;
 pub mod schema_formats;

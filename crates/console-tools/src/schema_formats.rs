@@ -5,13 +5,12 @@ use std::process::ExitCode;
 
 use ottla_serializers::{ConfigError, RegistryClient, RegistryClientConfig, SchemaType};
 use ottla_tool_options::connect::Properties;
-use ottla_tool_options::java_options;
+use ottla_tool_options::{java_options, profile};
 
 use crate::{console_consumer, console_producer};
 
-const URL: &str = "schema.registry.url";
 /// The default registry URL, as in Confluent's scripts.
-const DEFAULT_URL: &str = "http://localhost:8081";
+pub(crate) const DEFAULT_URL: &str = "http://localhost:8081";
 
 /// Confluent's reader and formatter classes for each format.
 const CLASSES: [(SchemaType, &str, &str); 3] = [
@@ -48,11 +47,15 @@ pub(crate) fn add_jaas_file(client: &mut Properties) {
     java_options::add_jaas_file(client, &["SCHEMA_REGISTRY_OPTS"]);
 }
 
-/// Creates a client for the registry configured in `properties`.
+/// Creates a client for the registry configured in `properties` or in the selected profile.
 pub(crate) fn registry(properties: &Properties) -> Result<RegistryClient, ConfigError> {
-    let mut properties = properties.clone();
-    properties.entry(URL.to_owned()).or_insert_with(|| DEFAULT_URL.to_owned());
-    RegistryClient::new(RegistryClientConfig::from_properties(&properties)?)
+    let mut settings = profile::registry_settings();
+    settings.extend(properties.clone());
+    // The local registry is unrelated to a profile's cluster.
+    if profile::selected().is_none() {
+        settings.entry(profile::REGISTRY_URL.to_owned()).or_insert_with(|| DEFAULT_URL.to_owned());
+    }
+    RegistryClient::new(RegistryClientConfig::from_properties(&settings)?)
 }
 
 /// Runs `avro-console-producer`.

@@ -1,31 +1,28 @@
-//! `ottla tail`: prints a topic's records as they arrive, decoded and filtered as in the web
-//! console. It does not join a consumer group.
+//! `ottla tail`: prints a topic's records, decoded and filtered as in the web console. It does not
+//! join a consumer group.
 
 mod cli;
+mod key;
+mod printer;
 
-use std::io::{self, ErrorKind, IsTerminal as _, Write as _};
+use std::io::{self, IsTerminal as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use ottla_client::cluster::Topics;
-use ottla_client::wire::murmur2::partition_for_key;
-use ottla_client::{Admin, ApiError, ConsumerRecord, Error, ErrorCode};
-use ottla_cluster_view::format::format_timestamp;
-use ottla_cluster_view::records::export::json_line;
-use ottla_cluster_view::records::{
-    Content, Cursor, LiveReader, Record, Search, Selector, Source, StartPosition,
-};
+use ottla_client::Admin;
+use ottla_cluster_view::records::{Cursor, LiveReader, Search, Source, StartPosition};
 use ottla_cluster_view::text::visible;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, output};
 
 use self::cli::Args;
+use self::printer::Printer;
+use crate::cluster_options::{failed, find_topic};
 
 /// The poll timeout, after which pending warnings are printed.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
-/// On a busy topic, the number of records to read before warning about a filter field that none of
-/// them has.
-const WARN_AFTER_RECORDS: u64 = 1000;
+/// The memory for the last records, which are found in the reverse of the order of printing.
+const LAST_BYTES_MAX: usize = 256 << 20;
 
 /// Runs the subcommand.
 pub fn run(arguments: &[String]) -> ExitCode {
@@ -33,32 +30,30 @@ pub fn run(arguments: &[String]) -> ExitCode {
 }
 
 async fn tail(args: Args) -> Result<(), EarlyExit> {
-    let admin = connect::admin(args.servers.as_deref(), args.client.clone())?;
+    let admin = args.cluster.admin()?;
     let (start, selector) = args.search(admin.cluster().now_ms())?;
     let source = source(admin, &args).await?;
-    let mut printer = Printer { args, selector, filter_warning_count: 0, gaps: Vec::new() };
-    let mut cursor = Cursor::default();
-    if start != StartPosition::Newest {
-        let mut search = Search::open(&source, start, &cursor).await.map_err(failed)?;
-        while !search.is_done() {
-            match search.take().await.map_err(failed)? {
-                Some(record) => printer.print(&record).await?,
-                None => printer.warn(search.gaps(), false),
+    let mut printer = Printer::new(&args, selector);
+    let cursor = match args.last {
+        Some(count) => print_last(&source, count, &mut printer).await?,
+        None if start != StartPosition::Newest => print_from(&source, start, &mut printer).await?,
+        None => {
+            if args.follows && io::stderr().is_terminal() {
+                output::plain_error(
+                    "Waiting for new records; -n 10 or --from oldest shows earlier ones.",
+                );
             }
+            Cursor::default()
         }
-        printer.warn(search.gaps(), true);
-        cursor = search.cursor();
+    };
+    if !args.follows {
+        return printer.finish();
     }
     let mut live = LiveReader::open(&source, cursor).await.map_err(failed)?;
-    if start == StartPosition::Newest && io::stderr().is_terminal() {
-        output::plain_error(
-            "Waiting for new records; --from 10m or --from oldest shows earlier ones.",
-        );
-    }
     loop {
         let records = live.poll(POLL_TIMEOUT).await.map_err(failed)?;
         for record in &records {
-            printer.print(record).await?;
+            printer.print_if_selected(record).await?;
         }
         printer.warn(live.gaps(), records.is_empty());
     }
@@ -66,22 +61,11 @@ async fn tail(args: Args) -> Result<(), EarlyExit> {
 
 async fn source(admin: Admin, args: &Args) -> Result<Source, EarlyExit> {
     let name = args.topic.as_str();
-    let image = admin
-        .cluster()
-        .refresh(Topics::Named { names: &[name], create: false })
-        .await
-        .map_err(failed)?;
-    let Some(topic) = image.topic(name).cloned() else {
-        return Err(match image.refused.get(name) {
-            None | Some(ErrorCode::UnknownTopicOrPartition) => {
-                EarlyExit::error(format!("the topic {} does not exist", visible(name)))
-            }
-            Some(code) => failed(ApiError::new(*code).into()),
-        });
-    };
+    let topic = find_topic(&admin, name)
+        .await?
+        .ok_or_else(|| EarlyExit::error(format!("the topic {} does not exist", visible(name))))?;
     let count = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX).max(1);
-    let key_partition = args.key.as_ref().map(|key| partition_for_key(key.as_bytes(), count));
-    match args.partition.or(key_partition) {
+    match args.partition {
         Some(partition) if !(0..count).contains(&partition) => Err(EarlyExit::error(format!(
             "{name} has no partition {partition}\n  hint: its last partition is {}",
             count - 1
@@ -90,67 +74,50 @@ async fn source(admin: Admin, args: &Args) -> Result<Source, EarlyExit> {
     }
 }
 
-fn failed(error: Error) -> EarlyExit {
-    EarlyExit::error(visible(&connect::message(&error)))
-}
-
-/// Prints the records that match the filter, and each warning only once.
-struct Printer {
-    args: Args,
-    selector: Selector,
-    /// The number of filter warnings already printed.
-    filter_warning_count: usize,
-    gaps: Vec<String>,
-}
-
-impl Printer {
-    /// Prints a matching record. Exits quietly after the requested number of records, or when the
-    /// pipe is closed.
-    async fn print(&mut self, consumed: &ConsumerRecord) -> Result<(), EarlyExit> {
-        if self.args.key.as_ref().is_some_and(|key| consumed.key.as_deref() != Some(key.as_bytes()))
-        {
-            return Ok(());
-        }
-        let selected = self.selector.select(consumed).await.map_err(failed)?;
-        let Some(record) = selected else { return Ok(()) };
-        let line = if self.args.is_json { json_line(&record) } else { line(&record) };
-        let written = io::stdout().write_all(line.as_bytes());
-        match written {
-            Err(error) if error.kind() == ErrorKind::BrokenPipe => Err(EarlyExit::with_output("")),
-            Err(error) => Err(EarlyExit::error(format!("cannot write the output: {error}"))),
-            Ok(()) if self.args.count == Some(self.selector.counts.matched) => {
-                self.warn(self.gaps.clone(), true);
-                Err(EarlyExit::with_output(""))
-            }
-            Ok(()) => Ok(()),
+/// Prints the existing records from `start`, and returns the position after them.
+async fn print_from(
+    source: &Source,
+    start: StartPosition,
+    printer: &mut Printer<'_>,
+) -> Result<Cursor, EarlyExit> {
+    let mut search = Search::open(source, start, &Cursor::default()).await.map_err(failed)?;
+    while !search.is_done() {
+        match search.take().await.map_err(failed)? {
+            Some(record) => printer.print_if_selected(&record).await?,
+            None => printer.warn(search.gaps(), false),
         }
     }
-
-    /// Warns about reasons that records may be missing. Filter warnings are delayed until the end
-    /// of the topic is reached or many records have been read.
-    fn warn(&mut self, gaps: Vec<String>, is_at_end: bool) {
-        let mut warnings: Vec<_> =
-            gaps.iter().filter(|gap| !self.gaps.contains(gap)).cloned().collect();
-        let filter_warnings = self.selector.warnings();
-        if filter_warnings.len() > self.filter_warning_count
-            && (is_at_end || self.selector.counts.read >= WARN_AFTER_RECORDS)
-        {
-            self.filter_warning_count = filter_warnings.len();
-            warnings.extend(filter_warnings);
-        }
-        warnings.iter().for_each(|warning| output::warn(visible(warning)));
-        self.gaps = gaps;
-    }
+    printer.warn(search.gaps(), true);
+    Ok(search.cursor())
 }
 
-/// Formats a record's UTC time, partition, offset, key and value.
-fn line(record: &Record) -> String {
-    let time =
-        format_timestamp(record.timestamp_ms).unwrap_or_else(|| record.timestamp_ms.to_string());
-    let [key, value] = [&record.key, &record.value].map(|part| match part.content {
-        Content::Null => "null".to_owned(),
-        Content::Bytes(_) => format!("hex {}", part.content.text()),
-        _ => visible(&part.content.text()).into_owned(),
-    });
-    format!("{time} {:>3}  {:>8}  {key}  {value}\n", record.partition, record.offset)
+/// Prints the last `count` selected records, oldest first, and returns the position after them.
+async fn print_last(
+    source: &Source,
+    count: usize,
+    printer: &mut Printer<'_>,
+) -> Result<Cursor, EarlyExit> {
+    let mut search =
+        Search::open(source, StartPosition::Newest, &Cursor::default()).await.map_err(failed)?;
+    let mut lines = Vec::new();
+    let mut bytes = 0;
+    while lines.len() < count && !search.is_done() {
+        let Some(record) = search.take().await.map_err(failed)? else {
+            printer.warn(search.gaps(), false);
+            continue;
+        };
+        let Some(line) = printer.select(&record).await? else { continue };
+        bytes += line.capacity() + size_of::<String>();
+        if bytes > LAST_BYTES_MAX {
+            return Err(EarlyExit::error(
+                "the last records need more than 256 MiB\n  hint: use --from with --exit instead",
+            ));
+        }
+        lines.push(line);
+    }
+    for line in lines.iter().rev() {
+        printer.print(line)?;
+    }
+    printer.warn(search.gaps(), true);
+    Ok(search.ends().clone())
 }

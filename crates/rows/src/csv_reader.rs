@@ -37,6 +37,7 @@ pub struct ReadError {
 pub struct CsvReader {
     parser: Reader,
     quote: u8,
+    skips_spaces: bool,
     line: u64,
     previous_byte: u8,
     /// The incomplete record.
@@ -61,12 +62,19 @@ impl CsvReader {
         Self {
             parser: ReaderBuilder::new().delimiter(delimiter).quote(quote).build(),
             quote,
+            skips_spaces: false,
             line: 1,
             previous_byte: 0,
             record: None,
             record_bytes: 0,
             field: PartialField::default(),
         }
+    }
+
+    /// Ignores the spaces before each field, so that a quoted field may follow them.
+    #[must_use]
+    pub fn skipping_spaces(self) -> Self {
+        Self { skips_spaces: true, ..self }
     }
 
     /// Returns the number of the current line.
@@ -89,6 +97,11 @@ impl CsvReader {
         let mut input = text.as_bytes();
         let mut output = [0; 1024];
         while let Some(&first) = input.first() {
+            if self.skips_spaces && first == b' ' && self.field.first_byte.is_none() {
+                self.count_lines(&input[..1]);
+                input = &input[1..];
+                continue;
+            }
             if self.record.is_none() && matches!(first, b'\r' | b'\n') {
                 if self.starts_line_break(first) {
                     records.push(Record { line: self.line, fields: Vec::new() });

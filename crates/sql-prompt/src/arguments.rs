@@ -5,22 +5,22 @@ use std::io::IsTerminal as _;
 
 use ottla_http_client::header::HeaderValue;
 use ottla_rows::Format;
-use ottla_tool_options::files;
 use ottla_tool_options::options::EarlyExit;
+use ottla_tool_options::{files, profile};
 
 const USAGE: &str = "Opens an interactive SQL prompt for streams and tables.
 
 Usage: ottla sql [URL] [OPTION]...
 
-  URL                   Server address (default: http://localhost:8088).
-  -e, --execute TEXT    Runs these statements and exits.
-  -f, --file FILE       Runs the statements in a file and exits.
-  -o, --output FORMAT   table (default), json, csv, or spreadsheet (CSV with formulas escaped).
-  -d, --define NAME=TEXT  Sets a variable for ${NAME}. May be repeated.
+  URL                       Server address (default: http://localhost:8088).
+  -e, --execute TEXT        Runs these statements and exits.
+  -f, --file FILE           Runs the statements in a file and exits.
+  -o, --output FORMAT       table (default), json, csv, or spreadsheet (CSV with formulas escaped).
+  -d, --define NAME=TEXT    Sets a variable for ${NAME}. May be repeated.
       --property KEY=VALUE  Sets a property, as SET does. May be repeated.
-  -u, --user NAME       Username. The password comes from --password or the OTTLA_SQL_PASSWORD variable.
-  -p, --password TEXT
-      --config-file FILE  Properties file. ssl.… settings configure HTTPS; the others act like --property.
+  -u, --user NAME           Username.
+  -p, --password TEXT       Password. The OTTLA_SQL_PASSWORD variable keeps it out of process listings.
+      --config-file FILE    Properties file. ssl.… settings configure HTTPS; the others act like --property.
 
 Without a terminal, statements are read from standard input. The last semicolon is optional.
 
@@ -124,6 +124,12 @@ impl Arguments {
                     parsed.ssl.extend(ssl);
                     parsed.properties.extend(others);
                 }
+                "--bootstrap-server" => {
+                    return Err(EarlyExit::error(
+                        "error: the shell connects to a SQL server, not to a broker\n  hint: pass \
+                         its URL, as in `ottla sql http://localhost:8088`",
+                    ));
+                }
                 option if option.starts_with('-') => {
                     return Err(usage_error(format!("unknown option {option}")));
                 }
@@ -147,11 +153,34 @@ impl Arguments {
             return Err(usage_error("--password needs --user".to_owned()));
         }
         parsed.authorization = user.map(|user| authorization(&user, password));
+        parsed.add_profile(has_url)?;
         if parsed.source == InputSource::Prompt && !std::io::stdin().is_terminal() {
             let text = files::standard_input().map_err(|error| usage_error(error.to_string()))?;
             parsed.source = InputSource::Text(text);
         }
         Ok(parsed)
+    }
+
+    /// Takes the address, the credentials and the trust store from the selected profile, unless the
+    /// command line has them.
+    fn add_profile(&mut self, has_url: bool) -> Result<(), EarlyExit> {
+        let Some(selected) = profile::selected() else { return Ok(()) };
+        if !has_url {
+            let urls = profile::setting(profile::SQL_URL)
+                .ok_or_else(|| EarlyExit::error(selected.missing_address(profile::SQL_URL)))?;
+            let first = urls.split(',').next().unwrap_or(urls);
+            self.url = first.trim().trim_end_matches('/').to_owned();
+        }
+        if self.authorization.is_none() {
+            self.authorization =
+                profile::setting(profile::SQL_USER_INFO).map(ottla_http_client::authorization);
+        }
+        let is_truststore = |key: &String| key.starts_with("ssl.truststore.");
+        if !self.ssl.keys().any(is_truststore) {
+            let settings = profile::client_settings().into_iter();
+            self.ssl.extend(settings.filter(|(key, _)| is_truststore(key)));
+        }
+        Ok(())
     }
 }
 

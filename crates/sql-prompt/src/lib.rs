@@ -11,7 +11,6 @@
 //! - `query`: printing a query's result as it arrives
 //! - `headings`: column headings for a terminal
 //! - `warnings`: a query's notices and processing errors
-//! - `progress`: the progress of a one-time query
 //! - `output`: what goes to standard output and to standard error
 //! - `error`: the reasons why a statement fails
 mod arguments;
@@ -20,7 +19,6 @@ mod completion;
 mod error;
 mod headings;
 mod output;
-mod progress;
 mod query;
 mod script;
 mod session;

@@ -7,12 +7,12 @@ use ottla_rows::response::{Decoder, Item, TERMINATED, Warning};
 use ottla_rows::{Format, Row, RowWriter};
 use ottla_sql_language::parser::syntax::Query;
 use ottla_sql_language::types::column_names;
+use ottla_tool_options::progress::ProgressLine;
 
 use crate::client::ResponseLines;
 use crate::error::ShellError;
 use crate::headings::headings;
 use crate::output::Output;
-use crate::progress::ProgressLine;
 use crate::warnings::QueryWarnings;
 
 /// How long a table waits for more of the first rows, which determine its initial column widths.

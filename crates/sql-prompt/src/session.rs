@@ -8,12 +8,12 @@ use ottla_sql_language::json::{Json, map};
 use ottla_sql_language::parser::request::{Command, Request};
 use ottla_sql_language::parser::syntax::{Query, Statement};
 use ottla_sql_language::parser::{is_query, parse_script};
+use ottla_tool_options::progress::ProgressLine;
 
 use crate::arguments::Arguments;
 use crate::client::{ResponseLines, Server, open, request_json};
 use crate::error::ShellError;
 use crate::output::{Output, report};
-use crate::progress::ProgressLine;
 use crate::query::QueryPrinter;
 use crate::script::{Script, script_file};
 use crate::warnings::QueryWarnings;

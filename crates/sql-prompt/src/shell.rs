@@ -62,7 +62,9 @@ pub(crate) fn run(runtime: &Runtime, mut session: Session) -> ExitCode {
             let info = info.get("KsqlServerInfo").cloned().unwrap_or(Json::Null);
             let version = info.get("version").and_then(Json::as_str).unwrap_or_default();
             print(&format!(
-                "SQL at {} (ksqlDB {version}). Try help, or SHOW STREAMS;\n",
+                "Ottla {} SQL shell, connected to {} (ksqlDB API {version}).\n\
+                 Try help, or SHOW TOPICS;\n",
+                env!("CARGO_PKG_VERSION"),
                 session.server.url
             ));
         }

@@ -15,17 +15,26 @@ use crate::local_broker;
 use crate::mode::Mode;
 use crate::options::EarlyExit;
 use crate::output;
+use crate::profile::{self, BROKERS};
 
-const BROKERS: &str = "bootstrap.servers";
 const CONTROLLERS: &str = "bootstrap.controllers";
 
 /// Client properties by name.
 pub type Properties = BTreeMap<String, String>;
 
-/// Reads the client settings from the `--command-config` file, if there is one. Resolves
-/// placeholders such as `${env:PASSWORD}` with the config providers that the file defines.
+/// Returns the client settings of the selected profile, overridden by those of the
+/// `--command-config` file.
 pub fn command_config(path: Option<&str>) -> Result<Properties, EarlyExit> {
-    let Some(path) = path else { return Ok(Properties::new()) };
+    let mut properties = profile::client_settings();
+    if let Some(path) = path {
+        properties.extend(resolved_file(path)?);
+    }
+    Ok(properties)
+}
+
+/// Reads a `.properties` file. Resolves placeholders such as `${env:PASSWORD}` with the config
+/// providers that the file defines.
+pub fn resolved_file(path: &str) -> Result<Properties, EarlyExit> {
     let mut properties = properties_file(path)?;
     // A file without placeholders may name a Java provider that is never needed.
     if properties.values().any(|value| value.contains("${")) {

@@ -1,5 +1,6 @@
-//! Reads user-written files: properties files and the tools' JSON input.
+//! The files that users write: properties files and the tools' JSON input.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, Read as _};
 use std::path::Path;
@@ -55,6 +56,37 @@ pub fn standard_input() -> Result<String, FileError> {
 /// Reads a `.properties` file.
 pub fn properties(path: impl AsRef<Path>) -> Result<Vec<Property>, FileError> {
     read(path.as_ref(), |text| properties::parse(&text))
+}
+
+/// Returns the text of a `.properties` file with these settings.
+#[must_use]
+pub fn properties_text(values: &BTreeMap<String, String>) -> String {
+    let mut text = String::new();
+    for (key, value) in values {
+        let mut key = escape(key);
+        for separator in [' ', '=', ':', '#', '!'] {
+            key = key.replace(separator, &format!("\\{separator}"));
+        }
+        // The parser skips unescaped spaces at the start of a value.
+        let guard = if value.starts_with(' ') { "\\" } else { "" };
+        text.push_str(&format!("{key}={guard}{}\n", escape(value)));
+    }
+    text
+}
+
+fn escape(text: &str) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for character in text.chars() {
+        match character {
+            '\\' => escaped.push_str("\\\\"),
+            '\n' => escaped.push_str("\\n"),
+            control if control.is_control() => {
+                escaped.push_str(&format!("\\u{:04x}", u32::from(control)));
+            }
+            other => escaped.push(other),
+        }
+    }
+    escaped
 }
 
 /// Reads a JSON file as text and checks that it has the shape of `T`. Errors include the line,

@@ -6,8 +6,9 @@
 //! - [`mode`]: how `ottla` subcommands differ from the Apache tools
 //! - [`files`]: user-written files
 //! - [`connect`]: creating a client from the command line
+//! - [`profile`]: named clusters
 //! - [`local_broker`]: failing fast when no node is running on this machine
-//! - [`output`], [`failure`]: printing, logging and errors
+//! - [`output`], [`progress`], [`failure`]: printing, logging and errors
 //! - `reason`: error messages without Java's boilerplate
 //! - [`binary_output`]: printing bytes that may not be text
 //! - [`log_targets`]: former names of log targets
@@ -25,4 +26,6 @@ pub mod mode;
 pub mod old_options;
 pub mod options;
 pub mod output;
+pub mod profile;
+pub mod progress;
 mod reason;

@@ -16,6 +16,7 @@
 //! - [`cluster_mirrors`]: copies of other clusters
 //! - [`client_metrics`]: metrics that clients push
 //! - [`streams_application_reset`]: resetting Kafka Streams applications
+//! - [`profile`]: named clusters
 //! - [`dump_log`]: the files in a log directory
 //! - `topic_filter`, `datetime`, `local_time`, `json`, `table`: helpers for topic selection,
 //!   timestamps, JSON files and tables
@@ -34,6 +35,7 @@ mod group_tools;
 pub mod groups;
 mod json;
 mod local_time;
+pub mod profile;
 mod replicas;
 pub mod share_groups;
 pub mod status;

@@ -12,7 +12,7 @@ use ottla_cluster_view::health::{Health, Sources};
 use ottla_cluster_view::services::{Service, ServiceKind, Services};
 use ottla_tool_options::connect::{self, Properties};
 use ottla_tool_options::options::{EarlyExit, Options, Parser, finish};
-use ottla_tool_options::output;
+use ottla_tool_options::{output, profile};
 
 const ABOUT: &str = "Shows what needs attention in a cluster. Exits with status 0 if nothing does, 1 if something \
      does, and 2 if no broker responds.\n\n\
@@ -137,8 +137,12 @@ impl Target {
         let mut services = Vec::new();
         let mut optional = Vec::new();
         for (kind, default_url) in DEFAULT_SERVERS {
-            let user_info = client.remove(&format!("{}.basic.auth.user.info", kind.name()));
-            let urls = match options.value(kind.name())? {
+            let user_info_key = format!("{}.basic.auth.user.info", kind.name());
+            let user_info = client
+                .remove(&user_info_key)
+                .or_else(|| profile::setting(&user_info_key).map(str::to_owned));
+            let profile_urls = profile::setting(&format!("{}.url", kind.name()));
+            let urls = match options.value(kind.name())?.or(profile_urls) {
                 Some(urls) => urls,
                 // Local servers are unrelated to a remote cluster.
                 None if brokers != DEFAULT_BROKER => continue,

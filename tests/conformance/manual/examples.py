@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from pages import ROOT
 
 ELEMENT = re.compile(
-    r"^(?P<indent> *)```(?P<language>\w*)\n(?P<code>.*?)^(?P=indent)```$|<!-- test: (?P<directive>.*?) -->|^(?P<heading>#+ )",
+    r"^(?P<indent> *)```(?P<language>[\w,]*)\n(?P<code>.*?)^(?P=indent)```$|<!-- test: (?P<directive>.*?) -->|^(?P<heading>#+ )",
     re.DOTALL | re.MULTILINE,
 )
 BLOCK_OPTIONS = {"any order", "background", "background output", "fails", "numbers vary", "skip"}

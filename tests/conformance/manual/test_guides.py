@@ -22,6 +22,14 @@ def test_guide(page):
     introduction = (DOCS / page).read_text().split("\n\n")[1]
     assert not introduction.startswith(("#", "```", "|", "<!--")), "a guide begins with the purpose of its feature"
     assert any(step.output for step in parse(page)), "a guide shows the output of an example"
+    follow(page)
+
+
+def test_readme():
+    follow("../README.md")
+
+
+def follow(page):
     # Servers that do not run as root cannot enter pytest's directories.
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as directory:
         Path(directory).chmod(0o755)

@@ -5,7 +5,6 @@ mod compose;
 mod links;
 mod monitor;
 pub mod pages;
-mod readme;
 mod schema_validation;
 mod shell;
 mod sql_reference;

@@ -326,6 +326,7 @@ const ARROWS: &[(&str, &[&str])] = &[
             "clock",
             "client",
             "serializers",
+            "rows",
             "tool-options",
             "cluster-view",
             "cluster-view-sql",

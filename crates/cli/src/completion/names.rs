@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use ottla_tool_options::connect;
 use ottla_tool_options::options::{EarlyExit, default_server};
+use ottla_tool_options::{connect, profile};
 
 /// The timeout for querying the cluster.
 const WAIT_TIMEOUT: Duration = Duration::from_millis(700);
@@ -24,9 +24,14 @@ enum Kind {
 const OPTIONS: [(&str, Kind); 3] =
     [("--topic", Kind::Topic), ("--input-topic", Kind::Topic), ("--group", Kind::Group)];
 
-/// Returns the candidates for the word at the cursor, or `None` if it is not a topic or group name.
-/// `line` excludes the program name.
+/// Returns the candidates for the word at the cursor, or `None` if it is not the name of a topic,
+/// group or profile. `line` excludes the program name.
 pub(super) fn candidates(before: &[String], word: &str, line: &[String]) -> Option<Vec<String>> {
+    if before.last().is_some_and(|option| option == profile::OPTION) {
+        let mut names = profile::storage::names().unwrap_or_default();
+        names.retain(|name| name.starts_with(word));
+        return Some(names);
+    }
     let (kind, option) = expected_kind(before, word)?;
     let names = list_names(kind, line).unwrap_or_default().into_iter();
     // A group ID may contain any character. A newline would split the name, and an escape sequence
@@ -52,13 +57,15 @@ fn expected_kind<'w>(before: &[String], word: &'w str) -> Option<(Kind, &'w str)
         let (option, _) = word.split_once('=')?;
         return Some((kind(option)?, &word[..=option.len()]));
     }
-    let names_cluster =
-        |pair: &[String]| pair.len() == 2 && [SERVER, SETTINGS].contains(&&*pair[0]);
+    let names_cluster = |pair: &[String]| {
+        pair.len() == 2 && [SERVER, SETTINGS, profile::OPTION].contains(&&*pair[0])
+    };
     (subcommand == "tail" && options.chunks(2).all(names_cluster)).then_some((Kind::Topic, ""))
 }
 
 fn list_names(kind: Kind, line: &[String]) -> Result<Vec<String>, EarlyExit> {
     let line: Vec<String> = line.iter().map(|word| expand(word)).collect();
+    let line = profile::select(&line)?;
     let properties = connect::command_config(value(&line, SETTINGS))?;
     let servers = value(&line, SERVER).map_or_else(|| default_server(&line), str::to_owned);
     connect::block_on(async {

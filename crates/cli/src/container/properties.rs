@@ -13,6 +13,7 @@ use std::path::Path;
 use anyhow::{Result, anyhow};
 use ottla_metadata::config::Values;
 use ottla_text_files::properties::parse;
+use ottla_tool_options::files;
 
 /// The first line of a generated file.
 const HEADER: &str = "# Generated from the container's environment at every start.\n";
@@ -65,38 +66,11 @@ pub(super) fn write(path: &Path, values: &Values) -> Result<()> {
 }
 
 fn encode(values: &Values) -> String {
-    let mut text = HEADER.to_owned();
-    for (key, value) in values {
-        let mut key = escape(key);
-        for separator in [' ', '=', ':', '#', '!'] {
-            key = key.replace(separator, &format!("\\{separator}"));
-        }
-        // The parser skips unescaped spaces at the start of a value.
-        let guard = if value.starts_with(' ') { "\\" } else { "" };
-        text.push_str(&format!("{key}={guard}{}\n", escape(value)));
-    }
-    text
-}
-
-fn escape(text: &str) -> String {
-    let mut escaped = String::with_capacity(text.len());
-    for character in text.chars() {
-        match character {
-            '\\' => escaped.push_str("\\\\"),
-            '\n' => escaped.push_str("\\n"),
-            control if control.is_control() => {
-                escaped.push_str(&format!("\\u{:04x}", u32::from(control)));
-            }
-            other => escaped.push(other),
-        }
-    }
-    escaped
+    HEADER.to_owned() + &files::properties_text(values)
 }
 
 #[cfg(test)]
 mod tests {
-    use ottla_tool_options::files;
-
     use super::*;
 
     #[test]

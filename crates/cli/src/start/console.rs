@@ -9,8 +9,8 @@ use ottla_metadata::config::broker::{
     OTTLA_CONSOLE_LISTENER, OTTLA_CONSOLE_OPENID_URL, SSL_ENDPOINT_IDENTIFICATION_ALGORITHM,
 };
 use ottla_tls::ClientTls;
-use ottla_tool_options::connect;
 use ottla_tool_options::options::{EarlyExit, Parser, finish};
+use ottla_tool_options::{connect, profile};
 use ottla_web_console::{ConsoleConfig, ConsoleServer};
 
 use super::embedded::HostNode;
@@ -33,6 +33,13 @@ const OPTIONS: [(&str, &str, &str); 5] = [
     ("registry", "ottla.console.registry.url", "Address of the schema registry."),
     ("connect", "ottla.console.connect.url", "Address of the Kafka Connect workers."),
     ("sql", "ottla.console.sql.url", "Address of the SQL server, or of ksqlDB."),
+];
+
+/// The console settings that a profile's addresses supply.
+const PROFILE_URLS: [(&str, &str); 3] = [
+    ("ottla.console.registry.url", profile::REGISTRY_URL),
+    ("ottla.console.connect.url", profile::CONNECT_URL),
+    ("ottla.console.sql.url", profile::SQL_URL),
 ];
 
 /// The node's console settings other than those in [`OPTIONS`].
@@ -74,6 +81,11 @@ fn settings(arguments: &[String]) -> Result<Values, EarlyExit> {
     options.help_or_version(ABOUT)?;
     let mut values = connect::command_config(options.value("command-config")?)?;
     connect::set_bootstrap_servers(&mut values, options.value("bootstrap-server")?, None);
+    for (key, setting) in PROFILE_URLS {
+        if let Some(url) = profile::setting(setting) {
+            values.entry(key.to_owned()).or_insert_with(|| url.to_owned());
+        }
+    }
     for (name, key, _) in OPTIONS {
         values.extend(options.value(name)?.map(|value| (key.to_owned(), value.to_owned())));
     }

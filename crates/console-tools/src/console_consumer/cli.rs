@@ -434,7 +434,8 @@ fn formatter(options: &Options<'_>) -> Result<Formatter, EarlyExit> {
     }
     deprecated(options, "property", "formatter-property")?;
     let property_option = if options.has("property") { "property" } else { "formatter-property" };
-    let mut properties = key_values::collect(options, "formatter-config", property_option)?;
+    let mut properties =
+        key_values::collect_without_profile(options, "formatter-config", property_option)?;
     for (option, key) in
         [("key-deserializer", "key.deserializer"), ("value-deserializer", "value.deserializer")]
     {

@@ -296,7 +296,7 @@ impl Args {
             topic,
             is_sync: options.has("sync"),
             producer: producer_properties(options)?,
-            reader: key_values::collect(
+            reader: key_values::collect_without_profile(
                 options,
                 "reader-config",
                 used_option_name(options, "reader-property"),

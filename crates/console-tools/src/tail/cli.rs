@@ -6,33 +6,34 @@ use ottla_client::admin::IsolationLevel;
 use ottla_cluster_view::records::{Format, MaskedFields, Selector, StartPosition};
 use ottla_cluster_view::text::visible;
 use ottla_cluster_view_sql::Filter;
-use ottla_serializers::RegistryClientConfig;
-use ottla_tool_options::connect::{self, Properties};
 use ottla_tool_options::options::{EarlyExit, Parser};
 
-const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]\n\n\
-     Prints the records of a topic as they arrive: time, partition, offset, key, value.\n\n\
-     Filter:       --where \"value.total > 200 and value.country = 'AT'\"\n\
-     Start time:   --from 2026-03-01T14:00\n\
-     Registry:     --registry, or schema.registry.url in --command-config.\n              Defaults \
-     to http://localhost:8081 for a broker at localhost:9092.\n";
-const REGISTRY_URL: &str = "schema.registry.url";
-/// The broker and registry addresses of a node that runs without a configuration file.
-const LOCAL: (&str, &str) = ("localhost:9092", "http://localhost:8081");
-/// Prefixes of the `--command-config` settings that apply to the schema registry.
-const REGISTRY_PREFIXES: [&str; 3] = ["schema.registry.", "basic.auth.", "bearer.auth."];
+use super::key::Key;
+use crate::cluster_options::ClusterOptions;
+
+const ABOUT: &str = "Usage: ottla tail TOPIC [OPTIONS]
+
+Prints a topic's records: time, partition, offset, key, value.
+
+  ottla tail orders                     new records, as they arrive
+  ottla tail orders -n 10               the last 10 records
+  ottla tail orders --exit              all records
+  ottla tail orders --key 42 -n 1       the last record with this key
+  ottla tail orders --from 2026-03-01T14:00 --where \"value.total > 200\"
+";
 
 /// Parsed command line.
 pub(super) struct Args {
     pub(super) topic: String,
-    pub(super) servers: Option<String>,
-    pub(super) client: Properties,
+    pub(super) cluster: ClusterOptions,
     pub(super) partition: Option<i32>,
-    pub(super) key: Option<String>,
+    pub(super) key: Option<Key>,
+    pub(super) last: Option<usize>,
+    /// Whether to wait for new records at the end of the topic.
+    pub(super) follows: bool,
     pub(super) count: Option<u64>,
     pub(super) is_json: bool,
     pub(super) isolation: IsolationLevel,
-    registry: Option<RegistryClientConfig>,
     filter: String,
     from: String,
     format: Format,
@@ -44,32 +45,20 @@ impl Args {
         let parser = parser();
         let options = parser.parse(arguments)?;
         options.help_or_version(ABOUT)?;
-        let text = |name: &str| options.value(name).map(|text| text.map(str::to_owned));
+        options.forbid_with("last", &["from"])?;
+        options.forbid_with("exit", &["follow"])?;
         let topic = match (options.values("topic"), &options.positional[..]) {
             ([topic], []) | ([], [topic]) => topic.clone(),
             _ => return Err(EarlyExit::usage_error("specify exactly one topic: ottla tail TOPIC")),
         };
-        let servers = text("bootstrap-server")?;
-        let all = connect::command_config(options.value("command-config")?)?;
-        let is_registry_setting =
-            |key: &str| REGISTRY_PREFIXES.iter().any(|start| key.starts_with(start));
-        let (mut registry_properties, client): (Properties, Properties) =
-            all.into_iter().partition(|(key, _)| is_registry_setting(key));
-        if servers.as_deref() == Some(LOCAL.0) {
-            registry_properties
-                .entry(REGISTRY_URL.to_owned())
-                .or_insert_with(|| LOCAL.1.to_owned());
-        }
-        registry_properties.extend(text("registry")?.map(|url| (REGISTRY_URL.to_owned(), url)));
-        let registry = registry_properties
-            .contains_key(REGISTRY_URL)
-            .then(|| RegistryClientConfig::from_properties(&registry_properties));
+        let default_start = if options.has("exit") { "oldest" } else { "newest" };
         let args = Self {
             topic,
-            servers,
-            client,
+            cluster: ClusterOptions::read(&options)?,
             partition: options.number("partition")?,
-            key: text("key")?,
+            key: options.value("key")?.map(Key::new),
+            last: options.number("last")?,
+            follows: options.has("follow") || !(options.has("exit") || options.has("last")),
             count: options.number("count")?.map(NonZeroU64::get),
             has_legacy_avro_bytes: options.has("legacy-avro-bytes"),
             is_json: options.has("json"),
@@ -78,9 +67,8 @@ impl Args {
             } else {
                 IsolationLevel::ReadCommitted
             },
-            registry: registry.transpose().map_err(EarlyExit::error)?,
-            filter: text("where")?.unwrap_or_default(),
-            from: text("from")?.unwrap_or_default(),
+            filter: options.value("where")?.unwrap_or_default().to_owned(),
+            from: options.value("from")?.unwrap_or(default_start).to_owned(),
             format: Format::parse(options.value("format")?.unwrap_or_default())
                 .map_err(EarlyExit::usage_error)?,
         };
@@ -101,21 +89,15 @@ impl Args {
         })?;
         let masked = MaskedFields::default();
         let selector =
-            Selector::new(&self.topic, self.registry.clone(), self.format, masked, filter);
+            Selector::new(&self.topic, self.cluster.registry.clone(), self.format, masked, filter);
         Ok((start, selector.with_legacy_avro_bytes(self.has_legacy_avro_bytes)))
     }
 }
 
 fn parser() -> Parser {
     let mut parser = Parser::new();
+    ClusterOptions::declare(&mut parser);
     for (name, value, description) in [
-        ("bootstrap-server", "host:port", "Brokers to connect to."),
-        (
-            "command-config",
-            "file",
-            "Client settings, and the URL and credentials of the schema registry.",
-        ),
-        ("registry", "url", "Address of the schema registry."),
         ("topic", "name", "The topic, as an alternative to the first argument."),
         ("where", "filter", "A condition, or words to search for in the key, value and headers."),
         (
@@ -124,17 +106,21 @@ fn parser() -> Parser {
             "oldest, an age (10m), a time in UTC or an offset. By default, only new records \
              are printed.",
         ),
-        (
-            "key",
-            "text",
-            "Only records with this key, from the partition that Java's producer chooses for it.",
-        ),
+        ("key", "text", "Only records with this key, from all partitions."),
         ("partition", "number", "Only this partition."),
         ("count", "number", "Exit after this many records."),
         ("format", "name", "Show values as auto, text, json or hex."),
     ] {
         parser.value(name, description).described_as(value);
     }
+    parser
+        .value("last", "Print the last matching records and exit.")
+        .described_as("number")
+        .short("n");
+    parser.flag("follow", "After --last, print new records as they arrive.").short("f");
+    parser
+        .flag("exit", "Exit at the end of the topic. Implies --from oldest by default.")
+        .short("e");
     parser.flag("json", "Print a line of JSON for each record, with its headers.");
     parser.flag(
         "legacy-avro-bytes",

@@ -1,29 +1,40 @@
 //! The default broker address when `--bootstrap-server` is omitted.
 
 use crate::files;
+use crate::mode::Mode;
+use crate::profile::{self, BROKERS};
 
 const LOCAL: &str = "localhost:9092";
-const SETTING: &str = "bootstrap.servers";
+/// The file of this option describes another cluster.
+const MIRROR_CONFIG: &str = "--mirror-config";
+
+/// Returns whether a tool may run without `--bootstrap-server`. The Apache tools need a profile.
+pub(super) fn has_default_server(mode: Mode) -> bool {
+    mode == Mode::Ottla || mode == Mode::Apache && profile::selected().is_some()
+}
 
 /// Returns the `bootstrap.servers` setting from the arguments or from the file given to a
-/// `...config` option. Falls back to localhost:9092.
+/// `...config` option. Falls back to the selected profile, and then to localhost:9092.
 pub fn default_server(arguments: &[String]) -> String {
     let among_arguments = arguments.iter().find_map(|argument| {
-        let (_, value) = argument.split_once(SETTING)?;
+        let (_, value) = argument.split_once(BROKERS)?;
         value.strip_prefix('=').map(str::to_owned)
     });
-    among_arguments.or_else(|| in_file(arguments)).unwrap_or_else(|| LOCAL.to_owned())
+    among_arguments
+        .or_else(|| in_file(arguments))
+        .unwrap_or_else(|| profile::setting(BROKERS).unwrap_or(LOCAL).to_owned())
 }
 
 fn in_file(arguments: &[String]) -> Option<String> {
     let next = arguments.iter().skip(1).map(String::as_str).chain([""]);
     let paths = arguments.iter().zip(next).filter_map(|(option, next)| {
         let (option, path) = option.split_once('=').unwrap_or((option, next));
-        (option.starts_with("--") && option.ends_with("config")).then_some(path)
+        let is_config = option.starts_with("--") && option.ends_with("config");
+        (is_config && option != MIRROR_CONFIG).then_some(path)
     });
     // The tool itself reads the file again and reports its errors.
     let entries = paths.filter_map(|path| files::properties(path).ok()).flatten();
-    entries.filter(|entry| entry.key == SETTING).last().map(|entry| entry.value)
+    entries.filter(|entry| entry.key == BROKERS).last().map(|entry| entry.value)
 }
 
 #[cfg(test)]
@@ -43,6 +54,7 @@ mod tests {
             ("--command-property=bootstrap.servers=a:1".to_owned(), "a:1"),
             (format!("--command-config {path} --list"), "file:1"),
             (format!("--list --command-config={path}"), "file:1"),
+            (format!("--create --mirror-config {path}"), "localhost:9092"),
         ] {
             let words: Vec<String> = line.split(' ').map(str::to_owned).collect();
             assert_eq!(default_server(&words), server, "{line}");

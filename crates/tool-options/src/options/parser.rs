@@ -5,7 +5,7 @@
 //! collected separately. Values are converted only when they are read, so an invalid number in an
 //! unused option is not an error.
 
-use super::default_server::default_server;
+use super::default_server::{default_server, has_default_server};
 use super::early_exit::EarlyExit;
 use super::parsed::Options;
 use super::similar::most_similar;
@@ -25,6 +25,7 @@ pub(super) enum Arity {
 #[derive(Clone, Debug)]
 pub struct OptionSpec {
     pub(super) name: &'static str,
+    pub(super) short_name: Option<&'static str>,
     pub(super) description: String,
     pub(super) arity: Arity,
     pub(super) value_type: &'static str,
@@ -39,6 +40,12 @@ impl OptionSpec {
     /// Names the value, as in `--topic <String: topic>`.
     pub fn described_as(&mut self, description: &'static str) -> &mut Self {
         self.value_description = description;
+        self
+    }
+
+    /// Adds a name of one letter, as in `-n`.
+    pub fn short(&mut self, letter: &'static str) -> &mut Self {
+        self.short_name = Some(letter);
         self
     }
 
@@ -150,6 +157,7 @@ impl Parser {
         let index = self.specs.len();
         self.specs.push(OptionSpec {
             name,
+            short_name: None,
             description,
             arity,
             value_type: "String",
@@ -241,7 +249,7 @@ impl Parser {
                 options.positional.push(argument.clone());
             }
         }
-        if self.mode == Mode::Ottla && self.lacks_server(&options) {
+        if has_default_server(self.mode) && self.lacks_server(&options) {
             options.add_default("bootstrap-server", &default_server(arguments));
         }
         options.check()?;
@@ -256,7 +264,9 @@ impl Parser {
 
     /// Returns the index of the option with this name.
     fn find(&self, name: &str) -> Option<usize> {
-        let find = |name: &str| self.specs.iter().position(|spec| spec.name == name);
+        let find = |name: &str| {
+            self.specs.iter().position(|spec| spec.name == name || spec.short_name == Some(name))
+        };
         find(name).or_else(|| find("help").filter(|_| name == "h" && self.mode == Mode::Ottla))
     }
 
@@ -273,7 +283,9 @@ impl Parser {
         if self.mode != Mode::Ottla {
             return EarlyExit::error(format!("{name} is not a recognized option"));
         }
-        let suggested = most_similar(name, self.specs.iter().map(|spec| spec.name));
+        // A single letter resembles too many names.
+        let suggested = most_similar(name, self.specs.iter().map(|spec| spec.name))
+            .filter(|suggested| name.len() > 1 || suggested.starts_with(name));
         let suggested =
             suggested.map(|suggested| format!(", did you mean --{suggested}?")).unwrap_or_default();
         let dashes = if name.chars().count() > 1 { "--" } else { "-" };

@@ -19,9 +19,10 @@ pub(super) fn suggestion<'a>(word: &str, names: impl Iterator<Item = &'a str>) -
     format!("\nDid you mean:\n{listed}")
 }
 
-/// Returns the name most similar to `word`, if any is similar enough.
+/// Returns the name most similar to `word`, if any is similar enough. Of several names that
+/// `word` abbreviates, it returns the shortest.
 pub fn most_similar<'a>(word: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    similar(word, names).into_iter().next()
+    similar(word, names).into_iter().min_by_key(|name| name.len())
 }
 
 /// Returns the names with the smallest edit distance to `word`, sorted, or nothing if that distance
@@ -68,7 +69,13 @@ fn edit_distance(word: &str, name: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::suggestion;
+    use super::{most_similar, suggestion};
+
+    #[test]
+    fn the_shortest_completion_is_the_most_similar() {
+        let names = ["partition-size-limit-per-response", "partitions"];
+        assert_eq!(most_similar("partition", names.into_iter()), Some("partitions"));
+    }
 
     #[test]
     fn most_similar_names_are_suggested() {

@@ -55,7 +55,8 @@ fn widths(rows: &[(String, String)]) -> (usize, usize) {
 fn left(spec: &OptionSpec) -> String {
     let mark = if spec.is_required { "* " } else { "" };
     let dashes = if spec.name.len() > 1 { "--" } else { "-" };
-    let mut text = format!("{mark}{dashes}{}", spec.name);
+    let short = spec.short_name.map(|letter| format!("-{letter}, ")).unwrap_or_default();
+    let mut text = format!("{mark}{short}{dashes}{}", spec.name);
     let (open, close) = match spec.arity {
         Arity::NoValue => return text,
         Arity::Value => ('<', '>'),

@@ -26,11 +26,10 @@ pub fn run(arguments: &[String]) -> ExitCode {
 fn metadata_quorum(arguments: &[String]) -> Result<(), EarlyExit> {
     let arguments = command().parse(arguments)?;
     let properties = match arguments.value("command-config") {
-        None => Properties::new(),
         Some(path) if !Path::new(path).exists() => {
             return Err(EarlyExit::error(format!("Properties file {path} does not exist.")));
         }
-        Some(path) => connect::command_config(Some(path))?,
+        path => connect::command_config(path)?,
     };
     connect::block_on(async {
         let mut client_properties = properties.clone();

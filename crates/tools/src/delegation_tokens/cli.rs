@@ -73,7 +73,9 @@ pub(super) fn action(options: &Options<'_>) -> Result<&'static str, EarlyExit> {
             "Command must include exactly one action: --create, --renew, --expire or --describe",
         ));
     };
-    options.require(&["bootstrap-server", "command-config"])?;
+    if ottla_tool_options::profile::selected().is_none() {
+        options.require(&["bootstrap-server", "command-config"])?;
+    }
     let (required, forbidden): (&[&str], &[&str]) = match action {
         "create" => {
             (&["max-life-time-period"], &["hmac", "renew-time-period", "expiry-time-period"])

@@ -23,8 +23,7 @@ fn delegation_tokens(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = cli::parser();
     let options = parser.parse(arguments)?;
     let action = cli::action(&options)?;
-    let path = options.value("command-config")?.unwrap_or_default();
-    let properties = connect::command_config(Some(path))?;
+    let properties = connect::command_config(options.value("command-config")?)?;
     connect::block_on(async {
         let admin = connect::admin(options.value("bootstrap-server")?, properties)?;
         let result = match action {

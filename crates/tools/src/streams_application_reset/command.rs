@@ -69,10 +69,12 @@ fn properties(options: &Options<'_>) -> Result<connect::Properties, ResetError> 
         }
         None => options::text(options, "command-config")?,
     };
-    let Some(path) = path else { return Ok(connect::Properties::new()) };
+    let mut properties = ottla_tool_options::profile::client_settings();
+    let Some(path) = path else { return Ok(properties) };
     let entries = files::properties(path)
         .map_err(|error| unreadable(&error, "java.nio.file.NoSuchFileException", path))?;
-    Ok(entries.into_iter().map(|entry| (entry.key, entry.value)).collect())
+    properties.extend(entries.into_iter().map(|entry| (entry.key, entry.value)));
+    Ok(properties)
 }
 
 /// Reports an unusable input file. `class` and `message` describe the exception that the Apache

@@ -2,7 +2,7 @@
 
 use super::{Action, Argument, Arguments, Command};
 use crate::mode::Mode;
-use crate::options::default_server::default_server;
+use crate::options::default_server::{default_server, has_default_server};
 use crate::options::early_exit::EarlyExit;
 use crate::options::{similar, usage};
 
@@ -107,7 +107,7 @@ impl Command {
     ) {
         let is_specified = specified.iter().any(|item| item.name().starts_with("bootstrap-"));
         let known = self.arguments.iter().find(|known| known.name() == "bootstrap-server");
-        if let Some(known) = known.filter(|_| self.mode == Mode::Ottla && !is_specified) {
+        if let Some(known) = known.filter(|_| has_default_server(self.mode) && !is_specified) {
             parsed.insert(known, vec![default_server(arguments)]);
             specified.push(known);
         }

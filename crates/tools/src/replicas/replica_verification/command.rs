@@ -32,7 +32,9 @@ fn replica_verification(arguments: &[String]) -> Result<(), EarlyExit> {
     let parser = parser();
     let options = parser.parse(arguments)?;
     options.help_or_version(ABOUT)?;
-    options.require(&["broker-list"])?;
+    if ottla_tool_options::profile::selected().is_none() {
+        options.require(&["broker-list"])?;
+    }
     let properties = connect::command_config(options.value("command-config")?)?;
     let topics = TopicFilter::new(options.value("topics-include")?.unwrap_or_default())
         .map_err(|failure| EarlyExit::error(failure.message))?;

@@ -1,0 +1,214 @@
+//! Chooses the type of each column, and converts its values. Performs no I/O.
+
+use std::fmt;
+
+use ottla_cluster_view::text::shell_quote;
+use ottla_java::json::Json;
+
+use super::column::{self, ColumnProfile, Example};
+use super::dates::DateFormat;
+use super::find_column;
+use super::layout::Layout;
+use super::numbers::{DecimalMark, Number};
+use crate::load::cli::FileOptions;
+use crate::load::error::{FileError, FileResult};
+
+const DECIMAL_HINT: &str =
+    "pass --decimal point or --decimal comma, or keep a column as a string with --text NAME";
+
+pub(super) struct Column {
+    /// The position in a row.
+    pub(super) index: usize,
+    pub(super) name: String,
+    pub(super) kind: ColumnType,
+    pub(super) warning: Option<String>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub(super) enum ColumnType {
+    String,
+    Boolean,
+    Number { mark: DecimalMark, has_fractions: bool },
+    Date(DateFormat),
+}
+
+impl ColumnType {
+    /// Returns `None` if the value does not have this type.
+    pub(super) fn convert(self, text: String) -> Option<Json> {
+        match self {
+            Self::String => Some(Json::String(text)),
+            _ if column::is_missing(text.trim()) => Some(Json::Null),
+            Self::Boolean => column::boolean(text.trim()).map(Json::Boolean),
+            Self::Date(format) => format.to_iso(text.trim()).map(Json::String),
+            Self::Number { mark, has_fractions } => {
+                let number = Number::parse(text.trim(), mark)?;
+                // SQL infers a type from a sample, which could otherwise contain only integers.
+                let suffix = if has_fractions && number.is_integer() { ".0" } else { "" };
+                Some(Json::Number(format!("{number}{suffix}")))
+            }
+        }
+    }
+}
+
+impl fmt::Display for ColumnType {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::String => "string",
+            Self::Boolean => "boolean",
+            Self::Number { has_fractions: true, .. } => "number",
+            Self::Number { has_fractions: false, .. } => "integer",
+            Self::Date(_) => "date",
+        })
+    }
+}
+
+/// A column whose type is still to be chosen.
+struct Candidate {
+    index: usize,
+    name: String,
+    profile: ColumnProfile,
+    /// Whether `--text` or an identifier among its values makes the column a string.
+    is_string: bool,
+}
+
+/// Returns the columns that have a name or a value.
+pub(super) fn choose(
+    layout: &Layout,
+    profiles: Vec<ColumnProfile>,
+    options: &FileOptions,
+) -> FileResult<Vec<Column>> {
+    let mut candidates = Vec::new();
+    for (index, (name, profile)) in layout.names.iter().zip(profiles).enumerate() {
+        if name.is_empty() && profile.first.is_none() && profile.first_missing.is_none() {
+            continue;
+        }
+        let mut name = if name.is_empty() { format!("column{}", index + 1) } else { name.clone() };
+        while layout.names[index].is_empty() && layout.names.contains(&name) {
+            name.push('_');
+        }
+        let is_string = profile.has_identifiers || profile.count == 0;
+        candidates.push(Candidate { index, name, profile, is_string });
+    }
+    for name in &options.text_columns {
+        let names = candidates.iter().map(|candidate| candidate.name.as_str());
+        let position = find_column(names, "--text", name)?;
+        candidates[position].is_string = true;
+    }
+    let open: Vec<&Candidate> = candidates.iter().filter(|column| !column.is_string).collect();
+    let mark = match options.decimal_mark {
+        Some(mark) => mark,
+        None => decimal_mark(&open, layout.delimiter)?,
+    };
+    reject_mixed_columns(&open, mark, options)?;
+    candidates.iter().map(|candidate| candidate.to_column(mark, options)).collect()
+}
+
+impl Candidate {
+    fn to_column(&self, mark: DecimalMark, options: &FileOptions) -> FileResult<Column> {
+        let Self { index, name, profile, is_string } = self;
+        let kind = if *is_string {
+            ColumnType::String
+        } else if profile.fits(mark) {
+            ColumnType::Number { mark, has_fractions: profile.numbers(mark).has_fractions }
+        } else if profile.has_only_booleans {
+            ColumnType::Boolean
+        } else {
+            self.date_format(options)?.map_or(ColumnType::String, ColumnType::Date)
+        };
+        let warning = match kind {
+            ColumnType::String => {
+                let example = profile.first.as_ref().filter(|_| profile.has_only_unsupported);
+                example.filter(|_| !is_string).map(|Example { line, text }| {
+                    format!("{name} is loaded as a string, because of values such as {text} on line {line}")
+                })
+            }
+            _ => profile.first_missing.as_ref().map(|Example { line, text }| {
+                format!("in {name}, values such as {text} on line {line} are loaded as null")
+            }),
+        };
+        Ok(Column { index: *index, name: name.clone(), kind, warning })
+    }
+
+    fn date_format(&self, options: &FileOptions) -> FileResult<Option<DateFormat>> {
+        let Some(Example { line, text }) = &self.profile.first else { return Ok(None) };
+        let is_allowed = |format: &&DateFormat| {
+            format.order.zip(options.date_order).is_none_or(|(own, requested)| own == requested)
+        };
+        let formats: Vec<_> = self.profile.date_formats.iter().filter(is_allowed).collect();
+        let name = &self.name;
+        match formats[..] {
+            [format] => Ok(Some(*format)),
+            [] if self.profile.date_formats.is_empty() => Ok(None),
+            [] => Err(FileError::new(format!("the dates in {name} contradict --date-order"))),
+            _ => Err(FileError::at(
+                *line,
+                format!("in {name}, {text} could start with the day or with the month"),
+            )
+            .hint("pass --date-order dmy or --date-order mdy")),
+        }
+    }
+
+    /// Returns a value that shows that the column's decimal mark can only be this one.
+    fn proof_of(&self, mark: DecimalMark) -> Option<&Example> {
+        let is_only_mark = self.profile.fits(mark) && !self.profile.fits(mark.other());
+        self.profile.numbers(mark).first_with_mark.as_ref().filter(|_| is_only_mark)
+    }
+}
+
+/// Finds the decimal mark, which is the same in all columns. `1,234` can have either.
+fn decimal_mark(columns: &[&Candidate], delimiter: u8) -> FileResult<DecimalMark> {
+    let proof = |mark| columns.iter().find_map(|column| Some((column, column.proof_of(mark)?)));
+    match (proof(DecimalMark::Point), proof(DecimalMark::Comma)) {
+        (Some(_), None) => return Ok(DecimalMark::Point),
+        (None, Some(_)) => return Ok(DecimalMark::Comma),
+        (Some((first, point)), Some((second, comma))) => {
+            let message = format!(
+                "{} has a decimal comma in {}, but {} has a decimal point in {} on line {}",
+                second.name, comma.text, first.name, point.text, point.line
+            );
+            return Err(FileError::at(comma.line, message).hint(DECIMAL_HINT));
+        }
+        (None, None) => {}
+    }
+    for Candidate { name, profile, .. } in columns {
+        let is_numeric = DecimalMark::ALL.into_iter().any(|mark| profile.fits(mark));
+        // Regions with decimal commas do not separate fields with commas.
+        let point = profile.first_with_point.as_ref().filter(|_| delimiter != b',');
+        if let Some(Example { line, text }) = profile.first_with_comma.as_ref().or(point)
+            && is_numeric
+        {
+            let message =
+                format!("in {name}, {text} could have a decimal mark or a thousands separator");
+            return Err(FileError::at(*line, message).hint(DECIMAL_HINT));
+        }
+    }
+    // A column with an invalid value proves nothing, but its error should name that value.
+    let count = |mark| columns.iter().map(|column| column.profile.numbers(mark).count).sum::<u64>();
+    let has_more_commas =
+        delimiter != b',' && count(DecimalMark::Comma) > count(DecimalMark::Point);
+    Ok(if has_more_commas { DecimalMark::Comma } else { DecimalMark::Point })
+}
+
+/// Rejects the columns in which at least half of the values are numbers, but not all. Loading one
+/// as strings would hide a stray row or a typo, and would make the numbers sort as text.
+fn reject_mixed_columns(
+    columns: &[&Candidate],
+    mark: DecimalMark,
+    options: &FileOptions,
+) -> FileResult<()> {
+    let mixed: Vec<(&str, &Example)> = columns
+        .iter()
+        .filter(|column| 2 * column.profile.numbers(mark).count >= column.profile.count)
+        .filter_map(|column| {
+            Some((column.name.as_str(), column.profile.numbers(mark).first_invalid.as_ref()?))
+        })
+        .collect();
+    let Some((name, Example { line, text })) = mixed.first() else { return Ok(()) };
+    let mut names: Vec<&str> = options.text_columns.iter().map(String::as_str).collect();
+    names.extend(mixed.iter().map(|(name, _)| *name));
+    let message = format!("{text} is not a number, unlike most values in {name}");
+    Err(FileError::at(*line, message).hint(format!(
+        "correct the value, read it as null with --null, or load strings with --text {}",
+        shell_quote(&names.join(","))
+    )))
+}
