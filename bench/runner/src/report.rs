@@ -66,12 +66,13 @@ pub fn summary(measurements: &[Measurement]) -> String {
     rows(measurements).iter().map(line).collect()
 }
 
-/// Returns whether the median of enough pairs favors the other side.
+/// Returns whether there are enough pairs, and each one favors the other side. If the pairs disagree,
+/// the difference cannot be told from noise.
 fn is_deficit(row: &Row) -> bool {
     row.subject.side != "kafka"
         && row.workload != SCALING_WORKLOAD
         && !row.has_few_pairs()
-        && row.advantage().median < 1.0
+        && row.advantage().max < 1.0
 }
 
 /// Lists each commit and environment once, with its workloads if there are several.
@@ -114,7 +115,8 @@ mod tests {
     }
 
     #[test]
-    fn deficit_of_any_size_needs_three_pairs() {
+    fn deficit_of_any_size_needs_three_pairs_that_agree() {
+        assert!(!is_deficit(&row("p99_us", &[(900.0, 100.0), (900.0, 100.0), (99.0, 100.0)])));
         assert!(is_deficit(&row("p99_us", &[(101.0, 100.0); 3])));
         assert!(is_deficit(&row("mb_per_s", &[(99.0, 100.0); 3])));
         assert!(!is_deficit(&row("mb_per_s", &[(100.0, 100.0); 3])));

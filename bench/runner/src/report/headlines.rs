@@ -8,13 +8,16 @@ const HEADLINES: [(&str, &str, &str, &str); 14] = [
     ("S2", "idle, then after P1", "idle_mb", "Idle memory, MB"),
     ("S3", "1000 partitions, 4 MB each", "restart_s", "Restart after a crash with 4 GB, s"),
     ("P1", "acks=all", "cpu_s_per_gb", "CPU time per GB produced, s"),
-    ("P1", "own load, 1 KB", "p99_us", "p99 produce latency at full load, µs"),
-    ("P1", "own load, 1 KB, equal rate", "p99_us", "p99 produce latency at equal load, µs"),
     ("P2", "64 producers", "requests_per_s", "Single-record requests per second"),
-    ("P4", "50 % of Kafka's most", "p99_us", "p99 single-record latency at half load, µs"),
     ("P5", "64 producers", "requests_per_s", "Single-record requests per second with fsync"),
     ("F1", "cached, Kafka's consumer", "cpu_s_per_gb", "CPU time per GB fetched, s"),
     ("M1", "9999 partitions", "kb_per_partition", "Memory per partition, KB"),
+    (
+        "M5",
+        "skewed load on 3000 partitions",
+        "cpu_us_per_record",
+        "CPU time per record on 3000 partitions, µs",
+    ),
     ("H1", "classic", "cpu_us_per_heartbeat", "CPU time per heartbeat, µs"),
     (
         "L1",
@@ -28,6 +31,8 @@ const HEADLINES: [(&str, &str, &str, &str); 14] = [
         "records_per_s",
         "Records consumed per second vs. librdkafka",
     ),
+    ("X3", "q05", "records_per_cpu_s", "SQL view records per CPU second vs. Flink"),
+    ("X3", "one-time GROUP BY", "records_per_cpu_s", "SQL query records per CPU second vs. DuckDB"),
 ];
 
 /// A row with a label for readers. The label contains no markup characters.

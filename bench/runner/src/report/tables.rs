@@ -13,8 +13,9 @@ const FOOTNOTES: [(char, &str); 2] = [
 
 /// Formats the headlines.
 pub fn headlines(headlines: &[Headline<'_>]) -> String {
-    let mut table =
-        String::from("| | Ottla | Kafka | Ratio (range) | Pairs |\n|---|--:|--:|--:|--:|\n");
+    let mut table = String::from(
+        "| | Ottla | Kafka, or as named | Ratio (range) | Pairs |\n|---|--:|--:|--:|--:|\n",
+    );
     for Headline { label, row } in headlines {
         table += &format!("| {label} ({}) | {} |\n", row.workload, figures(row));
     }
