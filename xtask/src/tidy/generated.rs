@@ -37,7 +37,8 @@ pub fn check(root: &Path, findings: &mut Vec<Finding>) -> Result<()> {
     }
     for section in SECTIONS {
         let Ok(page) = fs::read_to_string(root.join(section.page)) else { continue };
-        if section.replace(&page, &(section.render)(root)?).as_ref() != Some(&page) {
+        let has_section = section.replace(&page, "").is_some();
+        if !has_section || section.replace(&page, &(section.render)(root)?) != Some(page) {
             findings.push(stale(section.page, "cargo xtask docs"));
         }
     }

@@ -79,6 +79,7 @@ fn every_rule_can_fail() {
             "/// One.\n///\n/// ```\n/// let a = 1;\n/// ```\nstruct A;\n".to_owned(),
             "examples crates/wire/Cargo.toml",
         ),
+        ("suites", "docs/testing.md", "# Testing\n".to_owned(), "generated docs/testing.md"),
         (
             "promise",
             "crates/wire/src/lib.rs",
