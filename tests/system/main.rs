@@ -15,6 +15,7 @@
 //! - `kerberos`: GSSAPI on listeners, between nodes and in the tools, against MIT's KDC
 //! - `embedded_services`: the embedded SQL server and schema registry; `workers`: Kafka Connect
 //! - `console`: the web console over HTTP, `ottla status` and `ottla tail`
+//! - `everyday`: `ottla load`, the last records of `ottla tail`, and profiles
 //! - `security_page`: the commands in `docs/security.md`; `manual`: the other pages, and the files
 //!   in `packaging/`
 //! - `cluster`: three nodes, one of which goes down; `faults`: other node faults under load
@@ -89,6 +90,7 @@ mod diskless;
 mod elections;
 mod embedded_services;
 mod errors;
+mod everyday;
 mod faults;
 mod full_disk;
 mod group_acls;

@@ -10,8 +10,8 @@ use ottla_tool_options::profile::{self, REGISTRY_URL};
 
 use crate::schema_formats::DEFAULT_URL;
 
-/// The broker of a node that runs without a configuration file, and has a registry.
-const LOCAL_BROKER: &str = "localhost:9092";
+/// The addresses of a node that runs without a configuration file, and has a registry.
+const LOCAL_BROKERS: [&str; 3] = ["localhost:9092", "127.0.0.1:9092", "[::1]:9092"];
 
 /// The settings for a cluster and its registry.
 pub(crate) struct ClusterOptions {
@@ -27,7 +27,7 @@ impl ClusterOptions {
         let about_file = "Client settings, and the URL and credentials of the schema registry.";
         parser.value("command-config", about_file).described_as("file");
         let about_registry = format!(
-            "Address of the schema registry. For {LOCAL_BROKER}, the default is {DEFAULT_URL}."
+            "Address of the schema registry. For localhost:9092, the default is {DEFAULT_URL}."
         );
         parser.value("registry", about_registry).described_as("url");
     }
@@ -44,7 +44,7 @@ impl ClusterOptions {
             registry.insert(REGISTRY_URL.to_owned(), url.to_owned());
         }
         let is_registry_implied = !registry.contains_key(REGISTRY_URL);
-        if is_registry_implied && servers == Some(LOCAL_BROKER) {
+        if is_registry_implied && servers.is_some_and(|servers| LOCAL_BROKERS.contains(&servers)) {
             registry.insert(REGISTRY_URL.to_owned(), DEFAULT_URL.to_owned());
         }
         let registry = registry

@@ -98,7 +98,10 @@ async fn load(args: &Args) -> Result<(), EarlyExit> {
     let config = producer_config(args)?;
     let admin = args.cluster.admin()?;
     let file = LoadFile::open(&args.path, &args.file).map_err(rejected)?;
-    let destination = Destination::find(admin, args, config.request_size_max).await?;
+    let mut destination = Destination::find(admin, args, config.request_size_max).await?;
+    if file.csv.is_some() {
+        destination = destination.for_csv();
+    }
     let total = check(&file, &destination).map_err(rejected)?;
     for warning in file.csv.iter().flat_map(CsvFile::warnings) {
         output::warn(visible(&warning));
@@ -118,6 +121,9 @@ async fn load(args: &Args) -> Result<(), EarlyExit> {
     let mut description = file.description();
     description.extend(args.file.key.clone().map(|key| ("key", key)));
     description.extend(destination.schemas().map(|schema| ("schema", schema.to_owned())));
+    if args.cluster.registry.is_none() {
+        description.push(("schema", "none, because no registry is configured".to_owned()));
+    }
     for (label, text) in description {
         output::line(format_args!("  {label:<9}{}", visible(&text)))?;
     }

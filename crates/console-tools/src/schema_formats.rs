@@ -51,9 +51,11 @@ pub(crate) fn add_jaas_file(client: &mut Properties) {
 pub(crate) fn registry(properties: &Properties) -> Result<RegistryClient, ConfigError> {
     let mut settings = profile::registry_settings();
     settings.extend(properties.clone());
-    // The local registry is unrelated to a profile's cluster.
-    if profile::selected().is_none() {
-        settings.entry(profile::REGISTRY_URL.to_owned()).or_insert_with(|| DEFAULT_URL.to_owned());
+    if !settings.contains_key(profile::REGISTRY_URL) {
+        if let Some(profile) = profile::selected() {
+            return Err(ConfigError(profile.missing_address(profile::REGISTRY_URL)));
+        }
+        settings.insert(profile::REGISTRY_URL.to_owned(), DEFAULT_URL.to_owned());
     }
     RegistryClient::new(RegistryClientConfig::from_properties(&settings)?)
 }

@@ -36,8 +36,9 @@ pub struct ReadError {
 #[derive(Debug)]
 pub struct CsvReader {
     parser: Reader,
-    quote: u8,
+    quote: Option<u8>,
     skips_spaces: bool,
+    first_line: u64,
     line: u64,
     previous_byte: u8,
     /// The incomplete record.
@@ -55,14 +56,18 @@ struct PartialField {
 }
 
 impl CsvReader {
-    /// Creates a reader. Both characters must be ASCII.
+    /// Creates a reader. Both characters must be ASCII. Without a quote, no field is quoted.
     #[must_use]
-    pub fn new(delimiter: u8, quote: u8) -> Self {
-        assert!(delimiter.is_ascii() && quote.is_ascii(), "fields must stay valid UTF-8");
+    pub fn new(delimiter: u8, quote: Option<u8>) -> Self {
+        let character = quote.unwrap_or(b'"');
+        assert!(delimiter.is_ascii() && character.is_ascii(), "fields must stay valid UTF-8");
+        let mut builder = ReaderBuilder::new();
+        builder.delimiter(delimiter).quote(character).quoting(quote.is_some());
         Self {
-            parser: ReaderBuilder::new().delimiter(delimiter).quote(quote).build(),
+            parser: builder.build(),
             quote,
             skips_spaces: false,
+            first_line: 1,
             line: 1,
             previous_byte: 0,
             record: None,
@@ -75,6 +80,12 @@ impl CsvReader {
     #[must_use]
     pub fn skipping_spaces(self) -> Self {
         Self { skips_spaces: true, ..self }
+    }
+
+    /// Ignores the lines before this one, which need not be valid CSV.
+    #[must_use]
+    pub fn starting_at(self, first_line: u64) -> Self {
+        Self { first_line, ..self }
     }
 
     /// Returns the number of the current line.
@@ -97,7 +108,8 @@ impl CsvReader {
         let mut input = text.as_bytes();
         let mut output = [0; 1024];
         while let Some(&first) = input.first() {
-            if self.skips_spaces && first == b' ' && self.field.first_byte.is_none() {
+            let is_leading_space = first == b' ' && self.field.first_byte.is_none();
+            if self.line < self.first_line || self.skips_spaces && is_leading_space {
                 self.count_lines(&input[..1]);
                 input = &input[1..];
                 continue;
@@ -120,7 +132,7 @@ impl CsvReader {
             self.field.content.extend(&output[..written]);
             self.field.first_byte = self.field.first_byte.or(raw.first().copied());
             self.field.last_byte = raw.last().copied().or(self.field.last_byte);
-            self.field.quotes += raw.iter().filter(|byte| **byte == self.quote).count();
+            self.field.quotes += self.count_quotes(raw);
             self.record_bytes += written + if has_separator { size_of::<Field>() } else { 0 };
             if self.record_bytes > RECORD_BYTES_MAX {
                 return Err(self.error("The row is larger than 8 MiB. A quote may not be closed."));
@@ -151,11 +163,17 @@ impl CsvReader {
     fn end_field(&mut self) -> Result<(), ReadError> {
         let PartialField { content, first_byte, last_byte, quotes } =
             std::mem::take(&mut self.field);
-        let is_quoted = first_byte == Some(self.quote);
+        let is_quoted = first_byte.is_some() && first_byte == self.quote;
         if is_quoted && (last_byte != first_byte || !quotes.is_multiple_of(2)) {
             return Err(self.error(
                 "The field starts with a quote, but does not end with one. Inside quotes, write a \
                  quote twice.",
+            ));
+        }
+        if is_quoted && quotes != 2 + 2 * self.count_quotes(&content) {
+            return Err(self.error(
+                "The field has a single quote character inside its quotes. Write it twice, and \
+                 without a backslash.",
             ));
         }
         let text = String::from_utf8(content).expect("only ASCII characters are removed");
@@ -165,6 +183,10 @@ impl CsvReader {
             .fields
             .push(Field { text, is_quoted });
         Ok(())
+    }
+
+    fn count_quotes(&self, bytes: &[u8]) -> usize {
+        bytes.iter().filter(|byte| Some(**byte) == self.quote).count()
     }
 
     fn starts_line_break(&self, byte: u8) -> bool {
@@ -190,7 +212,7 @@ mod tests {
 
     /// Reads the text in pieces of `size` bytes. Quoted fields are shown in brackets.
     fn read(text: &str, size: usize) -> Result<Vec<String>, (u64, usize)> {
-        let mut reader = CsvReader::new(b',', b'"');
+        let mut reader = CsvReader::new(b',', Some(b'"'));
         let mut records = Vec::new();
         let mut pieces = text.as_bytes().chunks(size).map(|piece| str::from_utf8(piece).unwrap());
         let outcome = pieces.try_for_each(|piece| reader.read(piece, &mut records));
@@ -222,6 +244,7 @@ mod tests {
             assert_eq!(read("a,b\nc,\"d\ne,f\n", size), Err((2, 1)));
             assert_eq!(read("\"a,b\nc,\"d\"\n", size), Err((1, 0)));
             assert_eq!(read("a,\"", size), Err((1, 1)));
+            assert_eq!(read(r#"a,"say \"hi\"""#, size), Err((1, 1)));
         }
         assert_eq!(read(&",".repeat(RECORD_BYTES_MAX), 4096).map_err(|(line, _)| line), Err(1));
     }

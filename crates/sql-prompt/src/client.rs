@@ -157,6 +157,10 @@ fn error_from_response(status: u16, body: &str) -> ShellError {
     let json = Json::parse_exact(body).ok();
     let message = json.as_ref().and_then(|json| json.get("message")?.as_str());
     ShellError::Request(match message {
+        Some(message) if status == 401 => format!(
+            "{message}\n  hint: pass --user, or set sql.basic.auth.user.info=USER:PASSWORD in the \
+             profile"
+        ),
         Some(message) => message.to_owned(),
         None => format!("the server answered {status}: {}", body.trim()),
     })

@@ -42,6 +42,10 @@ fn execute(arguments: &[String]) -> Result<(), EarlyExit> {
             storage::delete(name)?;
             output::line(format_args!("Deleted profile {name}."))
         }
+        ["use", name] => Err(EarlyExit::error(format_args!(
+            "a profile is selected by the environment\n  hint: run `export {}={name}`",
+            profile::VARIABLE
+        ))),
         _ => {
             Err(EarlyExit::usage_error("expected `create NAME [OPTIONS]`, `list` or `delete NAME`"))
         }

@@ -179,7 +179,7 @@ fn group_of_any_id_shows_its_lag_and_is_reset_and_deleted() {
         .assert_contains("there is no partition 5")
         .assert_contains("lag 3");
     reset(&[("to", "oldest")])
-        .assert_contains("--reset-offsets --all-topics --to-earliest --execute")
+        .assert_contains("--reset-offsets --topic orders --to-earliest --execute")
         .assert_contains("lag 10");
     let time = format_timestamp(start_ms + 4 * HOUR_MS).expect("a time");
     reset(&[("to", "time"), ("time", &time), ("topic", "orders"), ("partitions", "0")])
@@ -256,6 +256,30 @@ fn members_are_shown_with_the_cause_of_the_rebalance_and_keep_a_reset_off() {
         browser.await_text(&path, "app left");
         browser.post(&path, "reset", &[("to", "oldest")]).assert_contains("lag 3");
     }
+}
+
+#[test]
+fn lag_and_resets_include_partitions_without_a_commit() {
+    let setup = with_console(Setup::new());
+    let _node = setup.start();
+    let runtime = Runtime::new().expect("the runtime starts");
+    Client::connect(setup.address().into()).create_topic("orders", 3, &[]);
+    let record = |index| ProducerRecord::new("orders", "value").with_partition(index % 3);
+    let client = records::at(&setup.address().to_string());
+    runtime.block_on(records::write(&client, (0..300).map(record).collect()));
+    commit(&runtime, &setup, &["g".to_owned()], &TopicPartition::new("orders", 1), 99);
+    await_status(&setup, 0, "All is well");
+
+    let mut browser = Browser::new(address(&setup));
+    browser.get("/groups").assert_contains("g Empty 0 201");
+    browser
+        .get("/groups?id=g")
+        .assert_contains("lag 201")
+        .assert_contains("includes 200 records in partitions without a committed offset");
+    browser
+        .post("/groups?id=g", "reset", &[("to", "newest")])
+        .assert_contains("201 records skipped")
+        .assert_contains("lag 0");
 }
 
 #[test]

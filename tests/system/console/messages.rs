@@ -30,7 +30,7 @@ fn block_on<T>(work: impl Future<Output = T>) -> T {
         .block_on(work)
 }
 
-pub(super) fn write(setup: &Setup, records: impl IntoIterator<Item = ProducerRecord>) {
+pub fn write(setup: &Setup, records: impl IntoIterator<Item = ProducerRecord>) {
     block_on(records::write(&records::at(&setup.address().to_string()), Vec::from_iter(records)));
 }
 

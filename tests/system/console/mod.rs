@@ -10,7 +10,7 @@ mod guards;
 mod health;
 mod login_provider;
 mod logins;
-mod messages;
+pub mod messages;
 mod queues;
 mod read_only;
 mod redrives;

@@ -36,6 +36,12 @@ pub(super) async fn add_log_offsets(admin: &Admin, groups: &mut [Group]) {
         names.dedup();
         let partitions = names.into_iter().flat_map(|name| image.partitions_of(name)).collect();
         group.add_partitions(partitions);
+        // Brokers that report a history also report a rate for each committed offset.
+        if group.history.is_some() {
+            for position in &mut group.positions {
+                position.read_rate.get_or_insert(0.0);
+            }
+        }
     }
     let positions = groups.iter().flat_map(|group| &group.positions);
     let partitions: BTreeSet<_> = positions.map(|position| position.partition.clone()).collect();

@@ -11,6 +11,9 @@ use ottla_registry::schema::avro::binary::{Node, Reader, TopLevelBytes, Value};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 use ottla_serializers::avro::{self, Form};
 
+use super::position::parse_time;
+use crate::traffic::DAY_MS;
+
 /// Maximum scale for which a decimal is represented as a number.
 const SCALE_MAX: i32 = 100;
 
@@ -36,6 +39,15 @@ pub(super) fn write(
     let plain = AvroJson::parse(&plain).map_err(|error| error.to_string())?;
     avro::encode_payload(schema, &plain, Form::Plain, top_level_bytes, out)
         .map_err(|error| error.to_string())
+}
+
+/// Returns whether the schema is a record with this field, whose type is a string that cannot be null.
+pub(super) fn is_string_field(schema: &AvroSchema, name: &str) -> bool {
+    let Kind::Record(_, record) = schema.kind(schema.root()) else { return false };
+    let field = record.fields.iter().find(|field| field.name == name);
+    field.is_some_and(|field| {
+        matches!(schema.kind(field.schema), Kind::Primitive(Primitive::String))
+    })
 }
 
 fn readable(schema: &AvroSchema, node: Node<'_, '_>) -> Checked<Json> {
@@ -76,8 +88,8 @@ fn float(number: f64) -> Json {
     }
 }
 
-/// Converts decimals to bytes. Rejects fields that are not in the schema, which the encoder would
-/// silently drop.
+/// Converts decimals to bytes, and long IDs and ISO dates and times to numbers. Rejects fields that
+/// are not in the schema, which the encoder would silently drop.
 fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String> {
     Ok(match (schema.kind(id), value) {
         (Kind::Union(branches), value) => {
@@ -106,14 +118,23 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
             let items = items.into_iter().map(|value| writable(schema, *item, value));
             Json::Array(items.collect::<Result<_, _>>()?)
         }
-        (kind, Json::Number(digits)) => match scale(schema, id) {
-            Some(scale) => {
-                let invalid = || format!("{digits} is not a valid decimal with scale {scale}");
-                let bytes = decimal_bytes(kind, &digits, scale).ok_or_else(invalid)?;
-                Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
+        // A string with other characters holds the decimal's bytes, as in Avro's JSON encoding.
+        (_, Json::Number(text) | Json::String(text))
+            if !text
+                .contains(|character: char| character.is_control() || !character.is_ascii())
+                && let Some(scale) = scale(schema, id) =>
+        {
+            let bytes = decimal_bytes(schema, id, &text, scale)?;
+            Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
+        }
+        (Kind::Primitive(Primitive::Int | Primitive::Long), Json::String(text)) => {
+            // A leading zero would be lost.
+            let digits = text.parse().ok().filter(|number: &i64| number.to_string() == text);
+            match digits.or_else(|| temporal_number(logical_type(schema, id)?, &text)) {
+                Some(number) => Json::Integer(number),
+                None => Json::String(text),
             }
-            None => Json::Number(digits),
-        },
+        }
         (Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..), Json::String(text)) => {
             Json::Array(text.chars().map(|byte| Json::Integer(u32::from(byte).into())).collect())
         }
@@ -125,11 +146,27 @@ fn is_tagged(kind: &Kind, value: &Json) -> bool {
     matches!(value.members(), [(name, _)] if *name == kind.full_name())
 }
 
+fn logical_type(schema: &AvroSchema, id: TypeId) -> Option<&str> {
+    schema.attributes(id).get("logicalType")?.as_text()
+}
+
+/// Converts an ISO date or time exactly. A time without an offset is in UTC.
+fn temporal_number(logical_type: &str, text: &str) -> Option<i64> {
+    let unit_ns = match logical_type {
+        "date" => i128::from(DAY_MS) * 1_000_000,
+        "timestamp-millis" | "local-timestamp-millis" => 1_000_000,
+        "timestamp-micros" | "local-timestamp-micros" => 1000,
+        _ => return None,
+    };
+    let epoch_ns = parse_time(text)?.as_nanosecond();
+    (epoch_ns % unit_ns == 0).then(|| (epoch_ns / unit_ns).try_into().ok())?
+}
+
 /// Returns the scale if the type is a decimal.
 fn scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
     let attributes = schema.attributes(id);
     let is_bytes = matches!(schema.kind(id), Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..));
-    attributes.get("logicalType")?.as_text().filter(|name| is_bytes && *name == "decimal")?;
+    logical_type(schema, id).filter(|name| is_bytes && *name == "decimal")?;
     let scale = attributes.get("scale").map_or(Some(0), |scale| scale.to_string().parse().ok())?;
     (0..=SCALE_MAX).contains(&scale).then_some(scale)
 }
@@ -142,12 +179,28 @@ fn decimal_text(bytes: &[u8], scale: i32) -> Option<String> {
     Some(Decimal::new(unscaled, scale).plain())
 }
 
-fn decimal_bytes(kind: &Kind, digits: &str, scale: i32) -> Option<Vec<u8>> {
-    let shortest = Decimal::parse(digits)?.with_exact_scale(scale)?.unscaled.to_signed_bytes_be();
-    let Kind::Fixed(_, size) = kind else { return Some(shortest) };
-    let padding = usize::from(u8::try_from(*size).ok()?).checked_sub(shortest.len())?;
-    let character = if *shortest.first()? < 0x80 { 0 } else { 0xff };
-    Some([vec![character; padding], shortest].concat())
+fn decimal_bytes(
+    schema: &AvroSchema,
+    id: TypeId,
+    text: &str,
+    scale: i32,
+) -> Result<Vec<u8>, String> {
+    let invalid = || format!("{text} is not a valid decimal with scale {scale}");
+    let decimal = Decimal::parse(text.trim())
+        .and_then(|decimal| decimal.with_exact_scale(scale))
+        .ok_or_else(invalid)?;
+    let precision = schema.attributes(id).get("precision");
+    if let Some(precision) = precision.and_then(|digits| digits.to_string().parse::<u32>().ok())
+        && decimal.precision() > precision
+    {
+        return Err(format!("{text} does not fit a decimal with precision {precision}"));
+    }
+    let shortest = decimal.unscaled.to_signed_bytes_be();
+    let Kind::Fixed(_, size) = schema.kind(id) else { return Ok(shortest) };
+    let size = u8::try_from(*size).map_err(|_| invalid())?;
+    let padding = usize::from(size).checked_sub(shortest.len()).ok_or_else(invalid)?;
+    let sign = if decimal.is_negative() { 0xff } else { 0 };
+    Ok([vec![sign; padding], shortest].concat())
 }
 
 #[cfg(test)]
@@ -190,5 +243,16 @@ mod tests {
         let error = |text| round_trip(text).expect_err(text);
         assert!(error(r#"{"id":1,"total":null,"tax":0,"note":[]}"#).contains("no field note"));
         assert!(error(r#"{"id":1,"total":0.125,"tax":0}"#).contains("with scale 2"));
+        assert!(error(r#"{"id":1,"total":"$5","tax":0}"#).contains("not a valid decimal"));
+        assert!(error(r#"{"id":1,"total":12345678,"tax":0}"#).contains("with precision 9"));
+    }
+
+    #[test]
+    fn strings_are_converted_to_decimals_and_times() {
+        let order = round_trip(r#"{"id":1,"total":"19.99","tax":"\u0000\u0000\u0000\u0007"}"#);
+        assert_eq!(order.as_deref(), Ok(r#"{"id":1,"total":19.99,"tax":0.7,"notes":[]}"#));
+        assert_eq!(temporal_number("date", "1970-01-03"), Some(2));
+        assert_eq!(temporal_number("date", "1970-01-03 10:00"), None);
+        assert_eq!(temporal_number("timestamp-millis", "1970-01-01T01:00:01+01:00"), Some(1000));
     }
 }

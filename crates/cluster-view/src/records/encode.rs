@@ -43,6 +43,7 @@ struct LatestSchema {
     /// The validator of a JSON Schema, compiled on first use.
     validator: OnceLock<Result<JsonValidator, String>>,
     top_level_bytes: TopLevelBytes,
+    has_empty_cells: bool,
 }
 
 impl Encoder {
@@ -79,6 +80,7 @@ impl Encoder {
                 parsed,
                 validator: OnceLock::new(),
                 top_level_bytes: TopLevelBytes::default(),
+                has_empty_cells: false,
             })
         };
         match found.await {
@@ -98,6 +100,16 @@ impl Encoder {
     pub fn with_legacy_avro_bytes(mut self, is_legacy: bool) -> Self {
         if let Some(latest) = &mut self.schema {
             latest.top_level_bytes = TopLevelBytes::from_legacy(is_legacy);
+        }
+        self
+    }
+
+    /// Treats a null field that the schema rejects as an empty cell of a table. It is an empty
+    /// string in Avro, and an absent property in JSON Schema.
+    #[must_use]
+    pub fn with_nulls_as_empty_cells(mut self) -> Self {
+        if let Some(latest) = &mut self.schema {
+            latest.has_empty_cells = true;
         }
         self
     }
@@ -122,6 +134,12 @@ impl Encoder {
             };
         };
         let mut written = decode::json(text.as_bytes()).and_then(|value| latest.write(value));
+        if written.is_err()
+            && latest.has_empty_cells
+            && let Ok(Json::Object(cells)) = decode::json(text.as_bytes())
+        {
+            written = latest.write(Json::Object(latest.without_nulls(cells)));
+        }
         // Accept unquoted input, which is how users type a key with a string schema.
         if written.is_err() && !text.trim_start().starts_with(['{', '[', '"']) {
             written = latest.write(text.into()).or(written);
@@ -131,6 +149,19 @@ impl Encoder {
 }
 
 impl LatestSchema {
+    fn without_nulls(&self, mut cells: Vec<(String, Json)>) -> Vec<(String, Json)> {
+        if let ParsedSchema::Avro(schema) = &self.parsed {
+            for (name, value) in &mut cells {
+                if *value == Json::Null && avro::is_string_field(schema, name) {
+                    *value = "".into();
+                }
+            }
+        } else {
+            cells.retain(|(_, value)| *value != Json::Null);
+        }
+        cells
+    }
+
     fn write(&self, value: Json) -> Result<Bytes, String> {
         let mut out = Vec::new();
         framing::write_id(self.id, &mut out);
@@ -188,12 +219,15 @@ mod tests {
             parsed,
             validator: OnceLock::new(),
             top_level_bytes: TopLevelBytes::Raw,
+            has_empty_cells: false,
         };
         let encoder = Encoder { format: Format::Auto, schema: Some(latest) };
         assert!(encoder.encode(r#"{"code":"DE"}"#).is_ok());
         let error = encoder.encode(r#"{"code":"de"}"#).unwrap_err();
         assert_eq!(error, "does not fit s: expected a match of ^[A-Z]+$ at /code");
         assert!(encoder.encode(r#"{"a":1}"#).is_err());
+        assert!(encoder.encode(r#"{"a":null}"#).is_err());
+        assert!(encoder.with_nulls_as_empty_cells().encode(r#"{"a":null}"#).is_ok());
     }
 
     #[test]

@@ -51,7 +51,9 @@ fn add_part(name: &str, part: &Payload, members: &mut Vec<(String, Json)>) {
 /// Returns the headers as an array, because header names can repeat.
 fn headers(record: &Record) -> Json {
     let headers = record.headers.iter().map(|header| {
-        Json::object([("key", header.name.as_str().into()), ("value", json(&header.value))])
+        let members = [("key", header.name.as_str().into()), ("value", json(&header.value))];
+        let is_binary = matches!(header.value, Content::Bytes(_));
+        Json::object(members.into_iter().chain(is_binary.then(|| ("value_format", "hex".into()))))
     });
     Json::Array(headers.collect())
 }

@@ -47,8 +47,13 @@ impl StartPosition {
 }
 
 pub(crate) fn epoch_ms(text: &str) -> Option<i64> {
+    parse_time(text).map(Timestamp::as_millisecond)
+}
+
+/// Parses an ISO date or time, which is in UTC unless it has an offset.
+pub(super) fn parse_time(text: &str) -> Option<Timestamp> {
     let in_utc = || TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok();
-    text.parse::<Timestamp>().ok().or_else(in_utc).map(Timestamp::as_millisecond)
+    text.parse::<Timestamp>().ok().or_else(in_utc)
 }
 
 /// For each partition, the offset that separates read from unread records.

@@ -18,8 +18,9 @@ The whole file is checked before anything is written. FILE may be - for standard
 ";
 
 /// The options that apply only to CSV, with their values and descriptions.
-const CSV_OPTIONS: [(&str, &str, &str); 8] = [
+const CSV_OPTIONS: [(&str, &str, &str); 9] = [
     ("delimiter", "character", "CSV: the character between fields, or tab."),
+    ("quotes", "style", "CSV: csv, or none if a quote is an ordinary character."),
     ("decimal", "mark", "CSV: the decimal mark of numbers, point or comma."),
     ("date-order", "order", "CSV: dmy or mdy, for dates such as 01/02/2026."),
     ("header-line", "number", "CSV: the line with the column names."),
@@ -53,6 +54,7 @@ pub(super) struct FileOptions {
     /// The name of a given option that applies only to CSV.
     pub(super) csv_option: Option<&'static str>,
     pub(super) delimiter: Option<u8>,
+    pub(super) has_quotes: Option<bool>,
     pub(super) decimal_mark: Option<DecimalMark>,
     pub(super) date_order: Option<DateOrder>,
     pub(super) header_line: Option<u64>,
@@ -101,6 +103,7 @@ impl FileOptions {
                 .map(|(name, ..)| name)
                 .find(|name| options.has(name)),
             delimiter: options.value("delimiter")?.map(delimiter).transpose()?,
+            has_quotes: choice(options, "quotes", [("csv", true), ("none", false)])?,
             decimal_mark: choice(options, "decimal", marks)?,
             date_order: choice(options, "date-order", orders)?,
             header_line: options.number("header-line")?.map(NonZeroU64::get),

@@ -83,24 +83,23 @@ impl CsvFile {
     }
 
     fn convert(&self, Cells { line, mut values }: Cells) -> FileResult<Row> {
-        let mut fields = Vec::with_capacity(self.columns.len());
-        for column in &self.columns {
-            let value = match values[column.index].take() {
-                Some(text) => column.kind.convert(text),
-                None => Some(Json::Null),
-            };
-            let value =
-                value.ok_or_else(|| FileError::at(line, "the file changed while it was read"))?;
-            fields.push((column.name.clone(), value));
-        }
-        let key = self.key.map(|index| match &fields[index] {
-            (name, Json::Null) => {
-                Err(FileError::at(line, format!("the key column {name} is empty"))
-                    .hint("fill it in, or load the file without --key"))
+        let convert = |kind: ColumnType, text: Option<String>| {
+            text.map_or(Some(Json::Null), |text| kind.convert(text))
+                .ok_or_else(|| FileError::at(line, "the file changed while it was read"))
+        };
+        let key = self.key.map(|position| {
+            let Column { index, name, kind, .. } = &self.columns[position];
+            match convert(kind.for_key(), values[*index].clone())? {
+                Json::Null => Err(FileError::at(line, format!("the key column {name} is empty"))
+                    .hint("fill it in, or load the file without --key")),
+                Json::String(text) => Ok(text),
+                other => Ok(other.to_string()),
             }
-            (_, Json::String(text)) => Ok(text.clone()),
-            (_, other) => Ok(other.to_string()),
         });
+        let mut fields = Vec::with_capacity(self.columns.len());
+        for Column { index, name, kind, .. } in &self.columns {
+            fields.push((name.clone(), convert(*kind, values[*index].take())?));
+        }
         Ok(Row { line, key: key.transpose()?, value: format!("{:#}", Json::Object(fields)) })
     }
 
@@ -132,7 +131,7 @@ impl CsvFile {
     }
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
-        self.columns.iter().filter_map(|column| column.warning.clone())
+        self.columns.iter().flat_map(|column| column.warnings.clone())
     }
 }
 

@@ -79,6 +79,11 @@ impl Destination {
         Ok(destination)
     }
 
+    /// Treats nulls as the empty cells of a CSV file.
+    pub(super) fn for_csv(self) -> Self {
+        Self { values: self.values.with_nulls_as_empty_cells(), ..self }
+    }
+
     pub(super) fn exists(&self) -> bool {
         self.exists
     }
@@ -93,7 +98,7 @@ impl Destination {
         let encode = |encoder: &Encoder, part: &str, text: &str| {
             encoder.encode(text).map_err(|reason| {
                 FileError::at(row.line, format!("the {part} {reason}")).hint(
-                    "the names and types must be the schema's; --text keeps a CSV column as a string",
+                    "the names and types must be the schema's; for a string field, pass its CSV column to --text",
                 )
             })
         };
@@ -181,6 +186,10 @@ async fn encoder(args: &Args, field: Field) -> Result<Encoder, EarlyExit> {
         Err(EncodeError::RegistryUnavailable(_)) if args.cluster.is_registry_implied => {
             Ok(Encoder::plain(Format::Text))
         }
+        Err(EncodeError::RegistryUnavailable(reason)) => Err(EarlyExit::error(format_args!(
+            "{reason}\n  hint: check schema.registry.url and basic.auth.user.info in the profile or \
+             the --command-config file"
+        ))),
         found => found.map_err(EarlyExit::error),
     }
 }

@@ -39,7 +39,7 @@ impl FileError {
     /// Reports a problem that was found before any record was sent.
     pub(super) fn into_exit(self, path: &str) -> EarlyExit {
         let name = if path == "-" { "standard input" } else { path };
-        EarlyExit::error(format_args!("error: {name}: {self}\nNo records were written."))
+        EarlyExit::error(format_args!("error: cannot load {name}: {self}"))
     }
 }
 
@@ -59,6 +59,7 @@ impl fmt::Display for FileError {
 impl From<ReadError> for FileError {
     fn from(error: ReadError) -> Self {
         Self::at(error.line, format!("field {}: {}", error.field + 1, error.problem))
+            .hint("if the file does not quote its fields, pass --quotes none")
     }
 }
 

@@ -1,8 +1,9 @@
 //! Produces the records of a load, and says how far a load that failed has come.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use ottla_client::{Error, Producer, ProducerConfig, RecordMetadata};
+use ottla_client::{Error, ErrorCode, Producer, ProducerConfig, RecordMetadata};
 use ottla_cluster_view::format::count;
 use ottla_tool_options::options::EarlyExit;
 use parking_lot::Mutex;
@@ -17,16 +18,19 @@ use crate::interrupt::Interrupt;
 /// The number of records after which the producer's task gets a turn on this thread.
 const RECORDS_PER_TURN: usize = 256;
 
-/// The results of the records that have completed.
+/// The results of the records that were sent.
 #[derive(Default)]
 struct Results {
     written: u64,
+    /// The lines of the records in flight.
+    pending: BTreeSet<u64>,
     /// The earliest line whose record failed, and the reason.
     failure: Option<(u64, Error)>,
 }
 
 impl Results {
     fn add(&mut self, line: u64, result: Result<RecordMetadata, Error>) {
+        self.pending.remove(&line);
         match result {
             Ok(_) => self.written += 1,
             Err(error) if self.failure.as_ref().is_none_or(|(first, _)| line < *first) => {
@@ -42,7 +46,16 @@ enum Stop {
     Finished,
     RecordFailed,
     FileChanged(FileError),
-    Interrupted { line: u64, code: u8 },
+    /// The record of this line was not sent.
+    Interrupted {
+        line: u64,
+        code: u8,
+    },
+    /// A signal ended the wait for the acknowledgments.
+    Abandoned {
+        line: u64,
+        code: u8,
+    },
 }
 
 /// Sends the rows until one fails, and waits for all acknowledgments. `total` is the number of rows
@@ -74,7 +87,9 @@ pub(super) async fn send(
             if results.lock().failure.is_some() {
                 return Stop::RecordFailed;
             }
-            in_flight.add(line, producer.send(record).await);
+            let sent = producer.send(record).await;
+            results.lock().pending.insert(line);
+            in_flight.add(line, sent);
         }
         Stop::Finished
     };
@@ -86,19 +101,32 @@ pub(super) async fn send(
         producer.flush().await;
         in_flight.finish().await;
     };
-    let is_complete = interrupt.unless_interrupted(completion).await.is_some();
+    let stop = tokio::select! {
+        () = completion => stop,
+        code = interrupt.recv() => Stop::Abandoned { line, code },
+    };
     let results = std::mem::take(&mut *results.lock());
-    report(stop, is_complete, results, total)
+    report(stop, results, total)
 }
 
-fn report(stop: Stop, is_complete: bool, results: Results, total: u64) -> Result<(), EarlyExit> {
-    let code = if let Stop::Interrupted { code, .. } = stop { code } else { 1 };
+fn report(stop: Stop, results: Results, total: u64) -> Result<(), EarlyExit> {
+    let code = match stop {
+        Stop::Interrupted { code, .. } | Stop::Abandoned { code, .. } => code,
+        _ => 1,
+    };
+    let written_before = |line: u64| {
+        let line = results.pending.first().map_or(line, |pending| line.min(*pending));
+        format!("All records before line {line} were written, and later ones may have been.")
+    };
     let cause = match (results.failure, stop) {
-        _ if !is_complete => "interrupted while records were in flight".to_owned(),
-        (Some((line, error)), _) => format!(
-            "cannot write the record of line {line}: {error}\n  All records before that line were \
-             written, and later ones may have been."
-        ),
+        (Some((line, error)), _) => {
+            let is_denied = error.code() == Some(ErrorCode::TopicAuthorizationFailed);
+            let hint =
+                if is_denied { "\n  hint: the user needs a Write ACL for the topic" } else { "" };
+            let written = written_before(line);
+            format!("cannot write the record of line {line}: {error}{hint}\n  {written}")
+        }
+        (None, Stop::Abandoned { line, .. }) => format!("interrupted\n  {}", written_before(line)),
         (None, Stop::Interrupted { line, .. }) => {
             format!("interrupted\n  Exactly the records before line {line} were written.")
         }

@@ -41,9 +41,12 @@ fn variants_of_a_csv_file_give_the_same_rows() {
         CLEAN.replace("2026-03-14", "3/14/2026"),
         CLEAN.replace("2026-03-14", "14 Mar 2026"),
         CLEAN.replace("-3", "−3"),
+        CLEAN.replace("1250.50", "\"$1,250.50\"").replace("-3", "-$3"),
+        german.replace("1.250,50", "1.250,50 €"),
         format!("Orders of March\n{CLEAN}"),
         format!("Orders,,,,\n,,,,\n{CLEAN}"),
-        format!("Account,17\nExported,today\nBy,Ann\n\n{CLEAN}"),
+        format!("Orders, March\nExported today\n\n{CLEAN}"),
+        format!("# Orders\n# Exported today\n{CLEAN}"),
         german.to_owned(),
         german.replace(';', "\t"),
         german.replace("1.250", "1\u{a0}250"),
@@ -96,6 +99,32 @@ fn an_ambiguous_file_is_rejected_until_an_option_decides() {
             "--header-line 2",
             r#"{"a":"x","b":"y","c":"z"}"#,
         ),
+        (
+            "a,b\nx,y\n\nc,d,e\nu,v,w\nu,v,w\nu,v,w\n",
+            "line 1: the header could",
+            "--last-line 2",
+            r#"{"a":"x","b":"y"}"#,
+        ),
+        (
+            "a,b,\nx,y,\n\nu,v,w\n",
+            "line 1: the header could",
+            "--header-line 1",
+            r#"{"a":"x","b":"y","column3":null}"#,
+        ),
+        ("a\nx\nu;v\ny;z\n", "line 1: the header could", "--delimiter ,", r#"{"a":"x"}"#),
+        ("\"Best\" of\na,b\nx,y\n", "line 1: field 1", "--header-line 2", r#"{"a":"x","b":"y"}"#),
+        (
+            "a,b\nx,\"1,2\"\n",
+            "line 2: in b, \"1,2\" could",
+            "--decimal comma",
+            r#"{"a":"x","b":1.2}"#,
+        ),
+        (
+            "a\tb\nx\t\"y\nu\tv\"\n",
+            "line 2: a quote starts",
+            "--quotes none",
+            r#"{"a":"x","b":"\"y"}"#,
+        ),
         ("a,b\nx,1\nTotal,1\n", "line 3: the last row", "--last-line 2", r#"{"a":"x","b":1}"#),
         ("a,b;c\nx,y;z\n", "the fields could be", "--delimiter ;", r#"{"a,b":"x,y","c":"z"}"#),
         ("a,a\nx,y\n", "two columns have", "--header-line 1 --columns a,b", r#"{"a":"x","b":"y"}"#),
@@ -144,6 +173,18 @@ fn strings_that_resemble_numbers_and_missing_values_are_kept() {
     let expected =
         r#"{"column1":0,"phone":"+491711234567","country":"NA","address":"192.168.100.200"}"#;
     assert_eq!(read(content, "").unwrap()[0], expected);
+    let rows = read("address;load\n192.168.100.200;1\n192.168.100.201;0,5\n", "--key load");
+    assert_eq!(rows.unwrap()[0], r#"1 {"address":"192.168.100.200","load":1.0}"#);
+}
+
+#[test]
+fn short_years_and_mixed_currencies_are_not_guessed() {
+    let content = "day,price\n1/22/26,$1\n2/3/26,€2\n";
+    assert_eq!(read(content, "").unwrap()[0], r#"{"day":"1/22/26","price":"$1"}"#);
+    assert_eq!(
+        read(content, "--date-order mdy").unwrap()[1],
+        r#"{"day":"2026-02-03","price":"€2"}"#
+    );
 }
 
 #[test]

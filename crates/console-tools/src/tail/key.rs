@@ -1,7 +1,10 @@
 //! Compares a record's key with the one that the user typed. Performs no I/O.
 
+use ottla_java::json::Json;
+
 /// A key, in each form that common serializers write without a schema.
 pub(super) struct Key {
+    /// The key as it is printed.
     pub(super) text: String,
     serialized: Vec<Vec<u8>>,
 }
@@ -15,7 +18,11 @@ impl Key {
             serialized.push(number.to_be_bytes().to_vec());
             serialized.extend(i32::try_from(number).map(|number| number.to_be_bytes().to_vec()));
         }
-        Self { text: text.to_owned(), serialized }
+        let text = match Json::parse_exact(text) {
+            Ok(object @ Json::Object(_)) => format!("{object:#}"),
+            _ => text.to_owned(),
+        };
+        Self { text, serialized }
     }
 
     pub(super) fn is_serialized_as(&self, bytes: &[u8]) -> bool {
@@ -33,5 +40,6 @@ mod tests {
             assert!(Key::new("7").is_serialized_as(bytes), "{bytes:?}");
             assert!(!Key::new("007").is_serialized_as(bytes), "{bytes:?}");
         }
+        assert_eq!(Key::new(r#"{"id": 1}"#).text, r#"{"id":1}"#);
     }
 }

@@ -157,6 +157,17 @@ impl FunctionRegistry {
         for (index, param) in params.iter().enumerate() {
             if !overload.signature.constant[*param] {
                 let target_type = overload.signature.params[*param].resolve(&bindings);
+                // A string converts to an interval, but a column of strings rarely holds intervals.
+                if target_type == Some(SqlType::Interval)
+                    && arguments[index] == Some(SqlType::String)
+                    && constants[index].is_none()
+                {
+                    let text = &texts[index];
+                    return Err(Error::new(format!(
+                        "{name} needs numbers, but {text} is a STRING. Cast it, as in \
+                         {name}(CAST({text} AS DOUBLE))."
+                    )));
+                }
                 let kind = target_type.clone().or_else(|| arguments[index].clone());
                 kinds.push(kind.unwrap_or(SqlType::String));
                 conversions.push(

@@ -17,7 +17,7 @@ pub(super) enum RecordReader {
 impl RecordReader {
     pub fn new(options: &CopyOptions) -> Self {
         if options.is_csv {
-            return Self::Csv(Box::new(CsvReader::new(options.delimiter, options.quote)));
+            return Self::Csv(Box::new(CsvReader::new(options.delimiter, Some(options.quote))));
         }
         Self::Text(TextReader { options: options.clone(), line: 1, pending: String::new() })
     }

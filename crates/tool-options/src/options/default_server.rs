@@ -1,6 +1,6 @@
 //! The default broker address when `--bootstrap-server` is omitted.
 
-use crate::files;
+use crate::connect;
 use crate::mode::Mode;
 use crate::profile::{self, BROKERS};
 
@@ -13,16 +13,26 @@ pub(super) fn has_default_server(mode: Mode) -> bool {
     mode == Mode::Ottla || mode == Mode::Apache && profile::selected().is_some()
 }
 
-/// Returns the `bootstrap.servers` setting from the arguments or from the file given to a
+/// Returns the `bootstrap.servers` setting from a client property or from the file given to a
 /// `...config` option. Falls back to the selected profile, and then to localhost:9092.
 pub fn default_server(arguments: &[String]) -> String {
-    let among_arguments = arguments.iter().find_map(|argument| {
-        let (_, value) = argument.split_once(BROKERS)?;
-        value.strip_prefix('=').map(str::to_owned)
-    });
-    among_arguments
+    in_properties(arguments)
         .or_else(|| in_file(arguments))
         .unwrap_or_else(|| profile::setting(BROKERS).unwrap_or(LOCAL).to_owned())
+}
+
+/// Searches options such as `--command-property`. The same setting in another option, such as
+/// `--add-config`, is data.
+fn in_properties(arguments: &[String]) -> Option<String> {
+    let mut option = "";
+    arguments.iter().find_map(|argument| {
+        let mut value = argument.as_str();
+        if argument.starts_with("--") {
+            (option, value) = argument.split_once('=').unwrap_or((argument, ""));
+        }
+        let (key, brokers) = value.split_once('=')?;
+        (option.contains("-prop") && key == BROKERS).then(|| brokers.to_owned())
+    })
 }
 
 fn in_file(arguments: &[String]) -> Option<String> {
@@ -33,8 +43,7 @@ fn in_file(arguments: &[String]) -> Option<String> {
         (is_config && option != MIRROR_CONFIG).then_some(path)
     });
     // The tool itself reads the file again and reports its errors.
-    let entries = paths.filter_map(|path| files::properties(path).ok()).flatten();
-    entries.filter(|entry| entry.key == BROKERS).last().map(|entry| entry.value)
+    paths.filter_map(|path| connect::resolved_file(path).ok()?.remove(BROKERS)).last()
 }
 
 #[cfg(test)]
@@ -52,6 +61,8 @@ mod tests {
             ("--list --command-config none.properties".to_owned(), "localhost:9092"),
             ("--producer-props acks=1 bootstrap.servers=a:1".to_owned(), "a:1"),
             ("--command-property=bootstrap.servers=a:1".to_owned(), "a:1"),
+            ("--alter --add-config bootstrap.servers=a:1".to_owned(), "localhost:9092"),
+            ("--command-property source.bootstrap.servers=a:1".to_owned(), "localhost:9092"),
             (format!("--command-config {path} --list"), "file:1"),
             (format!("--list --command-config={path}"), "file:1"),
             (format!("--create --mirror-config {path}"), "localhost:9092"),

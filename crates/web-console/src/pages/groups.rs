@@ -168,7 +168,15 @@ fn row(context: &RequestContext, group: &Group) -> Markup {
             }
             td { (visible(&group.state)) }
             td.number.wide { (count(group.members.len())) }
-            td.number { (lag(group)) }
+            td.number {
+                (lag(group))
+                @if group.uncommitted_lag() > 0 {
+                    " "
+                    span.soft title="Records in partitions without a committed offset" {
+                        "(" (count(group.uncommitted_lag())) " without a commit)"
+                    }
+                }
+            }
             td.wide { (trend(group.trend())) }
             td.number.wide { (or_dash(group.read_rate().map(rate))) }
             td.wide { (kind(group)) }

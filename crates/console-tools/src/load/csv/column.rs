@@ -1,5 +1,7 @@
 //! Which types the values of a column fit, in constant memory. Performs no I/O.
 
+use std::collections::BTreeSet;
+
 use super::dates::{self, DateFormat};
 use super::numbers::{self, DecimalMark, Number};
 use crate::load::error::quoted;
@@ -34,8 +36,9 @@ pub(super) struct ColumnProfile {
     pub(super) first_with_comma: Option<Example>,
     pub(super) has_identifiers: bool,
     pub(super) has_only_booleans: bool,
-    /// Whether all values are numbers with units, or dates with short years.
-    pub(super) has_only_unsupported: bool,
+    /// Whether all values are numbers with a unit.
+    pub(super) has_only_units: bool,
+    pub(super) currencies: BTreeSet<char>,
     /// The notations that all values have.
     pub(super) date_formats: Vec<DateFormat>,
     numbers: [NumberProfile; 2],
@@ -51,7 +54,8 @@ impl Default for ColumnProfile {
             first_with_comma: None,
             has_identifiers: false,
             has_only_booleans: true,
-            has_only_unsupported: true,
+            has_only_units: true,
+            currencies: BTreeSet::new(),
             date_formats: dates::FORMATS.to_vec(),
             numbers: Default::default(),
         }
@@ -76,13 +80,13 @@ impl ColumnProfile {
         keep_first(&mut self.first_with_comma, text.contains(','));
         self.has_identifiers |= numbers::is_identifier(text);
         self.has_only_booleans &= boolean(text).is_some();
-        self.has_only_unsupported =
-            self.has_only_unsupported && (numbers::has_unit(text) || dates::has_short_year(text));
+        self.has_only_units = self.has_only_units && numbers::has_unit(text);
         self.date_formats.retain(|format| format.to_iso(text).is_some());
         for (mark, profile) in DecimalMark::ALL.into_iter().zip(&mut self.numbers) {
             match Number::parse(text, mark) {
                 Some(number) => {
                     profile.count += 1;
+                    self.currencies.extend(number.currency);
                     profile.has_fractions |= !number.is_integer();
                     keep_first(&mut profile.first_with_mark, number.has_decimal_mark());
                 }

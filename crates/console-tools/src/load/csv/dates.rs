@@ -18,7 +18,7 @@ pub(super) struct DateFormat {
     pub(super) order: Option<DateOrder>,
 }
 
-pub(super) const FORMATS: [DateFormat; 9] = [
+pub(super) const FORMATS: [DateFormat; 12] = [
     DateFormat { pattern: "%d/%m/%Y", order: Some(DateOrder::DayFirst) },
     DateFormat { pattern: "%m/%d/%Y", order: Some(DateOrder::MonthFirst) },
     DateFormat { pattern: "%d-%m-%Y", order: Some(DateOrder::DayFirst) },
@@ -28,12 +28,21 @@ pub(super) const FORMATS: [DateFormat; 9] = [
     DateFormat { pattern: "%d %b %Y", order: None },
     DateFormat { pattern: "%d-%b-%Y", order: None },
     DateFormat { pattern: "%b %d, %Y", order: None },
+    DateFormat { pattern: "%d/%m/%y", order: Some(DateOrder::DayFirst) },
+    DateFormat { pattern: "%m/%d/%y", order: Some(DateOrder::MonthFirst) },
+    DateFormat { pattern: "%d.%m.%y", order: Some(DateOrder::DayFirst) },
 ];
 
 const TIMES: [&str; 5] = ["", " %H:%M", " %H:%M:%S%.f", " %I:%M %p", " %I:%M:%S %p"];
 
 impl DateFormat {
-    /// Converts a date in this notation. The year must have four digits.
+    /// Returns whether the year has two digits. Such a date could also be a version, or start with
+    /// its year.
+    pub(super) fn has_short_year(self) -> bool {
+        self.pattern.ends_with("%y")
+    }
+
+    /// Converts a date in this notation. A year of two digits is between 1969 and 2068.
     pub(super) fn to_iso(self, text: &str) -> Option<String> {
         TIMES.iter().find_map(|time| {
             let parsed = BrokenDownTime::parse(format!("{}{time}", self.pattern), text).ok()?;
@@ -50,10 +59,4 @@ impl DateFormat {
 pub(super) fn is_date(text: &str) -> bool {
     text.get(..10).is_some_and(|start| start.parse::<Date>().is_ok())
         || FORMATS.iter().any(|format| format.to_iso(text).is_some())
-}
-
-/// Returns whether the text starts like `1/31/26`, which leaves the century open.
-pub(super) fn has_short_year(text: &str) -> bool {
-    let date = text.split(' ').next().unwrap_or_default();
-    ["%d/%m/%y", "%m/%d/%y", "%d.%m.%y"].iter().any(|pattern| Date::strptime(pattern, date).is_ok())
 }

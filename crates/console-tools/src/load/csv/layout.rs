@@ -26,6 +26,7 @@ pub(super) struct Layout {
     /// The name of each column, which is empty if the header has none.
     pub(super) names: Vec<String>,
     null: Option<String>,
+    has_quotes: Option<bool>,
 }
 
 /// A row with a value or null for each column.
@@ -49,7 +50,11 @@ impl Layout {
         let start = text().next().transpose()?.unwrap_or_default();
         let declared = declared_delimiter(&start);
         let first_line = options.header_line.unwrap_or(if declared.is_some() { 2 } else { 1 });
-        let sample = |delimiter| Sample::read(text(), delimiter, first_line, options.last_line);
+        let sample = |delimiter| {
+            let reader = reader(delimiter, options.has_quotes).starting_at(first_line);
+            let text = text().take(SAMPLE_PIECES_MAX);
+            Sample::read(records(text, reader, options.last_line), delimiter)
+        };
         let sample = match options.delimiter.or(declared) {
             Some(delimiter) => sample(delimiter),
             None => best_sample(DELIMITERS.map(|(delimiter, _)| sample(delimiter)))?,
@@ -60,6 +65,7 @@ impl Layout {
             last_line: options.last_line,
             names: options.columns.clone(),
             null: options.null.clone(),
+            has_quotes: options.has_quotes,
         };
         if options.columns.is_empty() || options.header_line.is_some() {
             let header = sample.into_header(options.header_line)?;
@@ -77,8 +83,10 @@ impl Layout {
         &'a self,
         text: impl Iterator<Item = FileResult<String>> + 'a,
     ) -> impl Iterator<Item = FileResult<Cells>> + 'a {
-        let records = records(text, self.delimiter, self.header_line + 1, self.last_line);
-        records.map(|record| self.cells(record?))
+        let reader = reader(self.delimiter, self.has_quotes).starting_at(self.header_line);
+        records(text, reader, self.last_line)
+            .skip_while(|record| record.as_ref().is_ok_and(|row| row.line == self.header_line))
+            .map(|record| self.cells(record?))
     }
 
     pub(super) fn delimiter_name(&self) -> String {
@@ -116,6 +124,15 @@ impl Layout {
                 self.delimiter_name()
             )));
         }
+        // Many programs write tab-separated values without quoting, so a quote can start a value.
+        let spans_rows = |field: &Field| field.text.contains('\t') && field.text.contains('\n');
+        if self.delimiter == b'\t'
+            && self.has_quotes.is_none()
+            && record.fields.iter().any(spans_rows)
+        {
+            return Err(FileError::at(line, "a quote starts a field that may span several rows")
+                .hint("pass --quotes none to load them separately, or else --quotes csv"));
+        }
         let is_name = |(field, name): (&Field, &String)| column_name(&field.text) == *name;
         if width > 1 && !is_blank && record.fields.iter().zip(&self.names).all(is_name) {
             return Err(FileError::at(line, "the row repeats the column names")
@@ -145,15 +162,9 @@ struct Sample {
 }
 
 impl Sample {
-    fn read(
-        text: impl Iterator<Item = FileResult<String>>,
-        delimiter: u8,
-        first_line: u64,
-        last_line: Option<u64>,
-    ) -> Self {
+    fn read(records: impl Iterator<Item = FileResult<Record>>, delimiter: u8) -> Self {
         let mut sample = Self { delimiter, records: Vec::new(), error: None, width: 0 };
-        let text = text.take(SAMPLE_PIECES_MAX);
-        for record in records(text, delimiter, first_line, last_line).take(SAMPLE_RECORDS_MAX) {
+        for record in records.take(SAMPLE_RECORDS_MAX) {
             match record {
                 Ok(record) => sample.records.push(record),
                 Err(error) => {
@@ -198,12 +209,9 @@ impl Sample {
         }
         let index = self.header_index().unwrap_or(first);
         let header = &self.records[index];
-        // A title is a single value, or is separated from the table by an empty row.
-        let mut adjacent =
-            self.records[..index].iter().rev().take_while(|row| filled_count(row) > 0);
-        if let Some(above) = adjacent.find(|record| filled_count(record) > 1) {
+        if !self.is_title(&self.records[..index]) {
             let message = format!("the header could be on this line or on line {}", header.line);
-            return Err(FileError::at(above.line, message)
+            return Err(FileError::at(self.records[first].line, message)
                 .hint("pass --header-line with the number of the header's line"));
         }
         let is_data = |field: &&Field| {
@@ -217,6 +225,24 @@ impl Sample {
             ));
         }
         Ok(self.records.swap_remove(index))
+    }
+
+    /// Returns whether the records above the header can be skipped, because they cannot be a table.
+    fn is_title(&self, above: &[Record]) -> bool {
+        let is_comment = |record: &Record| {
+            record.fields.first().is_some_and(|field| field.text.starts_with('#'))
+        };
+        let lines: Vec<&Record> = above.iter().filter(|record| filled_count(record) > 0).collect();
+        let split: Vec<&Record> =
+            lines.iter().copied().filter(|record| filled_count(record) > 1).collect();
+        let is_set_apart = above.last().is_none_or(|record| filled_count(record) == 0);
+        match split[..] {
+            // Several lines directly above could be the start of a file with one column.
+            [] => is_set_apart || lines.len() == 1 || lines.iter().copied().all(is_comment),
+            // A title can contain the delimiter.
+            [title] => is_set_apart && title.fields.len() != self.width,
+            _ => false,
+        }
     }
 
     /// Finds the first record that names every column with values. The first column may be unnamed,
@@ -252,14 +278,16 @@ fn best_sample(samples: [Sample; 4]) -> FileResult<Sample> {
     }
 }
 
-/// Returns the records that start in a range of lines. Callers stop at the first error.
+fn reader(delimiter: u8, has_quotes: Option<bool>) -> CsvReader {
+    CsvReader::new(delimiter, has_quotes.unwrap_or(true).then_some(b'"')).skipping_spaces()
+}
+
+/// Returns the records that start up to the last line. Callers stop at the first error.
 fn records(
     text: impl Iterator<Item = FileResult<String>>,
-    delimiter: u8,
-    first_line: u64,
+    mut reader: CsvReader,
     last_line: Option<u64>,
 ) -> impl Iterator<Item = FileResult<Record>> {
-    let mut reader = CsvReader::new(delimiter, b'"').skipping_spaces();
     let all = text.map(Some).chain([None]).flat_map(move |piece| {
         let mut records = Vec::new();
         let outcome = match piece {
@@ -269,11 +297,10 @@ fn records(
         records.into_iter().map(Ok).chain(outcome.err().map(Err))
     });
     let is_in_table = move |line: u64| last_line.is_none_or(|last| line <= last);
-    all.skip_while(move |record| record.as_ref().is_ok_and(|record| record.line < first_line))
-        .take_while(move |record| match record {
-            Ok(record) => is_in_table(record.line),
-            Err(error) => error.line.is_none_or(is_in_table),
-        })
+    all.take_while(move |record| match record {
+        Ok(record) => is_in_table(record.line),
+        Err(error) => error.line.is_none_or(is_in_table),
+    })
 }
 
 /// Reads the line `sep=;`, with which a file tells Excel its delimiter.

@@ -1,9 +1,11 @@
 //! Numbers as spreadsheets write them. They are converted as text, so no digit is lost.
 
 use std::fmt;
+use std::net::Ipv4Addr;
 
 /// Consumers that read numbers as doubles, such as JavaScript, round longer integers.
 const EXACT_DIGITS_MAX: usize = 15;
+const CURRENCIES: [char; 5] = ['$', '€', '£', '¥', '₹'];
 /// The characters that separate thousands with either decimal mark.
 const GROUP_SEPARATORS: [char; 5] = [' ', '\u{a0}', '\u{202f}', '\'', '’'];
 
@@ -34,6 +36,7 @@ impl DecimalMark {
 /// The parts of a number.
 pub(super) struct Number<'a> {
     is_negative: bool,
+    pub(super) currency: Option<char>,
     /// The digits before the decimal mark, which may be grouped.
     integer: &'a str,
     fraction: Option<&'a str>,
@@ -43,7 +46,12 @@ pub(super) struct Number<'a> {
 impl<'a> Number<'a> {
     /// Parses a number. An [identifier](is_identifier) is not a number.
     pub(super) fn parse(text: &'a str, mark: DecimalMark) -> Option<Self> {
-        let unsigned = text.strip_prefix(['-', '−', '+']).unwrap_or(text);
+        let currency = text.chars().find(|character| CURRENCIES.contains(character));
+        // The symbol may precede or follow the sign.
+        let signed = without_currency(text);
+        let unsigned = signed.strip_prefix(['-', '−', '+']).unwrap_or(signed);
+        let unsigned =
+            if signed.len() == text.len() { without_currency(unsigned) } else { unsigned };
         let (mantissa, exponent) = split_optional(unsigned, &['e', 'E']);
         let (integer, fraction) = split_optional(mantissa, &[mark.character()]);
         let is_valid_exponent = |exponent: &str| {
@@ -62,8 +70,8 @@ impl<'a> Number<'a> {
             && fraction.is_none_or(is_digits)
             && exponent.is_none_or(is_valid_exponent)
             && !is_identifier(text);
-        let is_negative = text.starts_with(['-', '−']);
-        is_valid.then_some(Self { is_negative, integer, fraction, exponent })
+        let is_negative = signed.starts_with(['-', '−']);
+        is_valid.then_some(Self { is_negative, currency, integer, fraction, exponent })
     }
 
     pub(super) fn has_decimal_mark(&self) -> bool {
@@ -94,18 +102,21 @@ pub(super) fn is_number(text: &str) -> bool {
 }
 
 /// Returns whether digits would be damaged as a number: a code with a leading zero, a phone number
-/// with a plus sign, or a long ID.
+/// with a plus sign, an IP address, or a long ID.
 pub(super) fn is_identifier(text: &str) -> bool {
     const PHONE_DIGITS_MIN: usize = 7;
     if let Some(digits) = text.strip_prefix('+') {
         return digits.len() >= PHONE_DIGITS_MIN && is_digits(digits);
     }
     let digits = text.strip_prefix('-').unwrap_or(text);
-    is_digits(digits)
-        && (digits.len() > EXACT_DIGITS_MAX || digits.len() > 1 && digits.starts_with('0'))
+    let has_leading_zero = digits.len() > 1 && digits.starts_with('0') && is_digits(digits);
+    // Data frames write the integers of a column with missing values as `12.0`.
+    let integer = digits.strip_suffix(".0").unwrap_or(digits);
+    let is_long = integer.len() > EXACT_DIGITS_MAX && is_digits(integer);
+    has_leading_zero || is_long || text.parse::<Ipv4Addr>().is_ok()
 }
 
-/// Returns whether the text is a number with a currency symbol, a percent sign or a short unit.
+/// Returns whether the text is a number with a percent sign or a short unit.
 pub(super) fn has_unit(text: &str) -> bool {
     const UNIT_BYTES_MAX: usize = 3;
     let without_word = match text.rsplit_once(' ') {
@@ -116,8 +127,12 @@ pub(super) fn has_unit(text: &str) -> bool {
         }
         _ => text,
     };
-    let number = without_word.replace(['$', '€', '£', '¥', '₹', '%'], "");
+    let number = without_word.trim_end_matches('%');
     number.len() < text.len() && is_number(number.trim())
+}
+
+fn without_currency(text: &str) -> &str {
+    text.strip_prefix(CURRENCIES).or_else(|| text.strip_suffix(CURRENCIES)).map_or(text, str::trim)
 }
 
 fn split_optional<'a>(text: &'a str, separators: &[char]) -> (&'a str, Option<&'a str>) {

@@ -21,7 +21,7 @@ pub(super) struct Column {
     pub(super) index: usize,
     pub(super) name: String,
     pub(super) kind: ColumnType,
-    pub(super) warning: Option<String>,
+    pub(super) warnings: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -33,6 +33,14 @@ pub(super) enum ColumnType {
 }
 
 impl ColumnType {
+    /// Returns the type of a key, whose text must not depend on the column's other values.
+    pub(super) fn for_key(self) -> Self {
+        match self {
+            Self::Number { mark, .. } => Self::Number { mark, has_fractions: false },
+            other => other,
+        }
+    }
+
     /// Returns `None` if the value does not have this type.
     pub(super) fn convert(self, text: String) -> Option<Json> {
         match self {
@@ -108,37 +116,61 @@ impl Candidate {
         let Self { index, name, profile, is_string } = self;
         let kind = if *is_string {
             ColumnType::String
-        } else if profile.fits(mark) {
+        } else if profile.fits(mark) && profile.currencies.len() <= 1 {
             ColumnType::Number { mark, has_fractions: profile.numbers(mark).has_fractions }
         } else if profile.has_only_booleans {
             ColumnType::Boolean
         } else {
             self.date_format(options)?.map_or(ColumnType::String, ColumnType::Date)
         };
-        let warning = match kind {
-            ColumnType::String => {
-                let example = profile.first.as_ref().filter(|_| profile.has_only_unsupported);
-                example.filter(|_| !is_string).map(|Example { line, text }| {
-                    format!("{name} is loaded as a string, because of values such as {text} on line {line}")
-                })
-            }
-            _ => profile.first_missing.as_ref().map(|Example { line, text }| {
-                format!("in {name}, values such as {text} on line {line} are loaded as null")
-            }),
+        Ok(Column { index: *index, name: name.clone(), kind, warnings: self.warnings(kind) })
+    }
+
+    /// Says what a user may not expect of this type.
+    fn warnings(&self, kind: ColumnType) -> Vec<String> {
+        let Self { name, profile, is_string, .. } = self;
+        let Some(Example { text, .. }) = profile.first.as_ref().filter(|_| !is_string) else {
+            return Vec::new();
         };
-        Ok(Column { index: *index, name: name.clone(), kind, warning })
+        let mut warnings = Vec::new();
+        match (kind, profile.currencies.first()) {
+            (ColumnType::String, _) if !profile.date_formats.is_empty() => warnings.push(format!(
+                "{name} is loaded as a string; to read {text} as a date, pass --date-order dmy or mdy"
+            )),
+            (ColumnType::String, _) if profile.has_only_units => {
+                warnings.push(format!("{name} is loaded as a string, because {text} has a unit"));
+            }
+            (ColumnType::String, _) if profile.currencies.len() > 1 => {
+                warnings.push(format!("{name} is loaded as a string, because its currencies differ"));
+            }
+            (ColumnType::Number { .. }, Some(symbol)) => {
+                warnings.push(format!("{name} is loaded without the currency symbol {symbol}"));
+            }
+            _ => {}
+        }
+        if let Some(Example { line, text }) = &profile.first_missing
+            && !matches!(kind, ColumnType::String)
+        {
+            warnings.push(format!(
+                "in {name}, values such as {text} on line {line} are loaded as null"
+            ));
+        }
+        warnings
     }
 
     fn date_format(&self, options: &FileOptions) -> FileResult<Option<DateFormat>> {
         let Some(Example { line, text }) = &self.profile.first else { return Ok(None) };
-        let is_allowed = |format: &&DateFormat| {
-            format.order.zip(options.date_order).is_none_or(|(own, requested)| own == requested)
+        let is_allowed = |format: &&DateFormat| match options.date_order {
+            Some(requested) => format.order.is_none_or(|order| order == requested),
+            None => !format.has_short_year(),
         };
         let formats: Vec<_> = self.profile.date_formats.iter().filter(is_allowed).collect();
         let name = &self.name;
         match formats[..] {
             [format] => Ok(Some(*format)),
-            [] if self.profile.date_formats.is_empty() => Ok(None),
+            [] if self.profile.date_formats.iter().all(|format| format.has_short_year()) => {
+                Ok(None)
+            }
             [] => Err(FileError::new(format!("the dates in {name} contradict --date-order"))),
             _ => Err(FileError::at(
                 *line,
@@ -160,6 +192,10 @@ fn decimal_mark(columns: &[&Candidate], delimiter: u8) -> FileResult<DecimalMark
     let proof = |mark| columns.iter().find_map(|column| Some((column, column.proof_of(mark)?)));
     match (proof(DecimalMark::Point), proof(DecimalMark::Comma)) {
         (Some(_), None) => return Ok(DecimalMark::Point),
+        (None, Some((Candidate { name, .. }, Example { line, text }))) if delimiter == b',' => {
+            let message = format!("in {name}, {text} could be a decimal number or a list");
+            return Err(FileError::at(*line, message).hint(DECIMAL_HINT));
+        }
         (None, Some(_)) => return Ok(DecimalMark::Comma),
         (Some((first, point)), Some((second, comma))) => {
             let message = format!(

@@ -208,19 +208,15 @@ async fn reset(context: &RequestContext, group: &Group) -> PageResult {
     reset::apply(context.admin(), group, &plan).await?;
     let mut arguments = vec!["--reset-offsets".to_owned()];
     let option = topic_option(group);
-    match (context.text("topic"), context.text("partitions").trim()) {
-        ("", "") => arguments.push(format!("--all-{option}s")),
-        (topic, "") => arguments.extend([format!("--{option}"), topic.to_owned()]),
-        _ => {
-            for same in plan.offsets.chunk_by(|left, right| left.0.topic == right.0.topic) {
-                let indexes: Vec<String> =
-                    same.iter().map(|(key, _)| key.partition.to_string()).collect();
-                arguments.extend([
-                    format!("--{option}"),
-                    format!("{}:{}", same[0].0.topic, indexes.join(",")),
-                ]);
-            }
+    // The tool's `--all-topics` would omit the partitions without a committed offset.
+    for same in plan.offsets.chunk_by(|left, right| left.0.topic == right.0.topic) {
+        let mut selection = same[0].0.topic.to_string();
+        if !context.text("partitions").trim().is_empty() {
+            let indexes: Vec<String> =
+                same.iter().map(|(key, _)| key.partition.to_string()).collect();
+            selection += &format!(":{}", indexes.join(","));
         }
+        arguments.extend([format!("--{option}"), selection]);
     }
     arguments.extend(match target {
         ResetTarget::Oldest => vec!["--to-earliest".to_owned()],

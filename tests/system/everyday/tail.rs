@@ -1,0 +1,52 @@
+//! The last records of a topic, and the records of a key.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::Stdio;
+
+use ottla_client::ProducerRecord;
+
+use crate::console::messages::write;
+use crate::harness::client::{Client, now_ms};
+use crate::harness::node::Setup;
+use crate::harness::tools::Tools;
+
+fn values(output: &str) -> Vec<&str> {
+    output.lines().filter_map(|line| line.rsplit(' ').next()).collect()
+}
+
+#[test]
+fn last_records_and_keys_are_found_in_all_partitions() {
+    let setup = Setup::new();
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    client.create_topic("t", 6, &[]);
+    client.create_topic("empty", 2, &[]);
+    let start_ms = now_ms() - 10_000;
+    // Each key is in several partitions, and is written as a string and as an integer.
+    let record = |number: i32| {
+        let key = number % 5;
+        let key = if number < 500 { key.to_be_bytes().to_vec() } else { key.to_string().into() };
+        let record = ProducerRecord::new("t", number.to_string()).with_key(key);
+        record.with_partition(number % 6).with_timestamp(start_ms + i64::from(number))
+    };
+    write(&setup, (0..1000).map(record));
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    let tail = |line: &str| tools.run("tail", &Vec::from_iter(line.split(' '))).unwrap();
+    assert_eq!(values(&tail("t -n 3")), ["997", "998", "999"]);
+    assert_eq!(values(&tail("t -n 2 --key 1")), ["991", "996"]);
+    assert_eq!(values(&tail("t -n 2 --partition 0")), ["990", "996"]);
+    assert_eq!(values(&tail("t -n 5 --count 1")), ["995"]);
+    assert_eq!(values(&tail("t --key 1 --exit")).len(), 200);
+    assert_eq!(values(&tail("t -n 5000")).len(), 1000);
+    assert_eq!(tail("t --from earliest --exit"), tail("t -n 1000"));
+    assert_eq!(tail("t --key 9 --exit") + &tail("empty -n 3") + &tail("empty --exit"), "");
+
+    let mut command = setup.command();
+    command.args(["tail", "t", "-n", "1", "-f", "--count", "2", "--bootstrap-server"]);
+    let mut child = command.arg(node.address.to_string()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert_eq!(values(&lines.next().unwrap().unwrap()), ["999"]);
+    write(&setup, [record(1000)]);
+    assert_eq!(values(&lines.next().unwrap().unwrap()), ["1000"]);
+    assert!(child.wait().unwrap().success());
+}
