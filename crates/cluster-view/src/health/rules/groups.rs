@@ -40,13 +40,8 @@ pub(super) fn falling_behind(facts: &Facts) -> Vec<Finding> {
         let readers =
             if members.is_empty() { "its consumers".to_owned() } else { format_names(members) };
         let partitions = format_names(falling.iter().map(|position| &position.partition));
-        // A healthy application can keep its offsets elsewhere, or need none.
-        let has_commits = group.positions.iter().any(|position| position.committed.is_some());
-        if !has_commits && is_throwaway(group) {
-            return None;
-        }
         Some(Finding {
-            urgency: if has_commits { Urgency::Lagging } else { Urgency::Info },
+            urgency: Urgency::Lagging,
             rule: "falls-back",
             subject: Subject::Group(group.id.clone()),
             summary: format!("is falling behind by {}/s", rate(growth)),
@@ -226,14 +221,12 @@ pub(super) fn stopped(facts: &Facts) -> Vec<Finding> {
     facts.groups.iter().filter(|group| is_inactive(group)).filter_map(finding).collect()
 }
 
-/// Returns whether an application's group has no members.
+/// Returns whether a group has no members, ignoring throwaway groups created by command-line tools.
 fn is_inactive(group: &Group) -> bool {
-    !group.is_active() && !is_throwaway(group)
-}
-
-/// Returns whether a command-line tool created the group for one run.
-fn is_throwaway(group: &Group) -> bool {
-    ["console-consumer-", "perf-consumer-"].iter().any(|prefix| group.id.starts_with(prefix))
+    !group.is_active()
+        && !["console-consumer-", "perf-consumer-"]
+            .iter()
+            .any(|prefix| group.id.starts_with(prefix))
 }
 
 fn describe_lag(group: &Group) -> String {
@@ -275,17 +268,6 @@ mod tests {
             ..Group::new("g".to_owned(), GroupKind::Classic)
         };
         Facts { groups: vec![group], ..cluster(1) }
-    }
-
-    #[test]
-    fn a_group_that_never_committed_is_mentioned_without_an_alarm() {
-        let mut facts = reading(100_000, 0.0);
-        facts.groups[0].positions[0].committed = None;
-        let findings = falling_behind(&facts);
-        assert_eq!(findings[0].urgency, Urgency::Info);
-        assert!(findings[0].impact.contains("100,000 in partitions without a committed offset"));
-        facts.groups[0].id = "console-consumer-7".to_owned();
-        assert!(falling_behind(&facts).is_empty());
     }
 
     fn abandoned(lag: i64, days: f64) -> Facts {

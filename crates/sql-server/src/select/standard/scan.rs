@@ -165,9 +165,12 @@ impl Scan {
         }
         let started_at = Instant::now();
         let fetched = self.fetch().await;
-        let records = fetched.map_err(|error| self.failure(error))?;
+        let records = fetched.map_err(|error| match error {
+            ottla_client::Error::Truncated { .. } => incomplete(error),
+            _ => self.failure(error),
+        })?;
         if let Some(gap) = self.consumer.take_discontinuities().first() {
-            return Err(format!("{gap}, so the result is incomplete. Run the query again."));
+            return Err(incomplete(gap));
         }
         if self.current.unread.iter().any(|(_, unread)| unread.extensions > EXTENSIONS_MAX) {
             return Err(self.failure(
@@ -263,6 +266,10 @@ impl Scan {
     fn failure(&self, cause: impl std::fmt::Display) -> String {
         format!("Cannot read topic '{}' to its end: {cause}", self.current.name)
     }
+}
+
+fn incomplete(cause: impl std::fmt::Display) -> String {
+    format!("{cause}, so the result is incomplete. Run the query again.")
 }
 
 /// Returns the offsets in each partition that can contribute to the result.
