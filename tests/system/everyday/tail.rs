@@ -4,6 +4,7 @@ use std::io::{BufRead as _, BufReader};
 use std::process::Stdio;
 
 use ottla_client::ProducerRecord;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::console::messages::write;
 use crate::harness::client::{Client, now_ms};
@@ -48,5 +49,29 @@ fn last_records_and_keys_are_found_in_all_partitions() {
     assert_eq!(values(&lines.next().unwrap().unwrap()), ["999"]);
     write(&setup, [record(1000)]);
     assert_eq!(values(&lines.next().unwrap().unwrap()), ["1000"]);
+    assert!(child.wait().unwrap().success());
+}
+
+#[test]
+fn a_topic_that_is_created_again_is_followed_in_its_new_partitions() {
+    let setup = Setup::new();
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    client.create_topic("t", 1, &[]);
+    write(&setup, [ProducerRecord::new("t", "old")]);
+    let mut command = setup.command();
+    command.args(["tail", "t", "--from", "oldest", "--count", "2", "--bootstrap-server"]);
+    let mut child = command.arg(node.address.to_string()).stdout(Stdio::piped()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert_eq!(values(&lines.next().unwrap().unwrap()), ["old"]);
+
+    // The process is paused, so that it cannot find the topic missing.
+    kill_process(Pid::from_child(&child), Signal::STOP).unwrap();
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    tools.run("topics", &["--delete", "--topic", "t"]).unwrap();
+    client.create_topic("t", 2, &[]);
+    write(&setup, [ProducerRecord::new("t", "new").with_partition(1)]);
+    kill_process(Pid::from_child(&child), Signal::CONT).unwrap();
+    assert_eq!(values(&lines.next().unwrap().unwrap()), ["new"]);
     assert!(child.wait().unwrap().success());
 }

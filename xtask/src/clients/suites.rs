@@ -44,7 +44,7 @@ pub fn short() -> Vec<TestSuite> {
         suite("registry-go", 1.0),
         suite("ksqldb-client", 0.5),
         suite("postgres-clients", 1.0),
-        suite("manual", 1.0),
+        suite("manual", 3.0),
         suite("audit", 0.5),
         suite("console", 3.0),
         TestSuite::new("kafka-tools", 4.0, &["conformance", "kafka-tools", "--part", "short"]),

@@ -36,8 +36,8 @@ pub(super) async fn add_log_offsets(admin: &Admin, groups: &mut [Group]) {
         names.dedup();
         let partitions = names.into_iter().flat_map(|name| image.partitions_of(name)).collect();
         group.add_partitions(partitions);
-        // Brokers that report a history also report a rate for each committed offset.
-        if group.history.is_some() {
+        // The rate of a group that never commits is unknown, because it may be reading anyway.
+        if group.read_rate().is_some() {
             for position in &mut group.positions {
                 position.read_rate.get_or_insert(0.0);
             }

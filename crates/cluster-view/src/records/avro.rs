@@ -1,6 +1,8 @@
 //! Converts between Avro and human-friendly JSON, in which union values are untagged and decimals
 //! are numbers. Performs no I/O.
 
+use std::ops::RangeInclusive;
+
 use indexmap::IndexMap;
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
@@ -16,6 +18,8 @@ use crate::traffic::DAY_MS;
 
 /// Maximum scale for which a decimal is represented as a number.
 const SCALE_MAX: i32 = 100;
+/// Dates in the form YYYYMMDD, which as numbers of days would be 50,000 years away.
+const COMPACT_DATES: RangeInclusive<i32> = 19_000_101..=21_001_231;
 
 /// Decodes binary Avro. Bytes other than decimals become a string with one character per byte, as
 /// in Avro's JSON encoding.
@@ -126,6 +130,19 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
         {
             let bytes = decimal_bytes(schema, id, &text, scale)?;
             Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
+        }
+        (
+            Kind::Primitive(Primitive::Int | Primitive::Long),
+            number @ (Json::Number(_) | Json::Integer(_)),
+        ) => {
+            let text = number.to_string();
+            // Data frames write the integers of a column with missing values as `12.0`.
+            let digits = text.strip_suffix(".0").unwrap_or(&text);
+            let is_compact_date = digits.parse().is_ok_and(|days| COMPACT_DATES.contains(&days));
+            if is_compact_date && logical_type(schema, id) == Some("date") {
+                return Err(format!("{text} would count days; write a date as YYYY-MM-DD"));
+            }
+            Json::Number(digits.to_owned())
         }
         (Kind::Primitive(Primitive::Int | Primitive::Long), Json::String(text)) => {
             // A leading zero would be lost.
@@ -245,11 +262,14 @@ mod tests {
         assert!(error(r#"{"id":1,"total":0.125,"tax":0}"#).contains("with scale 2"));
         assert!(error(r#"{"id":1,"total":"$5","tax":0}"#).contains("not a valid decimal"));
         assert!(error(r#"{"id":1,"total":12345678,"tax":0}"#).contains("with precision 9"));
+        assert!(round_trip(r#"{"id":1.5,"total":null,"tax":0}"#).is_err());
+        let date = AvroSchema::parse(r#"{"type":"int","logicalType":"date"}"#, &[], true).unwrap();
+        assert!(writable(&date, date.root(), Json::Integer(20_260_314)).is_err());
     }
 
     #[test]
     fn strings_are_converted_to_decimals_and_times() {
-        let order = round_trip(r#"{"id":1,"total":"19.99","tax":"\u0000\u0000\u0000\u0007"}"#);
+        let order = round_trip(r#"{"id":1.0,"total":"19.99","tax":"\u0000\u0000\u0000\u0007"}"#);
         assert_eq!(order.as_deref(), Ok(r#"{"id":1,"total":19.99,"tax":0.7,"notes":[]}"#));
         assert_eq!(temporal_number("date", "1970-01-03"), Some(2));
         assert_eq!(temporal_number("date", "1970-01-03 10:00"), None);

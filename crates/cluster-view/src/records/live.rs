@@ -116,10 +116,17 @@ impl LiveReader {
             Some(topic) if topic.topic_id == self.source.topic.topic_id => {
                 self.source.topic = topic.clone()
             }
+            // The topic was created again. The consumer restarts the partitions that it has.
+            Some(topic) => {
+                self.source.topic = topic.clone();
+                self.initial_partition_count = 0;
+                let partitions: Vec<i32> = self.source.partitions().collect();
+                self.cursor.0.retain(|partition, _| partitions.contains(partition));
+            }
             None if image.refused.get(&name) != Some(&ErrorCode::UnknownTopicOrPartition) => {
                 return Ok(());
             }
-            _ => return Err(ErrorCode::UnknownTopicOrPartition.into()),
+            None => return Err(ErrorCode::UnknownTopicOrPartition.into()),
         }
         self.assign().await
     }
@@ -140,7 +147,7 @@ impl LiveReader {
         }
         let consumer = self.reader.consumer();
         let before = consumer.assignment();
-        if before.len() < self.cursor.0.len() {
+        if before.len() != self.cursor.0.len() {
             let keys: Vec<_> =
                 self.cursor.0.keys().map(|partition| self.source.key(*partition)).collect();
             consumer.assign(&keys).await?;

@@ -15,6 +15,8 @@ mod layout;
 mod numbers;
 mod types;
 
+use std::collections::VecDeque;
+
 use ottla_cluster_view::format::{join_truncated, pluralize};
 use ottla_java::json::Json;
 
@@ -29,8 +31,20 @@ use super::error::{FileError, FileResult, quoted};
 use super::input::Input;
 
 /// The labels that spreadsheets give to a row of sums.
-const TOTAL_LABELS: [&str; 9] =
-    ["total", "totals", "grand total", "subtotal", "sum", "summe", "gesamt", "totale", "totaal"];
+const TOTAL_LABELS: [&str; 10] = [
+    "total",
+    "totals",
+    "grand total",
+    "subtotal",
+    "sum",
+    "summe",
+    "gesamt",
+    "gesamtergebnis",
+    "totale",
+    "totaal",
+];
+/// The number of last rows that can be a row of sums, because a footer may follow it.
+const FOOTER_ROWS_MAX: usize = 3;
 /// The number of columns that a message lists.
 const LISTED_COLUMNS_MAX: usize = 30;
 
@@ -49,7 +63,7 @@ impl CsvFile {
         let layout = Layout::detect(|| input.text(""), options)?;
         let mut profiles: Vec<_> = layout.names.iter().map(|_| ColumnProfile::default()).collect();
         let mut empty_rows = 0;
-        let mut last_row = None;
+        let mut last_rows = VecDeque::new();
         for row in layout.rows(input.text("Reading the columns")) {
             let row = row?;
             if row.is_empty() {
@@ -61,11 +75,14 @@ impl CsvFile {
                     profile.add(row.line, value);
                 }
             }
-            last_row = Some(row);
+            if last_rows.len() == FOOTER_ROWS_MAX {
+                last_rows.pop_front();
+            }
+            last_rows.push_back(row);
         }
-        let last_row = last_row.ok_or_else(FileError::no_records)?;
+        let last_line = last_rows.back().ok_or_else(FileError::no_records)?.line;
         if options.last_line.is_none() {
-            reject_totals(&last_row)?;
+            last_rows.iter().try_for_each(|row| reject_totals(row, last_line))?;
         }
         let columns = types::choose(&layout, profiles, options)?;
         let names = || columns.iter().map(|column| column.name.as_str());
@@ -89,7 +106,8 @@ impl CsvFile {
         };
         let key = self.key.map(|position| {
             let Column { index, name, kind, .. } = &self.columns[position];
-            match convert(kind.for_key(), values[*index].clone())? {
+            let text = &values[*index];
+            match convert(kind.for_key(text.as_deref().unwrap_or_default()), text.clone())? {
                 Json::Null => Err(FileError::at(line, format!("the key column {name} is empty"))
                     .hint("fill it in, or load the file without --key")),
                 Json::String(text) => Ok(text),
@@ -135,8 +153,8 @@ impl CsvFile {
     }
 }
 
-/// Rejects a last row of sums, which would double the result of `SUM`.
-fn reject_totals(row: &Cells) -> FileResult<()> {
+/// Rejects a row of sums, which would double the result of `SUM`.
+fn reject_totals(row: &Cells, last_line: u64) -> FileResult<()> {
     let mut values = row.values.iter().flatten();
     let Some(label) = values.next() else { return Ok(()) };
     let is_total =
@@ -145,9 +163,9 @@ fn reject_totals(row: &Cells) -> FileResult<()> {
         return Ok(());
     }
     let line = row.line;
-    let message = format!("the last row starts with {}, and may be a row of sums", quoted(label));
+    let message = format!("the row starts with {}, and may be a row of sums", quoted(label));
     Err(FileError::at(line, message).hint(format!(
-        "pass --last-line {} to skip it, or --last-line {line} to load it",
+        "pass --last-line {} to skip it, or --last-line {last_line} to load it",
         line - 1
     )))
 }

@@ -41,6 +41,8 @@ fn variants_of_a_csv_file_give_the_same_rows() {
         CLEAN.replace("2026-03-14", "3/14/2026"),
         CLEAN.replace("2026-03-14", "14 Mar 2026"),
         CLEAN.replace("-3", "−3"),
+        CLEAN.replace("-3", "($3.0)"),
+        CLEAN.replace("-3", "3.0-"),
         CLEAN.replace("1250.50", "\"$1,250.50\"").replace("-3", "-$3"),
         german.replace("1.250,50", "1.250,50 €"),
         format!("Orders of March\n{CLEAN}"),
@@ -125,7 +127,24 @@ fn an_ambiguous_file_is_rejected_until_an_option_decides() {
             "--quotes none",
             r#"{"a":"x","b":"\"y"}"#,
         ),
-        ("a,b\nx,1\nTotal,1\n", "line 3: the last row", "--last-line 2", r#"{"a":"x","b":1}"#),
+        (
+            "a,\nx,y\nz,\n",
+            "line 1: the header could",
+            "--header-line 1",
+            r#"{"a":"x","column2":"y"}"#,
+        ),
+        (
+            "To, Ann\n\na,b\nx,y\n",
+            "line 1: the header could",
+            "--header-line 3",
+            r#"{"a":"x","b":"y"}"#,
+        ),
+        (
+            "a,b\nx,1\nTotal,1\n\nBy Ann,\n",
+            "line 3: the row starts",
+            "--last-line 2",
+            r#"{"a":"x","b":1}"#,
+        ),
         ("a,b;c\nx,y;z\n", "the fields could be", "--delimiter ;", r#"{"a,b":"x,y","c":"z"}"#),
         ("a,a\nx,y\n", "two columns have", "--header-line 1 --columns a,b", r#"{"a":"x","b":"y"}"#),
     ] {
@@ -175,6 +194,13 @@ fn strings_that_resemble_numbers_and_missing_values_are_kept() {
     assert_eq!(read(content, "").unwrap()[0], expected);
     let rows = read("address;load\n192.168.100.200;1\n192.168.100.201;0,5\n", "--key load");
     assert_eq!(rows.unwrap()[0], r#"1 {"address":"192.168.100.200","load":1.0}"#);
+}
+
+#[test]
+fn codes_keep_their_text_as_keys() {
+    let content = "sku,prefix\n12E3,+49\n1234,+1\n";
+    assert_eq!(read(content, "--key sku").unwrap()[0], r#"12E3 {"sku":"12E3","prefix":49}"#);
+    assert!(read(content, "--key prefix").unwrap()[0].starts_with("+49 "));
 }
 
 #[test]

@@ -210,14 +210,18 @@ impl Sample {
         let index = self.header_index().unwrap_or(first);
         let header = &self.records[index];
         if !self.is_title(&self.records[..index]) {
-            let message = format!("the header could be on this line or on line {}", header.line);
-            return Err(FileError::at(self.records[first].line, message)
-                .hint("pass --header-line with the number of the header's line"));
+            return Err(ambiguous_header(&self.records[first], header));
         }
-        let is_data = |field: &&Field| {
-            numbers::is_number(field.text.trim()) || dates::is_date(field.text.trim())
-        };
-        if let Some(field) = header.fields.iter().find(is_data) {
+        // A title with a delimiter can have as many fields as the table.
+        if let [gap, below, next, ..] = &self.records[index + 1..]
+            && filled_count(gap) == 0
+            && filled_count(below) > 0
+            && filled_count(next) > 0
+            && !below.fields.iter().any(is_data)
+        {
+            return Err(ambiguous_header(header, below));
+        }
+        if let Some(field) = header.fields.iter().find(|field| is_data(field)) {
             let message = format!("{} does not look like a column name", quoted(&field.text));
             return Err(FileError::at(header.line, message).hint(
                 "name the columns of a file without a header, as in --columns id,name, or pass \
@@ -237,8 +241,11 @@ impl Sample {
             lines.iter().copied().filter(|record| filled_count(record) > 1).collect();
         let is_set_apart = above.last().is_none_or(|record| filled_count(record) == 0);
         match split[..] {
-            // Several lines directly above could be the start of a file with one column.
-            [] => is_set_apart || lines.len() == 1 || lines.iter().copied().all(is_comment),
+            // Without numbers or dates, the header cannot be told from a row below another header.
+            [] => {
+                let mut fields = self.records[above.len()..].iter().flat_map(|row| &row.fields);
+                is_set_apart || fields.any(is_data) || lines.iter().copied().all(is_comment)
+            }
             // A title can contain the delimiter.
             [title] => is_set_apart && title.fields.len() != self.width,
             _ => false,
@@ -316,6 +323,16 @@ fn delimiter_name(delimiter: u8) -> String {
         Some((_, name)) => (*name).to_owned(),
         None => format!("{:?}", char::from(delimiter)),
     }
+}
+
+fn ambiguous_header(first: &Record, second: &Record) -> FileError {
+    let message = format!("the header could be on this line or on line {}", second.line);
+    FileError::at(first.line, message)
+        .hint("pass --header-line with the number of the header's line")
+}
+
+fn is_data(field: &Field) -> bool {
+    numbers::is_number(field.text.trim()) || dates::is_date(field.text.trim())
 }
 
 fn column_name(text: &str) -> String {

@@ -46,6 +46,17 @@ pub(super) struct Number<'a> {
 impl<'a> Number<'a> {
     /// Parses a number. An [identifier](is_identifier) is not a number.
     pub(super) fn parse(text: &'a str, mark: DecimalMark) -> Option<Self> {
+        let in_parentheses = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+        let Some(amount) = in_parentheses.or_else(|| text.strip_suffix('-')) else {
+            return Self::parse_signed(text, mark);
+        };
+        // Accountants write negative amounts this way. Without a fraction, it may be a label.
+        let number = Self::parse_signed(amount, mark)?;
+        (number.has_decimal_mark() && !number.is_negative)
+            .then_some(Self { is_negative: true, ..number })
+    }
+
+    fn parse_signed(text: &'a str, mark: DecimalMark) -> Option<Self> {
         let currency = text.chars().find(|character| CURRENCIES.contains(character));
         // The symbol may precede or follow the sign.
         let signed = without_currency(text);
@@ -102,7 +113,7 @@ pub(super) fn is_number(text: &str) -> bool {
 }
 
 /// Returns whether digits would be damaged as a number: a code with a leading zero, a phone number
-/// with a plus sign, an IP address, or a long ID.
+/// with a plus sign, an IP address, a code such as `12E3`, or a long ID.
 pub(super) fn is_identifier(text: &str) -> bool {
     const PHONE_DIGITS_MIN: usize = 7;
     if let Some(digits) = text.strip_prefix('+') {
@@ -113,7 +124,10 @@ pub(super) fn is_identifier(text: &str) -> bool {
     // Data frames write the integers of a column with missing values as `12.0`.
     let integer = digits.strip_suffix(".0").unwrap_or(digits);
     let is_long = integer.len() > EXACT_DIGITS_MAX && is_digits(integer);
-    has_leading_zero || is_long || text.parse::<Ipv4Addr>().is_ok()
+    // Spreadsheets write the sign of an exponent.
+    let is_code =
+        text.split_once('E').is_some_and(|(left, right)| is_digits(left) && is_digits(right));
+    has_leading_zero || is_long || is_code || text.parse::<Ipv4Addr>().is_ok()
 }
 
 /// Returns whether the text is a number with a percent sign or a short unit.

@@ -33,9 +33,10 @@ pub(super) enum ColumnType {
 }
 
 impl ColumnType {
-    /// Returns the type of a key, whose text must not depend on the column's other values.
-    pub(super) fn for_key(self) -> Self {
+    /// Returns the type of this key. It keeps a plus sign, and gets no fraction from other rows.
+    pub(super) fn for_key(self, text: &str) -> Self {
         match self {
+            Self::Number { .. } if text.starts_with('+') => Self::String,
             Self::Number { mark, .. } => Self::Number { mark, has_fractions: false },
             other => other,
         }
@@ -147,6 +148,18 @@ impl Candidate {
                 warnings.push(format!("{name} is loaded without the currency symbol {symbol}"));
             }
             _ => {}
+        }
+        // Only other columns show that these are not lists or fractions.
+        if let ColumnType::Number { mark, has_fractions: false } = kind
+            && let Some(Example { line, text }) = match mark {
+                DecimalMark::Point => &profile.first_with_comma,
+                DecimalMark::Comma => &profile.first_with_point,
+            }
+        {
+            warnings.push(format!(
+                "in {name}, {text} on line {line} is read as one integer; to keep it, pass --text {}",
+                shell_quote(name)
+            ));
         }
         if let Some(Example { line, text }) = &profile.first_missing
             && !matches!(kind, ColumnType::String)
