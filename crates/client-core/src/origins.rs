@@ -6,7 +6,7 @@
 //! to both topics is attributed to the old one, which at worst repeats records.
 //!
 //! A transactional producer receives only a group's metadata with the offsets. It finds the
-//! group's consumers in a [`Registry`].
+//! group's consumers in a `Registry`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -138,7 +138,7 @@ impl OffsetOrigins {
     }
 }
 
-/// A consumer's entry in the [`Registry`], which lasts until it is dropped.
+/// A consumer's entry in the `Registry`, which lasts until it is dropped.
 pub struct Registration {
     cluster: Cluster,
     group_id: String,

@@ -23,6 +23,12 @@ impl ClientTls {
     }
 
     /// Cannot be called, because the type is uninhabited.
+    #[must_use]
+    pub fn has_changed_files(&self) -> bool {
+        match self.0 {}
+    }
+
+    /// Cannot be called, because the type is uninhabited.
     pub async fn connect<S>(&self, _host: &str, _stream: S) -> io::Result<S> {
         match self.0 {}
     }
