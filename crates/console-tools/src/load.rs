@@ -26,6 +26,7 @@ use std::process::ExitCode;
 
 use ottla_client::ProducerConfig;
 use ottla_cluster_view::format::pluralize;
+use ottla_cluster_view::records::FieldTypes;
 use ottla_cluster_view::text::visible;
 use ottla_tool_options::options::{EarlyExit, finish};
 use ottla_tool_options::{connect, java_options, output};
@@ -53,14 +54,15 @@ struct LoadFile<'a> {
 }
 
 impl<'a> LoadFile<'a> {
-    fn open(path: &str, options: &'a FileOptions) -> FileResult<Self> {
-        let input = Input::open(path, options.encoding)?;
+    /// Finds the format. `fields` are those of the topic's schema.
+    fn inspect(input: Input, args: &'a Args, fields: &FieldTypes) -> FileResult<Self> {
+        let options = &args.file;
         let format = match options.format {
             Some(format) => format,
-            None => input.guess_format(path)?,
+            None => input.guess_format(&args.path)?,
         };
         let csv = match (format, options.csv_option) {
-            (FileFormat::Csv, _) => Some(CsvFile::inspect(&input, options)?),
+            (FileFormat::Csv, _) => Some(CsvFile::inspect(&input, options, fields)?),
             (FileFormat::JsonLines, None) => None,
             (FileFormat::JsonLines, Some(option)) => {
                 return Err(FileError::new(format!("--{option} does not apply to JSON Lines"))
@@ -97,11 +99,9 @@ async fn load(args: &Args) -> Result<(), EarlyExit> {
     let rejected = |error: FileError| error.into_exit(&args.path);
     let config = producer_config(args)?;
     let admin = args.cluster.admin()?;
-    let file = LoadFile::open(&args.path, &args.file).map_err(rejected)?;
-    let mut destination = Destination::find(admin, args, config.request_size_max).await?;
-    if file.csv.is_some() {
-        destination = destination.for_csv();
-    }
+    let input = Input::open(&args.path, args.file.encoding).map_err(rejected)?;
+    let destination = Destination::find(admin, args, config.request_size_max).await?;
+    let file = LoadFile::inspect(input, args, &destination.fields()).map_err(rejected)?;
     let total = check(&file, &destination).map_err(rejected)?;
     for warning in file.csv.iter().flat_map(CsvFile::warnings) {
         output::warn(visible(&warning));

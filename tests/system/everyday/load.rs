@@ -42,22 +42,61 @@ fn nothing_is_written_or_created_unless_the_whole_file_fits() {
     assert_eq!(client.end_offset("small"), 30_000);
 }
 
-#[test]
-fn records_are_written_in_the_schemas_of_their_topic() {
+/// Returns a setup with a registry, and the registry's URL.
+fn with_registry() -> (Setup, String) {
     let setup = Setup::new();
     let url = format!("http://{}:8081", setup.address().ip());
-    let setup = setup.set("ottla.registry.listener", &url);
+    (setup.set("ottla.registry.listener", &url), url)
+}
+
+fn register(url: &str, subject: &str, schema: &Schema) {
+    let runtime = Runtime::new().expect("a runtime starts");
+    until("the registry takes a schema", || {
+        let registry =
+            RegistryClient::new(RegistryClientConfig::new(url)).expect("the URL is valid");
+        runtime.block_on(registry.register(subject, schema, false)).ok()
+    });
+}
+
+#[test]
+fn a_database_export_takes_its_column_types_from_the_schema() {
+    let (setup, url) = with_registry();
     let _node = setup.start();
-    let runtime = Runtime::new().unwrap();
+    let tools = Tools::at(&setup, setup.address().port(), format!("schema.registry.url={url}"));
+    let export = "id,zip,paid,at,note,tip\n\
+                  88213441870912315,10115,t,1970-01-01 00:00:01,,NULL\n";
+    let avro = r#"{"type":"record","name":"R","fields":[
+        {"name":"id","type":"long"},{"name":"zip","type":"string"},{"name":"paid","type":"boolean"},
+        {"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},
+        {"name":"note","type":"string"},{"name":"tip","type":["null","double"]}]}"#;
+    let json = r#"{"type":"object","required":["tip"],"properties":{
+        "id":{"type":"integer"},"zip":{"type":"string"},"paid":{"type":"boolean"},
+        "at":{"type":"string"},"note":{"type":"string"},"tip":{"type":["null","number"]}}}"#;
+    let protobuf = r#"syntax="proto3"; import "google/protobuf/timestamp.proto"; message R {
+        int64 id=1; string zip=2; bool paid=3; google.protobuf.Timestamp at=4; string note=5;
+        double tip=6; }"#;
+    for (topic, kind, schema, rest) in [
+        ("avro", SchemaType::Avro, avro, r#"1000,"note":"","tip":null}"#),
+        ("json", SchemaType::Json, json, r#""1970-01-01 00:00:01","tip":null}"#),
+        ("protobuf", SchemaType::Protobuf, protobuf, r#""1970-01-01T00:00:01Z""#),
+    ] {
+        register(&url, &format!("{topic}-value"), &Schema::new(kind, schema));
+        load(&setup, &tools, export, &format!("--topic {topic}")).unwrap();
+        let record = tools.run("tail", &[topic, "-n", "1"]).unwrap();
+        let expected = format!(r#"{{"id":88213441870912315,"zip":"10115","paid":true,"at":{rest}"#);
+        assert!(record.contains(&expected), "{record}");
+    }
+}
+
+#[test]
+fn records_are_written_in_the_schemas_of_their_topic() {
+    let (setup, url) = with_registry();
+    let _node = setup.start();
     let value = r#"{"type":"record","name":"Order","fields":[
         {"name":"id","type":"long"},{"name":"note","type":["null","string"]},
         {"name":"city","type":"string","default":"Ulm"}]}"#;
     for (subject, schema) in [("orders-value", value), ("orders-key", r#""long""#)] {
-        until("the registry takes a schema", || {
-            let registry = RegistryClient::new(RegistryClientConfig::new(&url)).unwrap();
-            let schema = Schema::new(SchemaType::Avro, schema);
-            runtime.block_on(registry.register(subject, &schema, false)).ok()
-        });
+        register(&url, subject, &Schema::new(SchemaType::Avro, schema));
     }
     let tools = Tools::at(&setup, setup.address().port(), format!("schema.registry.url={url}"));
     let options = "--topic orders --key id";

@@ -53,6 +53,31 @@ fn last_records_and_keys_are_found_in_all_partitions() {
 }
 
 #[test]
+fn an_export_does_not_continue_in_a_topic_that_is_created_again() {
+    let setup = Setup::new();
+    let node = setup.start();
+    let mut client = Client::connect(node.address);
+    let records = |word: &str| vec![ProducerRecord::new("t", word.repeat(1000)); 4000];
+    client.create_topic("t", 1, &[]);
+    write(&setup, records("old"));
+    let mut command = setup.command();
+    command.args(["tail", "t", "--exit", "--bootstrap-server"]).arg(node.address.to_string());
+    let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
+    // The process blocks on the full pipe.
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    assert!(lines.next().unwrap().unwrap().ends_with("old"));
+
+    let tools = Tools::at(&setup, setup.address().port(), "");
+    tools.run("topics", &["--delete", "--topic", "t"]).unwrap();
+    client.create_topic("t", 1, &[]);
+    write(&setup, records("new"));
+    assert!(lines.all(|line| line.unwrap().ends_with("old")));
+    let output = child.wait_with_output().unwrap();
+    let error = String::from_utf8_lossy(&output.stderr);
+    assert!(!output.status.success() && error.contains("t was deleted while"), "{error}");
+}
+
+#[test]
 fn a_topic_that_is_created_again_is_followed_in_its_new_partitions() {
     let setup = Setup::new();
     let node = setup.start();

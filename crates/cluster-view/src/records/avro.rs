@@ -4,6 +4,9 @@
 use std::ops::RangeInclusive;
 
 use indexmap::IndexMap;
+use jiff::civil::datetime;
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::Offset;
 use ottla_java::decimal::Decimal;
 use ottla_java::json::Json;
 use ottla_java::number::double_text;
@@ -13,13 +16,21 @@ use ottla_registry::schema::avro::binary::{Node, Reader, TopLevelBytes, Value};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 use ottla_serializers::avro::{self, Form};
 
-use super::position::parse_time;
 use crate::traffic::DAY_MS;
 
 /// Maximum scale for which a decimal is represented as a number.
 const SCALE_MAX: i32 = 100;
-/// Dates in the form YYYYMMDD, which as numbers of days would be 50,000 years away.
+/// Dates in the form YYYYMMDD.
 const COMPACT_DATES: RangeInclusive<i32> = 19_000_101..=21_001_231;
+
+/// Who wrote a value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Origin {
+    /// A user who sees the schema, and may use Avro's notation.
+    Typed,
+    /// A program that knows nothing of the schema.
+    Exported,
+}
 
 /// Decodes binary Avro. Bytes other than decimals become a string with one character per byte, as
 /// in Avro's JSON encoding.
@@ -36,22 +47,14 @@ pub(super) fn read(
 pub(super) fn write(
     schema: &AvroSchema,
     value: Json,
+    origin: Origin,
     top_level_bytes: TopLevelBytes,
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
-    let plain = writable(schema, schema.root(), value)?.to_string();
+    let plain = writable(schema, schema.root(), value, origin)?.to_string();
     let plain = AvroJson::parse(&plain).map_err(|error| error.to_string())?;
     avro::encode_payload(schema, &plain, Form::Plain, top_level_bytes, out)
         .map_err(|error| error.to_string())
-}
-
-/// Returns whether the schema is a record with this field, whose type is a string that cannot be null.
-pub(super) fn is_string_field(schema: &AvroSchema, name: &str) -> bool {
-    let Kind::Record(_, record) = schema.kind(schema.root()) else { return false };
-    let field = record.fields.iter().find(|field| field.name == name);
-    field.is_some_and(|field| {
-        matches!(schema.kind(field.schema), Kind::Primitive(Primitive::String))
-    })
 }
 
 fn readable(schema: &AvroSchema, node: Node<'_, '_>) -> Checked<Json> {
@@ -94,12 +97,14 @@ fn float(number: f64) -> Json {
 
 /// Converts decimals to bytes, and long IDs and ISO dates and times to numbers. Rejects fields that
 /// are not in the schema, which the encoder would silently drop.
-fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String> {
+fn writable(schema: &AvroSchema, id: TypeId, value: Json, origin: Origin) -> Result<Json, String> {
+    let nested = |id, value| writable(schema, id, value, origin);
+    let is_exported = origin == Origin::Exported;
     Ok(match (schema.kind(id), value) {
         (Kind::Union(branches), value) => {
             let others = branches.iter().filter(|branch| !schema.kind(**branch).is_null());
             match others.collect::<Vec<_>>()[..] {
-                [only] if !is_tagged(schema.kind(*only), &value) => writable(schema, *only, value)?,
+                [only] if !is_tagged(schema.kind(*only), &value) => nested(*only, value)?,
                 _ => value,
             }
         }
@@ -110,22 +115,21 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
                     .iter()
                     .find(|field| field.name == name)
                     .ok_or_else(|| format!("it has no field {name}"))?;
-                Ok((name, writable(schema, field.schema, value)?))
+                Ok((name, nested(field.schema, value)?))
             };
             Json::Object(members.into_iter().map(member).collect::<Result<_, String>>()?)
         }
         (Kind::Map(item), Json::Object(members)) => {
-            let member = |(name, value)| Ok((name, writable(schema, *item, value)?));
+            let member = |(name, value)| Ok((name, nested(*item, value)?));
             Json::Object(members.into_iter().map(member).collect::<Result<_, String>>()?)
         }
         (Kind::Array(item), Json::Array(items)) => {
-            let items = items.into_iter().map(|value| writable(schema, *item, value));
+            let items = items.into_iter().map(|value| nested(*item, value));
             Json::Array(items.collect::<Result<_, _>>()?)
         }
-        // A string with other characters holds the decimal's bytes, as in Avro's JSON encoding.
+        // A typed string with other characters holds the bytes, as in Avro's JSON encoding.
         (_, Json::Number(text) | Json::String(text))
-            if !text
-                .contains(|character: char| character.is_control() || !character.is_ascii())
+            if (is_exported || text.bytes().all(|byte| matches!(byte, b' '..=b'~')))
                 && let Some(scale) = scale(schema, id) =>
         {
             let bytes = decimal_bytes(schema, id, &text, scale)?;
@@ -138,17 +142,25 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json) -> Result<Json, String
             let text = number.to_string();
             // Data frames write the integers of a column with missing values as `12.0`.
             let digits = text.strip_suffix(".0").unwrap_or(&text);
-            let is_compact_date = digits.parse().is_ok_and(|days| COMPACT_DATES.contains(&days));
-            if is_compact_date && logical_type(schema, id) == Some("date") {
-                return Err(format!("{text} would count days; write a date as YYYY-MM-DD"));
+            let is_time = |name: &str| name == "date" || name.contains("timestamp-");
+            if is_exported
+                && logical_type(schema, id).is_some_and(is_time)
+                && is_compact_time(digits)
+            {
+                return Err(format!("{text} would count from 1970; write a date as YYYY-MM-DD"));
             }
             Json::Number(digits.to_owned())
+        }
+        (Kind::Primitive(Primitive::Float), Json::Number(text))
+            if text.parse().is_ok_and(f32::is_infinite) =>
+        {
+            return Err(format!("{text} is too large for a float"));
         }
         (Kind::Primitive(Primitive::Int | Primitive::Long), Json::String(text)) => {
             // A leading zero would be lost.
             let digits = text.parse().ok().filter(|number: &i64| number.to_string() == text);
-            match digits.or_else(|| temporal_number(logical_type(schema, id)?, &text)) {
-                Some(number) => Json::Integer(number),
+            match digits.map(Ok).or_else(|| temporal_number(logical_type(schema, id)?, &text)) {
+                Some(number) => Json::Integer(number?),
                 None => Json::String(text),
             }
         }
@@ -167,16 +179,29 @@ fn logical_type(schema: &AvroSchema, id: TypeId) -> Option<&str> {
     schema.attributes(id).get("logicalType")?.as_text()
 }
 
-/// Converts an ISO date or time exactly. A time without an offset is in UTC.
-fn temporal_number(logical_type: &str, text: &str) -> Option<i64> {
-    let unit_ns = match logical_type {
+/// Converts an ISO date or time exactly. A time without an offset is in UTC, and a local timestamp
+/// ignores the offset. Returns `None` if the text or the type is not a time.
+fn temporal_number(logical_type: &str, text: &str) -> Option<Result<i64, String>> {
+    let unit_ns = match logical_type.trim_start_matches("local-") {
         "date" => i128::from(DAY_MS) * 1_000_000,
-        "timestamp-millis" | "local-timestamp-millis" => 1_000_000,
-        "timestamp-micros" | "local-timestamp-micros" => 1000,
+        "timestamp-millis" => 1_000_000,
+        "timestamp-micros" => 1000,
         _ => return None,
     };
-    let epoch_ns = parse_time(text)?.as_nanosecond();
-    (epoch_ns % unit_ns == 0).then(|| (epoch_ns / unit_ns).try_into().ok())?
+    // jiff's timestamps end before 9999-12-31, with which databases mark an open interval.
+    let pieces = Pieces::parse(text).ok()?;
+    let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
+    let offset = pieces.to_numeric_offset().filter(|_| logical_type.starts_with("timestamp-"));
+    let offset_ns = i128::from(offset.map_or(0, Offset::seconds)) * 1_000_000_000;
+    let epoch_ns = time.duration_since(datetime(1970, 1, 1, 0, 0, 0, 0)).as_nanos() - offset_ns;
+    let exact = i64::try_from(epoch_ns / unit_ns).ok().filter(|_| epoch_ns % unit_ns == 0);
+    Some(exact.ok_or_else(|| format!("{text} is more precise than a {logical_type}")))
+}
+
+/// Returns whether a number is more likely YYYYMMDD or YYYYMMDDhhmmss than a count since 1970.
+fn is_compact_time(digits: &str) -> bool {
+    matches!(digits.len(), 8 | 14)
+        && digits[..8].parse().is_ok_and(|date| COMPACT_DATES.contains(&date))
 }
 
 /// Returns the scale if the type is a decimal.
@@ -233,7 +258,7 @@ mod tests {
     fn round_trip(text: &str) -> Result<String, String> {
         let schema = AvroSchema::parse(ORDER, &[], true).expect("a schema");
         let mut bytes = Vec::new();
-        write(&schema, Json::parse_exact(text)?, TopLevelBytes::Raw, &mut bytes)?;
+        write(&schema, Json::parse_exact(text)?, Origin::Typed, TopLevelBytes::Raw, &mut bytes)?;
         Ok(read(&schema, &bytes, TopLevelBytes::Raw)?.to_string())
     }
 
@@ -249,7 +274,7 @@ mod tests {
         for (is_legacy, expected) in [(false, &b"hi"[..]), (true, b"\x04hi")] {
             let encoding = TopLevelBytes::from_legacy(is_legacy);
             let mut bytes = Vec::new();
-            write(&schema, "hi".into(), encoding, &mut bytes).expect("valid");
+            write(&schema, "hi".into(), Origin::Typed, encoding, &mut bytes).expect("valid");
             assert_eq!(bytes, expected);
             assert_eq!(read(&schema, &bytes, encoding), Ok("hi".into()));
         }
@@ -263,16 +288,35 @@ mod tests {
         assert!(error(r#"{"id":1,"total":"$5","tax":0}"#).contains("not a valid decimal"));
         assert!(error(r#"{"id":1,"total":12345678,"tax":0}"#).contains("with precision 9"));
         assert!(round_trip(r#"{"id":1.5,"total":null,"tax":0}"#).is_err());
-        let date = AvroSchema::parse(r#"{"type":"int","logicalType":"date"}"#, &[], true).unwrap();
-        assert!(writable(&date, date.root(), Json::Integer(20_260_314)).is_err());
+    }
+
+    #[test]
+    fn exported_values_are_not_read_in_another_notation() {
+        for (schema, value) in [
+            (r#"{"type":"int","logicalType":"date"}"#, "20260314"),
+            (r#"{"type":"long","logicalType":"timestamp-millis"}"#, "20260314101500"),
+            (r#"{"type":"bytes","logicalType":"decimal","precision":20,"scale":2}"#, "\"£4.50\""),
+            (r#""float""#, "1e+100"),
+        ] {
+            let schema = AvroSchema::parse(schema, &[], true).unwrap();
+            let parsed = Json::parse_exact(value).unwrap();
+            assert!(writable(&schema, schema.root(), parsed, Origin::Exported).is_err(), "{value}");
+        }
     }
 
     #[test]
     fn strings_are_converted_to_decimals_and_times() {
         let order = round_trip(r#"{"id":1.0,"total":"19.99","tax":"\u0000\u0000\u0000\u0007"}"#);
         assert_eq!(order.as_deref(), Ok(r#"{"id":1,"total":19.99,"tax":0.7,"notes":[]}"#));
-        assert_eq!(temporal_number("date", "1970-01-03"), Some(2));
-        assert_eq!(temporal_number("date", "1970-01-03 10:00"), None);
-        assert_eq!(temporal_number("timestamp-millis", "1970-01-01T01:00:01+01:00"), Some(1000));
+        for (logical_type, text, expected) in [
+            ("date", "1970-01-03", Some(2)),
+            ("date", "9999-12-31", Some(2_932_896)),
+            ("date", "1970-01-03 10:00", None),
+            ("timestamp-millis", "1970-01-01T01:00:01+01:00", Some(1000)),
+            ("timestamp-millis", "1970-01-01 00:00:00.000001Z", None),
+            ("local-timestamp-millis", "1970-01-01 00:00:01+02", Some(1000)),
+        ] {
+            assert_eq!(temporal_number(logical_type, text).unwrap().ok(), expected, "{text}");
+        }
     }
 }

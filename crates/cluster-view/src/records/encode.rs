@@ -14,8 +14,11 @@ use ottla_serializers::{
     Error, Field, RegistryClientConfig, SerializerConfig, framing, protobuf, resolve,
 };
 
+use super::avro::{self, Origin};
 use super::decode::{self, Format};
-use super::{avro, schemas};
+use super::fields::{FieldKind, FieldTypes, field_types};
+use super::position::parse_time;
+use super::schemas;
 
 /// An error from looking up a topic's schema.
 #[derive(Debug, thiserror::Error)]
@@ -43,7 +46,8 @@ struct LatestSchema {
     /// The validator of a JSON Schema, compiled on first use.
     validator: OnceLock<Result<JsonValidator, String>>,
     top_level_bytes: TopLevelBytes,
-    has_empty_cells: bool,
+    fields: FieldTypes,
+    origin: Origin,
 }
 
 impl Encoder {
@@ -74,14 +78,8 @@ impl Encoder {
                 ..SerializerConfig::new(field)
             };
             let (id, parsed) = resolve(&registry, &config, topic, &latest.schema).await?;
-            Ok::<_, Error>(LatestSchema {
-                id,
-                name: format!("version {} of {subject}", latest.version),
-                parsed,
-                validator: OnceLock::new(),
-                top_level_bytes: TopLevelBytes::default(),
-                has_empty_cells: false,
-            })
+            let name = format!("version {} of {subject}", latest.version);
+            Ok::<_, Error>(LatestSchema::new(id, name, parsed))
         };
         match found.await {
             Ok(latest) => Ok(Self { format: Format::Auto, schema: Some(latest) }),
@@ -104,14 +102,20 @@ impl Encoder {
         self
     }
 
-    /// Treats a null field that the schema rejects as an empty cell of a table. It is an empty
-    /// string in Avro, and an absent property in JSON Schema.
+    /// Rejects the values that an exported file is unlikely to mean in Avro's notation, such as
+    /// `£4.50` as the bytes of a decimal.
     #[must_use]
-    pub fn with_nulls_as_empty_cells(mut self) -> Self {
+    pub fn for_exported_values(mut self) -> Self {
         if let Some(latest) = &mut self.schema {
-            latest.has_empty_cells = true;
+            latest.origin = Origin::Exported;
         }
         self
+    }
+
+    /// Returns the types of the schema's top-level fields.
+    #[must_use]
+    pub fn fields(&self) -> FieldTypes {
+        self.schema.as_ref().map(|latest| latest.fields.clone()).unwrap_or_default()
     }
 
     /// Returns the schema's subject and version as a phrase for use in a sentence.
@@ -134,12 +138,6 @@ impl Encoder {
             };
         };
         let mut written = decode::json(text.as_bytes()).and_then(|value| latest.write(value));
-        if written.is_err()
-            && latest.has_empty_cells
-            && let Ok(Json::Object(cells)) = decode::json(text.as_bytes())
-        {
-            written = latest.write(Json::Object(latest.without_nulls(cells)));
-        }
         // Accept unquoted input, which is how users type a key with a string schema.
         if written.is_err() && !text.trim_start().starts_with(['{', '[', '"']) {
             written = latest.write(text.into()).or(written);
@@ -149,28 +147,40 @@ impl Encoder {
 }
 
 impl LatestSchema {
-    fn without_nulls(&self, mut cells: Vec<(String, Json)>) -> Vec<(String, Json)> {
-        if let ParsedSchema::Avro(schema) = &self.parsed {
-            for (name, value) in &mut cells {
-                if *value == Json::Null && avro::is_string_field(schema, name) {
-                    *value = "".into();
-                }
-            }
-        } else {
-            cells.retain(|(_, value)| *value != Json::Null);
+    fn new(id: i32, name: String, parsed: ParsedSchema) -> Self {
+        Self {
+            id,
+            name,
+            fields: field_types(&parsed),
+            parsed,
+            validator: OnceLock::new(),
+            top_level_bytes: TopLevelBytes::default(),
+            origin: Origin::Typed,
         }
-        cells
+    }
+
+    /// Rewrites ISO dates and times in the only notation that Protobuf's JSON mapping accepts.
+    fn with_protobuf_timestamps(&self, mut value: Json) -> Json {
+        let Json::Object(members) = &mut value else { return value };
+        for (name, member) in members {
+            if self.fields.get(name).is_some_and(|field| field.kind == FieldKind::Time)
+                && let Some(time) = member.as_str().and_then(parse_time)
+            {
+                *member = Json::String(time.to_string());
+            }
+        }
+        value
     }
 
     fn write(&self, value: Json) -> Result<Bytes, String> {
         let mut out = Vec::new();
         framing::write_id(self.id, &mut out);
-        let text = format!("{value:#}");
         match &self.parsed {
             ParsedSchema::Avro(schema) => {
-                avro::write(schema, value, self.top_level_bytes, &mut out)?
+                avro::write(schema, value, self.origin, self.top_level_bytes, &mut out)?
             }
             ParsedSchema::Json(schema) => {
+                let text = format!("{value:#}");
                 let validator = self.validator.get_or_init(|| JsonValidator::new(schema));
                 let validator = validator.as_ref().map_err(|reason| format!("it {reason}"))?;
                 let checked =
@@ -180,6 +190,7 @@ impl LatestSchema {
             }
             ParsedSchema::Protobuf(schema) => {
                 framing::write_indexes(&[0], &mut out);
+                let text = format!("{:#}", self.with_protobuf_timestamps(value));
                 let mut source = serde_json::Deserializer::from_str(&text);
                 let message = protobuf::message_at(schema, &[0]);
                 let written =
@@ -212,22 +223,12 @@ mod tests {
     fn json_is_validated_as_by_the_broker() {
         let schema = r#"{"properties":{"code":{"pattern":"^[A-Z]+$"}},"dependencies":{"a":["b"]}}"#;
         let parsed = ParsedSchema::parse(SchemaType::Json, schema, &[], true).unwrap();
-        let name = "s".to_owned();
-        let latest = LatestSchema {
-            id: 1,
-            name,
-            parsed,
-            validator: OnceLock::new(),
-            top_level_bytes: TopLevelBytes::Raw,
-            has_empty_cells: false,
-        };
+        let latest = LatestSchema::new(1, "s".to_owned(), parsed);
         let encoder = Encoder { format: Format::Auto, schema: Some(latest) };
         assert!(encoder.encode(r#"{"code":"DE"}"#).is_ok());
         let error = encoder.encode(r#"{"code":"de"}"#).unwrap_err();
         assert_eq!(error, "does not fit s: expected a match of ^[A-Z]+$ at /code");
         assert!(encoder.encode(r#"{"a":1}"#).is_err());
-        assert!(encoder.encode(r#"{"a":null}"#).is_err());
-        assert!(encoder.with_nulls_as_empty_cells().encode(r#"{"a":null}"#).is_ok());
     }
 
     #[test]

@@ -121,6 +121,9 @@ impl LiveReader {
                 self.source.topic = topic.clone();
                 self.initial_partition_count = 0;
                 let partitions: Vec<i32> = self.source.partitions().collect();
+                if partitions.is_empty() {
+                    return Err(ErrorCode::UnknownTopicOrPartition.into());
+                }
                 self.cursor.0.retain(|partition, _| partitions.contains(partition));
             }
             None if image.refused.get(&name) != Some(&ErrorCode::UnknownTopicOrPartition) => {

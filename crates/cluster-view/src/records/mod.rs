@@ -8,6 +8,7 @@ mod avro;
 mod decode;
 mod encode;
 pub mod export;
+mod fields;
 mod live;
 mod masks;
 mod partition_scan;
@@ -21,6 +22,7 @@ mod timeline;
 
 pub use decode::{Format, is_ambiguous_json};
 pub use encode::{EncodeError, Encoder, has_schema_id};
+pub use fields::{EmptyField, FieldKind, FieldType, FieldTypes};
 pub use live::{LiveReader, Sample};
 pub use masks::{MaskedFields, Masks};
 pub(crate) use position::epoch_ms;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use ottla_client::admin::OffsetSpec;
-use ottla_client::{ConsumerRecord, Error};
+use ottla_client::{ApiError, ConsumerRecord, Error, ErrorCode};
 use tokio::time::Instant;
 
 use super::partition_scan::PartitionScan;
@@ -166,7 +166,7 @@ impl Search {
     /// brokers.
     ///
     /// # Errors
-    /// Fails if a broker rejects a request.
+    /// Fails if a broker rejects a request, or if the topic was deleted.
     pub async fn take(&mut self) -> Result<Option<ConsumerRecord>, Error> {
         if !self.fetching.is_empty() {
             self.read().await?;
@@ -234,7 +234,7 @@ impl Search {
                 Some(record) => return Ok(Some(record)),
                 None if !self.is_done() => {}
                 None if self.skipped.is_empty() => return Ok(None),
-                None => return Err(ottla_client::ErrorCode::LeaderNotAvailable.into()),
+                None => return Err(ErrorCode::LeaderNotAvailable.into()),
             }
         }
     }
@@ -264,14 +264,16 @@ impl Search {
         let started_at = Instant::now();
         let mut buffered_bytes: usize =
             self.scans.values().map(PartitionScan::buffered_bytes).sum();
-        for record in self.reader.poll(POLL_TIMEOUT).await? {
+        let records = self.reader.poll(POLL_TIMEOUT).await?;
+        self.stalled_for += started_at.elapsed();
+        self.check_topic()?;
+        for record in records {
             if let Some(scan) = self.scans.get_mut(&record.partition) {
                 buffered_bytes -= scan.buffered_bytes();
                 scan.add(record, BUFFER_BYTES_MAX.saturating_sub(buffered_bytes));
                 buffered_bytes += scan.buffered_bytes();
             }
         }
-        self.stalled_for += started_at.elapsed();
         for (partition, before) in self.fetching.clone() {
             let key = self.source.key(partition);
             // There is no position while the consumer looks up the new start of a truncated log.
@@ -289,6 +291,25 @@ impl Search {
                 self.release(partition)?;
                 self.skipped.insert(partition);
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if the topic was deleted, because its offsets do not apply to a topic of the same name.
+    fn check_topic(&mut self) -> Result<(), Error> {
+        let image = self.reader.consumer().cluster().metadata();
+        let name = &self.source.topic.name;
+        let is_deleted = match image.topic(name) {
+            Some(topic) => topic.topic_id != self.source.topic.topic_id,
+            // A broker may not know a new topic yet.
+            None => {
+                self.stalled_for > STALL_MAX
+                    && image.refused.get(name) == Some(&ErrorCode::UnknownTopicOrPartition)
+            }
+        };
+        if is_deleted {
+            let message = Some(format!("The topic {name} was deleted while it was read."));
+            return Err(ApiError { code: ErrorCode::UnknownTopicOrPartition, message }.into());
         }
         Ok(())
     }

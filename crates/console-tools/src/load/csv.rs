@@ -7,44 +7,31 @@
 //! - `layout`: the delimiter, the header and the rows below it
 //! - `column`: the types that a column's values fit
 //! - `types`: the choice of each column's type
+//! - `totals`: rows of sums
 //! - `numbers`, `dates`: the notations of values
 
 mod column;
 mod dates;
 mod layout;
 mod numbers;
+mod totals;
 mod types;
 
-use std::collections::VecDeque;
-
 use ottla_cluster_view::format::{join_truncated, pluralize};
+use ottla_cluster_view::records::{EmptyField, FieldTypes};
 use ottla_java::json::Json;
 
 use self::column::ColumnProfile;
 pub(super) use self::dates::DateOrder;
 use self::layout::{Cells, Layout};
 pub(super) use self::numbers::DecimalMark;
+use self::totals::Totals;
 use self::types::{Column, ColumnType};
 use super::Row;
 use super::cli::FileOptions;
-use super::error::{FileError, FileResult, quoted};
+use super::error::{FileError, FileResult};
 use super::input::Input;
 
-/// The labels that spreadsheets give to a row of sums.
-const TOTAL_LABELS: [&str; 10] = [
-    "total",
-    "totals",
-    "grand total",
-    "subtotal",
-    "sum",
-    "summe",
-    "gesamt",
-    "gesamtergebnis",
-    "totale",
-    "totaal",
-];
-/// The number of last rows that can be a row of sums, because a footer may follow it.
-const FOOTER_ROWS_MAX: usize = 3;
 /// The number of columns that a message lists.
 const LISTED_COLUMNS_MAX: usize = 30;
 
@@ -59,32 +46,37 @@ pub(super) struct CsvFile {
 
 impl CsvFile {
     /// Reads the whole file to find the types of its columns.
-    pub(super) fn inspect(input: &Input, options: &FileOptions) -> FileResult<Self> {
+    pub(super) fn inspect(
+        input: &Input,
+        options: &FileOptions,
+        fields: &FieldTypes,
+    ) -> FileResult<Self> {
         let layout = Layout::detect(|| input.text(""), options)?;
         let mut profiles: Vec<_> = layout.names.iter().map(|_| ColumnProfile::default()).collect();
         let mut empty_rows = 0;
-        let mut last_rows = VecDeque::new();
+        let mut has_rows = false;
+        let mut totals = Totals::default();
         for row in layout.rows(input.text("Reading the columns")) {
             let row = row?;
             if row.is_empty() {
                 empty_rows += 1;
                 continue;
             }
+            has_rows = true;
+            totals.add(&row, &profiles);
             for (profile, value) in profiles.iter_mut().zip(&row.values) {
                 if let Some(value) = value {
                     profile.add(row.line, value);
                 }
             }
-            if last_rows.len() == FOOTER_ROWS_MAX {
-                last_rows.pop_front();
-            }
-            last_rows.push_back(row);
         }
-        let last_line = last_rows.back().ok_or_else(FileError::no_records)?.line;
+        if !has_rows {
+            return Err(FileError::no_records());
+        }
         if options.last_line.is_none() {
-            last_rows.iter().try_for_each(|row| reject_totals(row, last_line))?;
+            totals.check()?;
         }
-        let columns = types::choose(&layout, profiles, options)?;
+        let columns = types::choose(&layout, profiles, options, fields)?;
         let names = || columns.iter().map(|column| column.name.as_str());
         let key =
             options.key.as_deref().map(|key| find_column(names(), "--key", key)).transpose()?;
@@ -115,15 +107,22 @@ impl CsvFile {
             }
         });
         let mut fields = Vec::with_capacity(self.columns.len());
-        for Column { index, name, kind, .. } in &self.columns {
-            fields.push((name.clone(), convert(*kind, values[*index].take())?));
+        for Column { index, name, kind, empty, .. } in &self.columns {
+            match (convert(*kind, values[*index].take())?, empty) {
+                (Json::Null, EmptyField::Absent) => {}
+                (Json::Null, EmptyField::EmptyString) => fields.push((name.clone(), "".into())),
+                (value, _) => fields.push((name.clone(), value)),
+            }
         }
         Ok(Row { line, key: key.transpose()?, value: format!("{:#}", Json::Object(fields)) })
     }
 
     /// Returns labeled lines that say how the file is read, and what is left out.
     pub(super) fn description(&self) -> Vec<(&'static str, String)> {
-        let mut format = format!("CSV, separated by {}", self.layout.delimiter_name());
+        let mut format = match self.layout.names.len() {
+            1 => "CSV with one column".to_owned(),
+            _ => format!("CSV, separated by {}", self.layout.delimiter_name()),
+        };
         let has_commas = |column: &Column| {
             matches!(column.kind, ColumnType::Number { mark: DecimalMark::Comma, .. })
         };
@@ -151,23 +150,6 @@ impl CsvFile {
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> {
         self.columns.iter().flat_map(|column| column.warnings.clone())
     }
-}
-
-/// Rejects a row of sums, which would double the result of `SUM`.
-fn reject_totals(row: &Cells, last_line: u64) -> FileResult<()> {
-    let mut values = row.values.iter().flatten();
-    let Some(label) = values.next() else { return Ok(()) };
-    let is_total =
-        TOTAL_LABELS.iter().any(|known| label.trim_end_matches(':').eq_ignore_ascii_case(known));
-    if !is_total || !values.any(|value| numbers::is_number(value)) {
-        return Ok(());
-    }
-    let line = row.line;
-    let message = format!("the row starts with {}, and may be a row of sums", quoted(label));
-    Err(FileError::at(line, message).hint(format!(
-        "pass --last-line {} to skip it, or --last-line {last_line} to load it",
-        line - 1
-    )))
 }
 
 /// Returns the position of the column that an option names. Case matters only if it must.

@@ -8,7 +8,7 @@ use ottla_client::cluster::TopicMetadata;
 use ottla_client::{Admin, Error, ErrorCode, ProducerRecord};
 use ottla_cluster_view::format::count;
 use ottla_cluster_view::records::{
-    EncodeError, Encoder, Field, Format, Search, Source, StartPosition, has_schema_id,
+    EncodeError, Encoder, Field, FieldTypes, Format, Search, Source, StartPosition, has_schema_id,
 };
 use ottla_cluster_view::settings;
 use ottla_tool_options::connect::Properties;
@@ -79,9 +79,9 @@ impl Destination {
         Ok(destination)
     }
 
-    /// Treats nulls as the empty cells of a CSV file.
-    pub(super) fn for_csv(self) -> Self {
-        Self { values: self.values.with_nulls_as_empty_cells(), ..self }
+    /// Returns the fields of the value's schema.
+    pub(super) fn fields(&self) -> FieldTypes {
+        self.values.fields()
     }
 
     pub(super) fn exists(&self) -> bool {
@@ -97,9 +97,8 @@ impl Destination {
     pub(super) fn record(&self, row: &Row) -> FileResult<ProducerRecord> {
         let encode = |encoder: &Encoder, part: &str, text: &str| {
             encoder.encode(text).map_err(|reason| {
-                FileError::at(row.line, format!("the {part} {reason}")).hint(
-                    "the names and types must be the schema's; for a string field, pass its CSV column to --text",
-                )
+                FileError::at(row.line, format!("the {part} {reason}"))
+                    .hint("correct the file, or register a schema that it fits")
             })
         };
         let key = row.key.as_deref().map(|key| encode(&self.keys, "key", key)).transpose()?;
@@ -190,6 +189,6 @@ async fn encoder(args: &Args, field: Field) -> Result<Encoder, EarlyExit> {
             "{reason}\n  hint: check schema.registry.url and basic.auth.user.info in the profile or \
              the --command-config file"
         ))),
-        found => found.map_err(EarlyExit::error),
+        found => found.map(Encoder::for_exported_values).map_err(EarlyExit::error),
     }
 }

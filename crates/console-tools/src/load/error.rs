@@ -58,8 +58,9 @@ impl fmt::Display for FileError {
 
 impl From<ReadError> for FileError {
     fn from(error: ReadError) -> Self {
-        Self::at(error.line, format!("field {}: {}", error.field + 1, error.problem))
-            .hint("if the file does not quote its fields, pass --quotes none")
+        Self::at(error.line, format!("field {}: {}", error.field + 1, error.problem)).hint(
+            "correct the quotes, or pass --quotes none to keep every quote as part of its value",
+        )
     }
 }
 

@@ -18,8 +18,11 @@ fn read(content: impl AsRef<[u8]>, options: &str) -> Result<Vec<String>, String>
     let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     let args = Args::read(&words).map_err(|exit| exit.err)?;
     let shown = |row: Row| row.key.map(|key| key + " ").unwrap_or_default() + &row.value;
-    let rows =
-        || LoadFile::open(&args.path, &args.file)?.rows("").map(|row| row.map(shown)).collect();
+    let rows = || {
+        let input = Input::open(&args.path, args.file.encoding)?;
+        let file = LoadFile::inspect(input, &args, &FieldTypes::new())?;
+        file.rows("").map(|row| row.map(shown)).collect()
+    };
     let rows: FileResult<Vec<String>> = rows();
     rows.map_err(|error| error.to_string())
 }
@@ -42,7 +45,9 @@ fn variants_of_a_csv_file_give_the_same_rows() {
         CLEAN.replace("2026-03-14", "14 Mar 2026"),
         CLEAN.replace("-3", "−3"),
         CLEAN.replace("-3", "($3.0)"),
+        CLEAN.replace("-3", "$ (3)"),
         CLEAN.replace("-3", "3.0-"),
+        german.replace("-3", "3,0- €"),
         CLEAN.replace("1250.50", "\"$1,250.50\"").replace("-3", "-$3"),
         german.replace("1.250,50", "1.250,50 €"),
         format!("Orders of March\n{CLEAN}"),
@@ -141,9 +146,34 @@ fn an_ambiguous_file_is_rejected_until_an_option_decides() {
         ),
         (
             "a,b\nx,1\nTotal,1\n\nBy Ann,\n",
-            "line 3: the row starts",
+            "line 3: the row may be a row of sums",
             "--last-line 2",
             r#"{"a":"x","b":1}"#,
+        ),
+        (
+            "a,b\nx,1.1\ny,2.2\n,3.3\n",
+            "line 4: the row may be",
+            "--last-line 3",
+            r#"{"a":"x","b":1.1}"#,
+        ),
+        (
+            "a\nu|v\nw|1917\nx|y\ny|z\n",
+            "line 1: the header could",
+            "--header-line 1",
+            r#"{"a":"u|v"}"#,
+        ),
+        ("a\n1,50\n2,75\n3,10\n", "line 2: \"1\" does not", "--header-line 1", r#"{"a":1.50}"#),
+        (
+            "To,Ann\na,b\nx,01\ny,02\n",
+            "line 1: the header could",
+            "--header-line 2",
+            r#"{"a":"x","b":"01"}"#,
+        ),
+        (
+            "# To, Ann\na,b\nx,y\n",
+            "line 1: the header could",
+            "--header-line 2",
+            r#"{"a":"x","b":"y"}"#,
         ),
         ("a,b;c\nx,y;z\n", "the fields could be", "--delimiter ;", r#"{"a,b":"x,y","c":"z"}"#),
         ("a,a\nx,y\n", "two columns have", "--header-line 1 --columns a,b", r#"{"a":"x","b":"y"}"#),
@@ -163,6 +193,7 @@ fn damaged_files_are_rejected_with_their_line() {
         ("a,b\nx,y\na,b\nx,y\n", "", "line 3: the row repeats the column names"),
         ("a,b\n,y\n", "--key a", "line 2: the key column a is empty"),
         ("a,b\nx,y\n", "--key c", "--key names the unknown column c"),
+        ("a\n03.04.2026\n", "--date-order mdy", "the dates in a contradict --date-order"),
         ("a,b\n", "", "the file has no records"),
         ("", "", "the file has no records"),
         ("PK\x03\x04", "", "the file is a workbook"),
@@ -174,6 +205,28 @@ fn damaged_files_are_rejected_with_their_line() {
         let error = read(content, options).expect_err(content);
         assert!(error.starts_with(cause), "{content}: {error}");
     }
+}
+
+#[test]
+fn only_a_last_row_of_sums_can_be_skipped() {
+    let error = read("a,b\nx,1\ny,2\nSubtotal east,3\nz,4\nTotal,7\n", "").unwrap_err();
+    assert!(error.starts_with("line 4: ") && error.contains("remove the rows"), "{error}");
+    let error = read("a,b,c\nx,u,1\ny,v,2\nz,Total,3\n,Note,\n", "").unwrap_err();
+    assert!(error.contains("--last-line 3 to end"), "{error}");
+    for healthy in [
+        "id\n1\n2\n3\n",
+        "note,id\n,1\n,2\n,3\n",
+        "company,revenue\nShell,10\nBP,20\nTotal,25\nEni,5\n",
+        "name,count\nann,0\nbob,0\nSumi,0\n",
+        "name,day\nann,NULL\nbob,2026-03-01\neva,2026-03-02\n",
+    ] {
+        assert_eq!(read(healthy, "").expect(healthy).len(), healthy.lines().count() - 1);
+    }
+}
+
+#[test]
+fn an_amount_of_a_dash_is_zero() {
+    assert_eq!(read("a\n\" $-   \"\n$1.50\n", "").unwrap()[0], r#"{"a":0.0}"#);
 }
 
 #[test]
@@ -200,6 +253,7 @@ fn strings_that_resemble_numbers_and_missing_values_are_kept() {
 fn codes_keep_their_text_as_keys() {
     let content = "sku,prefix\n12E3,+49\n1234,+1\n";
     assert_eq!(read(content, "--key sku").unwrap()[0], r#"12E3 {"sku":"12E3","prefix":49}"#);
+    assert_eq!(read("id\n12e3\n", "").unwrap(), [r#"{"id":"12e3"}"#]);
     assert!(read(content, "--key prefix").unwrap()[0].starts_with("+49 "));
 }
 

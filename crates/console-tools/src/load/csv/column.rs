@@ -9,6 +9,9 @@ use crate::load::error::quoted;
 /// The words that exports write for a missing value. They are null unless the column is a string.
 const MISSING: [&str; 7] = ["NA", "N/A", "#N/A", "NaN", "NULL", "None", "\\N"];
 
+/// The relative error of a sum of floating-point numbers.
+const SUM_TOLERANCE: f64 = 1e-9;
+
 /// A value to show in a message.
 #[derive(Clone, Debug)]
 pub(super) struct Example {
@@ -21,6 +24,7 @@ pub(super) struct Example {
 #[derive(Debug, Default)]
 pub(super) struct NumberProfile {
     pub(super) count: u64,
+    sum: f64,
     pub(super) has_fractions: bool,
     pub(super) first_with_mark: Option<Example>,
     pub(super) first_invalid: Option<Example>,
@@ -86,6 +90,7 @@ impl ColumnProfile {
             match Number::parse(text, mark) {
                 Some(number) => {
                     profile.count += 1;
+                    profile.sum += number.approximate();
                     self.currencies.extend(number.currency);
                     profile.has_fractions |= !number.is_integer();
                     keep_first(&mut profile.first_with_mark, number.has_decimal_mark());
@@ -97,6 +102,17 @@ impl ColumnProfile {
 
     pub(super) fn numbers(&self, mark: DecimalMark) -> &NumberProfile {
         &self.numbers[mark as usize]
+    }
+
+    /// Returns whether the text is the sum of the column's numbers, of which there are several.
+    pub(super) fn has_sum(&self, text: &str) -> bool {
+        DecimalMark::ALL.into_iter().any(|mark| {
+            let NumberProfile { count, sum, .. } = *self.numbers(mark);
+            let is_close = |number: Number<'_>| {
+                (number.approximate() - sum).abs() <= sum.abs() * SUM_TOLERANCE
+            };
+            count > 1 && sum != 0.0 && Number::parse(text.trim(), mark).is_some_and(is_close)
+        })
     }
 
     /// Returns whether all values are numbers with this decimal mark.

@@ -14,7 +14,7 @@ pub(in crate::load) enum DateOrder {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct DateFormat {
     pattern: &'static str,
-    /// The order of day and month, if the same text can have the other order.
+    /// The order of day and month, if `--date-order` could select the other order.
     pub(super) order: Option<DateOrder>,
 }
 
@@ -23,7 +23,7 @@ pub(super) const FORMATS: [DateFormat; 12] = [
     DateFormat { pattern: "%m/%d/%Y", order: Some(DateOrder::MonthFirst) },
     DateFormat { pattern: "%d-%m-%Y", order: Some(DateOrder::DayFirst) },
     DateFormat { pattern: "%m-%d-%Y", order: Some(DateOrder::MonthFirst) },
-    DateFormat { pattern: "%d.%m.%Y", order: None },
+    DateFormat { pattern: "%d.%m.%Y", order: Some(DateOrder::DayFirst) },
     DateFormat { pattern: "%Y/%m/%d", order: None },
     DateFormat { pattern: "%d %b %Y", order: None },
     DateFormat { pattern: "%d-%b-%Y", order: None },

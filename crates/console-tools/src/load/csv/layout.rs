@@ -5,12 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use ottla_cluster_view::format::pluralize;
 use ottla_rows::csv_reader::{CsvReader, Field, Record};
 
-use super::{dates, numbers};
+use super::{column, dates, numbers};
 use crate::load::cli::FileOptions;
 use crate::load::error::{FileError, FileResult, quoted};
 
 const DELIMITERS: [(u8, &str); 4] =
     [(b',', "commas"), (b';', "semicolons"), (b'\t', "tabs"), (b'|', "vertical bars")];
+/// The delimiter of a file with one column. This control character does not occur in text.
+const NO_DELIMITER: u8 = 0x1f;
 /// The layout is derived from the start of the file.
 const SAMPLE_RECORDS_MAX: usize = 100;
 const SAMPLE_PIECES_MAX: usize = 16;
@@ -68,11 +70,17 @@ impl Layout {
             has_quotes: options.has_quotes,
         };
         if options.columns.is_empty() || options.header_line.is_some() {
-            let header = sample.into_header(options.header_line)?;
+            let header = sample.into_header(options)?;
             layout.header_line = header.line;
             if options.columns.is_empty() {
                 layout.names = header.fields.iter().map(|field| column_name(&field.text)).collect();
             }
+        }
+        // Programs do not quote a delimiter that they do not use.
+        let is_header_certain = options.header_line.is_some() || !options.columns.is_empty();
+        if is_header_certain && layout.names.len() == 1 && options.delimiter.or(declared).is_none()
+        {
+            layout.delimiter = NO_DELIMITER;
         }
         layout.check_names()?;
         Ok(layout)
@@ -147,7 +155,8 @@ impl Layout {
         if !is_quoted {
             text.truncate(text.trim_end_matches(' ').len());
         }
-        (!text.is_empty() && self.null.as_ref() != Some(&text)).then_some(text)
+        (!text.is_empty() && self.null.as_deref().map(str::trim) != Some(text.trim()))
+            .then_some(text)
     }
 }
 
@@ -194,12 +203,12 @@ impl Sample {
         self.filled_records().filter(is_usual).count()
     }
 
-    /// Returns the header, which is on `line` if the user has said so.
-    fn into_header(mut self, line: Option<u64>) -> FileResult<Record> {
+    /// Returns the header, unless several records could be the header.
+    fn into_header(mut self, options: &FileOptions) -> FileResult<Record> {
         let Some(first) = self.records.iter().position(|record| filled_count(record) > 0) else {
             return Err(self.error.unwrap_or_else(FileError::no_records));
         };
-        if let Some(line) = line {
+        if let Some(line) = options.header_line {
             let header = self.records.swap_remove(first);
             return if header.line == line {
                 Ok(header)
@@ -221,6 +230,9 @@ impl Sample {
         {
             return Err(ambiguous_header(header, below));
         }
+        if let Some(second) = self.second_header(index, options.null.as_deref()) {
+            return Err(ambiguous_header(header, second));
+        }
         if let Some(field) = header.fields.iter().find(|field| is_data(field)) {
             let message = format!("{} does not look like a column name", quoted(&field.text));
             return Err(FileError::at(header.line, message).hint(
@@ -229,6 +241,25 @@ impl Sample {
             ));
         }
         Ok(self.records.swap_remove(index))
+    }
+
+    /// Returns the record below the header if it resembles a header too: it has only text, and
+    /// either follows a comment or has a word above a column of numbers or dates.
+    fn second_header(&self, index: usize, null: Option<&str>) -> Option<&Record> {
+        let [header, second, rows @ ..] = &self.records[index..] else { return None };
+        if filled_count(second) == 0 || second.fields.iter().any(is_data) {
+            return None;
+        }
+        let names_data = |(column, field): (usize, &Field)| {
+            let text = field.text.trim();
+            let (data_count, count) = count_data(rows, column);
+            let is_word = text.contains(char::is_alphabetic)
+                && !column::is_missing(text)
+                && null != Some(text);
+            is_word && count > 1 && data_count == count
+        };
+        let is_comment = header.fields[0].text.starts_with("# ");
+        (is_comment || second.fields.iter().enumerate().any(names_data)).then_some(second)
     }
 
     /// Returns whether the records above the header can be skipped, because they cannot be a table.
@@ -241,10 +272,15 @@ impl Sample {
             lines.iter().copied().filter(|record| filled_count(record) > 1).collect();
         let is_set_apart = above.last().is_none_or(|record| filled_count(record) == 0);
         match split[..] {
-            // Without numbers or dates, the header cannot be told from a row below another header.
+            // Without a column of numbers or dates, the header could be a row below another header.
             [] => {
-                let mut fields = self.records[above.len()..].iter().flat_map(|row| &row.fields);
-                is_set_apart || fields.any(is_data) || lines.iter().copied().all(is_comment)
+                let is_data_column = |column| {
+                    let (data_count, count) = count_data(&self.records[above.len() + 1..], column);
+                    2 * data_count > count
+                };
+                is_set_apart
+                    || (0..self.width).any(is_data_column)
+                    || lines.iter().copied().all(is_comment)
             }
             // A title can contain the delimiter.
             [title] => is_set_apart && title.fields.len() != self.width,
@@ -333,6 +369,13 @@ fn ambiguous_header(first: &Record, second: &Record) -> FileError {
 
 fn is_data(field: &Field) -> bool {
     numbers::is_number(field.text.trim()) || dates::is_date(field.text.trim())
+}
+
+/// Returns the number of a column's values that are numbers or dates, and the number of all values.
+fn count_data(rows: &[Record], column: usize) -> (usize, usize) {
+    let fields = rows.iter().filter_map(|row| row.fields.get(column));
+    let values = fields.filter(|field| !column::is_missing(field.text.trim()));
+    (values.clone().filter(|field| is_data(field)).count(), values.count())
 }
 
 fn column_name(text: &str) -> String {

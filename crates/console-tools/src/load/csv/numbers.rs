@@ -46,18 +46,23 @@ pub(super) struct Number<'a> {
 impl<'a> Number<'a> {
     /// Parses a number. An [identifier](is_identifier) is not a number.
     pub(super) fn parse(text: &'a str, mark: DecimalMark) -> Option<Self> {
-        let in_parentheses = text.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
-        let Some(amount) = in_parentheses.or_else(|| text.strip_suffix('-')) else {
-            return Self::parse_signed(text, mark);
+        let currency = text.chars().find(|character| CURRENCIES.contains(character));
+        // Accountants write zero as a dash, and a negative amount as `(4.50)` or `4.50-`.
+        let bare = without_currency(text);
+        if bare == "-" && currency.is_some() {
+            return Self::parse_signed("0", mark, currency);
+        }
+        let in_parentheses = bare.strip_prefix('(').and_then(|rest| rest.strip_suffix(')'));
+        let Some(amount) = in_parentheses.or_else(|| bare.strip_suffix('-')) else {
+            return Self::parse_signed(text, mark, currency);
         };
-        // Accountants write negative amounts this way. Without a fraction, it may be a label.
-        let number = Self::parse_signed(amount, mark)?;
-        (number.has_decimal_mark() && !number.is_negative)
-            .then_some(Self { is_negative: true, ..number })
+        let number = Self::parse_signed(amount, mark, currency)?;
+        // `(1)` may be a label.
+        let is_amount = number.has_decimal_mark() || currency.is_some();
+        (is_amount && !number.is_negative).then_some(Self { is_negative: true, ..number })
     }
 
-    fn parse_signed(text: &'a str, mark: DecimalMark) -> Option<Self> {
-        let currency = text.chars().find(|character| CURRENCIES.contains(character));
+    fn parse_signed(text: &'a str, mark: DecimalMark, currency: Option<char>) -> Option<Self> {
         // The symbol may precede or follow the sign.
         let signed = without_currency(text);
         let unsigned = signed.strip_prefix(['-', '−', '+']).unwrap_or(signed);
@@ -83,6 +88,19 @@ impl<'a> Number<'a> {
             && !is_identifier(text);
         let is_negative = signed.starts_with(['-', '−']);
         is_valid.then_some(Self { is_negative, currency, integer, fraction, exponent })
+    }
+
+    /// Returns the value with the precision of a double.
+    pub(super) fn approximate(&self) -> f64 {
+        let fraction = self.fraction.unwrap_or_default();
+        let digits = self.integer.chars().chain(fraction.chars());
+        let unscaled = digits
+            .filter_map(|digit| digit.to_digit(10))
+            .fold(0.0, |value, digit| value * 10.0 + f64::from(digit));
+        let exponent = self.exponent.and_then(|power| power.parse().ok()).unwrap_or(0);
+        let scale = i32::try_from(fraction.len()).unwrap_or(i32::MAX);
+        let magnitude = unscaled * 10_f64.powi(exponent - scale);
+        if self.is_negative { -magnitude } else { magnitude }
     }
 
     pub(super) fn has_decimal_mark(&self) -> bool {
@@ -126,7 +144,7 @@ pub(super) fn is_identifier(text: &str) -> bool {
     let is_long = integer.len() > EXACT_DIGITS_MAX && is_digits(integer);
     // Spreadsheets write the sign of an exponent.
     let is_code =
-        text.split_once('E').is_some_and(|(left, right)| is_digits(left) && is_digits(right));
+        text.split_once(['e', 'E']).is_some_and(|(left, right)| is_digits(left) && is_digits(right));
     has_leading_zero || is_long || is_code || text.parse::<Ipv4Addr>().is_ok()
 }
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use ottla_cluster_view::records::{EmptyField, FieldKind, FieldType, FieldTypes};
 use ottla_cluster_view::text::shell_quote;
 use ottla_java::json::Json;
 
@@ -21,6 +22,7 @@ pub(super) struct Column {
     pub(super) index: usize,
     pub(super) name: String,
     pub(super) kind: ColumnType,
+    pub(super) empty: EmptyField,
     pub(super) warnings: Vec<String>,
 }
 
@@ -28,8 +30,13 @@ pub(super) struct Column {
 pub(super) enum ColumnType {
     String,
     Boolean,
-    Number { mark: DecimalMark, has_fractions: bool },
+    Number {
+        mark: DecimalMark,
+        has_fractions: bool,
+    },
     Date(DateFormat),
+    /// Text for a field of the schema that is not a string. The encoder rejects invalid values.
+    Declared(FieldKind),
 }
 
 impl ColumnType {
@@ -48,6 +55,7 @@ impl ColumnType {
             Self::String => Some(Json::String(text)),
             _ if column::is_missing(text.trim()) => Some(Json::Null),
             Self::Boolean => column::boolean(text.trim()).map(Json::Boolean),
+            Self::Declared(kind) => Some(declared_value(kind, text.trim())),
             Self::Date(format) => format.to_iso(text.trim()).map(Json::String),
             Self::Number { mark, has_fractions } => {
                 let number = Number::parse(text.trim(), mark)?;
@@ -59,14 +67,28 @@ impl ColumnType {
     }
 }
 
+/// Converts the booleans of database exports, and IDs that are too long to be inferred as numbers.
+fn declared_value(kind: FieldKind, text: &str) -> Json {
+    match (kind, text.to_ascii_lowercase().as_str()) {
+        (FieldKind::Boolean, "true" | "t" | "yes" | "y" | "1") => Json::Boolean(true),
+        (FieldKind::Boolean, "false" | "f" | "no" | "n" | "0") => Json::Boolean(false),
+        (FieldKind::Number, digits)
+            if digits.parse().is_ok_and(|number: i128| number.to_string() == digits) =>
+        {
+            Json::Number(text.to_owned())
+        }
+        _ => text.into(),
+    }
+}
+
 impl fmt::Display for ColumnType {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
             Self::String => "string",
-            Self::Boolean => "boolean",
-            Self::Number { has_fractions: true, .. } => "number",
+            Self::Boolean | Self::Declared(FieldKind::Boolean) => "boolean",
+            Self::Date(_) | Self::Declared(FieldKind::Time) => "date",
+            Self::Number { has_fractions: true, .. } | Self::Declared(_) => "number",
             Self::Number { has_fractions: false, .. } => "integer",
-            Self::Date(_) => "date",
         })
     }
 }
@@ -78,6 +100,8 @@ struct Candidate {
     profile: ColumnProfile,
     /// Whether `--text` or an identifier among its values makes the column a string.
     is_string: bool,
+    /// The column's field in the topic's schema.
+    field: FieldType,
 }
 
 /// Returns the columns that have a name or a value.
@@ -85,6 +109,7 @@ pub(super) fn choose(
     layout: &Layout,
     profiles: Vec<ColumnProfile>,
     options: &FileOptions,
+    fields: &FieldTypes,
 ) -> FileResult<Vec<Column>> {
     let mut candidates = Vec::new();
     for (index, (name, profile)) in layout.names.iter().zip(profiles).enumerate() {
@@ -96,14 +121,16 @@ pub(super) fn choose(
             name.push('_');
         }
         let is_string = profile.has_identifiers || profile.count == 0;
-        candidates.push(Candidate { index, name, profile, is_string });
+        let field = fields.get(&name).copied().unwrap_or_default();
+        candidates.push(Candidate { index, name, profile, is_string, field });
     }
     for name in &options.text_columns {
         let names = candidates.iter().map(|candidate| candidate.name.as_str());
         let position = find_column(names, "--text", name)?;
         candidates[position].is_string = true;
+        candidates[position].field.kind = FieldKind::String;
     }
-    let open: Vec<&Candidate> = candidates.iter().filter(|column| !column.is_string).collect();
+    let open: Vec<&Candidate> = candidates.iter().filter(|column| column.may_be_number()).collect();
     let mark = match options.decimal_mark {
         Some(mark) => mark,
         None => decimal_mark(&open, layout.delimiter)?,
@@ -113,18 +140,43 @@ pub(super) fn choose(
 }
 
 impl Candidate {
+    fn may_be_number(&self) -> bool {
+        !self.is_string && !matches!(self.field.kind, FieldKind::String | FieldKind::Boolean)
+    }
+
     fn to_column(&self, mark: DecimalMark, options: &FileOptions) -> FileResult<Column> {
-        let Self { index, name, profile, is_string } = self;
-        let kind = if *is_string {
+        let Self { index, name, profile, is_string, field } = self;
+        let inferred = if *is_string {
             ColumnType::String
-        } else if profile.fits(mark) && profile.currencies.len() <= 1 {
+        } else if self.may_be_number() && profile.fits(mark) && profile.currencies.len() <= 1 {
             ColumnType::Number { mark, has_fractions: profile.numbers(mark).has_fractions }
-        } else if profile.has_only_booleans {
+        } else if profile.has_only_booleans && field.kind != FieldKind::String {
             ColumnType::Boolean
         } else {
             self.date_format(options)?.map_or(ColumnType::String, ColumnType::Date)
         };
-        Ok(Column { index: *index, name: name.clone(), kind, warnings: self.warnings(kind) })
+        let kind = match (inferred, field.kind) {
+            (ColumnType::String, FieldKind::Boolean | FieldKind::Number | FieldKind::Time) => {
+                ColumnType::Declared(field.kind)
+            }
+            _ => inferred,
+        };
+        let mut warnings = self.warnings(kind);
+        warnings.extend(self.missing_value_warning(kind));
+        Ok(Column { index: *index, name: name.clone(), kind, empty: field.empty, warnings })
+    }
+
+    /// Says how the words for a missing value are loaded.
+    fn missing_value_warning(&self, kind: ColumnType) -> Option<String> {
+        let Example { line, text } = self.profile.first_missing.as_ref()?;
+        let start = format!("in {}, values such as {text} on line {line} are loaded as", self.name);
+        match (kind, text.trim_matches('"')) {
+            (ColumnType::String, word @ ("NULL" | "\\N")) => {
+                Some(format!("{start} text; for null, pass --null {}", shell_quote(word)))
+            }
+            (ColumnType::String, _) => None,
+            _ => Some(format!("{start} null")),
+        }
     }
 
     /// Says what a user may not expect of this type.
@@ -159,13 +211,6 @@ impl Candidate {
             warnings.push(format!(
                 "in {name}, {text} on line {line} is read as one integer; to keep it, pass --text {}",
                 shell_quote(name)
-            ));
-        }
-        if let Some(Example { line, text }) = &profile.first_missing
-            && !matches!(kind, ColumnType::String)
-        {
-            warnings.push(format!(
-                "in {name}, values such as {text} on line {line} are loaded as null"
             ));
         }
         warnings
