@@ -63,17 +63,17 @@ fn a_database_export_takes_its_column_types_from_the_schema() {
     let (setup, url) = with_registry();
     let _node = setup.start();
     let tools = Tools::at(&setup, setup.address().port(), format!("schema.registry.url={url}"));
-    let export = "id,zip,paid,at,note,tip\n\
-                  88213441870912315,10115,t,1970-01-01 00:00:01,,NULL\n";
+    let export = "id,lot,paid,at,note,tip\n\
+                  88213441870912315,13-03-2024,t,1970-01-01 00:00:01,,NULL\n";
     let avro = r#"{"type":"record","name":"R","fields":[
-        {"name":"id","type":"long"},{"name":"zip","type":"string"},{"name":"paid","type":"boolean"},
+        {"name":"id","type":"long"},{"name":"lot","type":"string"},{"name":"paid","type":"boolean"},
         {"name":"at","type":{"type":"long","logicalType":"timestamp-millis"}},
         {"name":"note","type":"string"},{"name":"tip","type":["null","double"]}]}"#;
     let json = r#"{"type":"object","required":["tip"],"properties":{
-        "id":{"type":"integer"},"zip":{"type":"string"},"paid":{"type":"boolean"},
+        "id":{"type":"integer"},"lot":{"type":"string"},"paid":{"type":"boolean"},
         "at":{"type":"string"},"note":{"type":"string"},"tip":{"type":["null","number"]}}}"#;
     let protobuf = r#"syntax="proto3"; import "google/protobuf/timestamp.proto"; message R {
-        int64 id=1; string zip=2; bool paid=3; google.protobuf.Timestamp at=4; string note=5;
+        int64 id=1; string lot=2; bool paid=3; google.protobuf.Timestamp at=4; string note=5;
         double tip=6; }"#;
     for (topic, kind, schema, rest) in [
         ("avro", SchemaType::Avro, avro, r#"1000,"note":"","tip":null}"#),
@@ -83,7 +83,8 @@ fn a_database_export_takes_its_column_types_from_the_schema() {
         register(&url, &format!("{topic}-value"), &Schema::new(kind, schema));
         load(&setup, &tools, export, &format!("--topic {topic}")).unwrap();
         let record = tools.run("tail", &[topic, "-n", "1"]).unwrap();
-        let expected = format!(r#"{{"id":88213441870912315,"zip":"10115","paid":true,"at":{rest}"#);
+        let expected =
+            format!(r#"{{"id":88213441870912315,"lot":"13-03-2024","paid":true,"at":{rest}"#);
         assert!(record.contains(&expected), "{record}");
     }
 }

@@ -12,6 +12,7 @@ use ottla_java::json::Json;
 use ottla_java::number::double_text;
 use ottla_registry::decoding::Checked;
 use ottla_registry::json::Json as AvroJson;
+use ottla_registry::model::{Meaning, Model, TimeUnit};
 use ottla_registry::schema::avro::binary::{Node, Reader, TopLevelBytes, Value};
 use ottla_registry::schema::avro::{AvroSchema, Kind, Primitive, TypeId};
 use ottla_serializers::avro::{self, Form};
@@ -23,7 +24,7 @@ const SCALE_MAX: i32 = 100;
 /// Dates in the form YYYYMMDD.
 const COMPACT_DATES: RangeInclusive<i32> = 19_000_101..=21_001_231;
 
-/// Who wrote a value.
+/// The author of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
     /// A user who sees the schema, and may use Avro's notation.
@@ -46,12 +47,13 @@ pub(super) fn read(
 /// Appends the binary encoding of a value in the form that [`read`] returns.
 pub(super) fn write(
     schema: &AvroSchema,
+    model: &Model,
     value: Json,
     origin: Origin,
     top_level_bytes: TopLevelBytes,
     out: &mut Vec<u8>,
 ) -> Result<(), String> {
-    let plain = writable(schema, schema.root(), value, origin)?.to_string();
+    let plain = writable(schema, model, schema.root(), value, origin)?.to_string();
     let plain = AvroJson::parse(&plain).map_err(|error| error.to_string())?;
     avro::encode_payload(schema, &plain, Form::Plain, top_level_bytes, out)
         .map_err(|error| error.to_string())
@@ -97,8 +99,14 @@ fn float(number: f64) -> Json {
 
 /// Converts decimals to bytes, and long IDs and ISO dates and times to numbers. Rejects fields that
 /// are not in the schema, which the encoder would silently drop.
-fn writable(schema: &AvroSchema, id: TypeId, value: Json, origin: Origin) -> Result<Json, String> {
-    let nested = |id, value| writable(schema, id, value, origin);
+fn writable(
+    schema: &AvroSchema,
+    model: &Model,
+    id: TypeId,
+    value: Json,
+    origin: Origin,
+) -> Result<Json, String> {
+    let nested = |id, value| writable(schema, model, id, value, origin);
     let is_exported = origin == Origin::Exported;
     Ok(match (schema.kind(id), value) {
         (Kind::Union(branches), value) => {
@@ -135,34 +143,13 @@ fn writable(schema: &AvroSchema, id: TypeId, value: Json, origin: Origin) -> Res
             let bytes = decimal_bytes(schema, id, &text, scale)?;
             Json::Array(bytes.into_iter().map(|byte| Json::Integer(byte.into())).collect())
         }
-        (
-            Kind::Primitive(Primitive::Int | Primitive::Long),
-            number @ (Json::Number(_) | Json::Integer(_)),
-        ) => {
-            let text = number.to_string();
-            // Data frames write the integers of a column with missing values as `12.0`.
-            let digits = text.strip_suffix(".0").unwrap_or(&text);
-            let is_time = |name: &str| name == "date" || name.contains("timestamp-");
-            if is_exported
-                && logical_type(schema, id).is_some_and(is_time)
-                && is_compact_time(digits)
-            {
-                return Err(format!("{text} would count from 1970; write a date as YYYY-MM-DD"));
-            }
-            Json::Number(digits.to_owned())
+        (Kind::Primitive(Primitive::Int | Primitive::Long), value) => {
+            integer(value, model.get(id).meaning(), origin)?
         }
         (Kind::Primitive(Primitive::Float), Json::Number(text))
             if text.parse().is_ok_and(f32::is_infinite) =>
         {
             return Err(format!("{text} is too large for a float"));
-        }
-        (Kind::Primitive(Primitive::Int | Primitive::Long), Json::String(text)) => {
-            // A leading zero would be lost.
-            let digits = text.parse().ok().filter(|number: &i64| number.to_string() == text);
-            match digits.map(Ok).or_else(|| temporal_number(logical_type(schema, id)?, &text)) {
-                Some(number) => Json::Integer(number?),
-                None => Json::String(text),
-            }
         }
         (Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..), Json::String(text)) => {
             Json::Array(text.chars().map(|byte| Json::Integer(u32::from(byte).into())).collect())
@@ -175,32 +162,57 @@ fn is_tagged(kind: &Kind, value: &Json) -> bool {
     matches!(value.members(), [(name, _)] if *name == kind.full_name())
 }
 
-fn logical_type(schema: &AvroSchema, id: TypeId) -> Option<&str> {
-    schema.attributes(id).get("logicalType")?.as_text()
+/// Converts the value of an `int` or a `long`. The encoder rejects what is not a number afterward.
+fn integer(value: Json, meaning: Option<Meaning>, origin: Origin) -> Result<Json, String> {
+    let text = match &value {
+        Json::Integer(number) => number.to_string(),
+        // Data frames write the integers of a column with missing values as `12.0`.
+        Json::Number(text) => text.strip_suffix(".0").unwrap_or(text).to_owned(),
+        Json::String(text) => text.clone(),
+        _ => return Ok(value),
+    };
+    if origin == Origin::Exported && meaning.and_then(unit_ns).is_some() && is_compact_time(&text) {
+        return Err(format!("{text} would count from 1970; write a date as YYYY-MM-DD"));
+    }
+    // A leading zero would be lost.
+    let digits = text.parse().ok().filter(|number: &i64| number.to_string() == text);
+    let number = digits.map(Ok).or_else(|| temporal_number(meaning?, &text)).transpose()?;
+    Ok(number.map_or(value, Json::Integer))
+}
+
+/// Returns the unit of a date or a timestamp.
+fn unit_ns(meaning: Meaning) -> Option<i128> {
+    match meaning {
+        Meaning::Date => Some(i128::from(DAY_MS) * 1_000_000),
+        Meaning::Timestamp(unit) | Meaning::LocalTimestamp(unit) => Some(match unit {
+            TimeUnit::Milliseconds => 1_000_000,
+            TimeUnit::Microseconds => 1000,
+            TimeUnit::Nanoseconds => 1,
+        }),
+        _ => None,
+    }
 }
 
 /// Converts an ISO date or time exactly. A time without an offset is in UTC, and a local timestamp
 /// ignores the offset. Returns `None` if the text or the type is not a time.
-fn temporal_number(logical_type: &str, text: &str) -> Option<Result<i64, String>> {
-    let unit_ns = match logical_type.trim_start_matches("local-") {
-        "date" => i128::from(DAY_MS) * 1_000_000,
-        "timestamp-millis" => 1_000_000,
-        "timestamp-micros" => 1000,
-        _ => return None,
-    };
+fn temporal_number(meaning: Meaning, text: &str) -> Option<Result<i64, String>> {
+    let unit_ns = unit_ns(meaning)?;
     // jiff's timestamps end before 9999-12-31, with which databases mark an open interval.
     let pieces = Pieces::parse(text).ok()?;
     let time = pieces.date().to_datetime(pieces.time().unwrap_or_default());
-    let offset = pieces.to_numeric_offset().filter(|_| logical_type.starts_with("timestamp-"));
+    let offset = pieces.to_numeric_offset().filter(|_| matches!(meaning, Meaning::Timestamp(_)));
     let offset_ns = i128::from(offset.map_or(0, Offset::seconds)) * 1_000_000_000;
     let epoch_ns = time.duration_since(datetime(1970, 1, 1, 0, 0, 0, 0)).as_nanos() - offset_ns;
-    let exact = i64::try_from(epoch_ns / unit_ns).ok().filter(|_| epoch_ns % unit_ns == 0);
-    Some(exact.ok_or_else(|| format!("{text} is more precise than a {logical_type}")))
+    if epoch_ns % unit_ns != 0 {
+        return Some(Err(format!("{text} is more precise than its field")));
+    }
+    Some(i64::try_from(epoch_ns / unit_ns).map_err(|_| format!("{text} is out of range")))
 }
 
 /// Returns whether a number is more likely YYYYMMDD or YYYYMMDDhhmmss than a count since 1970.
 fn is_compact_time(digits: &str) -> bool {
     matches!(digits.len(), 8 | 14)
+        && digits.bytes().all(|byte| byte.is_ascii_digit())
         && digits[..8].parse().is_ok_and(|date| COMPACT_DATES.contains(&date))
 }
 
@@ -208,7 +220,7 @@ fn is_compact_time(digits: &str) -> bool {
 fn scale(schema: &AvroSchema, id: TypeId) -> Option<i32> {
     let attributes = schema.attributes(id);
     let is_bytes = matches!(schema.kind(id), Kind::Primitive(Primitive::Bytes) | Kind::Fixed(..));
-    logical_type(schema, id).filter(|name| is_bytes && *name == "decimal")?;
+    attributes.get("logicalType")?.as_text().filter(|name| is_bytes && *name == "decimal")?;
     let scale = attributes.get("scale").map_or(Some(0), |scale| scale.to_string().parse().ok())?;
     (0..=SCALE_MAX).contains(&scale).then_some(scale)
 }
@@ -258,7 +270,14 @@ mod tests {
     fn round_trip(text: &str) -> Result<String, String> {
         let schema = AvroSchema::parse(ORDER, &[], true).expect("a schema");
         let mut bytes = Vec::new();
-        write(&schema, Json::parse_exact(text)?, Origin::Typed, TopLevelBytes::Raw, &mut bytes)?;
+        write(
+            &schema,
+            &Model::from_avro(&schema),
+            Json::parse_exact(text)?,
+            Origin::Typed,
+            TopLevelBytes::Raw,
+            &mut bytes,
+        )?;
         Ok(read(&schema, &bytes, TopLevelBytes::Raw)?.to_string())
     }
 
@@ -274,7 +293,15 @@ mod tests {
         for (is_legacy, expected) in [(false, &b"hi"[..]), (true, b"\x04hi")] {
             let encoding = TopLevelBytes::from_legacy(is_legacy);
             let mut bytes = Vec::new();
-            write(&schema, "hi".into(), Origin::Typed, encoding, &mut bytes).expect("valid");
+            write(
+                &schema,
+                &Model::from_avro(&schema),
+                "hi".into(),
+                Origin::Typed,
+                encoding,
+                &mut bytes,
+            )
+            .expect("valid");
             assert_eq!(bytes, expected);
             assert_eq!(read(&schema, &bytes, encoding), Ok("hi".into()));
         }
@@ -294,13 +321,16 @@ mod tests {
     fn exported_values_are_not_read_in_another_notation() {
         for (schema, value) in [
             (r#"{"type":"int","logicalType":"date"}"#, "20260314"),
+            (r#"{"type":"int","connect.name":"io.debezium.time.Date"}"#, "\"20260314\""),
             (r#"{"type":"long","logicalType":"timestamp-millis"}"#, "20260314101500"),
             (r#"{"type":"bytes","logicalType":"decimal","precision":20,"scale":2}"#, "\"£4.50\""),
             (r#""float""#, "1e+100"),
         ] {
             let schema = AvroSchema::parse(schema, &[], true).unwrap();
             let parsed = Json::parse_exact(value).unwrap();
-            assert!(writable(&schema, schema.root(), parsed, Origin::Exported).is_err(), "{value}");
+            let model = Model::from_avro(&schema);
+            let written = writable(&schema, &model, schema.root(), parsed, Origin::Exported);
+            assert!(written.is_err(), "{value}");
         }
     }
 
@@ -308,15 +338,16 @@ mod tests {
     fn strings_are_converted_to_decimals_and_times() {
         let order = round_trip(r#"{"id":1.0,"total":"19.99","tax":"\u0000\u0000\u0000\u0007"}"#);
         assert_eq!(order.as_deref(), Ok(r#"{"id":1,"total":19.99,"tax":0.7,"notes":[]}"#));
-        for (logical_type, text, expected) in [
-            ("date", "1970-01-03", Some(2)),
-            ("date", "9999-12-31", Some(2_932_896)),
-            ("date", "1970-01-03 10:00", None),
-            ("timestamp-millis", "1970-01-01T01:00:01+01:00", Some(1000)),
-            ("timestamp-millis", "1970-01-01 00:00:00.000001Z", None),
-            ("local-timestamp-millis", "1970-01-01 00:00:01+02", Some(1000)),
+        let unit = TimeUnit::Milliseconds;
+        for (meaning, text, expected) in [
+            (Meaning::Date, "1970-01-03", Some(2)),
+            (Meaning::Date, "9999-12-31", Some(2_932_896)),
+            (Meaning::Date, "1970-01-03 10:00", None),
+            (Meaning::Timestamp(unit), "1970-01-01T01:00:01+01:00", Some(1000)),
+            (Meaning::Timestamp(unit), "1970-01-01 00:00:00.000001Z", None),
+            (Meaning::LocalTimestamp(unit), "1970-01-01 00:00:01+02", Some(1000)),
         ] {
-            assert_eq!(temporal_number(logical_type, text).unwrap().ok(), expected, "{text}");
+            assert_eq!(temporal_number(meaning, text).unwrap().ok(), expected, "{text}");
         }
     }
 }

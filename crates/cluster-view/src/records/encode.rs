@@ -6,6 +6,7 @@ use bytes::Bytes;
 use ottla_client::ConsumerRecord;
 use ottla_java::hex;
 use ottla_java::json::Json;
+use ottla_registry::model::Model;
 use ottla_registry::schema::ParsedSchema;
 use ottla_registry::validation::Steps;
 use ottla_registry::validation::json::JsonValidator;
@@ -45,6 +46,8 @@ struct LatestSchema {
     parsed: ParsedSchema,
     /// The validator of a JSON Schema, compiled on first use.
     validator: OnceLock<Result<JsonValidator, String>>,
+    /// The logical types of an Avro schema, found on first use.
+    avro_model: OnceLock<Model>,
     top_level_bytes: TopLevelBytes,
     fields: FieldTypes,
     origin: Origin,
@@ -154,6 +157,7 @@ impl LatestSchema {
             fields: field_types(&parsed),
             parsed,
             validator: OnceLock::new(),
+            avro_model: OnceLock::new(),
             top_level_bytes: TopLevelBytes::default(),
             origin: Origin::Typed,
         }
@@ -177,7 +181,8 @@ impl LatestSchema {
         framing::write_id(self.id, &mut out);
         match &self.parsed {
             ParsedSchema::Avro(schema) => {
-                avro::write(schema, value, self.origin, self.top_level_bytes, &mut out)?
+                let model = self.avro_model.get_or_init(|| Model::from_avro(schema));
+                avro::write(schema, model, value, self.origin, self.top_level_bytes, &mut out)?
             }
             ParsedSchema::Json(schema) => {
                 let text = format!("{value:#}");

@@ -6,7 +6,7 @@ use ottla_registry::model::{Field, Kind, Meaning, Model, Presence, Type};
 use ottla_registry::schema::{ParsedSchema, SchemaType};
 use ottla_serializers::protobuf;
 
-/// What a schema requires of a column.
+/// The requirements of a schema for a column.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct FieldType {
     pub kind: FieldKind,
@@ -26,7 +26,7 @@ pub enum FieldKind {
     Other,
 }
 
-/// How a field represents an empty cell.
+/// The representation of an empty cell in a field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum EmptyField {
     #[default]
@@ -55,7 +55,7 @@ pub(super) fn field_types(schema: &ParsedSchema) -> FieldTypes {
 
 fn field_type(model: &Model, field: &Field) -> FieldType {
     let (id, is_nullable) = model.unwrap_nullable(field.id);
-    let kind = field_kind(model.get(id));
+    let kind = field_kind(model.get(id), model.format());
     let empty = match model.format() {
         _ if is_nullable => EmptyField::Null,
         SchemaType::Protobuf => EmptyField::Null,
@@ -66,7 +66,7 @@ fn field_type(model: &Model, field: &Field) -> FieldType {
     FieldType { kind, empty }
 }
 
-fn field_kind(field: &Type) -> FieldKind {
+fn field_kind(field: &Type, format: SchemaType) -> FieldKind {
     match (field.meaning(), &field.kind) {
         _ if field.is_loose => FieldKind::Other,
         (Some(Meaning::Date | Meaning::Timestamp(_) | Meaning::LocalTimestamp(_)), _) => {
@@ -74,6 +74,8 @@ fn field_kind(field: &Type) -> FieldKind {
         }
         (Some(Meaning::Decimal { .. }), _) => FieldKind::Number,
         (_, Kind::String) => FieldKind::String,
+        // Protobuf accepts a symbol or its number.
+        (_, Kind::Enum(_)) if format == SchemaType::Protobuf => FieldKind::Other,
         (_, Kind::Enum(values)) if values.iter().all(|value| value.as_str().is_some()) => {
             FieldKind::String
         }

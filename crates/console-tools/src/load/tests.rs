@@ -213,11 +213,15 @@ fn only_a_last_row_of_sums_can_be_skipped() {
     assert!(error.starts_with("line 4: ") && error.contains("remove the rows"), "{error}");
     let error = read("a,b,c\nx,u,1\ny,v,2\nz,Total,3\n,Note,\n", "").unwrap_err();
     assert!(error.contains("--last-line 3 to end"), "{error}");
+    let error =
+        read("a,b\nx,100.33\ny,200.33\nEast Total,300.67\nAverage,150.33\n", "").unwrap_err();
+    assert!(error.starts_with("line 4: "), "{error}");
     for healthy in [
         "id\n1\n2\n3\n",
         "note,id\n,1\n,2\n,3\n",
         "company,revenue\nShell,10\nBP,20\nTotal,25\nEni,5\n",
-        "name,count\nann,0\nbob,0\nSumi,0\n",
+        "id,name\n1,Ann\n2,Bob\n3,Sumit\n",
+        "film,flag\nUp,1\nJaws,0\nTotal Recall,1\n",
         "name,day\nann,NULL\nbob,2026-03-01\neva,2026-03-02\n",
     ] {
         assert_eq!(read(healthy, "").expect(healthy).len(), healthy.lines().count() - 1);

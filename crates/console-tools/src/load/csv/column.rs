@@ -9,8 +9,8 @@ use crate::load::error::quoted;
 /// The words that exports write for a missing value. They are null unless the column is a string.
 const MISSING: [&str; 7] = ["NA", "N/A", "#N/A", "NaN", "NULL", "None", "\\N"];
 
-/// The relative error of a sum of floating-point numbers.
-const SUM_TOLERANCE: f64 = 1e-9;
+/// The largest relative error of a sum of rounded numbers.
+const SUM_ERROR_MAX: f64 = 0.001;
 
 /// A value to show in a message.
 #[derive(Clone, Debug)]
@@ -24,6 +24,7 @@ pub(super) struct Example {
 #[derive(Debug, Default)]
 pub(super) struct NumberProfile {
     pub(super) count: u64,
+    nonzero_count: u64,
     sum: f64,
     pub(super) has_fractions: bool,
     pub(super) first_with_mark: Option<Example>,
@@ -90,7 +91,9 @@ impl ColumnProfile {
             match Number::parse(text, mark) {
                 Some(number) => {
                     profile.count += 1;
-                    profile.sum += number.approximate();
+                    let value = number.approximate();
+                    profile.nonzero_count += u64::from(value != 0.0);
+                    profile.sum += value;
                     self.currencies.extend(number.currency);
                     profile.has_fractions |= !number.is_integer();
                     keep_first(&mut profile.first_with_mark, number.has_decimal_mark());
@@ -107,11 +110,12 @@ impl ColumnProfile {
     /// Returns whether the text is the sum of the column's numbers, of which there are several.
     pub(super) fn has_sum(&self, text: &str) -> bool {
         DecimalMark::ALL.into_iter().any(|mark| {
-            let NumberProfile { count, sum, .. } = *self.numbers(mark);
-            let is_close = |number: Number<'_>| {
-                (number.approximate() - sum).abs() <= sum.abs() * SUM_TOLERANCE
-            };
-            count > 1 && sum != 0.0 && Number::parse(text.trim(), mark).is_some_and(is_close)
+            let NumberProfile { nonzero_count, sum, has_fractions, .. } = *self.numbers(mark);
+            // A spreadsheet adds the exact values, and exports them rounded to cents.
+            let rounding = if has_fractions { 0.005 * nonzero_count as f64 } else { 0.0 };
+            let tolerance = rounding.min(sum.abs() * SUM_ERROR_MAX);
+            let is_close = |number: Number<'_>| (number.approximate() - sum).abs() <= tolerance;
+            nonzero_count > 1 && Number::parse(text.trim(), mark).is_some_and(is_close)
         })
     }
 

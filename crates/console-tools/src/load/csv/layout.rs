@@ -72,15 +72,17 @@ impl Layout {
         if options.columns.is_empty() || options.header_line.is_some() {
             let header = sample.into_header(options)?;
             layout.header_line = header.line;
+            // Programs do not quote a delimiter that they do not use.
+            let is_one_column = options.header_line.is_some() && header.fields.len() == 1;
+            if is_one_column
+                && options.columns.len() <= 1
+                && options.delimiter.or(declared).is_none()
+            {
+                layout.delimiter = NO_DELIMITER;
+            }
             if options.columns.is_empty() {
                 layout.names = header.fields.iter().map(|field| column_name(&field.text)).collect();
             }
-        }
-        // Programs do not quote a delimiter that they do not use.
-        let is_header_certain = options.header_line.is_some() || !options.columns.is_empty();
-        if is_header_certain && layout.names.len() == 1 && options.delimiter.or(declared).is_none()
-        {
-            layout.delimiter = NO_DELIMITER;
         }
         layout.check_names()?;
         Ok(layout)

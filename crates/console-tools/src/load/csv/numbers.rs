@@ -143,8 +143,9 @@ pub(super) fn is_identifier(text: &str) -> bool {
     let integer = digits.strip_suffix(".0").unwrap_or(digits);
     let is_long = integer.len() > EXACT_DIGITS_MAX && is_digits(integer);
     // Spreadsheets write the sign of an exponent.
-    let is_code =
-        text.split_once(['e', 'E']).is_some_and(|(left, right)| is_digits(left) && is_digits(right));
+    let is_code = text
+        .split_once(['e', 'E'])
+        .is_some_and(|(left, right)| is_digits(left) && is_digits(right));
     has_leading_zero || is_long || is_code || text.parse::<Ipv4Addr>().is_ok()
 }
 

@@ -6,7 +6,7 @@ use super::numbers;
 use crate::load::error::{FileError, FileResult};
 
 /// The labels that spreadsheets give to a row of sums.
-const LABELS: [&str; 9] = [
+const LABELS: [&str; 13] = [
     "total",
     "totals",
     "grand total",
@@ -15,6 +15,10 @@ const LABELS: [&str; 9] = [
     "summe",
     "zwischensumme",
     "gesamt",
+    "gesamtsumme",
+    "gesamtergebnis",
+    "ergebnis",
+    "totale",
     "totaal",
 ];
 
@@ -42,7 +46,7 @@ impl Totals {
             let mut cells = profiles.iter().zip(&row.values);
             cells.any(|(profile, value)| value.as_ref().is_some_and(|text| profile.has_sum(text)))
         };
-        if self.labeled_sum.is_none() && values().any(starts_with_label) && has_sum() {
+        if self.labeled_sum.is_none() && values().any(contains_label) && has_sum() {
             self.labeled_sum = Some(row.line);
         }
         let is_unlabeled = row.values[0].is_none();
@@ -70,8 +74,6 @@ fn is_label(text: &str) -> bool {
     LABELS.iter().any(|label| text.trim_end_matches(':').eq_ignore_ascii_case(label))
 }
 
-fn starts_with_label(text: &str) -> bool {
-    LABELS
-        .iter()
-        .any(|label| text.get(..label.len()).is_some_and(|start| start.eq_ignore_ascii_case(label)))
+fn contains_label(text: &str) -> bool {
+    text.split([' ', '-']).any(is_label)
 }

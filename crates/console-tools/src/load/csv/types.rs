@@ -72,11 +72,10 @@ fn declared_value(kind: FieldKind, text: &str) -> Json {
     match (kind, text.to_ascii_lowercase().as_str()) {
         (FieldKind::Boolean, "true" | "t" | "yes" | "y" | "1") => Json::Boolean(true),
         (FieldKind::Boolean, "false" | "f" | "no" | "n" | "0") => Json::Boolean(false),
-        (FieldKind::Number, digits)
-            if digits.parse().is_ok_and(|number: i128| number.to_string() == digits) =>
-        {
-            Json::Number(text.to_owned())
-        }
+        (FieldKind::Number, _) => match Json::parse_exact(text) {
+            Ok(number @ (Json::Number(_) | Json::Integer(_))) => number,
+            _ => text.into(),
+        },
         _ => text.into(),
     }
 }
@@ -98,7 +97,7 @@ struct Candidate {
     index: usize,
     name: String,
     profile: ColumnProfile,
-    /// Whether `--text` or an identifier among its values makes the column a string.
+    /// Whether `--text`, the schema or an identifier among its values rules out a conversion.
     is_string: bool,
     /// The column's field in the topic's schema.
     field: FieldType,
@@ -120,8 +119,10 @@ pub(super) fn choose(
         while layout.names[index].is_empty() && layout.names.contains(&name) {
             name.push('_');
         }
-        let is_string = profile.has_identifiers || profile.count == 0;
         let field = fields.get(&name).copied().unwrap_or_default();
+        let is_string = profile.has_identifiers
+            || profile.count == 0
+            || matches!(field.kind, FieldKind::String | FieldKind::Boolean);
         candidates.push(Candidate { index, name, profile, is_string, field });
     }
     for name in &options.text_columns {
@@ -130,7 +131,7 @@ pub(super) fn choose(
         candidates[position].is_string = true;
         candidates[position].field.kind = FieldKind::String;
     }
-    let open: Vec<&Candidate> = candidates.iter().filter(|column| column.may_be_number()).collect();
+    let open: Vec<&Candidate> = candidates.iter().filter(|column| !column.is_string).collect();
     let mark = match options.decimal_mark {
         Some(mark) => mark,
         None => decimal_mark(&open, layout.delimiter)?,
@@ -140,17 +141,13 @@ pub(super) fn choose(
 }
 
 impl Candidate {
-    fn may_be_number(&self) -> bool {
-        !self.is_string && !matches!(self.field.kind, FieldKind::String | FieldKind::Boolean)
-    }
-
     fn to_column(&self, mark: DecimalMark, options: &FileOptions) -> FileResult<Column> {
         let Self { index, name, profile, is_string, field } = self;
         let inferred = if *is_string {
             ColumnType::String
-        } else if self.may_be_number() && profile.fits(mark) && profile.currencies.len() <= 1 {
+        } else if profile.fits(mark) && profile.currencies.len() <= 1 {
             ColumnType::Number { mark, has_fractions: profile.numbers(mark).has_fractions }
-        } else if profile.has_only_booleans && field.kind != FieldKind::String {
+        } else if profile.has_only_booleans {
             ColumnType::Boolean
         } else {
             self.date_format(options)?.map_or(ColumnType::String, ColumnType::Date)
