@@ -10,7 +10,7 @@ use harness::target_directory;
 use crate::commands;
 
 /// Commit of the last release.
-pub const PREVIOUS_RELEASE: &str = "338b6f6d3";
+pub const PREVIOUS_RELEASE: &str = "bbac4e3fa";
 
 /// Returns a directory with the sources of a commit, and extracts them on first use.
 pub fn sources(root: &Path, commit: &str) -> Result<PathBuf> {
