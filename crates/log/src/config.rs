@@ -114,6 +114,8 @@ pub enum Durability {
     /// Kafka's behavior: records are in the page cache and are flushed according to
     /// `flush.messages` and `flush.ms`.
     Os,
+    /// Like `Fsync`, unless another machine has a copy; see [`crate::Log::set_has_remote_copy`].
+    Auto,
     /// Records are on disk.
     Fsync,
 }

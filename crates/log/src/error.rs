@@ -191,12 +191,11 @@ impl Error {
     }
 }
 
-/// A failure of the directory's WAL is also a failure of the log that relies on it.
 impl From<ottla_wal::Error> for Error {
     fn from(error: ottla_wal::Error) -> Error {
         match error {
             ottla_wal::Error::Io { operation, path, cause } => Error::Io { operation, path, cause },
-            ottla_wal::Error::Offline { path } => Error::Offline { path },
+            ottla_wal::Error::InUse { path } => Error::Offline { path },
         }
     }
 }

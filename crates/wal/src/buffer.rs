@@ -56,6 +56,8 @@ pub(crate) struct PendingCommit {
     /// Total record bytes in the entries.
     pub(crate) record_bytes: u64,
     pub(crate) logs: HashMap<TopicIdPartition, DurablePosition>,
+    /// The number of the last event in the entries, or 0.
+    pub(crate) last_event: u64,
 }
 
 impl PendingCommit {
@@ -135,15 +137,17 @@ impl CommitQueue {
         true
     }
 
-    /// Buffers a log event.
-    pub(crate) fn append_event(&mut self, key: TopicIdPartition, event: WalEvent) {
+    /// Buffers a log event with its number.
+    pub(crate) fn append_event(&mut self, key: TopicIdPartition, event: WalEvent, number: u64) {
         let kind = match event {
             WalEvent::Truncated(offset) => EntryKind::Truncated { offset },
             WalEvent::LogStartMoved(offset) => EntryKind::LogStartMoved { offset },
             WalEvent::FullyTruncated(offset) => EntryKind::FullyTruncated { offset },
             WalEvent::Removed => EntryKind::Removed,
         };
-        self.commit_with_capacity(0).push(EntryHeader { key, kind, bytes: 0 }, &[]);
+        let commit = self.commit_with_capacity(0);
+        commit.push(EntryHeader { key, kind, bytes: 0 }, &[]);
+        commit.last_event = number;
     }
 
     /// Records that a log was truncated to `offset`, so its buffered entries beyond that offset are
@@ -188,8 +192,8 @@ impl CommitQueue {
         taken
     }
 
-    /// Dequeues all commits so that they can be discarded.
-    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = PendingCommit> {
+    /// Dequeues all commits.
+    pub(crate) fn take_all(&mut self) -> impl Iterator<Item = PendingCommit> + use<> {
         std::mem::take(&mut self.waiting).into_iter()
     }
 

@@ -7,7 +7,7 @@ use ottla_world::disk::{describe_error, is_disk_full};
 /// The result of a WAL operation.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A current or earlier disk failure. The enum is exhaustive because the log crate converts every
+/// A failure of the WAL. The enum is exhaustive because the log crate converts every
 /// variant to its own error.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -21,10 +21,9 @@ pub enum Error {
         /// The operating system error.
         cause: io::Error,
     },
-    /// The WAL rejects appends because an earlier write or flush failed, or cannot be emptied
-    /// because a log was not closed cleanly.
-    #[error("{} is offline because a write or flush failed", path.display())]
-    Offline {
+    /// The WAL cannot be removed because a log was not opened or not closed cleanly.
+    #[error("the write-ahead log in {} has records that a log has not flushed", path.display())]
+    InUse {
         /// The log directory.
         path: PathBuf,
     },

@@ -33,29 +33,27 @@ pub(crate) struct WalFile {
 }
 
 impl WalFile {
-    /// Opens or durably creates the file and preallocates `bytes`. A new file is removed again if
-    /// preallocation fails.
-    pub(crate) fn open(disk: &dyn Disk, directory: &Path, slot: usize, bytes: u64) -> Result<Self> {
+    /// Durably creates an empty file and preallocates `bytes`. If that fails, the file is removed
+    /// again.
+    pub(crate) fn create(
+        disk: &dyn Disk,
+        directory: &Path,
+        slot: usize,
+        bytes: u64,
+    ) -> Result<Self> {
         let path = path(directory, slot);
-        let is_new = !disk.exists(&path).map_err(Error::io("stat", &path))?;
         let file = disk.open(&path, OpenMode::Create).map_err(Error::io("open", &path))?;
-        if file.len().map_err(Error::io("stat", &path))? > bytes {
-            file.set_len(bytes).map_err(Error::io("resize", &path))?;
+        let created = file
+            .set_len(0)
+            .and_then(|()| file.allocate(bytes))
+            .map_err(Error::io("preallocate", &path))
+            .and_then(|()| file.sync_all().map_err(Error::io("sync", &path)))
+            .and_then(|()| disk.sync_dir(directory).map_err(Error::io("sync", directory)));
+        if created.is_err() {
+            // A file that remains has no entries.
+            let _ = disk.remove_file(&path);
         }
-        let reserved = file.allocate(bytes).map_err(Error::io("preallocate", &path));
-        if is_new && reserved.is_err() {
-            disk.remove_file(&path).map_err(Error::io("remove", &path))?;
-        }
-        reserved?;
-        if is_new {
-            file.sync_all().map_err(Error::io("sync", &path))?;
-            disk.sync_dir(directory).map_err(Error::io("sync", directory))?;
-        }
-        Ok(Self { file, path })
-    }
-
-    pub(crate) fn path(&self) -> &Path {
-        &self.path
+        created.map(|()| Self { file, path })
     }
 
     pub(crate) fn write(&self, slices: &mut [IoSlice<'_>], position: u64) -> Result<()> {

@@ -21,6 +21,8 @@ pub(crate) const ENTRY_HEADER_BYTES: usize = 56;
 const MAGIC: [u8; 8] = *b"ottlajnl";
 const VERSION: u32 = 1;
 const FILE_HEADER_BYTES: usize = 72;
+/// The flag for [`FileHeader::needs_markers`]. The lowest bit may be set, and is ignored.
+const NEEDS_MARKERS: u64 = 2;
 
 /// The file header, stored in the first block.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,8 +35,8 @@ pub(crate) struct FileHeader {
     pub(crate) oldest_generation: u64,
     /// Sequence number of the file's first commit.
     pub(crate) first_sequence: u64,
-    /// True if every block of the file has been written at least once.
-    pub(crate) is_zeroed: bool,
+    /// True if only logs with a replay marker may use the entries.
+    pub(crate) needs_markers: bool,
 }
 
 impl FileHeader {
@@ -48,7 +50,8 @@ impl FileHeader {
         bytes.extend(self.generation.to_be_bytes());
         bytes.extend(self.oldest_generation.to_be_bytes());
         bytes.extend(self.first_sequence.to_be_bytes());
-        bytes.extend(u64::from(self.is_zeroed).to_be_bytes());
+        let flags = if self.needs_markers { NEEDS_MARKERS } else { 0 };
+        bytes.extend(flags.to_be_bytes());
         bytes.resize(FILE_HEADER_BYTES, 0);
         let crc = crc32c(&bytes[12..]);
         bytes[8..12].copy_from_slice(&crc.to_be_bytes());
@@ -71,7 +74,7 @@ impl FileHeader {
             generation: u64::from_be_bytes(fields.take()),
             oldest_generation: u64::from_be_bytes(fields.take()),
             first_sequence: u64::from_be_bytes(fields.take()),
-            is_zeroed: u64::from_be_bytes(fields.take()) == 1,
+            needs_markers: u64::from_be_bytes(fields.take()) & NEEDS_MARKERS != 0,
         })
     }
 }
@@ -105,7 +108,7 @@ pub(crate) fn commit_entry_bytes(header: &[u8], expected: CommitId) -> Option<us
 }
 
 /// Decodes the commit ID and the size of the entries without validating the header.
-pub(crate) fn commit_header(header: &[u8]) -> Option<(CommitId, u32)> {
+fn commit_header(header: &[u8]) -> Option<(CommitId, u32)> {
     let header = header.get(..COMMIT_HEADER_BYTES)?;
     let mut fields = Fields(&header[4..]);
     let entry_bytes = u32::from_be_bytes(fields.take());
@@ -246,7 +249,7 @@ mod tests {
             generation: 9,
             oldest_generation: 7,
             first_sequence: 100,
-            is_zeroed: true,
+            needs_markers: true,
         };
         let block = header.encode();
         assert_eq!(block.len() as u64, BLOCK_BYTES);

@@ -1,9 +1,9 @@
 //! Reads the write-ahead log (WAL) at startup.
 //!
-//! Reading starts at the oldest live file generation (`lap`) and stops at the first incomplete
+//! Reading starts at the oldest live file generation and stops at the first incomplete
 //! commit. Neither that commit nor any later commit was acknowledged, because a write begins only
 //! after the previous write is on disk.
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -15,13 +15,11 @@ use ottla_world::{Disk, File, OpenMode};
 use super::file::{parse_slot, path};
 use super::layout::{
     BLOCK_BYTES, COMMIT_HEADER_BYTES, CommitId, ENTRY_HEADER_BYTES, EntryHeader, FileHeader,
-    commit_entry_bytes, commit_header, is_commit_valid, padded,
+    commit_entry_bytes, is_commit_valid, padded,
 };
 use super::recovery::{LogPlan, RecoveryPlan, WalPosition};
 use crate::error::{Error, Result};
 
-/// Generations and sequence numbers above this limit are treated as corrupt.
-const NUMBER_MAX: u64 = 1 << 62;
 /// Suffix given to a WAL file that belongs to another directory.
 const STRAY_SUFFIX: &str = "-stray";
 
@@ -30,8 +28,8 @@ const STRAY_SUFFIX: &str = "-stray";
 pub struct Replay {
     files: BTreeMap<usize, ReplayFile>,
     logs: BTreeMap<TopicIdPartition, LogPlan>,
-    next_generation: u64,
-    next_sequence: u64,
+    /// The header of the latest generation.
+    pub(crate) newest: Option<FileHeader>,
 }
 
 #[derive(Debug)]
@@ -54,12 +52,7 @@ impl Replay {
         directory_id: Uuid,
         is_clean_shutdown: bool,
     ) -> Result<Replay> {
-        let mut replay = Replay {
-            files: BTreeMap::new(),
-            logs: BTreeMap::new(),
-            next_generation: 0,
-            next_sequence: 0,
-        };
+        let mut replay = Replay { files: BTreeMap::new(), logs: BTreeMap::new(), newest: None };
         for entry in disk.read_dir(directory).map_err(Error::io("list", directory))? {
             if let Some(slot) = parse_slot(&entry.name).filter(|_| !entry.is_dir)
                 && let Some(found) = ReplayFile::open(disk, directory, slot, directory_id)?
@@ -68,24 +61,10 @@ impl Replay {
             }
         }
         let headers = replay.files.values().filter_map(|found| found.header);
-        let newest = headers.max_by_key(|header| header.generation);
-        let mut last = (0, 0);
-        if let Some(newest) = newest {
-            let end =
-                if is_clean_shutdown { newest.first_sequence } else { replay.plan(&newest)? };
-            last = (newest.generation, end.max(newest.first_sequence));
+        replay.newest = headers.max_by_key(|header| header.generation);
+        if let Some(newest) = replay.newest.filter(|_| !is_clean_shutdown) {
+            replay.plan(&newest)?;
         }
-        for found in replay.files.values().filter(|found| found.header.is_none()) {
-            let (generation, sequence) = found.largest_numbers(directory_id)?;
-            last = (last.0.max(generation), last.1.max(sequence));
-        }
-        // A crash during a multi-commit write may have persisted any of those commits, in this
-        // generation or at the start of the next. Skip ahead so that their numbers are never
-        // reused.
-        let largest = replay.files.values().map(|found| found.bytes).max().unwrap_or(0);
-        let commits_max = largest / BLOCK_BYTES + 1;
-        replay.next_sequence = last.1.saturating_add(2 * commits_max);
-        replay.next_generation = last.0.saturating_add(2);
         Ok(replay)
     }
 
@@ -116,42 +95,20 @@ impl Replay {
         Ok(records.into())
     }
 
-    /// Returns true if the directory has any WAL files.
-    pub(crate) fn has_files(&self) -> bool {
-        !self.files.is_empty()
+    /// Returns true if only logs with a replay marker may use the entries.
+    pub fn needs_markers(&self) -> bool {
+        self.newest.is_some_and(|header| header.needs_markers)
     }
 
-    /// Returns all files, newest first. Deleting them in this order leaves a valid WAL at every
-    /// step.
-    pub(crate) fn newest_first(&self) -> Vec<&Path> {
+    /// Returns all files, oldest first.
+    pub(crate) fn oldest_first(&self) -> VecDeque<PathBuf> {
         let mut files: Vec<&ReplayFile> = self.files.values().collect();
-        let generation =
-            |found: &ReplayFile| found.header.map_or(u64::MAX, |header| header.generation);
-        files.sort_by_key(|found| std::cmp::Reverse(generation(found)));
-        files.into_iter().map(|found| found.path.as_path()).collect()
+        files.sort_by_key(|found| found.header.map(|header| header.generation));
+        files.into_iter().map(|found| found.path.clone()).collect()
     }
 
-    /// Returns the files in slot `count` and above.
-    pub(crate) fn surplus_files(&self, count: usize) -> impl Iterator<Item = &Path> {
-        self.files.range(count..).map(|(_, found)| found.path.as_path())
-    }
-
-    /// Returns, for each of the first `count` files, whether it has the expected size and has been
-    /// fully written.
-    pub(crate) fn zeroed(&self, count: usize, file_bytes: u64) -> Vec<bool> {
-        let is_zeroed = |found: &ReplayFile| {
-            found.bytes == file_bytes && found.header.is_some_and(|header| header.is_zeroed)
-        };
-        (0..count).map(|slot| self.files.get(&slot).is_some_and(is_zeroed)).collect()
-    }
-
-    /// Returns a generation and a sequence number that no commit has used.
-    pub(crate) fn next_generation_and_sequence(&self) -> (u64, u64) {
-        (self.next_generation, self.next_sequence)
-    }
-
-    /// Reads all generations that are still needed. Returns the first missing sequence number.
-    fn plan(&mut self, newest: &FileHeader) -> Result<u64> {
+    /// Reads all generations that are still needed.
+    fn plan(&mut self, newest: &FileHeader) -> Result<()> {
         let mut plan = RecoveryPlan::default();
         let mut sequence = None;
         for generation in newest.oldest_generation..=newest.generation {
@@ -174,7 +131,7 @@ impl Replay {
             sequence = Some(found.plan(*slot, &mut plan)?);
         }
         self.logs = plan.logs;
-        Ok(sequence.unwrap_or(newest.first_sequence))
+        Ok(())
     }
 }
 
@@ -205,24 +162,6 @@ impl ReplayFile {
             return Ok(None);
         }
         Ok(Some(ReplayFile { file, path, bytes, header }))
-    }
-
-    /// Finds the highest generation and sequence number in a file without a header. Its commits are
-    /// ignored, but their numbers must not be reused.
-    fn largest_numbers(&self, directory_id: Uuid) -> Result<(u64, u64)> {
-        let mut largest = (0, 0);
-        let mut header = [0; COMMIT_HEADER_BYTES];
-        for position in (BLOCK_BYTES..self.bytes).step_by(BLOCK_BYTES as usize) {
-            let read = read_up_to(self.file.as_ref(), &mut header, position)
-                .map_err(Error::io("read", &self.path))?;
-            if let Some((id, _)) = commit_header(&header[..read])
-                && id.directory_id == directory_id
-                && id.generation.max(id.sequence) < NUMBER_MAX
-            {
-                largest = (largest.0.max(id.generation), largest.1.max(id.sequence));
-            }
-        }
-        Ok(largest)
     }
 
     /// Adds every valid commit to `plan` and returns the next sequence number.

@@ -4,6 +4,7 @@
 //! rotation, and if the oldest file is still in use, the writer waits instead of overwriting it.
 use std::collections::HashMap;
 
+use super::WalSize;
 use super::layout::{BLOCK_BYTES, FileHeader};
 use ottla_wire::{TopicIdPartition, Uuid};
 
@@ -35,30 +36,17 @@ pub(crate) struct Ring {
 }
 
 impl Ring {
-    /// Creates a ring whose first generation is `next_generation`. `zeroed` indicates for each file
-    /// whether it has been fully written.
-    pub(crate) fn new(
-        directory_id: Uuid,
-        file_bytes: u64,
-        zeroed: &[bool],
-        next_generation: u64,
-        next_sequence: u64,
-    ) -> Ring {
-        let slot = |is_zeroed: &bool| Slot {
-            zeroed: if *is_zeroed { file_bytes } else { 0 },
-            ..Slot::default()
-        };
-        let slots: Vec<Slot> = zeroed.iter().map(slot).collect();
-        // Start with a full last slot, so that the first commit advances to the first file.
-        let current = slots.len() - 1;
+    /// Creates a ring of new files.
+    pub(crate) fn new(directory_id: Uuid, size: WalSize) -> Ring {
         Ring {
             directory_id,
-            file_bytes,
-            slots,
-            current,
-            position: file_bytes,
-            next_generation,
-            next_sequence,
+            file_bytes: size.file_bytes,
+            slots: std::iter::repeat_with(Slot::default).take(size.files).collect(),
+            // Start with a full last slot, so that the first commit advances to the first file.
+            current: size.files - 1,
+            position: size.file_bytes,
+            next_generation: 0,
+            next_sequence: 0,
         }
     }
 
@@ -87,11 +75,6 @@ impl Ring {
         self.slots.truncate(count);
     }
 
-    /// Records that the files have been recreated and are not zero-filled.
-    pub(crate) fn reset_zero_fill(&mut self) {
-        self.slots.iter_mut().for_each(|slot| slot.zeroed = 0);
-    }
-
     pub(crate) fn position(&self) -> u64 {
         self.position
     }
@@ -113,7 +96,6 @@ impl Ring {
             return None;
         }
         let generation = self.next_generation;
-        let is_zeroed = self.slots[next].zeroed == self.file_bytes;
         self.slots[next] = Slot {
             generation: Some(generation),
             zeroed: self.slots[next].zeroed,
@@ -130,7 +112,7 @@ impl Ring {
             generation,
             oldest_generation,
             first_sequence: self.next_sequence,
-            is_zeroed,
+            needs_markers: true,
         })
     }
 
@@ -216,6 +198,11 @@ impl Ring {
         required_offsets.copied().collect()
     }
 
+    /// Returns the logs that have unflushed records in any file.
+    pub(crate) fn logs_with_entries(&self) -> Vec<TopicIdPartition> {
+        self.slots.iter().flat_map(|slot| slot.required_offsets.keys().copied()).collect()
+    }
+
     fn full_slots(&self) -> Vec<usize> {
         let count = self.slots.len();
         (1..count).map(|step| (self.current + step) % count).collect()
@@ -238,7 +225,7 @@ mod tests {
     }
 
     fn ring(files: usize) -> Ring {
-        Ring::new(Uuid::ONE, FILE_BYTES, &vec![false; files], 5, 50)
+        Ring::new(Uuid::ONE, WalSize { files, file_bytes: FILE_BYTES })
     }
 
     fn fill(ring: &mut Ring, partition: i32, end: i64) {
@@ -259,7 +246,7 @@ mod tests {
         assert!(!ring.on_flushed(key(1), 9));
         assert!(ring.on_flushed(key(1), 10));
         let header = ring.advance().expect("a free file");
-        assert_eq!((header.generation, header.oldest_generation), (7, 6));
+        assert_eq!((header.generation, header.oldest_generation), (2, 1));
     }
 
     #[test]
@@ -276,7 +263,7 @@ mod tests {
     fn first_generation_is_zeroed_ahead() {
         let mut ring = ring(2);
         for generation in 0..4 {
-            assert_eq!(ring.advance().expect("a free file").is_zeroed, generation >= 2);
+            ring.advance().expect("a free file");
             let ahead = ring.range_to_zero(BLOCK_BYTES, 2 * BLOCK_BYTES);
             assert_eq!(ahead, (generation < 2).then_some(0..2 * BLOCK_BYTES));
             assert_eq!(ring.range_to_zero(2 * BLOCK_BYTES, 2 * BLOCK_BYTES), None);
@@ -295,14 +282,14 @@ mod tests {
         assert_eq!(ring.next(), 0);
         assert!(ring.advance().is_none(), "the first file is still needed");
         assert!(ring.on_flushed(key(1), 10));
-        assert_eq!(ring.advance().expect("a free file").oldest_generation, 6);
+        assert_eq!(ring.advance().expect("a free file").oldest_generation, 1);
     }
 
     #[test]
     fn sequence_numbers_continue_across_files() {
         let mut ring = ring(3);
-        assert_eq!(ring.advance().expect("a free file").first_sequence, 50);
-        assert_eq!((ring.take_sequence(), ring.take_sequence()), (50, 51));
-        assert_eq!(ring.advance().expect("a free file").first_sequence, 52);
+        assert_eq!(ring.advance().expect("a free file").first_sequence, 0);
+        assert_eq!((ring.take_sequence(), ring.take_sequence()), (0, 1));
+        assert_eq!(ring.advance().expect("a free file").first_sequence, 2);
     }
 }

@@ -3,13 +3,17 @@
 //! Logs add entries while holding their own locks, which copies the data but never waits for the
 //! disk. Only one thread commits at a time. To avoid deadlock, a thread that holds any lock in this
 //! module never acquires a log's lock.
+//!
+//! The WAL only makes syncs cheaper, so none of its failures stops a log. It rejects appends
+//! instead, and the logs flush their segments. Once they have flushed what the WAL holds, it removes
+//! its files, and later starts again with new ones.
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
+use std::fmt::Display;
 use std::io::IoSlice;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use ottla_wire::{TopicIdPartition, Uuid};
@@ -18,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::buffer::{CommitQueue, PendingCommit, WalAppend, WalEvent};
-use super::file::WalFile;
+use super::files::WalFiles;
 use super::layout::{CommitId, FileHeader};
 use super::reader::Replay;
 use super::ring::Ring;
@@ -27,10 +31,12 @@ use crate::error::{Error, Result};
 
 /// A new file is zero-filled ahead of the write position in steps of this size.
 const ZERO_STEP_BYTES: u64 = 1 << 20;
-/// Backlog above which producers with acks=0 have to wait.
+/// Backlog above which producers that do not wait for the disk have to.
 const BACKLOG_BYTES: u64 = 32 << 20;
 /// Interval at which logs are asked to flush while every file is in use.
 const FLUSH_REQUEST_INTERVAL: Duration = Duration::from_millis(50);
+/// The number of files without which the WAL cannot work.
+const FILES_MIN: usize = 2;
 
 /// The write-ahead log for a log directory.
 #[derive(Debug)]
@@ -39,35 +45,52 @@ pub struct Wal {
     directory: PathBuf,
     size: WalSize,
     shared: Mutex<Shared>,
-    /// Signaled when entries arrive, a file becomes free, or the WAL stops.
+    /// Signaled when entries arrive, a file becomes free, or the mode changes.
     changed: Notify,
     ring: Mutex<Ring>,
     /// Held while a commit is written.
-    writer: Mutex<Writer>,
-    has_failed: AtomicBool,
+    files: Mutex<WalFiles>,
+    /// The latest event that recovery would honor.
+    recorded_event: AtomicU64,
     /// Number of record bytes not yet on disk.
     backlog_bytes: AtomicU64,
     stats: Counters,
 }
 
-#[derive(Debug)]
-struct Shared {
-    queue: CommitQueue,
-    /// True once the previous process's entries have been discarded and commits can begin.
-    is_ready: bool,
-    /// True while every file is in use and nothing can be written.
-    is_full: bool,
-    /// True while the disk has no space for the WAL, which then accepts no entries.
-    is_disk_full: bool,
-    is_stopped: bool,
+/// What the WAL does with appends and with its files.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Mode {
+    /// The logs may still need the previous process's files.
+    Recovering,
+    /// The only mode that accepts entries.
+    Active,
+    /// The files stay until the logs have flushed the records in them.
+    Draining,
+    /// There are no files.
+    Suspended,
 }
 
-#[derive(Debug, Default)]
-struct Writer {
-    /// The files opened so far, by slot.
-    files: BTreeMap<usize, WalFile>,
-    has_started: bool,
+#[derive(Debug)]
+struct Shared {
+    mode: Mode,
+    /// Why the WAL has left or cannot enter [`Mode::Active`].
+    problem: Option<String>,
+    queue: CommitQueue,
+    has_files: bool,
+    /// True while every file is in use and nothing can be written.
+    is_full: bool,
+    /// True if a commit has work other than the queue.
+    is_commit_due: bool,
+    is_stopped: bool,
+    /// Number of events so far.
+    events: u64,
+    /// The latest truncation of each log that has not been told that it is recorded.
+    truncated_logs: BTreeMap<TopicIdPartition, EventId>,
 }
+
+/// Identifies an event for [`Wal::has_recorded`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct EventId(u64);
 
 #[derive(Debug, Default)]
 struct Counters {
@@ -86,7 +109,6 @@ struct PendingWrite {
     /// The range to zero-fill ahead of the write.
     zeros: Option<Range<u64>>,
     commits: Vec<(PendingCommit, CommitId)>,
-    logs_to_flush: Vec<TopicIdPartition>,
 }
 
 /// Statistics since the WAL was opened.
@@ -109,17 +131,20 @@ pub struct WalStats {
 pub struct CommitOutcome {
     /// Logs with newly durable records.
     pub logs: BTreeMap<TopicIdPartition, DurablePosition>,
-    /// Logs that should flush so that WAL files can be reused.
+    /// Logs that should flush so that WAL files can be reused or removed.
     pub logs_to_flush: Vec<TopicIdPartition>,
-    /// Logs that must flush because the WAL had no space for their records.
+    /// Logs that must flush because the WAL could not write their records.
     pub rejected_logs: Vec<TopicIdPartition>,
+    /// Logs whose truncations are now recorded.
+    pub truncated_logs: Vec<TopicIdPartition>,
     /// Entries written.
     pub entries: u64,
+    /// The I/O error that has suspended the WAL, or keeps it from removing its files.
+    pub error: Option<Error>,
 }
 
 impl Wal {
-    /// Creates the WAL of `directory`, continuing the numbering after `replay`. Nothing is written
-    /// until [`Wal::start`] is called.
+    /// Creates the WAL of `directory`, which accepts nothing until [`Wal::start`] is called.
     pub fn new(
         disk: Arc<dyn Disk>,
         directory: &Path,
@@ -127,87 +152,92 @@ impl Wal {
         size: WalSize,
         replay: &Replay,
     ) -> Wal {
-        let zeroed = replay.zeroed(size.files, size.file_bytes);
-        let (generation, sequence) = replay.next_generation_and_sequence();
-        let ring = Ring::new(directory_id, size.file_bytes, &zeroed, generation, sequence);
+        let obsolete = replay.oldest_first();
+        let shared = Shared {
+            mode: Mode::Recovering,
+            problem: None,
+            queue: CommitQueue::new(size.file_bytes),
+            has_files: !obsolete.is_empty(),
+            is_full: false,
+            is_commit_due: false,
+            is_stopped: false,
+            events: 0,
+            truncated_logs: BTreeMap::new(),
+        };
+        let files =
+            WalFiles::new(Arc::clone(&disk), directory.to_owned(), size.file_bytes, obsolete);
         Wal {
             disk,
             directory: directory.to_owned(),
             size,
-            shared: Mutex::new(Shared {
-                queue: CommitQueue::new(size.file_bytes),
-                is_ready: false,
-                is_full: false,
-                is_disk_full: false,
-                is_stopped: false,
-            }),
+            shared: Mutex::new(shared),
             changed: Notify::new(),
-            ring: Mutex::new(ring),
-            writer: Mutex::default(),
-            has_failed: AtomicBool::new(false),
+            ring: Mutex::new(Ring::new(directory_id, size)),
+            files: Mutex::new(files),
+            recorded_event: AtomicU64::new(0),
             backlog_bytes: AtomicU64::new(0),
             stats: Counters::default(),
         }
     }
 
-    /// Discards all existing entries and enables commits. Every log must already have flushed the
-    /// records that `replay` found for it.
-    ///
-    /// # Errors
-    /// Fails on an I/O error, after which nothing may be appended.
-    pub fn start(&self, replay: &Replay) -> Result<()> {
-        if replay.has_files() {
-            let mut writer = self.writer.lock();
-            if self.allocate_files(&mut writer)? {
-                self.start_generation(&mut writer)?;
-                self.remove(replay.surplus_files(self.size.files))?;
-            } else {
-                self.disable(&mut writer, replay.newest_first())?;
-            }
+    /// Removes the previous process's files and accepts appends. No log may need their entries.
+    pub fn start(&self) {
+        let mut files = self.files.lock();
+        let removed = self.remove_files(&mut files);
+        let mut shared = self.shared.lock();
+        assert_eq!(shared.mode, Mode::Recovering, "the WAL is started once");
+        shared.mode = Mode::Active;
+        shared.problem = None;
+        shared.is_commit_due = true;
+        if let Err(error) = removed {
+            self.begin_draining(&mut shared, &error);
         }
-        self.shared.lock().is_ready = true;
         self.changed.notify_one();
-        Ok(())
     }
 
-    /// Buffers batches for the next commit. Returns false if they are too large or the disk has no
-    /// space for the WAL.
-    ///
-    /// # Errors
-    /// Fails if the WAL has failed.
-    pub fn append(&self, key: TopicIdPartition, append: &WalAppend<'_>) -> Result<bool> {
-        self.ensure_online()?;
+    /// Buffers batches for the next commit. Returns false if the log has to flush them instead.
+    pub fn append(&self, key: TopicIdPartition, append: &WalAppend<'_>) -> bool {
         let mut shared = self.shared.lock();
         let was_empty = shared.queue.is_empty();
-        let is_accepted = !shared.is_disk_full && shared.queue.append(key, append);
-        drop(shared);
-        if is_accepted {
-            let bytes: usize = append.records.iter().map(|piece| piece.len()).sum();
-            self.backlog_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        if shared.mode != Mode::Active || !shared.queue.append(key, append) {
+            return false;
         }
-        if was_empty && is_accepted {
+        let bytes: usize = append.records.iter().map(|piece| piece.len()).sum();
+        self.backlog_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        drop(shared);
+        if was_empty {
             self.changed.notify_one();
         }
-        Ok(is_accepted)
+        true
     }
 
-    /// Buffers a log event for the next commit.
-    pub fn append_event(&self, key: TopicIdPartition, event: WalEvent) {
-        match event {
-            WalEvent::Truncated(offset) | WalEvent::FullyTruncated(offset) => {
-                let mut shared = self.shared.lock();
-                shared.queue.on_truncated(key, offset);
-                self.ring.lock().on_truncated(key, offset);
-            }
-            WalEvent::Removed => self.release(key),
-            WalEvent::LogStartMoved(_) => {}
+    /// Buffers a log event for the next commit. Returns `None` if the WAL has no entries that the
+    /// event could affect.
+    pub fn append_event(&self, key: TopicIdPartition, event: WalEvent) -> Option<EventId> {
+        if event == WalEvent::Removed {
+            self.release(key);
         }
         let mut shared = self.shared.lock();
-        if !shared.is_disk_full {
-            shared.queue.append_event(key, event);
+        if !shared.has_files && shared.queue.is_empty() {
+            return None;
         }
-        drop(shared);
-        self.changed.notify_one();
+        shared.events += 1;
+        let id = EventId(shared.events);
+        if let WalEvent::Truncated(offset) | WalEvent::FullyTruncated(offset) = event {
+            shared.queue.on_truncated(key, offset);
+            shared.truncated_logs.insert(key, id);
+            self.ring.lock().on_truncated(key, offset);
+        }
+        if shared.mode == Mode::Active {
+            shared.queue.append_event(key, event, id.0);
+            self.changed.notify_one();
+        }
+        Some(id)
+    }
+
+    /// Returns true once no recovery can replay the appends that an event has made obsolete.
+    pub fn has_recorded(&self, event: EventId) -> bool {
+        event.0 <= self.recorded_event.load(Ordering::Acquire)
     }
 
     /// Releases all entries for a log whose records have been flushed or deleted.
@@ -227,46 +257,109 @@ impl Wal {
 
     fn notify_if_freed(&self, is_freed: bool) {
         if is_freed {
-            self.shared.lock().is_full = false;
+            let mut shared = self.shared.lock();
+            shared.is_full = false;
+            shared.is_commit_due |= shared.mode == Mode::Draining;
             self.changed.notify_one();
         }
     }
 
     /// Returns true if the backlog is too large to accept more. This provides backpressure for
-    /// acks=0; other producers are already limited by waiting for responses.
+    /// producers that do not wait for the disk.
     pub fn is_backlogged(&self) -> bool {
         self.backlog_bytes.load(Ordering::Relaxed) > BACKLOG_BYTES
     }
 
-    /// Marks the WAL as failed after a log that relies on it has lost records.
-    pub fn fail(&self) {
-        self.has_failed.store(true, Ordering::Release);
-        self.changed.notify_one();
+    /// Stops accepting appends. The files stay until no log needs their entries.
+    pub fn suspend(&self, problem: &dyn Display) {
+        self.begin_draining(&mut self.shared.lock(), problem);
     }
 
-    /// Returns true once a write or sync has failed. Acknowledged records remain in the files for
-    /// the next startup.
-    pub fn has_failed(&self) -> bool {
-        self.has_failed.load(Ordering::Acquire)
+    fn begin_draining(&self, shared: &mut Shared, problem: &dyn Display) {
+        if shared.problem.is_none() {
+            tracing::warn!(
+                directory = %self.directory.display(),
+                %problem,
+                "suspending the write-ahead log: logs sync their own segments, which is as safe \
+                 but slower"
+            );
+        }
+        shared.problem = Some(problem.to_string());
+        if shared.mode == Mode::Active {
+            shared.mode = Mode::Draining;
+            shared.is_commit_due = true;
+            self.changed.notify_one();
+        }
     }
 
-    fn ensure_online(&self) -> Result<()> {
-        if self.has_failed() {
-            Err(Error::Offline { path: self.directory.clone() })
-        } else {
-            Ok(())
+    /// Returns why the WAL is suspended, if it is.
+    pub fn problem(&self) -> Option<String> {
+        self.shared.lock().problem.clone()
+    }
+
+    /// Gives the WAL's space back if the volume is nearly full or `has_full_logs` is true, and
+    /// otherwise resumes a suspended WAL. Call this periodically.
+    pub fn maintain(&self, has_full_logs: bool) {
+        let mut shared = self.shared.lock();
+        match shared.mode {
+            Mode::Active if shared.has_files => {
+                drop(shared);
+                let space = self.disk.space(&self.directory);
+                if has_full_logs || space.is_ok_and(|space| space.free_bytes < self.size.file_bytes)
+                {
+                    self.suspend(&"the volume is nearly full");
+                }
+            }
+            // An earlier flush or removal may have failed.
+            Mode::Draining => {
+                shared.is_commit_due = true;
+                self.changed.notify_one();
+            }
+            Mode::Suspended if !has_full_logs => {
+                drop(shared);
+                self.resume();
+            }
+            Mode::Recovering | Mode::Active | Mode::Suspended => {}
+        }
+    }
+
+    fn resume(&self) {
+        let mut files = self.files.lock();
+        if self.shared.lock().mode != Mode::Suspended {
+            return;
+        }
+        let created = files.grow_to(FILES_MIN);
+        let mut shared = self.shared.lock();
+        shared.has_files = files.count() > 0;
+        match created {
+            Ok(()) => {
+                shared.mode = Mode::Active;
+                shared.problem = None;
+                tracing::info!(directory = %self.directory.display(), "write-ahead log resumed");
+            }
+            Err(error) => {
+                shared.problem = Some(error.to_string());
+                if shared.has_files {
+                    shared.mode = Mode::Draining;
+                    shared.is_commit_due = true;
+                    self.changed.notify_one();
+                }
+            }
         }
     }
 
     /// Waits until there is something to commit. Returns false once the WAL has been stopped and
     /// drained. Only one caller may wait at a time.
     pub async fn wait(&self) -> bool {
-        while !self.has_failed() {
+        loop {
             let (is_idle, is_full) = {
                 let shared = self.shared.lock();
-                let is_idle = shared.queue.is_empty() || !shared.is_ready;
+                let is_idle = shared.queue.is_empty();
                 if shared.is_stopped && (is_idle || shared.is_full) {
                     return false;
+                }
+                if shared.is_commit_due {
+                    return true;
                 }
                 (is_idle, shared.is_full)
             };
@@ -274,10 +367,9 @@ impl Wal {
             if is_idle {
                 changed.await;
             } else if !is_full || worker::timeout(FLUSH_REQUEST_INTERVAL, changed).await.is_none() {
-                break;
+                return true;
             }
         }
-        true
     }
 
     /// Makes [`Wal::wait`] return false once the WAL is drained.
@@ -286,60 +378,66 @@ impl Wal {
         self.changed.notify_one();
     }
 
-    /// Writes the buffered entries with a single sync, and returns the logs whose records became
-    /// durable.
-    ///
-    /// # Errors
-    /// After an error, the WAL rejects all appends. The next startup determines which commits
-    /// reached the disk.
-    pub fn commit(&self) -> Result<CommitOutcome> {
-        let mut writer = self.writer.lock();
-        let outcome = self.ensure_online().and_then(|()| self.write_queued(&mut writer));
-        if outcome.is_err() {
-            self.fail();
+    /// Writes the buffered entries with a single sync. The caller must pass the outcome on to the
+    /// logs before it commits again.
+    pub fn commit(&self) -> CommitOutcome {
+        let mut files = self.files.lock();
+        let mut outcome = CommitOutcome::default();
+        let mut shared = self.shared.lock();
+        shared.is_commit_due = false;
+        let has_entries = shared.mode == Mode::Active && !shared.queue.is_empty();
+        drop(shared);
+        if has_entries && let Err(error) = self.write_queued(&mut files, &mut outcome) {
+            self.suspend(&error);
+            outcome.error = Some(error);
         }
+        if self.shared.lock().mode == Mode::Draining {
+            self.drain(&mut files, &mut outcome);
+        }
+        let mut shared = self.shared.lock();
+        let recorded = shared.truncated_logs.extract_if(.., |_, event| self.has_recorded(*event));
+        outcome.truncated_logs = recorded.map(|(key, _)| key).collect();
         outcome
     }
 
-    fn write_queued(&self, writer: &mut Writer) -> Result<CommitOutcome> {
-        let is_idle = {
-            let shared = self.shared.lock();
-            shared.queue.is_empty() || !shared.is_ready
-        };
-        if is_idle {
-            return Ok(CommitOutcome::default());
+    fn write_queued(&self, files: &mut WalFiles, outcome: &mut CommitOutcome) -> Result<()> {
+        self.create_next_file(files)?;
+        let Some(mut next) = self.dequeue_commits(outcome) else { return Ok(()) };
+        let written = Self::write(files, &mut next);
+        let commits = next.commits.into_iter().map(|(commit, _)| commit);
+        if written.is_ok() {
+            self.finish_commit(commits.collect(), outcome);
+        } else {
+            self.reject(commits, outcome);
         }
-        if !self.allocate_files(writer)? {
-            self.disable(writer, Vec::new())?;
-            return Ok(self.reject_queued());
-        }
-        if !writer.has_started {
-            self.start_generation(writer)?;
-        }
-        let mut next = match self.dequeue_commits() {
-            Ok(next) => next,
-            Err(logs_to_flush) => {
-                return Ok(CommitOutcome { logs_to_flush, ..CommitOutcome::default() });
-            }
-        };
-        let first_block = next.header.as_ref().map(FileHeader::encode).unwrap_or_default();
-        let mut slices = vec![IoSlice::new(&first_block)];
-        for (commit, id) in &mut next.commits {
-            slices.push(IoSlice::new(commit.seal(*id)));
-        }
-        let file = self.file(writer, next.slot)?;
-        if let Some(zeros) = next.zeros {
-            file.fill_with_zeros(zeros)?;
-        }
-        file.write(&mut slices, next.start - first_block.len() as u64)?;
-        file.sync()?;
-        let commits = next.commits.into_iter().map(|(commit, _)| commit).collect();
-        Ok(self.finish_commit(commits, next.logs_to_flush))
+        written
     }
 
-    /// Dequeues the next commits and assigns their position. If every file is in use, returns the
-    /// logs that must flush instead.
-    fn dequeue_commits(&self) -> std::result::Result<PendingWrite, Vec<TopicIdPartition>> {
+    /// Creates the file after the current one. Without space for it, the WAL continues with the
+    /// files that it has.
+    fn create_next_file(&self, files: &mut WalFiles) -> Result<()> {
+        let count = (self.ring.lock().next() + 1).max(FILES_MIN);
+        if files.count() >= count {
+            return Ok(());
+        }
+        self.shared.lock().has_files = true;
+        match files.grow_to(count) {
+            Err(error) if error.is_disk_full() && files.count() >= FILES_MIN => {
+                tracing::info!(
+                    directory = %self.directory.display(),
+                    files = files.count(),
+                    "little disk space is left: the write-ahead log continues with fewer files"
+                );
+                self.ring.lock().shrink(files.count());
+                Ok(())
+            }
+            created => created,
+        }
+    }
+
+    /// Dequeues the next commits and assigns their position. Returns `None` if every file is in
+    /// use.
+    fn dequeue_commits(&self, outcome: &mut CommitOutcome) -> Option<PendingWrite> {
         // Hold both locks, so that a concurrent release finds the log in either the buffer or the
         // ring.
         let mut shared = self.shared.lock();
@@ -353,7 +451,8 @@ impl Wal {
             if !std::mem::replace(&mut shared.is_full, true) {
                 self.stats.waits.fetch_add(1, Ordering::Relaxed);
             }
-            return Err(ring.all_logs_to_flush());
+            outcome.logs_to_flush = ring.all_logs_to_flush();
+            return None;
         }
         let slot = ring.current();
         let start = ring.position();
@@ -373,25 +472,29 @@ impl Wal {
         };
         let commits = commits.into_iter().map(&mut number).collect();
         let zeros = zeros.map(|zeros| end.max(zeros.start)..zeros.end);
-        Ok(PendingWrite {
-            slot,
-            start,
-            header,
-            zeros,
-            commits,
-            logs_to_flush: ring.logs_to_flush(),
-        })
+        outcome.logs_to_flush = ring.logs_to_flush();
+        Some(PendingWrite { slot, start, header, zeros, commits })
     }
 
-    fn finish_commit(
-        &self,
-        commits: Vec<PendingCommit>,
-        logs_to_flush: Vec<TopicIdPartition>,
-    ) -> CommitOutcome {
-        let mut outcome = CommitOutcome { logs_to_flush, ..CommitOutcome::default() };
+    fn write(files: &WalFiles, next: &mut PendingWrite) -> Result<()> {
+        let first_block = next.header.as_ref().map(FileHeader::encode).unwrap_or_default();
+        let mut slices = vec![IoSlice::new(&first_block)];
+        for (commit, id) in &mut next.commits {
+            slices.push(IoSlice::new(commit.seal(*id)));
+        }
+        let file = files.get(next.slot);
+        if let Some(zeros) = next.zeros.take() {
+            file.fill_with_zeros(zeros)?;
+        }
+        file.write(&mut slices, next.start - first_block.len() as u64)?;
+        file.sync()
+    }
+
+    fn finish_commit(&self, commits: Vec<PendingCommit>, outcome: &mut CommitOutcome) {
         let mut len = 0;
         for commit in &commits {
             self.backlog_bytes.fetch_sub(commit.record_bytes, Ordering::Relaxed);
+            self.recorded_event.fetch_max(commit.last_event, Ordering::AcqRel);
             outcome.entries += commit.entries;
             len += commit.len();
             for (key, committed) in &commit.logs {
@@ -405,143 +508,57 @@ impl Wal {
         self.stats.bytes.fetch_add(len, Ordering::Relaxed);
         let mut shared = self.shared.lock();
         commits.into_iter().for_each(|commit| shared.queue.reuse(commit));
-        outcome
     }
 
-    /// Creates the next file or, initially, the two required files. Returns false if there is no
-    /// space for those two. If there is no space for a later file, the WAL continues with the files
-    /// it has.
-    fn allocate_files(&self, writer: &mut Writer) -> Result<bool> {
-        let (next, count) = {
-            let ring = self.ring.lock();
-            (ring.next(), self.size.files)
-        };
-        let needed = if writer.has_started { next..next + 1 } else { 0..2.min(count) };
-        for slot in needed {
-            let Err(error) = self.file(writer, slot).map(|_| ()) else { continue };
-            let path = self.directory.display();
-            if !error.is_disk_full() {
-                return Err(error);
-            }
-            if !writer.has_started {
-                if !self.shared.lock().is_disk_full {
-                    tracing::warn!(
-                        directory = %path,
-                        error = &error as &dyn std::error::Error,
-                        "no disk space for the write-ahead log: with ottla.durability=fsync, \
-                         segments are flushed individually, which is slower, until there is \
-                         space for two files of ottla.journal.file.bytes"
-                    );
-                }
-                return Ok(false);
-            }
-            tracing::warn!(
-                directory = %path,
-                files = slot,
-                error = &error as &dyn std::error::Error,
-                "no disk space for another write-ahead log file: continuing with fewer files"
-            );
-            self.ring.lock().shrink(slot);
-        }
-        Ok(true)
-    }
-
-    /// Retries creating the WAL after the disk had no space for it. Returns true if this call
-    /// re-enabled appends.
-    ///
-    /// # Errors
-    /// Fails on any other I/O error. No log relies on the WAL at that point, so nothing is lost.
-    pub fn resume_if_space_available(&self) -> Result<bool> {
-        if !self.shared.lock().is_disk_full || self.has_failed() {
-            return Ok(false);
-        }
-        let needed = self.size.file_bytes.saturating_mul(self.size.files.min(2) as u64);
-        let space = self.disk.space(&self.directory);
-        if space.map_err(Error::io("stat", &self.directory))?.free_bytes < needed {
-            return Ok(false);
-        }
-        let mut writer = self.writer.lock();
-        let has_space = self.allocate_files(&mut writer);
-        if !matches!(has_space, Ok(true)) {
-            self.disable(&mut writer, Vec::new())?;
-            return has_space;
-        }
-        self.ring.lock().reset_zero_fill();
-        self.shared.lock().is_disk_full = false;
-        tracing::info!(directory = %self.directory.display(), "write-ahead log started: disk space is available again");
-        Ok(true)
-    }
-
-    /// Deletes the files and continues without a WAL. No log depends on their contents at this
-    /// point.
-    fn disable(&self, writer: &mut Writer, known: Vec<&Path>) -> Result<()> {
-        self.shared.lock().is_disk_full = true;
-        let created = std::mem::take(&mut writer.files);
-        let new = created.values().map(WalFile::path).filter(|path| !known.contains(path));
-        self.remove(known.iter().copied().chain(new))
-    }
-
-    /// Discards the buffered entries because there is no space for them.
-    fn reject_queued(&self) -> CommitOutcome {
-        let mut rejected_logs = Vec::new();
-        for commit in self.shared.lock().queue.take_all() {
+    fn reject(&self, commits: impl Iterator<Item = PendingCommit>, outcome: &mut CommitOutcome) {
+        for commit in commits {
             self.backlog_bytes.fetch_sub(commit.record_bytes, Ordering::Relaxed);
-            rejected_logs.extend(commit.logs.into_keys());
+            outcome.rejected_logs.extend(commit.logs.into_keys());
         }
-        CommitOutcome { rejected_logs, ..CommitOutcome::default() }
     }
 
-    fn remove<'a>(&self, paths: impl Iterator<Item = &'a Path>) -> Result<()> {
-        let mut is_changed = false;
-        for path in paths {
-            self.disk.remove_file(path).map_err(Error::io("remove", path))?;
-            is_changed = true;
+    /// Rejects the buffered entries, and removes the files unless a log has to flush first.
+    fn drain(&self, files: &mut WalFiles, outcome: &mut CommitOutcome) {
+        let queued = self.shared.lock().queue.take_all();
+        self.reject(queued, outcome);
+        outcome.logs_to_flush = self.ring.lock().logs_with_entries();
+        if !outcome.logs_to_flush.is_empty() {
+            return;
         }
-        if is_changed {
-            let directory = &self.directory;
-            self.disk.sync_dir(directory).map_err(Error::io("sync", directory))?;
-        }
-        Ok(())
-    }
-
-    /// Starts a file generation that invalidates all earlier generations, and syncs its header.
-    fn start_generation(&self, writer: &mut Writer) -> Result<()> {
-        let mut ring = self.ring.lock();
-        let Some(header) = ring.advance() else {
-            return Err(Error::Offline { path: self.directory.clone() });
-        };
-        let slot = ring.current();
-        drop(ring);
-        let file = self.file(writer, slot)?;
-        file.write(&mut [IoSlice::new(&header.encode())], 0)?;
-        file.sync()?;
-        writer.has_started = true;
-        Ok(())
-    }
-
-    fn file<'a>(&self, writer: &'a mut Writer, slot: usize) -> Result<&'a WalFile> {
-        Ok(match writer.files.entry(slot) {
-            Entry::Occupied(open) => open.into_mut(),
-            Entry::Vacant(entry) => {
-                let bytes = self.size.file_bytes;
-                let directory = &self.directory;
-                entry.insert(WalFile::open(self.disk.as_ref(), directory, slot, bytes)?)
+        match self.remove_files(files) {
+            Ok(()) => self.shared.lock().mode = Mode::Suspended,
+            Err(error) => {
+                self.suspend(&error);
+                outcome.error.get_or_insert(error);
             }
-        })
+        }
     }
 
-    /// Empties the WAL during a clean shutdown, after every log has been closed.
+    fn remove_files(&self, files: &mut WalFiles) -> Result<()> {
+        let newest = self.ring.lock().current();
+        files.remove_all(newest)?;
+        let mut shared = self.shared.lock();
+        let mut ring = self.ring.lock();
+        *ring = Ring::new(ring.directory_id(), self.size);
+        shared.has_files = false;
+        shared.is_full = false;
+        self.recorded_event.store(shared.events, Ordering::Release);
+        Ok(())
+    }
+
+    /// Removes the files during a clean shutdown, after every log has been closed.
     ///
     /// # Errors
     /// Fails on an I/O error, or if the WAL is still needed because a log was not closed cleanly.
     pub fn close(&self) -> Result<()> {
-        self.ensure_online()?;
-        let mut writer = self.writer.lock();
-        let is_needed = self.ring.lock().files_in_use() > 0;
-        if is_needed {
-            return Err(Error::Offline { path: self.directory.clone() });
+        let mut files = self.files.lock();
+        let mut shared = self.shared.lock();
+        if shared.mode == Mode::Recovering || self.ring.lock().files_in_use() > 0 {
+            return Err(Error::InUse { path: self.directory.clone() });
         }
-        if writer.has_started { self.start_generation(&mut writer) } else { Ok(()) }
+        shared.mode = Mode::Draining;
+        drop(shared);
+        self.remove_files(&mut files)
     }
 
     /// Returns the statistics since the WAL was opened.

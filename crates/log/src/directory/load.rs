@@ -80,7 +80,7 @@ impl LogDirectory {
         let present: BTreeSet<&TopicPartition> = listing.partitions.iter().collect();
         self.checkpoints.retain(|partition| present.contains(partition));
         self.cleaner_checkpoint.retain(|partition| present.contains(partition));
-        self.expect_logs(listing.partitions.len())?;
+        self.expect_logs(listing.partitions.len());
         Ok(listing)
     }
 
@@ -100,7 +100,7 @@ impl LogDirectory {
         options.clean = self.clean_shutdown.is_some();
         let find = |()| UnopenedLog::find(Arc::clone(&self.disk), options);
         let found = self.check_not_withheld(partition, None).and_then(find);
-        found.inspect_err(|_| self.on_log_open_failed())
+        found.inspect_err(|_| self.on_log_open_failed(partition))
     }
 
     /// Opens a log returned by `find_log`, recovering it after an unclean shutdown.
@@ -110,15 +110,21 @@ impl LogDirectory {
     pub fn open_log(&self, found: UnopenedLog, progress: &RecoveryProgress) -> Result<Log> {
         let now_ms = found.now_ms();
         let synced_to = found.recovery_point();
+        let partition = found.partition().clone();
         let opened = found.open(progress).and_then(|mut log| {
             // Recovery may have truncated the log.
             if log.cleaned_to() < self.cleaner_checkpoint.get(log.partition()) {
                 self.cleaner_checkpoint.lower(log.partition(), log.cleaned_to())?;
             }
             log.attach_cleaner_checkpoint(Arc::clone(&self.cleaner_checkpoint));
+            self.restore(&mut log, synced_to, now_ms)?;
             Ok(log)
         });
-        let mut log = self.restore(opened, synced_to, now_ms)?;
+        let mut log = opened.inspect_err(|error| {
+            if !matches!(error, Error::Stopped { .. }) {
+                self.on_log_open_failed(&partition);
+            }
+        })?;
         log.attach_inventory(Arc::clone(&self.inventory));
         let row = self.checkpoints.row(log.partition());
         if let Some(high_watermark) = row.get(Checkpoint::HighWatermarks) {

@@ -1,9 +1,14 @@
 //! Opens a log directory's write-ahead log (WAL) and replays it into the logs.
+//!
+//! The WAL starts again once no log needs its old entries. The entries of a log that cannot be
+//! opened are moved into that log's directory, where they stay with it until it is repaired or
+//! removed.
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use ottla_wal::{Replay, Wal, WalSize};
-use ottla_wire::{TopicIdPartition, Uuid};
+use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
+use parking_lot::Mutex;
 
 use super::LogDirectory;
 use crate::error::{Error, Result};
@@ -13,9 +18,10 @@ use crate::log::Log;
 #[derive(Debug)]
 pub(super) struct DirectoryWal {
     wal: Arc<Wal>,
-    /// Records that may be missing from the segments.
-    replay: Replay,
-    /// Number of logs that have not been opened since startup.
+    directory_id: Uuid,
+    /// Records that may be missing from the segments. `None` once the WAL has started.
+    replay: Mutex<Option<Arc<Replay>>>,
+    /// Number of logs that may still need those records.
     unopened: AtomicUsize,
 }
 
@@ -31,11 +37,16 @@ impl LogDirectory {
         let replay = Replay::read(self.disk.as_ref(), &self.path, directory_id, is_clean_shutdown)?;
         let disk = Arc::clone(&self.disk);
         let wal = Arc::new(Wal::new(disk, &self.path, directory_id, size, &replay));
-        if replay.is_empty() {
-            wal.start(&replay)?;
+        let is_empty = replay.is_empty();
+        let directory_wal = self.wal.insert(DirectoryWal {
+            wal: Arc::clone(&wal),
+            directory_id,
+            replay: Mutex::new(Some(Arc::new(replay))),
+            unopened: AtomicUsize::new(0),
+        });
+        if is_empty {
+            directory_wal.start();
         }
-        let unopened = AtomicUsize::new(0);
-        self.wal = Some(DirectoryWal { wal: Arc::clone(&wal), replay, unopened });
         Ok(wal)
     }
 
@@ -45,62 +56,85 @@ impl LogDirectory {
     }
 
     /// Sets the number of logs to be opened. The WAL starts writing once the last one is open.
-    pub(super) fn expect_logs(&self, count: usize) -> Result<()> {
-        let Some(directory_wal) = self.wal.as_ref() else { return Ok(()) };
+    pub(super) fn expect_logs(&self, count: usize) {
+        let Some(directory_wal) = self.wal.as_ref() else { return };
         directory_wal.unopened.store(count, Ordering::Release);
-        if count == 0 { directory_wal.begin() } else { Ok(()) }
+        if count == 0 {
+            directory_wal.start();
+        }
     }
 
     /// Restores an opened log's missing records from the WAL, and attaches the WAL for future
     /// appends.
-    pub(super) fn restore(&self, opened: Result<Log>, synced_to: i64, now_ms: i64) -> Result<Log> {
-        let Some(directory_wal) = self.wal.as_ref() else { return opened };
-        let restored = opened.and_then(|mut log| {
-            let replayed = log.replay(&directory_wal.replay, synced_to, now_ms);
-            if replayed.as_ref().is_err_and(Error::is_disk_full) {
-                tracing::error!(
-                    partition = %log.partition(),
-                    "no space to restore records from the write-ahead log, which keeps them; \
-                     hint: free space on the volume, then restart the node"
-                );
-            }
-            replayed?;
-            log.attach_wal(Arc::clone(&directory_wal.wal));
-            Ok(log)
-        });
-        match &restored {
-            Ok(_) => directory_wal.on_log_opened()?,
-            Err(Error::Stopped { .. }) => {}
-            Err(_) => self.on_log_open_failed(),
+    pub(super) fn restore(&self, log: &mut Log, synced_to: i64, now_ms: i64) -> Result<()> {
+        let Some(directory_wal) = self.wal.as_ref() else { return Ok(()) };
+        let replayed = self.replay_into(log, directory_wal, synced_to, now_ms);
+        if replayed.as_ref().is_err_and(Error::is_disk_full) {
+            tracing::error!(
+                partition = %log.partition(),
+                "no space to restore records from the write-ahead log, which keeps them; \
+                 hint: free space on the volume, then restart the node"
+            );
         }
-        restored
+        replayed?;
+        log.attach_wal(Arc::clone(&directory_wal.wal));
+        if log.wal_key().is_some_and(|key| self.has_wal_records(key)) {
+            log.note_wal_entries();
+        }
+        directory_wal.on_log_opened();
+        Ok(())
     }
 
-    /// Stops the WAL after a log has failed to open. The WAL may hold the only copy of that log's
-    /// latest records, which must not be overwritten.
-    pub(super) fn on_log_open_failed(&self) {
-        let Some(directory_wal) =
-            self.wal.as_ref().filter(|directory_wal| !directory_wal.replay.is_empty())
-        else {
-            return;
+    fn replay_into(
+        &self,
+        log: &mut Log,
+        directory_wal: &DirectoryWal,
+        synced_to: i64,
+        now_ms: i64,
+    ) -> Result<()> {
+        let disk = self.disk.as_ref();
+        let directory = log.directory().to_owned();
+        if Replay::has_extracted(disk, &directory)? {
+            let extracted = Replay::read(disk, &directory, directory_wal.directory_id, false)?;
+            log.replay(&extracted, synced_to, now_ms)?;
+            extracted.remove_extracted(disk, &directory)?;
+        }
+        if let Some(replay) = directory_wal.replay() {
+            log.replay(&replay, synced_to, now_ms)?;
+        }
+        Ok(())
+    }
+
+    /// Preserves the WAL's records of a log that has failed to open, which may be their only copy.
+    pub(super) fn on_log_open_failed(&self, partition: &TopicPartition) {
+        let Some(directory_wal) = self.wal.as_ref() else { return };
+        let Some(replay) = directory_wal.replay() else { return };
+        let topic_id = self.read_topic_id(partition).ok().flatten();
+        let topic_id = topic_id.or_else(|| self.inventory.topic_id(partition));
+        let may_belong = |key: &TopicIdPartition| {
+            key.partition == partition.partition && topic_id.is_none_or(|id| id == key.topic_id)
         };
-        tracing::error!(
-            directory = %self.path.display(),
-            "cannot open a log that may have records in the write-ahead log: writes with \
-             ottla.durability=fsync are rejected until that log is repaired or removed and the \
-             node is restarted"
-        );
-        directory_wal.wal.fail();
+        let keys: Vec<TopicIdPartition> = replay.logs().filter(may_belong).collect();
+        if !keys.is_empty()
+            && let Err(error) = replay.extract(&keys, self.disk.as_ref(), &self.log_path(partition))
+        {
+            let problem = format!("it has records of {partition}, which cannot be opened: {error}");
+            return directory_wal.wal.suspend(&problem);
+        }
+        drop(replay);
+        directory_wal.on_log_opened();
     }
 
     /// Returns true if the WAL has records that may be missing from the log's segments.
     pub(super) fn has_wal_records(&self, key: TopicIdPartition) -> bool {
-        self.wal.as_ref().is_some_and(|directory_wal| directory_wal.replay.log(key).is_some())
+        let replay = self.wal.as_ref().and_then(DirectoryWal::replay);
+        replay.is_some_and(|replay| replay.log(key).is_some())
     }
 
     /// Records that a listed log will not be opened.
     pub(super) fn on_log_skipped(&self) -> Result<()> {
-        self.wal.as_ref().map_or(Ok(()), DirectoryWal::on_log_opened)
+        self.wal.iter().for_each(DirectoryWal::on_log_opened);
+        Ok(())
     }
 
     /// Attaches the inventory, the checkpoints and the WAL to a new log.
@@ -118,16 +152,20 @@ impl LogDirectory {
 }
 
 impl DirectoryWal {
-    fn on_log_opened(&self) -> Result<()> {
-        let before = self.unopened.fetch_sub(1, Ordering::AcqRel);
-        if before == 1 { self.begin() } else { Ok(()) }
+    fn replay(&self) -> Option<Arc<Replay>> {
+        self.replay.lock().clone()
     }
 
-    fn begin(&self) -> Result<()> {
-        // A WAL with nothing to replay has already been started.
-        if self.replay.is_empty() || self.wal.has_failed() {
-            return Ok(());
+    fn on_log_opened(&self) {
+        if self.unopened.fetch_sub(1, Ordering::AcqRel) == 1 {
+            self.start();
         }
-        Ok(self.wal.start(&self.replay)?)
+    }
+
+    fn start(&self) {
+        // Removed files keep their space while they are open.
+        if self.replay.lock().take().is_some() {
+            self.wal.start();
+        }
     }
 }

@@ -543,7 +543,7 @@ impl Log {
             last_offset,
             LeaderEpoch(last.header.partition_leader_epoch),
             pieces,
-        )?;
+        );
         self.log_end = last.header.next_offset();
         self.records_end = self.log_end;
         self.assert_offsets_ordered();

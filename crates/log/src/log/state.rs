@@ -81,6 +81,8 @@ pub struct Log {
     /// Base offsets of the segments that have a `.log.unsynced` marker.
     pub(super) unsynced_segments: BTreeSet<i64>,
     pub(super) wal_state: Option<WalState>,
+    /// See [`Log::set_has_remote_copy`].
+    pub(super) has_remote_copy: bool,
     /// The directory's inventory, held until this log is added to it.
     pub(super) inventory: Option<Arc<Inventory>>,
     pub(super) recovery_marker: RecoveryMarker,

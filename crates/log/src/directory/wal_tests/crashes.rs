@@ -26,7 +26,10 @@ fn run_workload(fixture: &mut TestDirectory, model: &mut Model, random: &SeededR
                 }
             }
         }
-        let Ok(commit) = fixture.wal.commit() else { return };
+        let commit = fixture.wal.commit();
+        if commit.error.is_some() {
+            return;
+        }
         fixture.apply_commit(&commit);
         let idle = random.below(2) as usize;
         for (number, log) in fixture.logs.iter_mut().enumerate() {

@@ -128,13 +128,12 @@ fn wal_stops_at_a_failed_disk_and_loses_nothing() {
         fixture.commit();
         fixture.put(log, 5..8);
         disk.set_faults_under(Path::new(WAL), faults);
-        fixture.wal.commit().expect_err("an injected disk error");
+        assert!(fixture.wal.commit().error.is_some());
         disk.set_faults(Faults::default());
-        assert!(fixture.wal.has_failed());
-        fixture.wal.commit().expect_err("a failed commit is not retried");
-        assert_eq!(fixture.logs[log].durable_end(), 5);
-        let rejected = fixture.logs[log].append(batch("x"), AppendOrigin::Client, leader(0));
-        assert!(rejected.is_err() && fixture.logs[log].is_offline());
+        assert!(fixture.wal.problem().is_some());
+        fixture.put(log, 8..9);
+        assert_eq!(fixture.wal.commit().entries, 0, "a failed commit is not retried");
+        assert!(fixture.logs[log].durable_end() <= 5 && fixture.logs[log].waits_for_flush());
         let fixture = fixture.crash();
         let found = values(&fixture.logs[0]);
         assert!(found.len() >= 5, "seed {seed}: {found:?}");
@@ -164,7 +163,7 @@ fn wal_keeps_records_of_a_failed_flush() {
         assert!(fixture.logs[log].is_offline());
         // The WAL retains the records either way. If the disk is only full, other logs can still
         // use the WAL.
-        assert_eq!(fixture.wal.has_failed(), !sync_reports_full);
+        assert_eq!(fixture.wal.problem().is_some(), !sync_reports_full);
         fixture.wal.close().expect_err("the WAL is still needed");
         let fixture = fixture.crash();
         assert_eq!(values(&fixture.logs[0]), numbered(0..5), "seed {seed}");
@@ -184,7 +183,7 @@ fn full_disk_affects_one_log_and_loses_nothing_acknowledged() {
     let faults = Faults { capacity_bytes: 1, ..Faults::default() };
     disk.set_faults_under(Path::new("/data/topic-0"), faults);
     fixture.logs[log].append(batch("x"), AppendOrigin::Client, leader(0)).expect_err("a full disk");
-    assert!(fixture.logs[log].is_disk_full() && !fixture.wal.has_failed());
+    assert!(fixture.logs[log].is_disk_full() && fixture.wal.problem().is_none());
     fixture.put(other, 0..1);
     fixture.commit();
     assert_eq!(fixture.logs[other].durable_end(), 1, "other logs keep working");
@@ -195,21 +194,27 @@ fn full_disk_affects_one_log_and_loses_nothing_acknowledged() {
 }
 
 #[test]
-fn unopened_log_keeps_the_wal() {
-    let disk = three_commits(1);
-    let faults = Faults { read_error_one_in: 1, ..Faults::default() };
-    disk.set_faults_under(Path::new("/data/topic-0"), faults);
-    let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-    let mut directory =
-        LogDirectory::open(shared, Path::new("/data")).expect("the directory is not locked");
-    let wal = directory.open_wal(DIRECTORY_ID, SMALL).expect("no disk error");
-    let options = LoadOptions { config_for: &|_| config(), threads: 1, now_ms: NOW };
-    let loaded = directory.load(&options).expect("a readable directory");
-    assert_eq!(loaded.failed.len(), 1);
-    assert!(wal.has_failed());
-    drop(directory);
-    disk.set_faults(Faults::default());
-    assert_eq!(found(&disk), numbered(0..3));
+fn unopened_log_keeps_its_records_and_leaves_the_wal_to_the_others() {
+    let unreadable = Faults { read_error_one_in: 1, ..Faults::default() };
+    let unwritable = Faults { write_error_one_in: 1, ..unreadable };
+    for (faults, is_wal_free) in [(unreadable, true), (unwritable, false)] {
+        let disk = three_commits(1);
+        disk.set_faults_under(Path::new("/data/topic-0"), faults);
+        for _ in 0..2 {
+            let shared: Arc<dyn Disk> = Arc::new(disk.clone());
+            let mut directory =
+                LogDirectory::open(shared, Path::new("/data")).expect("an unlocked directory");
+            let wal = directory.open_wal(DIRECTORY_ID, SMALL).expect("no disk error");
+            let options = LoadOptions { config_for: &|_| config(), threads: 1, now_ms: NOW };
+            let loaded = directory.load(&options).expect("a readable directory");
+            assert_eq!(loaded.failed.len(), 1);
+            assert_eq!(wal.problem().is_none(), is_wal_free);
+            assert_eq!(disk.exists(Path::new(WAL)).expect("no disk error"), !is_wal_free);
+        }
+        disk.set_faults(Faults::default());
+        assert_eq!(found(&disk), numbered(0..3));
+        assert!(!disk.exists(Path::new("/data/topic-0/ottla-journal-0")).expect("no disk error"));
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ mod tiering;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use ottla_ids::{BrokerEpoch, LeaderEpoch, ProducerEpoch};
@@ -17,12 +18,14 @@ use ottla_world::memory::MemoryDisk;
 use crate::directory::LoadOptions;
 use crate::fixture::{NOW, disk as new_disk, everything, in_transaction, leader, marker};
 use crate::{
-    AppendOrigin, CleanupPolicy, CommitOutcome, Durability, Log, LogConfig, LogDirectory, Wal,
-    WalSize,
+    AppendOrigin, CleanupPolicy, CommitOutcome, Durability, Log, LogConfig, LogDirectory,
+    PendingFlush, Wal, WalSize,
 };
+use ottla_world::memory::DiskCall;
 
 const DIRECTORY_ID: Uuid = Uuid::from_halves(7, 7);
 const TOPIC: Uuid = Uuid::from_halves(1, 1);
+const REPLAY_MARKER: &str = "ottla-replay.deleted";
 const SMALL: WalSize = WalSize { files: 3, file_bytes: 8 * 4096 };
 
 /// A log directory whose logs use `ottla.durability=fsync`.
@@ -71,6 +74,8 @@ impl TestDirectory {
     fn create_with_id(&mut self, partition: i32, id: Uuid) -> usize {
         let name = TopicPartition::new("topic", partition);
         let mut log = self.directory.create_log(&name, Some(id), config(), NOW).expect("a new log");
+        let marker = log.directory().join(REPLAY_MARKER);
+        self.disk.open(&marker, ottla_world::OpenMode::Create).expect("no disk error");
         log.flush(NOW).expect("no disk error");
         self.logs.push(log);
         self.logs.len() - 1
@@ -87,7 +92,7 @@ impl TestDirectory {
     }
 
     fn commit(&mut self) -> CommitOutcome {
-        let commit = self.wal.commit().expect("no disk error");
+        let commit = self.wal.commit();
         self.apply_commit(&commit);
         commit
     }
@@ -97,6 +102,11 @@ impl TestDirectory {
             let log = self.logs.iter_mut().find(|log| log.wal_key() == Some(*key));
             if let Some(log) = log {
                 log.on_wal_commit(*committed);
+            }
+        }
+        for log in &mut self.logs {
+            if log.wal_key().is_some_and(|key| commit.rejected_logs.contains(&key)) {
+                log.on_wal_rejected();
             }
         }
     }
@@ -226,11 +236,11 @@ fn batches_too_large_for_the_wal_are_flushed() {
         .expect("no disk error");
     let disk: Arc<dyn Disk> = Arc::new(fixture.disk.clone());
     let small = Arc::new(Wal::new(disk, Path::new("/data"), DIRECTORY_ID, size, &replay));
-    small.start(&replay).expect("no disk error");
+    small.start();
     fixture.logs[log].attach_wal(Arc::clone(&small));
     fixture.append(log, LeaderEpoch(0), &large);
     assert!(fixture.logs[log].waits_for_flush());
-    assert_eq!(small.commit().expect("no disk error").entries, 0);
+    assert_eq!(small.commit().entries, 0);
     fixture.logs[log].flush(NOW).expect("no disk error");
     assert_eq!(fixture.logs[log].durable_end(), 1);
     fixture.append(log, LeaderEpoch(0), "small");
@@ -405,6 +415,75 @@ fn clean_shutdown_empties_the_wal() {
 }
 
 #[test]
+fn wal_is_not_replayed_after_kafka_has_opened_the_log() {
+    let disk = new_disk(1);
+    let mut fixture = TestDirectory::open(&disk);
+    let log = fixture.create(0);
+    fixture.put(log, 0..10);
+    fixture.commit();
+    drop(fixture);
+    disk.remove_file(&Path::new("/data/topic-0").join(REPLAY_MARKER)).expect("the file exists");
+    let mut log = without_wal(&disk);
+    log.truncate_to(3, NOW).expect("no disk error");
+    append(&mut log, LeaderEpoch(1), "kafka");
+    drop(log);
+    let fixture = TestDirectory::open(&disk);
+    assert_eq!(values(&fixture.logs[0])[2..], [(2, "2".to_owned()), (3, "kafka".to_owned())]);
+}
+
+#[test]
+fn flush_that_began_before_the_marker_does_not_anchor_a_run() {
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    let name = TopicPartition::new("topic", 0);
+    let log = fixture.directory.create_log(&name, Some(TOPIC), config(), NOW).expect("a new log");
+    fixture.logs.push(log);
+    let outcome = fixture.logs[0].prepare_flush().expect("online").expect("new files").run();
+    fixture.put(0, 0..1);
+    fixture.logs[0].finish_flush(outcome, NOW).expect("no disk error");
+    fixture.commit();
+    assert_eq!((fixture.logs[0].durable_end(), fixture.logs[0].waits_for_flush()), (0, true));
+}
+
+#[test]
+fn large_appends_are_written_once() {
+    let disk = new_disk(1);
+    let mut directory =
+        LogDirectory::open(Arc::new(disk), Path::new("/data")).expect("an unlocked directory");
+    let wal = directory.open_wal(DIRECTORY_ID, WalSize::default()).expect("no disk error");
+    let config = Arc::new(LogConfig { durability: Durability::Auto, ..LogConfig::default() });
+    let name = TopicPartition::new("topic", 0);
+    let mut log = directory.create_log(&name, Some(TOPIC), config, NOW).expect("a new log");
+    append(&mut log, LeaderEpoch(0), &"x".repeat(200_000));
+    assert_eq!((wal.commit().entries, log.durable_end()), (0, 0));
+    assert!(log.waits_for_flush());
+}
+
+#[test]
+fn new_logs_share_the_sync_of_their_log_directory() {
+    static SYNCS: AtomicUsize = AtomicUsize::new(0);
+    let mut fixture = TestDirectory::open(&new_disk(1));
+    for partition in 0..40 {
+        let name = TopicPartition::new("topic", partition);
+        let log = fixture.directory.create_log(&name, Some(TOPIC), config(), NOW).expect("a log");
+        fixture.logs.push(log);
+        fixture.put(partition as usize, 0..1);
+    }
+    fixture.disk.set_observer(|call, path| {
+        if call == DiskCall::Sync && path == Path::new("/data") {
+            SYNCS.fetch_add(1, Ordering::Relaxed);
+        }
+    });
+    let prepare = |log: &mut Log| log.prepare_flush().expect("online").expect("a record");
+    let outcomes = PendingFlush::run_together(fixture.logs.iter_mut().map(prepare).collect());
+    assert_eq!(SYNCS.load(Ordering::Relaxed), 1);
+    for (log, outcome) in fixture.logs.iter_mut().zip(outcomes) {
+        log.finish_flush(outcome, NOW).expect("no disk error");
+    }
+    let fixture = fixture.crash();
+    assert_eq!(fixture.logs.iter().filter(|log| values(log) == numbered(0..1)).count(), 40);
+}
+
+#[test]
 fn needed_wal_is_not_emptied() {
     let mut fixture = TestDirectory::open(&new_disk(1));
     let log = fixture.create(0);
@@ -424,7 +503,7 @@ fn backlog_is_reported() {
         count += 1;
         assert!(count < 10_000, "the WAL never fell behind");
     }
-    while fixture.wal.commit().expect("no disk error").entries > 0 {
+    while fixture.wal.commit().entries > 0 {
         fixture.logs[log].flush(NOW).expect("no disk error");
     }
     assert!(!fixture.logs[log].is_backlogged());

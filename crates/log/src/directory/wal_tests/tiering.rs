@@ -80,7 +80,7 @@ fn start_after_remote_records_is_whole_or_absent_after_a_crash() {
         fixture.commit();
         fixture.disk.stop_after(seed / 4);
         let is_done = fixture.logs[0].start_after_remote(&part, NOW).is_ok();
-        let _ = fixture.wal.commit();
+        fixture.wal.commit();
         let fixture = restarted(fixture, seed);
         let log = &fixture.logs[0];
         let offsets = (log.log_start_offset(), log.local_log_start_offset(), log.log_end_offset());

@@ -3,11 +3,13 @@
 //! The files to sync are collected under the log's lock and synced without it. Everything below the
 //! recovery point is on disk. The segment that contains the recovery point is rescanned after a
 //! crash, so only its records need to be synced, not its indexes.
+use std::collections::BTreeMap;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use ottla_world::{Disk, File, OpenMode};
+use ottla_world::{Disk, File, OpenMode, worker};
+use parking_lot::Mutex;
 
 use crate::directory::Checkpoint;
 use crate::error::{Error, Result};
@@ -20,6 +22,9 @@ const OPENED_SEGMENTS_MAX: usize = 4;
 
 /// Number of `.log.unsynced` markers that [`Log::finish_part_of_flush`] removes.
 const MARKERS_PER_STEP: usize = 32;
+
+/// Number of flushes that [`PendingFlush::run_together`] runs at a time.
+const FLUSH_THREADS_MAX: usize = 16;
 
 /// Changes that may not be on disk.
 #[derive(Clone, Debug, Default)]
@@ -90,6 +95,8 @@ pub struct PendingFlush {
     unopened: Vec<FileName>,
     unsynced: UnsyncedChanges,
     directory: PathBuf,
+    /// The outcome of a sync of the log directory that several flushes share.
+    parent_sync: Option<std::result::Result<(), Arc<io::Error>>>,
     flushed: FlushedTo,
     #[expect(dead_code, reason = "held until the outcome is known")]
     in_progress: Option<Arc<()>>,
@@ -122,6 +129,40 @@ impl PendingFlush {
         outcome.map(|()| self.flushed)
     }
 
+    /// Runs the flushes of logs in one log directory, and returns their outcomes in order. They
+    /// share the sync of that directory, and their other syncs overlap.
+    pub fn run_together(mut flushes: Vec<PendingFlush>) -> Vec<Result<FlushedTo>> {
+        if let Some(first) = flushes.iter().find(|flush| flush.unsynced.directory) {
+            let parent = first.directory.parent().map(Path::to_owned);
+            let synced = first.sync_parent().map_err(Arc::new);
+            for flush in &mut flushes {
+                if flush.unsynced.directory && flush.directory.parent() == parent.as_deref() {
+                    flush.parent_sync = Some(synced.clone());
+                }
+            }
+        }
+        let threads = flushes.len().min(FLUSH_THREADS_MAX);
+        let waiting = Mutex::new(flushes.into_iter().enumerate());
+        let outcomes = Mutex::new(BTreeMap::new());
+        worker::run_in_parallel("ottla-sync", threads, &|| loop {
+            let Some((index, flush)) = waiting.lock().next() else { return };
+            let outcome = flush.run();
+            outcomes.lock().insert(index, outcome);
+        });
+        outcomes.into_inner().into_values().collect()
+    }
+
+    fn sync_parent(&self) -> io::Result<()> {
+        match &self.parent_sync {
+            Some(Ok(())) => Ok(()),
+            // Another sync could succeed without writing anything.
+            Some(Err(error)) => {
+                Err(error.raw_os_error().map_or(error.kind().into(), io::Error::from_raw_os_error))
+            }
+            None => self.directory.parent().map_or(Ok(()), |parent| self.disk.sync_dir(parent)),
+        }
+    }
+
     fn sync(&self) -> Result<()> {
         for (file, name) in &self.files {
             file.sync_data().map_err(name.io_error("sync"))?;
@@ -143,7 +184,7 @@ impl PendingFlush {
         if self.unsynced.directory
             && let Some(parent) = self.directory.parent()
         {
-            Self::ignore_not_found(parent, self.disk.sync_dir(parent))?;
+            Self::ignore_not_found(parent, self.sync_parent())?;
         }
         Ok(())
     }
@@ -279,6 +320,7 @@ impl Log {
             unopened,
             unsynced,
             directory: self.directory.clone(),
+            parent_sync: None,
             flushed: FlushedTo {
                 offset: self.log_end,
                 truncations: self.truncations,

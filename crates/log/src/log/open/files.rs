@@ -11,7 +11,7 @@ use super::OpenLogOptions;
 use super::salvage::SALVAGE_FILE;
 use crate::error::{Error, Result};
 use crate::log::Log;
-use crate::log::durability::{RECOVERY_MARKER_FILE, RecoveryMarker};
+use crate::log::durability::{RECOVERY_MARKER_FILE, REPLAY_MARKER_FILE, RecoveryMarker};
 use crate::log::full_truncation::finish_full_truncation;
 use crate::names::{
     CLEANED_SUFFIX, DELETED_SUFFIX, FileKind, REBUILDING_SUFFIX, SWAP_SUFFIX, UNSYNCED_SUFFIX,
@@ -330,7 +330,7 @@ fn clean_up_files(
         });
         let left_over =
             [DELETED_SUFFIX, CLEANED_SUFFIX, ".tmp"].iter().any(|suffix| name.ends_with(suffix));
-        if orphan || left_over {
+        if orphan || (left_over && name != REPLAY_MARKER_FILE) {
             remove(&name)?;
         } else {
             kept.push(name);

@@ -118,6 +118,7 @@ impl UnopenedLog {
             roll_sync_speed: Arc::clone(&options.roll_sync_speed),
             unsynced_segments,
             wal_state: None,
+            has_remote_copy: false,
             inventory: None,
             recovery_marker,
             pending_metadata_rewrite: None,

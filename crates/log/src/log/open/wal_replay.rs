@@ -17,6 +17,14 @@ impl Log {
     /// from compaction, and only gaps at or above it can come from a crash.
     pub(crate) fn replay(&mut self, replay: &Replay, synced_to: i64, now_ms: i64) -> Result<usize> {
         let Some(plan) = self.wal_key().and_then(|key| replay.log(key)) else { return Ok(0) };
+        if replay.needs_markers() && !self.has_replay_marker()? {
+            tracing::info!(
+                partition = %self.name,
+                "ignoring the write-ahead log: Apache Kafka has opened the log since the crash, or \
+                 none of its entries had been acknowledged"
+            );
+            return Ok(0);
+        }
         let mut restored = 0;
         self.restore_start(plan, now_ms)?;
         let log_start = self.log_start;
