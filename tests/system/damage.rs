@@ -83,7 +83,7 @@ impl DamagedLog {
     /// segment. The record is lost unless the write-ahead log has it.
     #[track_caller]
     fn restarts_without_the_next(&self, count: usize) -> Node {
-        if durability() != "fsync" {
+        if durability() == "os" {
             return self.restarts_with(count);
         }
         let node = self.setup.start();
@@ -133,10 +133,10 @@ fn overwrite(path: &Path, position: u64, bytes: &[u8]) {
     file.write_all(bytes).expect("a writable file");
 }
 
-/// With `ottla.durability=fsync`, the write-ahead log restores what a segment has lost.
+/// Unless `ottla.durability` is `os`, the write-ahead log restores what a segment has lost.
 #[test]
 fn only_a_torn_last_batch_is_truncated() {
-    let has_wal = durability() == "fsync";
+    let has_wal = durability() != "os";
     let left = if has_wal { COUNT } else { COUNT - 1 };
     for torn in [1, 4_000, 8_000] {
         let damaged = DamagedLog::written(false);

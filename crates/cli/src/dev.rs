@@ -265,7 +265,8 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
              controller.listener.names=CONTROLLER\ncontroller.quorum.bootstrap.servers={}\n\
              log.dirs={}\ndefault.replication.factor={replicas}\n\
              offsets.topic.replication.factor={replicas}\ntransaction.state.log.replication.factor={replicas}\n\
-             transaction.state.log.min.isr={}\ngroup.initial.rebalance.delay.ms=0\n{}{}",
+             transaction.state.log.min.isr={}\ngroup.initial.rebalance.delay.ms=0\n\
+             ottla.durability=os\n{}{}",
             port + 2 * (id - 1),
             controller(id),
             servers.join(","),

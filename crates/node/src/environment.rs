@@ -11,6 +11,8 @@ use ottla_object_store::{ObjectStore, OpenError, StoreSettings};
 use ottla_supervision::JobMonitor;
 use ottla_world::{Clock, Disk, OsRandom, Random, RealDisk};
 
+const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
 /// Opens an object store without sending a request, or explains why the settings are invalid.
 pub type StoreOpener =
     Arc<dyn Fn(&StoreSettings) -> Result<Arc<dyn ObjectStore>, OpenError> + Send + Sync>;
@@ -25,6 +27,9 @@ pub struct Environment {
     pub open_store: StoreOpener,
     pub log_levels: Arc<dyn LogLevels>,
     pub jobs: JobMonitor,
+    /// Identifies the running kernel, whose page cache all nodes on the machine share. `None` if
+    /// the system does not provide an ID.
+    pub machine_id: Option<String>,
     /// Receives the broker's requests in a test cluster.
     pub interceptor: Option<Arc<dyn Interceptor>>,
     /// Whether all brokers are running before the first topic is created, as in a test cluster. A
@@ -46,6 +51,7 @@ impl Environment {
             network: Arc::new(Tcp),
             open_store: Arc::new(StoreSettings::open),
             log_levels,
+            machine_id: std::fs::read_to_string(BOOT_ID).ok().map(|id| id.trim().to_owned()),
             interceptor: None,
             brokers_start_together: false,
         }

@@ -15,7 +15,7 @@ use ottla_metadata::version::{
     DISKLESS_FEATURE, MIRRORS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES,
     TABLES_FEATURE, TIERING_FEATURE, TRANSACTION_VERSION,
 };
-use ottla_metadata::{MetadataDelta, MetadataImage};
+use ottla_metadata::{MetadataDelta, MetadataImage, machine_feature};
 use ottla_mirror_server::{AUTHORIZER_FEATURE, HostParts, RunningMirrors};
 use ottla_node_network::authentication::NodeAuthentication;
 use ottla_node_network::connections::{
@@ -165,11 +165,14 @@ impl RunningBroker {
             reject_tiered_topics(&image)?;
         }
         let storage_marks = tiering.is_some().then_some([&TIERING_FEATURE, &DISKLESS_FEATURE]);
+        let machine = environment.machine_id.as_deref().map(machine_feature);
+        let machine = machine.as_ref().map(|(name, range)| (name.as_str(), *range));
         let marks = [&OTTLA_GROUP_CONFIGS_FEATURE, &MIRRORS_FEATURE]
             .into_iter()
             .chain(has_authorizer(config).then_some(&AUTHORIZER_FEATURE))
             .chain(broker::writes_tables(config.values()).then_some(&TABLES_FEATURE))
-            .chain(storage_marks.into_iter().flatten());
+            .chain(storage_marks.into_iter().flatten())
+            .chain(&machine);
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),

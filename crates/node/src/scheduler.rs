@@ -160,11 +160,7 @@ fn directory_tasks(
             interval(broker::PRODUCER_ID_EXPIRATION_CHECK_INTERVAL_MS),
             ReplicaManager::expire_producers_in,
         ),
-        delayed(REMOVAL_INTERVAL, |replicas, directory, now_ms| {
-            replicas.remove_deleted_in(directory, now_ms);
-            // Removing the files has freed disk space.
-            replicas.retry_wal_creation_in(directory);
-        }),
+        delayed(REMOVAL_INTERVAL, ReplicaManager::remove_deleted_in),
         task(RESUMPTION_INTERVAL, ReplicaManager::resume_full_logs_in),
         delayed(
             interval(broker::REPLICA_HIGH_WATERMARK_CHECKPOINT_INTERVAL_MS),

@@ -75,6 +75,14 @@ const FLUSH: JobKind = JobKind {
     grace: JobKind::GRACE,
 };
 
+const WAL: JobKind = JobKind {
+    name: "log-journal",
+    summary: "Write-ahead logs are suspended",
+    hint: "Records are as safe as before, but each partition syncs separately, which is slower. If the volume is nearly \
+           full, free some space. If the error names a log, repair it and restart the broker.",
+    grace: JobKind::GRACE,
+};
+
 pub(crate) const CLEANER: JobKind = JobKind {
     name: "log-cleaner",
     summary: "Logs cannot be compacted",
@@ -114,6 +122,8 @@ pub(crate) struct LogJobs {
     pub checkpoint: Job,
     pub moves: Job,
     pub flush: Job,
+    /// Tracked per directory.
+    pub wal: Job,
 }
 
 impl LogJobs {
@@ -127,6 +137,7 @@ impl LogJobs {
             checkpoint: monitor.job(&CHECKPOINT),
             moves: monitor.job(&MOVE),
             flush: monitor.job(&FLUSH),
+            wal: monitor.job(&WAL),
         }
     }
 

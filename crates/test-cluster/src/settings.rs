@@ -192,7 +192,8 @@ fn defaults(nodes: u16) -> BTreeMap<String, String> {
         // With `ottla.durability=fsync`, every start and reset preallocates these files.
         ("ottla.journal.file.bytes", 4 << 20),
     ];
-    defaults.map(|(key, value)| (key.to_owned(), value.to_string())).into()
+    let defaults = defaults.map(|(key, value)| (key.to_owned(), value.to_string()));
+    defaults.into_iter().chain([("ottla.durability".to_owned(), "os".to_owned())]).collect()
 }
 
 fn reject_reserved(key: &str) -> Result<(), Error> {

@@ -44,7 +44,7 @@ pub struct ProcessExit {
 
 /// Returns the durability for this run: `OTTLA_TEST_DURABILITY`, or the default.
 pub fn durability() -> String {
-    std::env::var("OTTLA_TEST_DURABILITY").unwrap_or_else(|_| "os".to_owned())
+    std::env::var("OTTLA_TEST_DURABILITY").unwrap_or_else(|_| "auto".to_owned())
 }
 
 /// Returns the program under test: `OTTLA_TEST_PROGRAM`, or this build's binary.

@@ -19,7 +19,7 @@ use self::cut_off::Contacts;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Machine};
 use crate::exemptions::Exemption;
-use crate::faults::FaultInjector;
+use crate::faults::{FaultInjector, SETTLING_TIME, settled_epochs};
 use crate::invariants::{ExpiryBound, Invariants, Retention, SelfManagementHistory};
 use crate::scenario::{Action, AdminOperation, Scenario, Step};
 use crate::world::TICK;
@@ -137,6 +137,14 @@ impl Simulation {
                         fault,
                         duration,
                     );
+                }
+                Action::Machine { node, fault, duration } => {
+                    let epochs = settled_epochs(&self.cluster);
+                    self.run_until(trace::now() + SETTLING_TIME)?;
+                    if epochs.is_some() && epochs == settled_epochs(&self.cluster) {
+                        let Self { faults, cluster, clients, .. } = self;
+                        faults.inject_into_machine(cluster, clients, node, fault, duration);
+                    }
                 }
                 Action::PauseWrites { duration } => self.clients.workloads().pause_writes(duration),
                 Action::Bucket { fault, duration } => {

@@ -2,7 +2,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::{LeaderEpoch, ProducerEpoch};
-use ottla_log::{Durability, Log};
+use ottla_log::Log;
 
 use crate::batches::{Batch, Record};
 
@@ -118,10 +118,7 @@ pub struct History {
 impl History {
     /// Records the offset up to which the log is durable.
     pub fn became_durable(&mut self, log: &Log) {
-        let durable = match log.config().durability {
-            Durability::Os => log.recovery_point(),
-            Durability::Fsync => log.durable_end(),
-        };
+        let durable = if log.syncs() { log.durable_end() } else { log.recovery_point() };
         self.synced = self.synced.max(durable);
     }
 

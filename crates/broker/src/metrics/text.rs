@@ -58,7 +58,7 @@ pub(crate) fn cleaner(metrics: &mut MetricsWriter<'_>, report: &CleanerReport) -
     metrics.gauges(&name, "Bytes of logs that can't be cleaned", bytes)
 }
 
-/// Writes metrics for the write-ahead logs used by `ottla.durability=fsync`.
+/// Writes metrics for the write-ahead logs.
 pub(crate) fn wals(metrics: &mut MetricsWriter<'_>, partitions: &ReplicaManager) -> fmt::Result {
     let all = || {
         partitions.wal_stats().map(|(directory, stats, elapsed)| {

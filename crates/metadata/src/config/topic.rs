@@ -547,11 +547,12 @@ pub const OTTLA_DISKLESS_ENABLE: TopicSetting<bool> = topic(
 pub const OTTLA_DURABILITY: TopicSetting<String> = topic(
     "ottla.durability",
     Kind::String,
-    "os",
-    Rule::OneOf(&["os", "fsync"]),
+    "auto",
+    Rule::OneOf(&["auto", "os", "fsync"]),
     &[same("ottla.durability")],
     "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
-     with fsync, once they are on disk.",
+     with fsync, once they are on disk. With auto, acks=all waits for the disk unless the in-sync \
+     replicas are on at least two machines.",
 )
 .typed();
 

@@ -3,12 +3,12 @@
 //! This is the first stage of a produce request. When [`Partition::append`] returns, the order of
 //! the records is fixed, but they are not yet durable. [`Partition::is_durable`] reports when they
 //! are. Depending on the settings, that requires replication (`acks=all`), a disk sync
-//! (`ottla.durability=fsync` or `flush.messages`), or an upload to object storage (diskless
+//! (`ottla.durability` or `flush.messages`), or an upload to object storage (diskless
 //! partitions).
 //!
-//! Each batch is written to its segment before it is acknowledged (ADR 13). With
-//! `ottla.durability=fsync`, it is also written to the log directory's WAL, which a single thread
-//! syncs. The high watermark waits for that sync, and so does everything that waits for a commit.
+//! Each batch is written to its segment before it is acknowledged (ADR 13). If the log syncs, the
+//! high watermark waits for the log directory's WAL or a flush, and so does everything that waits
+//! for a commit.
 
 use std::ops::DerefMut;
 use std::sync::Arc;
@@ -16,13 +16,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{
-    AppendError, AppendInfo, AppendOrigin, AppendRejection, Durability, DurablePosition,
-    LeaderAppendOptions, Log, Offsets, RecordError, Verification, VerificationGuard,
-    VerificationRequest,
+    AppendError, AppendInfo, AppendOrigin, AppendRejection, DurablePosition, LeaderAppendOptions,
+    Log, Offsets, RecordError, Verification, VerificationGuard, VerificationRequest,
 };
 use ottla_wire::ErrorCode;
 
 use super::Partition;
+use super::durability::is_flushed;
 use super::state::PartitionState;
 use crate::cluster::Cluster;
 use crate::waiters::ENOUGH;
@@ -400,10 +400,9 @@ impl PartitionState {
     fn advance(&mut self, cluster: &Cluster) -> Result<AppendProgress, ottla_log::Error> {
         let stable_before = self.stable_gap();
         let high_watermark = self.advance_high_watermark(cluster)?;
-        let relying = |log: &&Log| log.config().durability == Durability::Fsync;
         Ok(AppendProgress {
             high_watermark,
-            durable_end: self.log.as_ref().filter(relying).map(Log::durable_end),
+            durable_end: self.log.as_ref().filter(|log| log.syncs()).map(Log::durable_end),
             stable_moved: stable_before > 0 && self.stable_gap() < stable_before,
         })
     }
@@ -431,13 +430,7 @@ impl PartitionState {
     ) -> Result<bool, ErrorCode> {
         let log = self.leader_log(broker_id)?;
         let is_committed = required_acks != -1 || log.high_watermark() >= offset;
-        let flush_messages = log.config().flush_messages;
-        let is_flushed = match log.config().durability {
-            Durability::Fsync => log.durable_end() >= offset,
-            Durability::Os => {
-                flush_messages == i64::MAX || offset - log.recovery_point() < flush_messages
-            }
-        };
+        let is_flushed = is_flushed(log, offset, required_acks);
         if required_acks == -1 && is_committed && self.maximal_isr_len() < self.min_isr() {
             return Err(ErrorCode::NotEnoughReplicasAfterAppend);
         }

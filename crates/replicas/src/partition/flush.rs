@@ -1,5 +1,6 @@
 //! The threads that flush logs. Each log directory has one for the flushes that writes wait for, and
-//! one for all others, because syncing a whole segment can take seconds.
+//! one for all others, because syncing a whole segment can take seconds. The first runs its
+//! queued flushes together, so that the first writes to many partitions share the waiting time.
 //!
 //! A partition that needs a flush, for example after reaching `flush.messages`, queues itself at
 //! most once. The flush covers everything appended until it runs and wakes the requests waiting for
@@ -22,8 +23,11 @@ use crate::replica_manager::DirectorySlot;
 /// How often padded logs are checked for trimming.
 const TRIM_INTERVAL: Duration = Duration::from_millis(250);
 
+/// The number of awaited flushes that run together. Each keeps a few files open.
+const GROUP_FLUSHES_MAX: usize = 64;
+
 /// One of a directory's two flush threads.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Queue {
     Awaited,
     Background,
@@ -94,7 +98,7 @@ impl FlushThread {
                 worker::timeout(remaining, self.receiver.recv()).await
             };
             match task {
-                Some(Some(Task::Flush(partition))) => self.flush(&partition).await,
+                Some(Some(Task::Flush(partition))) => self.flush(partition).await,
                 Some(Some(Task::Trim(partition))) => self.untrimmed.push(partition),
                 Some(Some(Task::TruncateForMirror(partition))) => self.truncate(&partition).await,
                 Some(None) => return,
@@ -110,16 +114,36 @@ impl FlushThread {
         }
     }
 
-    async fn flush(&self, partition: &Weak<Partition>) {
-        let Some(partition) = partition.upgrade() else { return };
-        let _running = partition.queued_tasks.running.lock().await;
-        partition.queued_tasks.flush[self.queue as usize].store(false, Ordering::Release);
+    async fn flush(&mut self, first: Weak<Partition>) {
+        let mut group = vec![first];
+        // The queue of awaited flushes has no other tasks.
+        while self.queue == Queue::Awaited
+            && group.len() < GROUP_FLUSHES_MAX
+            && let Ok(Task::Flush(partition)) = self.receiver.try_recv()
+        {
+            group.push(partition);
+        }
+        let group: Vec<Arc<Partition>> = group.iter().filter_map(Weak::upgrade).collect();
         let now_ms = self.clock.now_ms();
-        let Some((pending, slot)) = partition.prepare_flush() else { return };
+        let mut flushes = Vec::new();
+        let mut flushed = Vec::new();
+        for partition in &group {
+            let running = partition.queued_tasks.running.lock().await;
+            partition.queued_tasks.flush[self.queue as usize].store(false, Ordering::Release);
+            if let Some((pending, slot)) = partition.prepare_flush() {
+                flushes.push(pending);
+                flushed.push((partition, slot, running));
+            }
+        }
+        if flushes.is_empty() {
+            return;
+        }
         worker::yield_point().await;
-        let outcome = pending.run();
+        let outcomes = PendingFlush::run_together(flushes);
         worker::yield_point().await;
-        partition.finish_flush(outcome, &slot, now_ms);
+        for ((partition, slot, _running), outcome) in flushed.into_iter().zip(outcomes) {
+            partition.finish_flush(outcome, &slot, now_ms);
+        }
     }
 
     async fn truncate(&self, partition: &Weak<Partition>) {
@@ -135,6 +159,15 @@ impl Partition {
     pub(crate) fn request_flush(self: &Arc<Self>) {
         let queue =
             if self.summary().writes_wait_for_flush { Queue::Awaited } else { Queue::Background };
+        self.queue_flush(queue);
+    }
+
+    /// Like [`Partition::request_flush`], for a caller whose change is not in the summary yet.
+    pub(super) fn request_awaited_flush(self: &Arc<Self>) {
+        self.queue_flush(Queue::Awaited);
+    }
+
+    fn queue_flush(self: &Arc<Self>, queue: Queue) {
         if !self.queued_tasks.flush[queue as usize].swap(true, Ordering::AcqRel) {
             self.enqueue(queue, Task::Flush(Arc::downgrade(self)));
         }

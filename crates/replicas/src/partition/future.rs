@@ -291,6 +291,7 @@ impl Partition {
             self.copy_markers(log, future)?;
         }
         let high_watermark = log.high_watermark();
+        let has_remote_copy = log.has_remote_copy();
         let tiering = log.tiering().copied();
         let highest_remote = log.highest_remote_offset();
         future.with_log(|log| log.update_high_watermark(high_watermark))?;
@@ -313,6 +314,7 @@ impl Partition {
         }
         let mut promoted = promoted.map_err(failed)?;
         promoted.update_config(Arc::clone(&settings.log));
+        promoted.set_has_remote_copy(has_remote_copy);
         promoted.set_tiering(tiering).map_err(failed)?;
         if self.cluster.has_store() {
             promoted.allow_tiering();

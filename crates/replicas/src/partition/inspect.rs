@@ -1,7 +1,7 @@
 //! A read-only view of a replica, from which the simulator checks the replication invariants.
 
 use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
-use ottla_log::{Durability, Offsets};
+use ottla_log::Offsets;
 
 use super::Partition;
 use super::leadership::Role;
@@ -60,8 +60,7 @@ impl Partition {
             Role::Truncating(_) | Role::Follower => (ReplicaRole::Follower, None),
         };
         // While a log cannot use the WAL, its durable end omits what the WAL synced earlier.
-        let knows_synced_end =
-            log.config().durability == Durability::Fsync && !log.waits_for_flush();
+        let knows_synced_end = log.syncs() && !log.waits_for_flush();
         Some(ReplicaStatus {
             role,
             leader_epoch: state.leadership.leader_epoch(),

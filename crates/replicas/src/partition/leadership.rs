@@ -1,9 +1,9 @@
 //! The replica's role according to the metadata, and the high watermark.
 //!
 //! The high watermark is the smallest log end offset among the in-sync replicas. If the leader is
-//! the only in-sync replica, it advances with every append. With `ottla.durability=fsync` it also
-//! waits until the records are on disk, so clients and coordinators never see a record that a crash
-//! could lose. For a diskless partition, it also waits until the records are in object storage.
+//! the only in-sync replica, it advances with every append. If the log syncs, it also waits until
+//! the records are on disk, so clients and coordinators never see a record that a crash could lose.
+//! For a diskless partition, it also waits until the records are in object storage.
 //!
 //! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A
 //! replica that leaves the ISR in that state therefore still has every committed record, which is
@@ -334,6 +334,7 @@ impl Partition {
         state.leadership.full_replicas = self.full_replicas();
         state.leadership.adding_count = self.count_adding(&assignment);
         state.leadership.assignment = assignment;
+        self.update_remote_copy(&mut state);
         state.update_producer_reset();
         if is_new_epoch {
             state.begin_mirror_truncation();
@@ -608,7 +609,11 @@ impl Partition {
 
     /// Applies the controller's decision on a proposal, unless a metadata update has already
     /// resolved it. Returns true if the proposal must be resent.
-    pub fn on_isr_decision(&self, proposal: &IsrProposal, decision: IsrDecision) -> bool {
+    pub fn on_isr_decision(
+        self: &Arc<Self>,
+        proposal: &IsrProposal,
+        decision: IsrDecision,
+    ) -> bool {
         // Skipping the decision is equivalent to losing the response.
         let Some(mut state) = self.lock_for_update() else { return true };
         let Some((leader_state, _)) = state.leadership.leader_state_mut() else { return false };
@@ -628,6 +633,7 @@ impl Partition {
                 state.leadership.assignment.isr = isr;
                 state.leadership.assignment.is_recovering = false;
                 state.leadership.assignment.partition_epoch = partition_epoch;
+                self.update_remote_copy(&mut state);
             }
             // The controller has not applied it and never will.
             IsrDecision::Rejected(

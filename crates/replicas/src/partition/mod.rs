@@ -7,6 +7,9 @@ mod cleaning;
 mod consumers;
 mod counters;
 mod diskless;
+mod durability;
+#[cfg(test)]
+mod durability_tests;
 mod flush;
 mod following;
 mod future;

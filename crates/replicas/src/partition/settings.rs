@@ -173,7 +173,8 @@ impl EffectiveConfig<'_> {
             timestamp_after_max_ms: self.number(topic::MESSAGE_TIMESTAMP_AFTER_MAX_MS),
             durability: match self.string(topic::OTTLA_DURABILITY).as_str() {
                 "fsync" => Durability::Fsync,
-                _ => Durability::Os,
+                "os" => Durability::Os,
+                _ => Durability::Auto,
             },
             producer_id_expiration_ms: self.producer_id_expiration_ms(),
             table_hold_ms: self.table_hold_ms(),

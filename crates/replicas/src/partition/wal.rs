@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use ottla_log::{CommitOutcome, Error, Log, Wal, WalStats};
+use ottla_log::{CommitOutcome, Log, Wal, WalStats};
 use ottla_wire::TopicIdPartition;
 use ottla_world::{Clock, Worker, worker};
 use parking_lot::Mutex;
@@ -98,7 +98,7 @@ impl Wals {
         self.committers.iter().enumerate().filter_map(open)
     }
 
-    /// Stops a directory's commit thread and empties its WAL. Every log in the directory must be
+    /// Stops a directory's commit thread and removes its WAL. Every log in the directory must be
     /// closed first.
     pub(crate) fn close(&self, directory: usize) -> ottla_log::Result<()> {
         let Some(committer) = &self.committers[directory] else { return Ok(()) };
@@ -127,16 +127,15 @@ impl CommitThread {
         while self.wal.wait().await {
             worker::yield_point().await;
             let started_at = self.clock.monotonic_time();
-            match self.wal.commit() {
-                Ok(commit) => {
-                    let took = self.clock.monotonic_time().duration_since(started_at);
-                    let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
-                    self.commit_nanos.fetch_add(nanos, Ordering::Relaxed);
-                    worker::yield_point().await;
-                    self.notify_partitions(&commit);
-                }
-                Err(error) => return self.fail(&error.into()),
+            let mut commit = self.wal.commit();
+            let took = self.clock.monotonic_time().duration_since(started_at);
+            let nanos = u64::try_from(took.as_nanos()).unwrap_or(u64::MAX);
+            self.commit_nanos.fetch_add(nanos, Ordering::Relaxed);
+            if let Some(error) = commit.error.take() {
+                self.states.report(self.directory, &error.into());
             }
+            worker::yield_point().await;
+            self.notify_partitions(&commit);
         }
     }
 
@@ -152,8 +151,13 @@ impl CommitThread {
                 partition.request_flush();
             }
         }
-        for key in &commit.logs_to_flush {
+        for key in &commit.truncated_logs {
             if let Some(partition) = self.member(*key) {
+                partition.on_durable_end_moved(u64::MAX);
+            }
+        }
+        for key in &commit.logs_to_flush {
+            if let Some(partition) = self.member(*key).filter(|it| it.summary().offsets.is_ok()) {
                 partition.request_flush();
             }
         }
@@ -163,27 +167,5 @@ impl CommitThread {
         let partition = self.members.0.lock().get(&key).and_then(Weak::upgrade);
         // A partition that moves to another directory has the same key in both WALs.
         partition.filter(|partition| partition.directory() == self.directory)
-    }
-
-    /// Takes offline every partition that relies on a failed WAL.
-    fn fail(&self, error: &Error) {
-        self.states.report(self.directory, error);
-        let members: Vec<TopicIdPartition> = self.members.0.lock().keys().copied().collect();
-        let partitions = members.into_iter().filter_map(|key| self.member(key));
-        let relying = partitions.filter(|each| each.with_log(|log| log.uses_wal()) == Some(true));
-        let mut count = 0;
-        for partition in relying {
-            partition.go_offline();
-            count += 1;
-        }
-        let directory = self.directory;
-        let error = error as &dyn std::error::Error;
-        tracing::error!(
-            directory,
-            partitions = count,
-            error,
-            "a write-ahead log failed: partitions with ottla.durability=fsync are going \
-             offline; their acknowledged records will be restored at the next startup"
-        );
     }
 }

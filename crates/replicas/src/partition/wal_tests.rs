@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use ottla_ids::BrokerEpoch;
 use ottla_log::Isolation;
 use ottla_metadata::MetadataImage;
+use ottla_supervision::JobKind;
 use ottla_wire::ErrorCode;
 use ottla_world::Disk;
 use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
@@ -20,7 +21,11 @@ const FSYNC: [(&str, &str); 1] = [("ottla.durability", "fsync")];
 const WAL: &str = "/data/ottla-journal-0";
 
 /// Waits as a produce request does.
-async fn is_durable(partition: &Partition, end: i64, acks: i16) -> Result<(), ErrorCode> {
+pub(super) async fn is_durable(
+    partition: &Partition,
+    end: i64,
+    acks: i16,
+) -> Result<(), ErrorCode> {
     let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
     loop {
         let waiter = Waiter::for_commit();
@@ -44,16 +49,10 @@ async fn with_a_record() -> (Fixture, Arc<Partition>) {
 }
 
 /// Restarts the broker on the same disk.
-fn restarted(fixture: Fixture) -> Fixture {
+pub(super) fn restarted(fixture: Fixture) -> Fixture {
     let Fixture { disk, clock, image, broker } = fixture;
     drop(broker);
     Fixture::on(disk, clock, &["/data"], image.as_ref().clone())
-}
-
-/// Makes every sync of the WAL fail.
-fn break_wal(disk: &MemoryDisk) {
-    let faults = Faults { sync_error_one_in: 1, ..Faults::default() };
-    disk.set_faults_under(Path::new(WAL), faults);
 }
 
 #[tokio::test]
@@ -107,16 +106,36 @@ async fn acknowledged_record_survives_in_a_log_that_regained_its_topic_id() {
 async fn records_that_are_not_durable_cannot_be_read() {
     let (fixture, partition) = with_a_record().await;
     partition.with_log(|log| log.flush(START_MS)).expect("open").expect("a working disk");
-    break_wal(&fixture.disk);
-    // The partition may or may not have seen the error yet.
-    let appended = partition.append(batch(&["y"]), append(1));
+    let faults = Faults { sync_error_one_in: 1, ..Faults::default() };
+    fixture.disk.set_faults(faults);
+    partition.append(batch(&["y"]), append(1)).expect("accepted");
+    assert_eq!(is_durable(&partition, 2, 1).await, Err(ErrorCode::KafkaStorageError));
     assert_ne!(partition.readable_end(Isolation::HighWatermark), Ok(2));
-    if appended.is_ok() {
-        let outcome = is_durable(&partition, 2, 1).await;
-        assert_eq!(outcome, Err(ErrorCode::KafkaStorageError));
-    }
     let rejected = partition.append(batch(&["z"]), append(1)).expect_err("offline");
     assert_eq!(rejected.code, ErrorCode::KafkaStorageError);
+}
+
+#[tokio::test]
+async fn suspended_wal_is_reported_and_writes_continue() {
+    let (fixture, partition) = with_a_record().await;
+    let faults = Faults { sync_error_one_in: 1, sync_reports_full: true, ..Faults::default() };
+    fixture.disk.set_faults_under(Path::new(WAL), faults);
+    partition.append(batch(&["y"]), append(1)).expect("accepted");
+    is_durable(&partition, 2, 1).await.expect("durable");
+    let failing = || {
+        fixture.partitions().resume_full_logs(START_MS);
+        fixture.clock.advance(JobKind::GRACE);
+        let jobs = fixture.partitions().jobs().failing();
+        jobs.iter().any(|job| job.kind.name == "log-journal")
+    };
+    let deadline = Instant::now() + Duration::from_secs(30);
+    while !failing() {
+        assert!(Instant::now() < deadline, "the WAL is not reported");
+    }
+    fixture.disk.set_faults(Faults::default());
+    while failing() {
+        assert!(Instant::now() < deadline, "the WAL does not resume");
+    }
 }
 
 #[tokio::test]

@@ -9,9 +9,11 @@ impl ReplicaManager {
     /// controller which replicas have none.
     pub fn resume_full_logs_in(&self, directory: usize, now_ms: i64) {
         if self.states.is_offline(directory) {
-            return;
+            // An offline directory is reported separately.
+            return self.jobs.wal.succeeded(self.path(directory).display());
         }
         let full_logs = self.partitions_waiting_for(PendingWork::Resumption, directory);
+        self.maintain_wal(directory, !full_logs.is_empty());
         if !full_logs.is_empty() || self.lacks_space_for(directory, 0) {
             self.free_space(directory, now_ms);
         }
@@ -30,6 +32,13 @@ impl ReplicaManager {
     pub(crate) fn resume_full_logs(&self, now_ms: i64) {
         self.directory_indexes().for_each(|directory| self.resume_full_logs_in(directory, now_ms));
         self.restart_postponed_moves(now_ms);
+    }
+
+    /// Lets the WAL give its space back or resume, and reports it while it is suspended.
+    fn maintain_wal(&self, directory: usize, has_full_logs: bool) {
+        let Some(wal) = self.directories[directory].log_directory.wal() else { return };
+        wal.maintain(has_full_logs);
+        self.jobs.wal.report(self.path(directory).display(), &wal.problem().map_or(Ok(()), Err));
     }
 
     /// Applies retention and removes deleted files now, instead of after

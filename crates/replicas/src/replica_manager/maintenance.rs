@@ -125,15 +125,6 @@ impl ReplicaManager {
         }
     }
 
-    /// Retries creating a WAL that failed for lack of disk space.
-    pub fn retry_wal_creation_in(&self, directory: usize) {
-        if let Some(wal) = self.directories[directory].log_directory.wal()
-            && let Err(error) = wal.resume_if_space_available()
-        {
-            tracing::warn!(%error, "still cannot create the write-ahead log: acknowledgments wait for a flush");
-        }
-    }
-
     /// Queues a sync for every log that has reached `flush.ms` or `flush.messages`.
     pub fn flush_due_in(&self, directory: usize, now_ms: i64) {
         for partition in self.partitions_in(directory) {

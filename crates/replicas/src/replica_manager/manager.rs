@@ -142,7 +142,8 @@ impl ReplicaManager {
         let mut deleted = Vec::new();
         let moves = Moves::default();
         for (directory, open) in parts.directories.iter_mut().enumerate() {
-            let wal = open.log_directory.open_wal(open.id, parts.directory_settings.wal);
+            let wal_size = parts.directory_settings.wal_size(&open.log_directory);
+            let wal = open.log_directory.open_wal(open.id, wal_size);
             let mut listing = match wal.and_then(|_| open.log_directory.list()) {
                 Ok(listing) => listing,
                 Err(error) => {

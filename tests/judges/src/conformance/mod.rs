@@ -29,7 +29,7 @@ pub struct Options {
     against: Target,
     /// Durability of acknowledged writes: sets `ottla.durability` for Ottla, or `flush.messages=1`
     /// for Apache Kafka
-    #[arg(long, default_value = "os")]
+    #[arg(long, default_value = "auto")]
     durability: Durability,
     /// Run only the tests whose name contains this text
     #[arg(long, value_name = "TEXT")]
@@ -76,6 +76,8 @@ impl<'a> Choice<'a> {
 /// The durability of acknowledged writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Durability {
+    /// The server's default
+    Auto,
     /// Written to the page cache
     Os,
     /// Flushed to disk
@@ -86,7 +88,8 @@ impl Durability {
     /// Returns the configuration line that selects this durability.
     fn setting(self, against: &Target) -> &'static str {
         match (self, against) {
-            (Durability::Os, _) => "",
+            (Durability::Auto, _) | (Durability::Os, Target::Kafka) => "",
+            (Durability::Os, _) => "ottla.durability=os\n",
             (Durability::Fsync, Target::Kafka) => "log.flush.interval.messages=1\n",
             (Durability::Fsync, _) => "ottla.durability=fsync\n",
         }

@@ -13,10 +13,10 @@ pub(super) fn server_config(scenario: &Scenario, node: &NodeSpec) -> ServerConfi
         format!("log.dirs={}", node.log_directories().join(",")),
         format!("metadata.log.dir={}", node.metadata_directory()),
         format!("unclean.leader.election.enable={}", scenario.permits_loss),
-        format!("ottla.durability={}", if cluster.uses_fsync { "fsync" } else { "os" }),
         quorum(scenario),
     ];
     lines.extend(roles(node));
+    lines.extend(cluster.durability.map(|value| format!("ottla.durability={value}")));
     lines.extend(internal_topics(cluster));
     lines.extend(node.rack.map(|rack| format!("broker.rack={rack}")));
     // The default backoff retries a new leader sooner, but takes longer to simulate.

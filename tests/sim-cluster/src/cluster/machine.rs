@@ -77,6 +77,8 @@ pub(crate) struct Machine {
     pub has_joined: bool,
     /// Whether the node has exited once because it was decommissioned.
     has_exited: bool,
+    /// The same for the nodes that lose power together.
+    machine_id: String,
     config: ServerConfig,
     pub(super) disk: MemoryDisk,
     interface: Interface,
@@ -132,6 +134,7 @@ impl Machine {
             decommission: None,
             has_joined: false,
             has_exited: false,
+            machine_id: scenario.cluster.machine_of(spec.id).to_string(),
             config: server_config(scenario, spec),
             disk,
             store: bucket.client(interface.clone()),
@@ -388,6 +391,7 @@ impl Machine {
             network: Arc::new(self.interface.clone()),
             open_store: Arc::new(move |_| Ok(Arc::clone(&store))),
             log_levels: Arc::new(FixedLogLevels),
+            machine_id: Some(self.machine_id.clone()),
             interceptor: None,
             brokers_start_together: false,
         };

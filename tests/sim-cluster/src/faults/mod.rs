@@ -1,6 +1,7 @@
 //! Applies the faults of a scenario to the nodes.
 
 mod budget;
+mod machines;
 mod membership;
 
 use std::collections::BTreeSet;
@@ -11,6 +12,7 @@ use ottla_sim_support::SimRng;
 use ottla_world::memory::Faults;
 
 use self::budget::{Budget, Harm};
+pub(crate) use self::machines::{SETTLING_TIME, settled_epochs};
 pub(crate) use self::membership::decommission;
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Crash, DiskFault, Presence};
@@ -129,7 +131,7 @@ impl FaultInjector {
                 Harm::UncleanShutdown
             }
             NodeFault::PowerLoss(_) | NodeFault::FailDisk { fails_syncs: true, .. }
-                if !self.scenario.cluster.uses_fsync =>
+                if !self.scenario.cluster.always_syncs() =>
             {
                 Harm::LostRecords
             }

@@ -48,9 +48,11 @@ impl Display for ClusterSpec {
     fn fmt(&self, formatter: &mut Formatter<'_>) -> fmt::Result {
         writeln!(
             formatter,
-            "dynamic_quorum={} fsync={} bucket={} internal_replicas={} internal_min_isr={}",
+            "dynamic_quorum={} durability={} machines={} bucket={} internal_replicas={} \
+             internal_min_isr={}",
             self.has_dynamic_quorum,
-            self.uses_fsync,
+            self.durability.unwrap_or("default"),
+            self.machines,
             self.has_bucket,
             self.internal_replication_factor,
             self.internal_min_insync_replicas
@@ -83,6 +85,9 @@ impl Display for Step {
             Action::PauseWrites { duration } => write!(formatter, "no writes for {duration:?}"),
             Action::Node { target, fault, duration } => {
                 write!(formatter, "{fault:?} on {target:?} for {duration:?}")
+            }
+            Action::Machine { node, fault, duration } => {
+                write!(formatter, "machine of node {node}: {fault:?} for {duration:?}")
             }
             Action::Bucket { fault, duration } => {
                 write!(formatter, "{fault:?} on the bucket for {duration:?}")

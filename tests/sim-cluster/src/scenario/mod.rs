@@ -19,8 +19,8 @@ pub use self_management::{
     BalancerMode, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
 };
 pub use step::{
-    Action, AdminOperation, BucketFault, CrashPoint, DiskEvent, NodeFault, PartitionKind, Step,
-    Target,
+    Action, AdminOperation, BucketFault, CrashPoint, DiskEvent, MachineFault, NodeFault,
+    PartitionKind, Step, Target,
 };
 
 /// The port of every broker's `PLAINTEXT` listener.
@@ -136,8 +136,10 @@ pub struct ClusterSpec {
     pub nodes: Vec<NodeSpec>,
     /// Whether voters can be added and removed (KIP-853).
     pub has_dynamic_quorum: bool,
-    /// Whether `ottla.durability` is `fsync`.
-    pub uses_fsync: bool,
+    /// `ottla.durability`, unless the nodes use the default.
+    pub durability: Option<&'static str>,
+    /// The number of machines that the nodes are spread over.
+    pub machines: i32,
     pub has_bucket: bool,
     pub internal_replication_factor: i16,
     pub internal_min_insync_replicas: i16,
@@ -146,6 +148,15 @@ pub struct ClusterSpec {
 }
 
 impl ClusterSpec {
+    pub fn machine_of(&self, node: i32) -> i32 {
+        node % self.machines
+    }
+
+    /// Returns true if no ISR keeps acknowledged records only in the page cache.
+    pub fn always_syncs(&self) -> bool {
+        self.durability.map_or(self.machines == 1, |durability| durability == "fsync")
+    }
+
     pub fn brokers(&self) -> impl Iterator<Item = &NodeSpec> {
         self.nodes.iter().filter(|node| node.is_broker)
     }

@@ -20,6 +20,12 @@ pub enum Action {
         fault: NodeFault,
         duration: Duration,
     },
+    /// A fault of the machine that runs `node`.
+    Machine {
+        node: i32,
+        fault: MachineFault,
+        duration: Duration,
+    },
     Bucket {
         fault: BucketFault,
         duration: Duration,
@@ -90,6 +96,16 @@ pub enum NodeFault {
     SwapAddresses {
         with: i32,
     },
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum MachineFault {
+    /// Shuts all of the machine's nodes down cleanly.
+    Stop,
+    /// All of the machine's nodes lose power at the same moment.
+    PowerLoss,
+    /// Like [`NodeFault::LoseDisk`], for one of its nodes.
+    ReplaceDisk { directory: Option<usize> },
 }
 
 /// The moment at which a process crashes.

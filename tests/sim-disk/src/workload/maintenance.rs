@@ -312,9 +312,11 @@ impl Simulation {
         let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
         let written = match self.rng.below(4) {
             0 => return self.checkpoint_recovery_points(),
-            3 => directory
-                .wal()
-                .map_or(Ok(()), |wal| Ok(wal.resume_if_space_available().map(drop)?)),
+            3 => {
+                let has_full_logs = self.rng.one_in(3);
+                directory.wal().into_iter().for_each(|wal| wal.maintain(has_full_logs));
+                Ok(())
+            }
             1 => directory.write_checkpoint(Checkpoint::HighWatermarks),
             _ => {
                 let logs = self.partitions.iter().filter_map(|partition| partition.log.as_ref());

@@ -1,4 +1,6 @@
 //! Write-ahead log (WAL) commits.
+use ottla_log::Error;
+
 use crate::simulation::{Interruption, Partition, Simulation};
 
 /// Maximum rounds of commits and flushes. A full WAL can continue once every log that blocks it is
@@ -27,7 +29,13 @@ impl Simulation {
     fn commit_once(&mut self) -> Result<bool, Interruption> {
         let Some(directory) = &self.directory else { return Err(Interruption::Fault) };
         let Some(wal) = directory.wal() else { return Ok(true) };
-        let commit = wal.commit().map_err(|error| self.fault("committing", &error))?;
+        let mut commit = wal.commit();
+        // Any other error takes the broker's directory offline.
+        if let Some(error) = commit.error.take().map(Error::from)
+            && !error.is_disk_full()
+        {
+            return Err(self.fault("committing", &error));
+        }
         self.report.commits += 1;
         let mut logs_to_flush = Vec::new();
         for (index, Partition { log, history, .. }) in self.partitions.iter_mut().enumerate() {
@@ -35,8 +43,8 @@ impl Simulation {
             let Some(key) = log.wal_key() else { continue };
             if let Some(committed) = commit.logs.get(&key) {
                 log.on_wal_commit(*committed);
-                history.became_durable(log);
             }
+            history.became_durable(log);
             let is_rejected = commit.rejected_logs.contains(&key);
             if is_rejected {
                 log.on_wal_rejected();

@@ -49,7 +49,7 @@ pub(crate) async fn delete_records(
                 ..DeleteRecordsPartitionResult::default()
             };
             let deletion = if is_allowed {
-                delete(broker, &topic.name, index, entry.offset)
+                delete(broker, &topic.name, index, entry.offset).await
             } else {
                 Err(ErrorCode::TopicAuthorizationFailed)
             };
@@ -126,7 +126,7 @@ fn merge_duplicates(topics: Vec<DeleteRecordsTopic>) -> Vec<DeleteRecordsTopic> 
     merged
 }
 
-fn delete(
+async fn delete(
     broker: &Broker,
     topic: &str,
     index: i32,
@@ -141,6 +141,7 @@ fn delete(
         return Err(ErrorCode::InvalidTopicException);
     }
     let partition = broker.replicas.find(topic, index, &image)?;
+    partition.earlier_appends_synced().await;
     let deletion = partition.delete_records(offset)?;
     Ok((partition, deletion.requested, deletion.low_watermark))
 }

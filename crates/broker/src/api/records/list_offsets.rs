@@ -94,7 +94,7 @@ pub(crate) async fn list_offsets(
             };
             let response = partition_response(broker, &topic.name, partition, params);
             // Only these lookups may need to wait.
-            if partition.timestamp >= 0 || partition.timestamp == timestamp::MAX {
+            if partition.timestamp != timestamp::EARLIEST {
                 let position = (topics.len(), partitions.len());
                 searches.push(async move { (position, response.await) });
                 partitions.push(ListOffsetsPartitionResponse::default());
@@ -107,7 +107,7 @@ pub(crate) async fn list_offsets(
             topics.push(ListOffsetsTopicResponse { name, partitions, ..Default::default() });
         }
     }
-    // KIP-1075: remote storage lookups run concurrently.
+    // Remote storage lookups (KIP-1075) and waits for a sync run concurrently.
     for ((topic, partition), response) in join_all(searches).await {
         topics[topic].partitions[partition] = response;
     }
@@ -144,6 +144,9 @@ async fn look_up(
     }
     let index = partition.partition_index;
     let hosted = broker.replicas.find(topic, index, &broker.image())?;
+    if partition.timestamp != timestamp::EARLIEST {
+        hosted.earlier_appends_synced().await;
+    }
     hosted.ready_for_lookup().await?;
     let epoch = partition.current_leader_epoch;
     let query = OffsetQuery {

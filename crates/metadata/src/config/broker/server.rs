@@ -168,12 +168,13 @@ pub(super) static KEYS: &[BrokerKey] = &[
     key(
         "ottla.durability",
         Kind::String,
-        Some("os"),
-        Rule::OneOf(&["os", "fsync"]),
+        Some("auto"),
+        Rule::OneOf(&["auto", "os", "fsync"]),
         UpdateMode::ClusterWide,
         Effect::Full,
         "When records are acknowledged: with os, once they are in the page cache, as in Kafka; \
-         with fsync, once they are on disk.",
+         with fsync, once they are on disk. With auto, acks=all waits for the disk unless the \
+         in-sync replicas are on at least two machines.",
     ),
     *OTTLA_HTTP_LISTENER.entry(),
     *OTTLA_LOG_DIR_PLACEMENT.entry(),
@@ -559,8 +560,8 @@ pub const OTTLA_JOURNAL_FILE_BYTES: BrokerSetting<i64> = key(
     Rule::Between(1 << 20, 1 << 31),
     UpdateMode::ReadOnly,
     Effect::Full,
-    "The size of each file in a log directory's write-ahead log (WAL), which is used with \
-     ottla.durability=fsync.",
+    "The size of each file in a log directory's write-ahead log (WAL). If this is not set, the \
+     files together take at most 1/32 of the volume.",
 )
 .typed();
 

@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 
-use ottla_log::WalSize;
+use ottla_log::{LogDirectory, WalSize};
 use ottla_metadata::config::cordoned::cordons;
 use ottla_metadata::config::{BrokerValues, broker, list_items};
 use ottla_metadata::image::directory;
@@ -34,6 +34,8 @@ pub struct DirectorySettings {
     pub placement: Placement,
     /// `ottla.journal.files` and `ottla.journal.file.bytes`.
     pub wal: WalSize,
+    /// True unless the operator has chosen the size of the WAL's files.
+    pub fits_wal_to_volume: bool,
     /// `num.recovery.threads.per.data.dir`.
     pub recovery_threads: usize,
 }
@@ -51,7 +53,16 @@ impl DirectorySettings {
                 files: values.size(broker::OTTLA_JOURNAL_FILES),
                 file_bytes: values.size(broker::OTTLA_JOURNAL_FILE_BYTES) as u64,
             },
+            fits_wal_to_volume: !values.is_set(broker::OTTLA_JOURNAL_FILE_BYTES),
             recovery_threads: values.size(broker::NUM_RECOVERY_THREADS_PER_DATA_DIR),
+        }
+    }
+
+    /// Returns the size of a directory's WAL.
+    pub(in crate::replica_manager) fn wal_size(&self, directory: &LogDirectory) -> WalSize {
+        match directory.disk().space(directory.path()) {
+            Ok(space) if self.fits_wal_to_volume => self.wal.fitted_to(space.total_bytes),
+            _ => self.wal,
         }
     }
 }

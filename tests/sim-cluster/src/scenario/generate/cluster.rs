@@ -51,7 +51,8 @@ pub(super) fn with_nodes(
     ClusterSpec {
         nodes,
         has_dynamic_quorum,
-        uses_fsync: rng.one_in(3),
+        durability: rng.pick(&[None, None, Some("os"), Some("fsync")]),
+        machines: rng.pick(&[1, 2, 3, 3, 16]),
         has_bucket,
         internal_replication_factor,
         internal_min_insync_replicas: rng.pick(&[1, 2, 2]).min(internal_replication_factor),

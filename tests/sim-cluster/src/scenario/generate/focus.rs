@@ -12,6 +12,8 @@ pub(super) enum Focus {
     Failovers,
     /// Brokers crash and lose unsynced data just when their files change.
     Crashes,
+    /// A cluster with default settings loses one machine or disk at a time.
+    Machines,
     /// Large records meet small volumes, small limits and quotas.
     Limits,
     /// Compacted logs lose their tails, to unclean elections or to power failures.
@@ -23,7 +25,8 @@ impl Focus {
     pub fn of(seed: u64) -> Self {
         match seed % 10 {
             1 | 6 => Self::Failovers,
-            2 | 7 => Self::Crashes,
+            2 => Self::Crashes,
+            7 => Self::Machines,
             3 => Self::Limits,
             4 => Self::Compaction,
             _ => Self::None,
@@ -39,10 +42,11 @@ impl Focus {
             Self::Failovers => is_replicated && cluster.brokers().all(|node| !node.is_controller),
             // Otherwise, no unsynced data could be lost.
             Self::Crashes => {
-                is_replicated && !cluster.uses_fsync && cluster.internal_min_insync_replicas > 1
+                is_replicated && !cluster.always_syncs() && cluster.internal_min_insync_replicas > 1
             }
+            Self::Machines => cluster.durability.is_none() && cluster.machines <= 3,
             Self::Limits => is_small,
-            Self::Compaction => Self::Failovers.suits_cluster(cluster) && !cluster.uses_fsync,
+            Self::Compaction => Self::Failovers.suits_cluster(cluster) && !cluster.always_syncs(),
         }
     }
 
@@ -53,7 +57,7 @@ impl Focus {
                 && matches!(topic.setting("internal.segment.bytes"), Some("2048" | "4096"))
         };
         match self {
-            Self::None | Self::Limits => true,
+            Self::None | Self::Machines | Self::Limits => true,
             Self::Failovers | Self::Crashes => topics.iter().all(is_busy_and_replicated),
             Self::Compaction => topics.iter().all(|topic| {
                 // The bucket would restore the tail of a diskless log.
@@ -70,7 +74,7 @@ impl Focus {
         match self {
             Self::None => rng.one_in(if has_diskless { 3 } else { 16 }),
             Self::Failovers => rng.one_in(3),
-            Self::Crashes | Self::Limits => false,
+            Self::Crashes | Self::Machines | Self::Limits => false,
             // A leader that commits alone can compact records that no other replica has.
             Self::Compaction => topics.iter().all(|topic| topic.min_insync_replicas == 1),
         }
@@ -79,7 +83,7 @@ impl Focus {
     pub fn write_pause_max_ms(self) -> u64 {
         match self {
             Self::None | Self::Limits => 600,
-            Self::Failovers | Self::Crashes | Self::Compaction => 200,
+            Self::Failovers | Self::Crashes | Self::Machines | Self::Compaction => 200,
         }
     }
 }

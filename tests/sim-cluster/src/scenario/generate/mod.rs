@@ -6,6 +6,7 @@
 mod cluster;
 mod focus;
 mod limits;
+mod machine_faults;
 mod mirrors;
 mod scale;
 mod schedule;
@@ -64,7 +65,12 @@ impl Scenario {
             cluster,
             self_management: None,
         };
-        scenario.steps = schedule::generate(&rng, &scenario, focus);
+        if focus == Focus::Machines {
+            machine_faults::use_default_replication(&mut scenario);
+            (scenario.steps, scenario.duration) = machine_faults::generate(&rng, &scenario);
+        } else {
+            scenario.steps = schedule::generate(&rng, &scenario, focus);
+        }
         if focus == Focus::Limits {
             limits::add_bulk_topic(&rng, &mut scenario);
         }

@@ -190,7 +190,7 @@ fn enabled_faults(rng: &SimRng, scenario: &Scenario, focus: Focus) -> Vec<Kind> 
         Focus::None if scenario.permits_loss => {
             kinds.extend([LoseDisk, rng.pick(&[LoseDisk, PowerLoss])]);
         }
-        Focus::None => {}
+        Focus::None | Focus::Machines => {}
     }
     if scenario.self_management.is_some() {
         let changes = vec![Die, Die, Decommission, Decommission, LoseDisk, LongOutage];
@@ -231,7 +231,7 @@ fn enabled_operations(rng: &SimRng, scenario: &Scenario, focus: Focus) -> Vec<Ki
         }
         Focus::Crashes => kinds.push(rng.pick(&[RecreateTopic, DeleteRecords, CleanupPolicy])),
         Focus::Limits => kinds.extend([InternalLimits, Quota]),
-        Focus::Compaction => {}
+        Focus::Compaction | Focus::Machines => {}
         Focus::None => kinds.extend(rng.one_in(8).then_some(PauseWrites)),
     }
     kinds
