@@ -34,7 +34,8 @@ fn on_two_machines() -> (Fixture, Uuid, Arc<Partition>) {
 }
 
 fn set_isr(fixture: &mut Fixture, topic_id: Uuid, isr: &[i32]) {
-    let record = PartitionChangeRecord { topic_id, isr: Some(isr.to_vec()), ..Default::default() };
+    let isr = Some(isr.to_vec());
+    let record = PartitionChangeRecord { topic_id, partition_id: 0, isr, ..Default::default() };
     fixture.apply([MetadataRecord::PartitionChange(record)]);
 }
 

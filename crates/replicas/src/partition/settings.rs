@@ -278,7 +278,9 @@ mod tests {
 
     #[test]
     fn defaults_match_the_log_config() {
-        assert_eq!(settings(&[], &[]), TopicSettings::default());
+        // A log outside a partition, such as the metadata log, decides by itself when to sync.
+        let log = Arc::new(LogConfig { durability: Durability::Auto, ..LogConfig::default() });
+        assert_eq!(settings(&[], &[]), TopicSettings { log, ..TopicSettings::default() });
     }
 
     #[test]
