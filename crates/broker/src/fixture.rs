@@ -142,6 +142,7 @@ pub(crate) fn context(version: i16) -> RequestContext {
         is_delegated: false,
         is_controller_listener: false,
         mute: Mute::default(),
+        unacknowledged: Default::default(),
         software: Default::default(),
     };
     RequestContext {

@@ -56,6 +56,7 @@ mod tests;
 pub use accounts::Accounts;
 pub use api::cluster::controller_api_versions;
 pub use api::configs::{ConfigValidator, ControllerConfigs};
+pub use api::records::produce_order::UnacknowledgedBatches;
 pub use api::{forwarded_error, node_error, supports_api};
 pub use authorization::AuthorizingController;
 pub use broker::{Broker, BrokerParts, CoordinatorSnapshots};

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use ottla_coordinator_runtime::{BatchedRequest, RequestBatcher};
 use ottla_ids::NodeId;
 use ottla_log::{AppendOrigin, Verification};
-use ottla_replicas::{AppendOptions, ReplicaManager};
+use ottla_replicas::{AppendOptions, Predecessor, ReplicaManager};
 use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
@@ -72,6 +72,7 @@ impl InternalProducer {
                     now_ms,
                     transaction_version: 0,
                     verification: Verification::NotRequired,
+                    predecessor: Predecessor::Settled,
                 };
                 let appended =
                     partition.append(outgoing.batch, append).map_err(|failure| failure.code)?;

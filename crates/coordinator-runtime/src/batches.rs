@@ -2,7 +2,7 @@
 
 use bytes::{Bytes, BytesMut};
 use ottla_log::{AppendOrigin, Verification};
-use ottla_replicas::AppendOptions;
+use ottla_replicas::{AppendOptions, Predecessor};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{
     BatchBuilder, BatchOptions, Compression, EndedTransaction, ProducerIdAndEpoch,
@@ -110,7 +110,14 @@ pub(super) fn append_options(
         BatchType::Plain { .. } | BatchType::Transaction(_) => 0,
     };
     let origin = AppendOrigin::Coordinator;
-    AppendOptions { origin, required_acks: -1, now_ms, transaction_version, verification }
+    AppendOptions {
+        origin,
+        required_acks: -1,
+        now_ms,
+        transaction_version,
+        verification,
+        predecessor: Predecessor::Settled,
+    }
 }
 
 /// Maps an append error to the error that a coordinator's clients receive.

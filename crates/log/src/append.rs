@@ -84,9 +84,17 @@ pub struct ValidatedBatches {
     /// The batches in `bytes`, in order.
     pub(crate) batches: Vec<ValidatedBatch>,
     pub(crate) now_ms: i64,
+    pub(crate) requires_known_producer: bool,
 }
 
 impl ValidatedBatches {
+    /// Sets whether a client's batch fails with `UNKNOWN_PRODUCER_ID` if the log has no state for
+    /// its producer. Otherwise, such a producer can start at any sequence.
+    #[must_use]
+    pub fn require_known_producer(self, requires_known_producer: bool) -> Self {
+        Self { requires_known_producer, ..self }
+    }
+
     /// Returns the number of bytes that will be written.
     pub fn bytes(&self) -> usize {
         self.bytes.len()
@@ -154,7 +162,13 @@ impl AppendPolicy {
             Some(rewritten) => records = rewritten,
             None => records.truncate(size),
         }
-        Ok(ValidatedBatches { origin, batches: vec![validated], bytes: records, now_ms })
+        Ok(ValidatedBatches {
+            origin,
+            batches: vec![validated],
+            bytes: records,
+            now_ms,
+            requires_known_producer: false,
+        })
     }
 
     /// Checks the header and the CRC.
@@ -277,7 +291,13 @@ impl AppendPolicy {
         }
         let complete = records.len() - views.rest().len();
         records.truncate(complete);
-        Ok(ValidatedBatches { origin, batches, bytes: records, now_ms })
+        Ok(ValidatedBatches {
+            origin,
+            batches,
+            bytes: records,
+            now_ms,
+            requires_known_producer: false,
+        })
     }
 
     /// Returns the marker if the batch is a control batch that ends a transaction.

@@ -135,6 +135,7 @@ pub(crate) async fn call(
         is_delegated: false,
         is_controller_listener: false,
         mute: Mute::default(),
+        unacknowledged: Default::default(),
         software: OnceLock::new(),
     });
     match complete(broker, &connection, header.encode_request(&request)?).await {

@@ -271,8 +271,7 @@ fn later_batches_do_not_overtake_a_rejected_first_batch() {
         client.call(&request, 9).expect("a response").responses[0].partition_responses[0].error_code
     };
 
-    let out_of_order = ErrorCode::OutOfOrderSequenceNumber.code();
-    assert_eq!([0, 1, 0, 1].map(&mut produce), [NOT_ENOUGH_REPLICAS, out_of_order, 0, 0]);
+    assert_eq!([0, 1, 0, 1].map(&mut produce), [NOT_ENOUGH_REPLICAS, NOT_ENOUGH_REPLICAS, 0, 0]);
 }
 
 #[test]

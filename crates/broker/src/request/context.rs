@@ -11,6 +11,7 @@ use ottla_security::{Groups, Principal};
 use ottla_time::MonotonicTime;
 use ottla_wire::{ApiKey, ErrorCode};
 
+use crate::api::records::produce_order::UnacknowledgedBatches;
 use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::metrics::requests::WorkTime;
@@ -42,6 +43,8 @@ pub struct Connection {
     pub is_controller_listener: bool,
     /// Set while the client is over a quota.
     pub mute: Mute,
+    /// The batches that later produce requests must not overtake.
+    pub unacknowledged: UnacknowledgedBatches,
     /// Set by ApiVersions if client telemetry is enabled.
     pub software: OnceLock<ClientSoftware>,
 }

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use ottla_group_coordinator::{Body, Caller, Config, Record, Request, Response};
 use ottla_log::{AppendOrigin, Verification};
-use ottla_replicas::AppendOptions;
 use ottla_replicas::fixture::{BROKER, Fixture, START_MS};
+use ottla_replicas::{AppendOptions, Predecessor};
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::{ConsumerGroupHeartbeatRequest, OffsetCommitKey, OffsetCommitValue};
 use ottla_wire::records::{BatchBuilder, BatchOptions, Compression};
@@ -47,6 +47,7 @@ async fn large_partition_loads_completely_in_chunks() {
             now_ms: START_MS,
             transaction_version: 0,
             verification: Verification::NotRequired,
+            predecessor: Predecessor::Settled,
         };
         partition.append(committed(group, partitions), append).expect("appended");
     }

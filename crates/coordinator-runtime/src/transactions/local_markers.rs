@@ -14,7 +14,9 @@ use futures_util::future::{BoxFuture, Shared};
 use ottla_ids::ProducerEpoch;
 use ottla_log::{AppendInfo, AppendOrigin, Verification};
 use ottla_metadata::MetadataImage;
-use ottla_replicas::{AppendOptions, Partition, ReplicaManager, Waiter, WakeCondition};
+use ottla_replicas::{
+    AppendOptions, Partition, Predecessor, ReplicaManager, Waiter, WakeCondition,
+};
 use ottla_wire::ErrorCode;
 use ottla_wire::records::{EndedTransaction, ProducerIdAndEpoch};
 use ottla_world::Clock;
@@ -161,6 +163,7 @@ impl LocalMarkers {
             now_ms,
             transaction_version: ended.transaction_version,
             verification: Verification::NotRequired,
+            predecessor: Predecessor::Settled,
         };
         let appended = match partition.append(batch, append).map_err(|failure| failure.code) {
             // The partition has become a mirror, and its source has ended the transaction.

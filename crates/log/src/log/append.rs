@@ -86,7 +86,7 @@ impl Log {
         self.require(Requirement::FreeSpace)?;
         let mut batch = *batches.batches.first().expect("validation rejects empty input");
         batch.header.base_offset = self.log_end;
-        match self.check_producer(&batch, batches.origin, options)? {
+        match self.check_producer(&batch, batches, options)? {
             ProducerCheck::Append | ProducerCheck::Duplicate(_) => Ok(()),
             ProducerCheck::Rejected(rejection) => Err(rejection.into()),
         }
@@ -102,7 +102,7 @@ impl Log {
             && batches.batches.first().is_some_and(|batch| {
                 self.producers.unread_before(&batch.header).is_some()
                     && matches!(
-                        self.check_producer_state(batch, batches.origin, options),
+                        self.check_producer_state(batch, batches, options),
                         ProducerCheck::Rejected(_)
                     )
             })
@@ -111,8 +111,7 @@ impl Log {
     /// Handles a client's batch that a check outside the log has rejected. Nothing is appended.
     ///
     /// A retry of a batch that is already in the log succeeds anyway, because the producer must not
-    /// be told that stored records have failed. After a retriable rejection, the producer's later
-    /// batches get a retriable error too, until this one is appended or finally rejected.
+    /// be told that stored records have failed.
     ///
     /// # Errors
     /// Returns `rejection` unless the batch is a duplicate.
@@ -128,17 +127,10 @@ impl Log {
         if !batch.header.has_producer_id() {
             return Err(rejection.into());
         }
-        match self.check_producer(&batch, batches.origin, options)? {
-            ProducerCheck::Duplicate(known) => {
-                return Ok(self.duplicate(&known, options.leader_epoch));
-            }
-            ProducerCheck::Append if rejection.code.is_retriable() => {
-                self.producers.deferrals.begin(&batch.header, options.now_ms);
-            }
-            ProducerCheck::Append => self.producers.deferrals.end(batch.header.producer_id),
-            ProducerCheck::Rejected(_) => {}
+        match self.check_producer(&batch, batches, options)? {
+            ProducerCheck::Duplicate(known) => Ok(self.duplicate(&known, options.leader_epoch)),
+            ProducerCheck::Append | ProducerCheck::Rejected(_) => Err(rejection.into()),
         }
-        Err(rejection.into())
     }
 
     /// Starts verification for a producer that may be about to begin a transaction on this
@@ -221,7 +213,7 @@ impl Log {
         let bytes = batches.bytes.len();
         self.check_fits_in_segment(bytes)?;
         if batch.header.has_producer_id() {
-            match self.check_producer(&batch, batches.origin, options)? {
+            match self.check_producer(&batch, &batches, options)? {
                 ProducerCheck::Append => {}
                 ProducerCheck::Duplicate(known) => {
                     return Ok(self.duplicate(&known, options.leader_epoch));
@@ -265,16 +257,16 @@ impl Log {
     fn check_producer(
         &mut self,
         batch: &ValidatedBatch,
-        origin: AppendOrigin,
+        batches: &ValidatedBatches,
         options: LeaderAppendOptions,
     ) -> Result<ProducerCheck> {
-        let checked = self.check_producer_state(batch, origin, options);
-        if origin == AppendOrigin::Client
+        let checked = self.check_producer_state(batch, batches, options);
+        if batches.origin == AppendOrigin::Client
             && matches!(checked, ProducerCheck::Rejected(_))
             && let Some(end) = self.producers.unread_before(&batch.header)
         {
             self.read_back_producers(end)?;
-            return Ok(self.check_producer_state(batch, origin, options));
+            return Ok(self.check_producer_state(batch, batches, options));
         }
         Ok(checked)
     }
@@ -282,23 +274,18 @@ impl Log {
     fn check_producer_state(
         &self,
         batch: &ValidatedBatch,
-        origin: AppendOrigin,
+        batches: &ValidatedBatches,
         options: LeaderAppendOptions,
     ) -> ProducerCheck {
-        let checked = self.producers.check(&ProducerAppend {
+        self.producers.check(&ProducerAppend {
             header: &batch.header,
             marker: batch.marker,
-            origin,
+            origin: batches.origin,
+            requires_known_producer: batches.requires_known_producer,
             transaction_version: options.transaction_version,
             verification: options.verification,
             partition: &self.name,
-        });
-        match origin {
-            AppendOrigin::Client => {
-                self.producers.deferrals.review(&batch.header, checked, options.now_ms)
-            }
-            _ => checked,
-        }
+        })
     }
 
     fn duplicate(&self, known: &BatchMetadata, leader_epoch: LeaderEpoch) -> AppendInfo {

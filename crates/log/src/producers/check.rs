@@ -15,6 +15,8 @@ pub(crate) struct ProducerAppend<'a> {
     /// The marker, if this is a control batch.
     pub(crate) marker: Option<Marker>,
     pub(crate) origin: AppendOrigin,
+    /// False if an unknown producer can start at any sequence.
+    pub(crate) requires_known_producer: bool,
     /// `transaction.version` of the coordinator that writes a marker.
     pub(crate) transaction_version: i16,
     pub(crate) verification: Verification,
@@ -194,6 +196,10 @@ fn check_sequence(producer: &Producer, append: &ProducerAppend<'_>) -> Result<()
     let header = append.header;
     let sequence = header.base_sequence;
     let index = format_args!("offset {} in partition {}", header.base_offset, append.partition);
+    if append.requires_known_producer && producer.epoch == ProducerEpoch::NONE {
+        let message = format!("Producer {} has no batch before {index}", header.producer_id);
+        return Err(AppendRejection::new(ErrorCode::UnknownProducerId, message));
+    }
     if ProducerEpoch(header.producer_epoch) != producer.epoch {
         if sequence != 0 && producer.epoch != ProducerEpoch::NONE {
             return Err(out_of_order(format!(

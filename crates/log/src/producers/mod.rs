@@ -4,7 +4,6 @@
 //! offset and an out-of-order batch is rejected. Open transactions are tracked because they hold
 //! back the last stable offset.
 mod check;
-mod deferrals;
 mod entry;
 pub(crate) mod reset;
 mod snapshot;

@@ -8,7 +8,6 @@ use ottla_wire::records::{BatchHeader, EndTransactionMarker};
 use ottla_world::Disk;
 
 use super::check::{self, ProducerAppend, ProducerCheck};
-use super::deferrals::Deferrals;
 use super::entry::Producer;
 use super::reset::is_producer_reset;
 use super::verification::{Verification, VerificationGuard, VerificationRequest, Verifications};
@@ -45,7 +44,6 @@ pub(crate) struct Producers {
     pub(super) directory: PathBuf,
     pub(super) producers: HashMap<i64, Producer>,
     pub(super) verifications: Verifications,
-    pub(crate) deferrals: Deferrals,
     /// Open transactions, as a map from first offset to producer ID.
     pub(super) ongoing: BTreeMap<i64, i64>,
     /// Completed transactions whose marker is above the high watermark, as a map from first offset
@@ -86,7 +84,6 @@ impl Producers {
             directory: directory.to_owned(),
             producers: HashMap::new(),
             verifications: Verifications::default(),
-            deferrals: Deferrals::default(),
             ongoing: BTreeMap::new(),
             unreplicated: BTreeMap::new(),
             ended_from: None,
@@ -151,7 +148,6 @@ impl Producers {
     pub(super) fn clear(&mut self) {
         self.producers.clear();
         self.verifications.clear();
-        self.deferrals.clear();
         self.ongoing.clear();
         self.unreplicated.clear();
         self.unread_before = None;
@@ -219,7 +215,6 @@ impl Producers {
             }
             return None;
         }
-        self.deferrals.end(header.producer_id);
         if header.is_control() {
             self.verifications.on_marker(header.producer_id, ProducerEpoch(header.producer_epoch));
         } else if header.is_transactional() {
@@ -340,7 +335,6 @@ impl Producers {
             self.producers.remove(&producer_id);
         }
         self.verifications.expire(now_ms, self.expiration_ms);
-        self.deferrals.expire(now_ms, self.expiration_ms);
     }
 
     /// Checks that the index of open transactions matches the producers.

@@ -413,6 +413,7 @@ async fn accept<S: Service>(
             is_delegated: false,
             is_controller_listener: *is_controller,
             mute: Mute::default(),
+            unacknowledged: Default::default(),
             software: Default::default(),
         });
         let service = service.clone();

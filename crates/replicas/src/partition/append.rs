@@ -23,6 +23,7 @@ use ottla_wire::ErrorCode;
 
 use super::Partition;
 use super::durability::is_flushed;
+use super::predecessor::Predecessor;
 use super::state::PartitionState;
 use crate::cluster::Cluster;
 use crate::waiters::ENOUGH;
@@ -38,6 +39,7 @@ pub struct AppendOptions {
     pub transaction_version: i16,
     /// For a transaction's first batch, proof that the transaction coordinator knows about it.
     pub verification: Verification,
+    pub predecessor: Predecessor,
 }
 
 /// Why an append failed.
@@ -172,6 +174,8 @@ impl Partition {
             return Err(PartitionAppendError::from_code(ErrorCode::NotEnoughReplicas));
         }
         let options = options(state.leadership.leader_epoch());
+        let is_required = state.requires_known_producer(append.predecessor, &self.cluster);
+        let validated = validated.map(|batches| batches.require_known_producer(is_required));
         let log = state.leader_log(broker_id).map_err(PartitionAppendError::from_code)?;
         let batches =
             validated.map_err(|error| PartitionAppendError::from_rejection(error, log))?;

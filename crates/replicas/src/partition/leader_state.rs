@@ -88,7 +88,7 @@ pub(super) struct LeaderState {
     /// Log end offset at the start of the epoch, or `None` if there is no log.
     pub epoch_start: Option<i64>,
     /// Start time of the epoch, at which in-sync followers are assumed to be caught up.
-    started_at: MonotonicTime,
+    pub started_at: MonotonicTime,
     followers: BTreeMap<NodeId, Follower>,
     proposal: Option<IsrProposal>,
 }

@@ -22,6 +22,7 @@ mod mirror_truncation;
 mod mirroring;
 mod offsets;
 mod parking;
+mod predecessor;
 mod read;
 #[cfg(test)]
 mod replication_tests;
@@ -47,6 +48,7 @@ pub use leader_state::IsrProposal;
 pub use leadership::IsrDecision;
 pub use mirroring::{MirrorEnd, ProducerReset};
 pub use offsets::{DeleteRecordsOutcome, OffsetQuery, timestamp};
+pub use predecessor::Predecessor;
 pub use read::{Fetch, FetchResult, PartitionRequest};
 pub use settings::{SettingsSource, TopicSettings};
 pub use state::{LogUsage, Partition};

@@ -129,7 +129,12 @@ impl Intercepted<'_> {
             }
             _ => {}
         }
-        let arrival = Arrival { node: self.hook.node, header: &self.header, image: &image };
+        let arrival = Arrival {
+            node: self.hook.node,
+            header: &self.header,
+            image: &image,
+            unacknowledged: &self.connection.unacknowledged,
+        };
         Some((faults.plan(arrival, request), frame))
     }
 

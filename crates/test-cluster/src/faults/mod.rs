@@ -10,7 +10,6 @@ mod interceptor;
 mod items;
 mod long_polls;
 mod merge;
-mod sequences;
 mod table;
 #[cfg(test)]
 mod tests;

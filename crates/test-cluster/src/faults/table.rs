@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use ottla_broker::UnacknowledgedBatches;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_wire::api::{RequestBody, ResponseBody};
-use ottla_wire::{ApiKey, ErrorCode};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -15,7 +15,6 @@ use super::errors::error_response;
 use super::fault::{Action, Definition, Fault};
 use super::items::{self, Item};
 use super::long_polls::{LongPolls, Registration};
-use super::sequences::MissingFirstBatches;
 use crate::error::Error;
 use crate::frames::Header;
 
@@ -34,7 +33,6 @@ struct State {
     /// IDs are not reused, and increase with each fault.
     entries: BTreeMap<u64, Entry>,
     last_id: u64,
-    missing: MissingFirstBatches,
 }
 
 struct Entry {
@@ -55,6 +53,8 @@ pub(super) struct Arrival<'a> {
     pub header: &'a Header,
     /// Resolves topic IDs.
     pub image: &'a MetadataImage,
+    /// The state of the request's connection, which must learn of rejected batches.
+    pub unacknowledged: &'a UnacknowledgedBatches,
 }
 
 /// The treatment of one request.
@@ -140,7 +140,6 @@ impl FaultTable {
     /// Returns true if a request needs a plan.
     pub(super) fn may_affect(&self, node: NodeId, header: &Header) -> bool {
         self.any_active(|fault| fault.matches_header(node, header))
-            || (header.api == ApiKey::Produce && !self.state.lock().missing.is_empty())
     }
 
     /// Returns true if a fault that has requests left satisfies `condition`.
@@ -163,8 +162,7 @@ impl FaultTable {
             closed_by: None,
             expects_response: !matches!(&request, RequestBody::Produce(body) if body.acks == 0),
         };
-        let State { entries, missing, .. } = &mut *state;
-        for (id, entry) in entries {
+        for (id, entry) in &mut state.entries {
             if !entry.is_active() || !entry.fault.matches_header(arrival.node, arrival.header) {
                 continue;
             }
@@ -174,11 +172,10 @@ impl FaultTable {
                     plan.delay = plan.delay.or(is_hit.then_some(Delay { fault: *id, duration }));
                     is_hit
                 }
-                _ => plan.apply(*id, &entry.fault, arrival, missing),
+                _ => plan.apply(*id, &entry.fault, arrival),
             };
             entry.hits += u64::from(is_hit);
         }
-        plan.reject_out_of_order(arrival, missing);
         plan
     }
 }
@@ -195,13 +192,7 @@ impl Plan {
     }
 
     /// Applies a fault other than a delay to the rest of the request. Returns true if it matches.
-    fn apply(
-        &mut self,
-        id: u64,
-        fault: &Fault,
-        arrival: Arrival<'_>,
-        missing: &mut MissingFirstBatches,
-    ) -> bool {
+    fn apply(&mut self, id: u64, fault: &Fault, arrival: Arrival<'_>) -> bool {
         let Some(request) = self.handled.as_ref().filter(|_| self.closed_by.is_none()) else {
             return false;
         };
@@ -211,10 +202,8 @@ impl Plan {
             let response =
                 error_response(&rejected, arrival.header.version, code, fault.selects_partitions());
             let Some(response) = response else { return false };
-            if let RequestBody::Produce(batches) = &rejected
-                && code.is_retriable()
-            {
-                missing.record(batches);
+            if let RequestBody::Produce(batches) = &rejected {
+                arrival.unacknowledged.record_rejection(batches, code);
             }
             self.errors.push(response);
             self.handled = items::select(request, arrival, &|item| !fault.matches_item(item));
@@ -228,20 +217,6 @@ impl Plan {
             self.handled = None;
         }
         true
-    }
-
-    fn reject_out_of_order(&mut self, arrival: Arrival<'_>, missing: &mut MissingFirstBatches) {
-        let Some(RequestBody::Produce(request)) = &mut self.handled else { return };
-        let rejected = missing.take_out_of_order(request);
-        if !rejected.topic_data.is_empty() {
-            let code = ErrorCode::OutOfOrderSequenceNumber;
-            self.errors.extend(error_response(
-                &rejected.into(),
-                arrival.header.version,
-                code,
-                true,
-            ));
-        }
     }
 }
 

@@ -82,7 +82,12 @@ fn select(
     request: &RequestBody,
     keep: &dyn Fn(Item<'_>) -> bool,
 ) -> Option<RequestBody> {
-    let arrival = Arrival { node: NodeId(1), header, image: &MetadataImage::empty() };
+    let arrival = Arrival {
+        node: NodeId(1),
+        header,
+        image: &MetadataImage::empty(),
+        unacknowledged: &Default::default(),
+    };
     items::select(request, arrival, keep)
 }
 
@@ -190,7 +195,12 @@ fn produce(topics: &[&str]) -> RequestBody {
 fn plan(faults: &FaultTable, node: i32, request: RequestBody) -> Plan {
     let header = header(request.api_key(), 9);
     faults.plan(
-        Arrival { node: NodeId(node), header: &header, image: &MetadataImage::empty() },
+        Arrival {
+            node: NodeId(node),
+            header: &header,
+            image: &MetadataImage::empty(),
+            unacknowledged: &Default::default(),
+        },
         request,
     )
 }

@@ -42,6 +42,7 @@ fn authenticated(user: &str, version: i16, is_delegated: bool) -> RequestContext
         is_delegated,
         is_controller_listener: false,
         mute: Mute::default(),
+        unacknowledged: Default::default(),
         software: Default::default(),
     };
     RequestContext { connection: Arc::new(connection), ..context(version) }

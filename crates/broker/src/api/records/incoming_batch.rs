@@ -12,6 +12,7 @@ use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceDa
 use ottla_wire::{ErrorCode, Records, Uuid};
 
 use super::produce_batch::{BatchHeader, first_header};
+use super::produce_order::{BatchPosition, TopicKey};
 use crate::broker::Broker;
 use crate::request::RequestContext;
 
@@ -35,6 +36,8 @@ pub(super) struct IncomingBatch {
     pub bytes: Option<Bytes>,
     /// The header of the first batch, or `None` if there is no complete batch.
     pub header: Result<Option<BatchHeader>, String>,
+    /// `None` unless the producer is idempotent.
+    pub position: Option<BatchPosition>,
     /// `UNKNOWN_TOPIC_OR_PARTITION` means that the cluster has no such partition.
     pub partition: Result<Arc<Partition>, ErrorCode>,
     /// Evidence for the log that the coordinator has added the partition to the transaction.
@@ -50,9 +53,10 @@ pub(super) fn parse_topics(
     let image = broker.image();
     let topic = |topic: TopicProduceData| {
         let metadata = writable_topic(broker, context, &image, &topic);
+        let key = TopicKey::new(&topic);
         let data = topic.partition_data.into_iter();
         let known_topic: Option<&TopicImage> = metadata.as_ref().ok().map(AsRef::as_ref);
-        let batches = data.map(|data| IncomingBatch::new(broker, &image, known_topic, data));
+        let batches = data.map(|data| IncomingBatch::new(broker, &image, known_topic, key, data));
         IncomingTopic {
             batches: batches.collect(),
             metadata,
@@ -91,6 +95,7 @@ impl IncomingBatch {
         broker: &Broker,
         image: &MetadataImage,
         topic: Option<&TopicImage>,
+        key: TopicKey,
         data: PartitionProduceData,
     ) -> Self {
         let index = data.index;
@@ -101,11 +106,16 @@ impl IncomingBatch {
         };
         let header = bytes.as_deref().map_or(Ok(None), first_header);
         let is_transactional = matches!(header, Ok(Some(header)) if header.is_transactional);
+        let position = match &header {
+            Ok(Some(header)) => BatchPosition::new(key, index, header),
+            Ok(None) | Err(_) => None,
+        };
         let metadata = topic.filter(|topic| topic.partition(index).is_some());
         Self {
             index,
             bytes,
             header,
+            position,
             partition: match metadata {
                 Some(topic) => broker.replicas.find(&topic.name, index, image),
                 None => Err(ErrorCode::UnknownTopicOrPartition),

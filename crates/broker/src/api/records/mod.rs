@@ -4,6 +4,7 @@
 //! - `produce`: the Produce handler
 //! - `incoming_batch`: the batches in a produce request
 //! - `produce_batch`: batch header checks
+//! - `produce_order`: the order of a producer's batches after a retriable error
 //! - `produce_schemas`: schema validation during the append
 //! - `produce_verify`: transaction verification before the append
 //! - [`produce_appended`]: a request that has been appended and awaits its response
@@ -24,9 +25,12 @@ mod incoming_batch;
 mod leaders;
 mod list_offsets;
 mod offset_for_leader_epoch;
+#[cfg(test)]
+mod order_tests;
 mod produce;
 pub(crate) mod produce_appended;
 mod produce_batch;
+pub(crate) mod produce_order;
 mod produce_schemas;
 mod produce_verify;
 mod read_replica;

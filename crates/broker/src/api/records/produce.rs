@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ottla_log::{AppendOrigin, AppendRejection};
-use ottla_replicas::{AppendOptions, Counters, Partition, PartitionAppendError};
+use ottla_replicas::{AppendOptions, Counters, Partition, PartitionAppendError, Predecessor};
 use ottla_security::acl::{Operation, ResourceType};
 use ottla_wire::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
@@ -27,6 +27,7 @@ use tokio::time::{Instant, timeout_at};
 use super::incoming_batch::{IncomingBatch, IncomingTopic, parse_topics};
 use super::produce_appended::{PendingProduce, ResponseIndex, error_result, is_expected};
 use super::produce_batch::first_header;
+use super::produce_order::hold_back;
 use super::produce_schemas::SchemaCheck;
 use super::produce_verify::{verification_failure, verify_batches};
 use crate::broker::Broker;
@@ -57,7 +58,7 @@ pub(crate) async fn produce(
         checked = verify_batches(broker, context.version, id, &mut topics).await;
     }
     if let Err(error) = checked {
-        return appended.with_response(error_response(&topics, &error));
+        return appended.with_response(error_response(context, &topics, &error));
     }
     let schemas = SchemaCheck::new(broker, context, timeout_ms);
     append_all(broker, context, acks, topics, schemas, appended).await
@@ -101,8 +102,8 @@ fn withheld_partitions(topics: &[IncomingTopic]) -> impl Iterator<Item = &Arc<Pa
 }
 
 /// Waits briefly for partitions that are being recovered from object storage. Otherwise a new
-/// diskless topic would reject its first records, and could accept later records before the first
-/// are retried.
+/// diskless topic would reject its first records, and a producer without idempotence would reorder
+/// them.
 async fn wait_for_failovers(topics: &[IncomingTopic], timeout_ms: i32) {
     let started_at = Instant::now();
     let timeout = Duration::from_millis(u64::try_from(timeout_ms).unwrap_or(0));
@@ -115,11 +116,15 @@ async fn wait_for_failovers(topics: &[IncomingTopic], timeout_ms: i32) {
 }
 
 /// Builds a response with the same error for every partition.
-fn error_response(topics: &[IncomingTopic], error: &AppendRejection) -> ProduceResponse {
+fn error_response(
+    context: &RequestContext,
+    topics: &[IncomingTopic],
+    error: &AppendRejection,
+) -> ProduceResponse {
     let message = (!error.message.is_empty()).then_some(&error.message);
     let partition = |batch: &IncomingBatch| PartitionProduceResponse {
         error_message: message.cloned(),
-        ..error_result(batch.index, error.code)
+        ..reject(context, batch, error.code)
     };
     let topics = topics.iter().map(|topic| TopicProduceResponse {
         name: topic.name.clone(),
@@ -130,6 +135,18 @@ fn error_response(topics: &[IncomingTopic], error: &AppendRejection) -> ProduceR
     ProduceResponse { responses: topics.collect(), ..ProduceResponse::default() }
 }
 
+/// Returns the result for a batch that is rejected before it reaches its partition.
+fn reject(
+    context: &RequestContext,
+    batch: &IncomingBatch,
+    code: ErrorCode,
+) -> PartitionProduceResponse {
+    if let Some(position) = batch.position {
+        context.connection.unacknowledged.record(position, code);
+    }
+    error_result(batch.index, code)
+}
+
 async fn append_all(
     broker: &Broker,
     context: &RequestContext,
@@ -138,11 +155,12 @@ async fn append_all(
     mut schemas: SchemaCheck<'_>,
     appended: PendingProduce,
 ) -> PendingProduce {
-    let (response, entries) = split_valid(context.version, topics);
+    let (response, entries) = split_valid(context, topics);
     let mut appended = appended.with_response(response);
     let internal_allowed = context.client_id() == ADMIN_CLIENT_ID;
     let mut now_ms = broker.clock.now_ms();
     for ValidBatch { response_index, topic, batch } in entries {
+        let tracked = batch.position.map(|position| (&context.connection.unacknowledged, position));
         let admitted = match batch.verification {
             _ if !(-1..=1).contains(&acks) => {
                 Err(PartitionAppendError::from_code(ErrorCode::InvalidRequiredAcks))
@@ -157,7 +175,7 @@ async fn append_all(
         let (partition, verification) = match admitted {
             Ok(admitted) => admitted,
             Err(failure) => {
-                appended.record_append(response_index, Err(failure));
+                appended.record_append(response_index, Err(failure), tracked);
                 continue;
             }
         };
@@ -172,6 +190,8 @@ async fn append_all(
             now_ms,
             transaction_version: 0,
             verification,
+            predecessor: tracked
+                .map_or(Predecessor::Settled, |(batches, position)| batches.predecessor(position)),
         };
         let records = batch.bytes.unwrap_or_default();
         let len = records.len();
@@ -184,11 +204,12 @@ async fn append_all(
                 outcome
             }
         };
+        let outcome = outcome.map_err(|failure| hold_back(failure, append.predecessor));
         if let Err(failure) = &outcome {
             count_failure(partition.counters(), failure, len);
         }
         let outcome = outcome.map(|info| (partition, info));
-        appended.record_append(response_index, outcome);
+        appended.record_append(response_index, outcome, tracked);
     }
     appended
 }
@@ -202,7 +223,10 @@ struct ValidBatch {
 
 /// Prepares the response, with errors for invalid batches, and lists the batches to append. If a
 /// partition is listed twice, only its last records are appended and it gets one result.
-fn split_valid(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Vec<ValidBatch>) {
+fn split_valid(
+    context: &RequestContext,
+    topics: Vec<IncomingTopic>,
+) -> (ProduceResponse, Vec<ValidBatch>) {
     let mut response = ProduceResponse::default();
     let mut entries: Vec<ValidBatch> = Vec::new();
     let is_single_batch = matches!(&topics[..], [topic] if topic.batches.len() == 1);
@@ -215,12 +239,12 @@ fn split_valid(version: i16, topics: Vec<IncomingTopic>) -> (ProduceResponse, Ve
             let known = match &known {
                 Ok(known) => known,
                 Err(code) => {
-                    results.push(error_result(index, *code));
+                    results.push(reject(context, &batch, *code));
                     continue;
                 }
             };
-            if let Err(code) = check_batch(version, &batch) {
-                results.push(error_result(index, code));
+            if let Err(code) = check_batch(context.version, &batch) {
+                results.push(reject(context, &batch, code));
                 continue;
             }
             let next = entries.len();

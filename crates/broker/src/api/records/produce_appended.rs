@@ -19,6 +19,7 @@ use tokio::time::Instant;
 
 use super::incoming_batch::FIRST_VERSION_WITH_TOPIC_IDS;
 use super::leaders::LeaderHints;
+use super::produce_order::{BatchPosition, UnacknowledgedBatches};
 use crate::broker::Broker;
 
 /// The outcome of a produce request.
@@ -44,6 +45,8 @@ struct UnacknowledgedAppend {
     response_index: ResponseIndex,
     partition: Arc<Partition>,
     appended: AppendInfo,
+    /// The batch's entry in the state of its connection.
+    tracked: Option<(UnacknowledgedBatches, BatchPosition)>,
     /// Deadline for the new leader to commit the records. Set when this broker loses leadership.
     handover_deadline: Option<Instant>,
 }
@@ -78,7 +81,7 @@ pub(crate) async fn wait_for_replication(
     let response = ProduceResponse { responses: vec![topic], ..ProduceResponse::default() };
     let mut pending = PendingProduce::new(-1, 0, timeout_ms).with_response(response);
     let response_index = ResponseIndex { topic: 0, partition: 0 };
-    pending.record_append(response_index, Ok((partition, appended)));
+    pending.record_append(response_index, Ok((partition, appended)), None);
     pending.completed().await;
     ErrorCode::from_code(pending.partition_response_mut(response_index).error_code)
 }
@@ -125,11 +128,13 @@ impl PendingProduce {
             [response_index.partition]
     }
 
-    /// Records the outcome of one partition's append.
+    /// Records the outcome of one partition's append. For an idempotent producer, `tracked` has
+    /// the state of its connection.
     pub(super) fn record_append(
         &mut self,
         response_index: ResponseIndex,
         outcome: Result<(Arc<Partition>, AppendInfo), PartitionAppendError>,
+        tracked: Option<(&UnacknowledgedBatches, BatchPosition)>,
     ) {
         let acks = self.acks;
         let response = self.partition_response_mut(response_index);
@@ -144,17 +149,25 @@ impl PendingProduce {
                 // durable.
                 if waits && partition.is_acknowledged(&appended, acks) != Ok(true) {
                     self.deadline.get_or_insert_with(|| Instant::now() + self.timeout);
-                    let handover_deadline = None;
+                    if let Some((batches, position)) = tracked {
+                        batches.insert(position);
+                    }
                     let unacknowledged = UnacknowledgedAppend {
                         response_index,
                         partition,
                         appended,
-                        handover_deadline,
+                        tracked: tracked.map(|(batches, position)| (batches.clone(), position)),
+                        handover_deadline: None,
                     };
                     self.unacknowledged.push(unacknowledged);
+                } else if let Some((batches, position)) = tracked {
+                    batches.record(position, ErrorCode::None);
                 }
             }
             Err(failure) => {
+                if let Some((batches, position)) = tracked {
+                    batches.record(position, failure.code);
+                }
                 *response = error_result(response.index, failure.code);
                 if !is_expected(failure.code) {
                     response.log_start_offset = failure.log_start_offset;
@@ -196,7 +209,13 @@ impl PendingProduce {
     pub(crate) fn try_complete(&mut self) -> bool {
         let mut unacknowledged = std::mem::take(&mut self.unacknowledged);
         unacknowledged.retain_mut(|entry| match entry.is_acknowledged(self.acks) {
-            Ok(is_acknowledged) => !is_acknowledged,
+            Ok(false) => true,
+            Ok(true) => {
+                if let Some((batches, position)) = &entry.tracked {
+                    batches.acknowledge(*position);
+                }
+                false
+            }
             Err(code) => {
                 self.partition_response_mut(entry.response_index).error_code = code.code();
                 false

@@ -22,18 +22,25 @@ pub(super) struct BatchHeader {
     /// `None` for an unknown codec, which validation rejects later.
     pub compression: Option<CompressionType>,
     pub is_transactional: bool,
-    /// The producer of a transactional batch, if it has one.
-    pub transaction: Option<TransactionalProducer>,
+    /// `None` unless the producer is idempotent.
+    pub sender: Option<Sender>,
 }
 
-/// The producer of a transactional batch.
+impl BatchHeader {
+    /// Returns the producer of a transactional batch, if it has one.
+    pub(super) fn transaction(&self) -> Option<Sender> {
+        self.sender.filter(|_| self.is_transactional)
+    }
+}
+
+/// The producer of an idempotent batch, and the batch's first sequence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct TransactionalProducer {
+pub(super) struct Sender {
     pub producer: ProducerIdAndEpoch,
     pub base_sequence: i32,
 }
 
-impl TransactionalProducer {
+impl Sender {
     fn read(batch: &[u8]) -> Option<Self> {
         let fields = batch.get(PRODUCER_OFFSET..PRODUCER_END)?;
         let (producer_id, rest) = fields.split_first_chunk::<8>()?;
@@ -79,9 +86,7 @@ pub(super) fn first_header(records: &[u8]) -> Result<Option<BatchHeader>, String
         len,
         compression: CompressionType::from_id((attributes & 0x07) as u8),
         is_transactional,
-        transaction: is_transactional
-            .then(|| TransactionalProducer::read(&records[..len]))
-            .flatten(),
+        sender: (magic == 2).then(|| Sender::read(&records[..len])).flatten(),
     }))
 }
 
@@ -100,19 +105,15 @@ mod tests {
 
     #[test]
     fn headers_with_impossible_lengths_or_magics_are_corrupt() {
+        let producer = ProducerIdAndEpoch { producer_id: 0, producer_epoch: 0 };
         let whole = BatchHeader {
             magic: 2,
             len: 61,
             compression: Some(CompressionType::None),
             is_transactional: false,
-            transaction: None,
+            sender: Some(Sender { producer, base_sequence: 0 }),
         };
-        let producer = ProducerIdAndEpoch { producer_id: 0, producer_epoch: 0 };
-        let transactional = BatchHeader {
-            is_transactional: true,
-            transaction: Some(TransactionalProducer { producer, base_sequence: 0 }),
-            ..whole
-        };
+        let transactional = BatchHeader { is_transactional: true, ..whole };
         let cases = [
             (batch(49, 2, 0, 61), Ok(Some(whole))),
             (batch(49, 2, 0x10, 61), Ok(Some(transactional))),
@@ -121,7 +122,7 @@ mod tests {
                 Ok(Some(BatchHeader { compression: Some(CompressionType::Zstd), ..whole })),
             ),
             (batch(49, 2, 7, 61), Ok(Some(BatchHeader { compression: None, ..whole }))),
-            (batch(49, 1, 0x10, 61), Ok(Some(BatchHeader { magic: 1, ..whole }))),
+            (batch(49, 1, 0x10, 61), Ok(Some(BatchHeader { magic: 1, sender: None, ..whole }))),
             (batch(49, 2, 0, 60), Ok(None)),
             (batch(49, 2, 0, 16), Ok(None)),
             (Vec::new(), Ok(None)),

@@ -43,7 +43,7 @@ pub(super) async fn verify_batches(
     let batches = topics.iter().filter(|topic| topic.metadata.is_ok());
     let transactions = batches
         .flat_map(|topic| &topic.batches)
-        .filter_map(|batch| batch.header.as_ref().ok()?.as_ref()?.transaction);
+        .filter_map(|batch| batch.header.as_ref().ok()?.as_ref()?.transaction());
     let producers: BTreeSet<ProducerIdAndEpoch> =
         transactions.map(|entry| entry.producer).collect();
     let Some(producer) = producers.first() else { return Ok(()) };
@@ -74,7 +74,7 @@ pub(super) async fn verify_batches(
 }
 
 fn to_verify(batch: &IncomingBatch) -> Option<VerificationTarget<'_>> {
-    let transaction = batch.header.as_ref().ok()?.as_ref()?.transaction?;
+    let transaction = batch.header.as_ref().ok()?.as_ref()?.transaction()?;
     let partition = batch.partition.as_ref().ok()?;
     Some(VerificationTarget { partition, base_sequence: transaction.base_sequence })
 }

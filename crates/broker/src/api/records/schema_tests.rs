@@ -11,10 +11,11 @@ use ottla_coordinator_runtime::metrics::MetricsWriter;
 use ottla_metadata::config::schema_validation::ValidationRules;
 use ottla_wire::ErrorCode;
 use ottla_wire::messages::produce_response::PartitionProduceResponse;
-use ottla_wire::records::{Batch, BatchOptions};
+use ottla_wire::records::Batch;
 
 use super::data_tests::{only_partition, produce, produce_request, response};
-use crate::fixture::{Fixture, batch, batch_with, config, metrics};
+use super::order_tests::Client;
+use crate::fixture::{Fixture, batch, config, metrics};
 use crate::schema_validation::{RecordError, RequestValidator, SchemaValidator, Verdict};
 
 const VALIDATION: &str = "confluent.value.schema.validation";
@@ -81,21 +82,6 @@ async fn send(fixture: &Fixture, topic: &str, records: Bytes) -> PartitionProduc
     only_partition(&response(produce(fixture, 12, request).await)).clone()
 }
 
-/// Sends one record from an idempotent producer, and returns its offset or the error.
-async fn send_in_sequence(fixture: &Fixture, sequence: i32, value: &str) -> Result<i64, ErrorCode> {
-    let options = BatchOptions {
-        producer_id: 7,
-        producer_epoch: 0,
-        base_sequence: sequence,
-        ..BatchOptions::default()
-    };
-    let result = send(fixture, "a", batch_with(options, &[value])).await;
-    match ErrorCode::from_code(result.error_code) {
-        ErrorCode::None => Ok(result.base_offset),
-        code => Err(code),
-    }
-}
-
 #[tokio::test(start_paused = true)]
 async fn invalid_record_rejects_its_batch_until_validation_is_disabled() {
     let (mut fixture, _) = validating();
@@ -130,34 +116,41 @@ async fn corrupt_batch_is_reported_as_corrupt_and_not_as_invalid() {
 #[tokio::test(start_paused = true)]
 async fn retry_of_an_appended_batch_succeeds_whatever_the_verdict() {
     let (fixture, validator) = validating();
-    assert_eq!(send_in_sequence(&fixture, 0, "new").await, Ok(0));
+    let client = Client::connect();
+    assert_eq!(client.send(&fixture, 0, "new").await, Ok(0));
     validator.is_unavailable.store(true, Ordering::Relaxed);
-    assert_eq!(send_in_sequence(&fixture, 0, "new").await, Ok(0));
+    assert_eq!(client.send(&fixture, 0, "new").await, Ok(0));
     validator.rejects_all.store(true, Ordering::Relaxed);
-    assert_eq!(send_in_sequence(&fixture, 0, "new").await, Ok(0));
-    assert_eq!(send_in_sequence(&fixture, 1, "new").await, Err(ErrorCode::InvalidRecord));
+    assert_eq!(client.send(&fixture, 0, "new").await, Ok(0));
+    assert_eq!(client.send(&fixture, 1, "new").await, Err(ErrorCode::InvalidRecord));
 }
 
 #[tokio::test(start_paused = true)]
 async fn later_batches_wait_for_a_batch_that_is_deferred_during_an_outage() {
     let (fixture, validator) = validating();
+    let client = Client::connect();
     // The log has no state for the producer in the first round.
     for first in [0, 2] {
         validator.is_unavailable.store(true, Ordering::Relaxed);
         for (sequence, value) in [(first, "new"), (first + 1, "good")] {
-            let sent = send_in_sequence(&fixture, sequence, value).await;
+            let sent = client.send(&fixture, sequence, value).await;
             assert_eq!(sent, Err(ErrorCode::NotEnoughReplicas));
         }
         validator.is_unavailable.store(false, Ordering::Relaxed);
-        assert_eq!(send_in_sequence(&fixture, first, "new").await, Ok(first.into()));
-        assert_eq!(send_in_sequence(&fixture, first + 1, "good").await, Ok(i64::from(first) + 1));
+        assert_eq!(client.send(&fixture, first, "new").await, Ok(first.into()));
+        assert_eq!(client.send(&fixture, first + 1, "good").await, Ok(i64::from(first) + 1));
     }
 
-    // After a final rejection, the producer must learn that its sequence has a gap.
+    // An invalid batch does not release the batches after it.
     validator.is_unavailable.store(true, Ordering::Relaxed);
-    assert_eq!(send_in_sequence(&fixture, 4, "new").await, Err(ErrorCode::NotEnoughReplicas));
-    assert_eq!(send_in_sequence(&fixture, 4, "bad").await, Err(ErrorCode::InvalidRecord));
-    let after_gap = send_in_sequence(&fixture, 5, "good").await;
+    assert_eq!(client.send(&fixture, 4, "new").await, Err(ErrorCode::NotEnoughReplicas));
+    assert_eq!(client.send(&fixture, 5, "bad").await, Err(ErrorCode::InvalidRecord));
+    assert_eq!(client.send(&fixture, 6, "good").await, Err(ErrorCode::NotEnoughReplicas));
+
+    // After a final rejection, the producer must learn that its sequence has a gap.
+    assert_eq!(client.send(&fixture, 4, "new").await, Err(ErrorCode::NotEnoughReplicas));
+    assert_eq!(client.send(&fixture, 4, "bad").await, Err(ErrorCode::InvalidRecord));
+    let after_gap = client.send(&fixture, 5, "good").await;
     assert_eq!(after_gap, Err(ErrorCode::OutOfOrderSequenceNumber));
 }
 
