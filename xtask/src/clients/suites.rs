@@ -38,6 +38,7 @@ pub fn short() -> Vec<TestSuite> {
         suite("kafkajs", 1.0),
         suite("franz-go", 1.0),
         suite("java", 1.5),
+        suite("retry-order", 1.0),
         suite("security", 1.5),
         suite("registry-python", 0.5),
         suite("registry-js", 0.5),

@@ -24,6 +24,8 @@ pub enum Suite {
     FranzGo,
     /// Apache Kafka's Java admin client, producer and consumer
     Java,
+    /// The batches that librdkafka and Java have in flight during a leader change, on test clusters
+    RetryOrder,
     /// Apache Kafka's own command-line tools
     KafkaTools,
     /// confluent-kafka's registry client and serializers, against `ottla registry`
@@ -215,6 +217,12 @@ impl Suite {
                 pytest(clients, "test_kcat.py", choice)
             }
             Suite::ConfluentKafka => pytest(clients, "test_confluent_kafka.py", choice),
+            Suite::RetryOrder => {
+                let mut command = pytest(clients, "test_retry_order.py", choice)?;
+                command.env("OTTLA_KAFKA_CLASSPATH", clients.classes(&["java"])?);
+                command.env("OTTLA_BINARY", ottla_binary(&clients.root));
+                Ok(command)
+            }
             Suite::KafkaPython => pytest(clients, "test_kafka_python.py", choice),
             Suite::Aiokafka => pytest(clients, "test_aiokafka.py", choice),
             Suite::KafkaTools | Suite::Groups => {
