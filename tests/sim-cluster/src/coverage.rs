@@ -53,6 +53,7 @@ const OBSERVED: &[&str] = &[
     "reassignment completed",
     "voters changed",
     "producer fenced by a successor",
+    "pipelined batch held back",
     "transaction timeout",
     "retention",
     "restore",

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use ottla_client::{Admin, ClientConfig, Cluster};
+use ottla_client::connection::Connection;
+use ottla_client::{Admin, ClientConfig, Cluster, Error};
 use ottla_sim_support::SimRng;
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -155,6 +156,13 @@ impl Actor {
     pub fn connect_to(&self, broker: i32) -> (Session, Cluster) {
         let bootstrap_servers = vec![format!("{}:{BROKER_PORT}", host_name(broker))];
         self.connect(&ClientConfig { bootstrap_servers, ..self.client_config() })
+    }
+
+    /// Opens a connection that belongs to no client.
+    pub async fn open(&self, address: &str) -> Result<Connection, Error> {
+        let networks = &self.context.environment.networks;
+        let network = &networks[self.rng.below(networks.len() as u64) as usize];
+        Connection::open(network.as_ref(), address, &self.client_config()).await
     }
 
     pub fn admin(&self) -> Admin {

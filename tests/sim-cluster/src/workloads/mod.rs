@@ -1,4 +1,4 @@
-//! Applications and an administrator, which use the cluster only through the real client and
+//! Applications and an administrator, which use the cluster only as clients and
 //! report to the [`History`].
 //!
 //! Each application is an `Actor` that runs a series of sessions. A session is one client
@@ -11,6 +11,7 @@ mod consumer;
 mod copier;
 mod membership;
 mod payload;
+mod pipelining;
 mod probes;
 mod producer;
 mod reader;
@@ -38,7 +39,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::history::{Event, GroupId, History};
-use crate::scenario::{Action, AdminOperation, ProducerMode, Scenario, WorkloadSpec};
+use crate::scenario::{Action, AdminOperation, BULK_TOPIC, ProducerMode, Scenario, WorkloadSpec};
 use crate::{Violation, coverage, trace};
 use actor::{Actor, Context};
 pub(crate) use retry::until_ok;
@@ -236,8 +237,28 @@ fn spawn_sessions(actor: &Actor, workloads: Range<usize>) -> JoinSet<()> {
             let actor = actor.with_name(&client_name(index, member));
             tasks.spawn(run_sessions(actor, index));
         }
+        let actor = actor.with_name(&format!("pipelining-{index}"));
+        if let WorkloadSpec::Producer { topic, .. } = actor.scenario().workloads[index]
+            && actor.topic(topic) != BULK_TOPIC
+            && actor.rng.one_in(2)
+        {
+            tasks.spawn(run_pipelining_sessions(actor, topic));
+        }
     }
     tasks
+}
+
+/// Most sessions are brief, because a producer's first batches are the easiest to overtake.
+async fn run_pipelining_sessions(actor: Actor, topic: usize) {
+    while !actor.is_stopping() {
+        let lifetime_max_ms = actor.rng.pick(&[1_000, 1_000, 1_000, 5_000]);
+        let ends_at = Instant::now() + actor.millis(300..lifetime_max_ms);
+        let is_done = || actor.is_stopping() || Instant::now() >= ends_at;
+        if let Err(error) = pipelining::run(&actor, actor.topic(topic), &is_done).await {
+            tracing::debug!(actor = actor.name, %error, "the session failed");
+        }
+        actor.sleep(actor.millis(10..100)).await;
+    }
 }
 
 async fn run_sessions(actor: Actor, index: usize) {

@@ -2,13 +2,12 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use ottla_client::consumer::OffsetReset;
 use ottla_client::{Cluster, Consumer, ConsumerConfig, TopicPartition, Uuid};
-use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use ottla_wire::messages::{MetadataRequest, ProduceRequest};
-use ottla_wire::records::{BatchBuilder, BatchOptions, HeaderView};
-use ottla_wire::{ErrorCode, Records};
+use ottla_wire::ErrorCode;
+use ottla_wire::messages::MetadataRequest;
+use ottla_wire::records::BatchOptions;
 use tokio::time::{sleep, timeout};
 
 use super::actor::{Actor, POLL_TIMEOUT};
@@ -58,37 +57,15 @@ impl<'a> DirectWriter<'a> {
     ) -> Result<Result<i64, ErrorCode>> {
         let Self { actor, session, .. } = *self;
         let value = Value(actor.next_id());
-        let record = payload::encode(value, partition);
-        let headers = record.headers.iter();
-        let headers: Vec<_> =
-            headers.map(|it| HeaderView { key: &it.key, value: it.value.as_deref() }).collect();
-        let mut batch = BatchBuilder::new(self.options.clone());
         let timestamp_ms = now_ms() + self.timestamp_lead_ms;
-        batch.append(timestamp_ms, record.key.as_deref(), record.value.as_deref(), &headers)?;
-        let partition_data = vec![PartitionProduceData {
-            index: partition.partition,
-            records: Some(Records::Bytes(batch.build()?.freeze())),
-            ..PartitionProduceData::default()
-        }];
-        let topic = TopicProduceData { topic_id, partition_data, ..TopicProduceData::default() };
-        let request = ProduceRequest {
-            acks: self.acks,
-            timeout_ms: 1000,
-            topic_data: vec![topic],
-            ..ProduceRequest::default()
-        };
+        let options = self.options.clone();
+        let mut request = payload::request(topic_id, partition, &[value], options, timestamp_ms)?;
+        request.acks = self.acks;
         let partition = partition.clone();
         let write =
             Write { session, partition, is_idempotent: false, transaction: None, source: None };
         actor.history().record(Event::Sent(value, write));
-        let response = self.cluster.call(self.broker, &request).await?;
-        let mut results = response.responses.iter().flat_map(|topic| &topic.partition_responses);
-        let result = results.next().context("the response is empty")?;
-        Ok(if result.error_code == 0 {
-            Ok(result.base_offset)
-        } else {
-            Err(ErrorCode::from_code(result.error_code))
-        })
+        Ok(payload::base_offset(&self.cluster.call(self.broker, &request).await?))
     }
 }
 
