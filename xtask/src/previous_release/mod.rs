@@ -19,7 +19,7 @@ use crate::test::process::{self, Ending};
 use differences::Differences;
 
 /// The suites with real clients. A release runs those that it has.
-const CLIENT_SUITES: [&str; 14] = [
+const CLIENT_SUITES: [&str; 16] = [
     "kcat",
     "confluent-kafka",
     "kafka-python",
@@ -27,11 +27,13 @@ const CLIENT_SUITES: [&str; 14] = [
     "kafkajs",
     "franz-go",
     "java",
+    "retry-order",
     "security",
     "registry-python",
     "registry-js",
     "registry-go",
     "ksqldb-client",
+    "postgres-clients",
     "manual",
     "audit",
 ];
