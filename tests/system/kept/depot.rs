@@ -5,6 +5,7 @@ mod aggregates;
 mod joins;
 mod node;
 mod queue;
+mod release;
 mod standard;
 mod storage;
 

@@ -40,17 +40,42 @@ pub fn setup() -> Setup {
     setup.set("ottla.remote.storage.url", STORE_URL).set("ottla.iceberg.listener", catalog)
 }
 
+/// A node without data or object storage.
+pub fn setup_without_bucket() -> Setup {
+    with_settings(Setup::new())
+}
+
+/// Keeps a node from expiring anything, even with a topic's own retention.
+pub fn with_settings(setup: Setup) -> Setup {
+    let settings = SETTINGS.lines().filter_map(|line| line.split_once('='));
+    settings
+        .fold(setup, |setup, (key, value)| setup.set(key, value))
+        .set("log.initial.task.delay.ms", i32::MAX)
+        .set("transactional.id.expiration.ms", i32::MAX)
+        .set("transaction.state.log.num.partitions", 1)
+        .set("group.initial.rebalance.delay.ms", 0)
+        .set("mirror.metadata.refresh.interval.ms", 500)
+}
+
 pub fn unpack(archive: &Path) -> Setup {
-    let setup = setup();
+    unpack_into(setup(), archive)
+}
+
+pub fn unpack_into(setup: Setup, archive: &Path) -> Setup {
     run(Command::new("tar").arg("-xzf").arg(archive).arg("-C").arg(setup.directory()));
     setup
 }
 
 pub fn pack(setup: &Setup, archive: &Path) {
+    pack_paths(setup, archive, &["data", "store", "sql/state"]);
+}
+
+/// Archives these paths in the node's working directory.
+pub fn pack_paths(setup: &Setup, archive: &Path, paths: &[&str]) {
     let mut tar = Command::new("tar");
     tar.args(["--sparse", "--exclude=.uploads", "--owner=0", "--group=0", "-C"])
         .arg(setup.directory());
-    run(tar.env("GZIP", "-9").arg("-czf").arg(archive).args(["data", "store", "sql/state"]));
+    run(tar.env("GZIP", "-9").arg("-czf").arg(archive).args(paths));
 }
 
 impl Depot {
