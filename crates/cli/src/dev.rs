@@ -18,6 +18,9 @@ use ottla_metadata::config::broker::{
 };
 use ottla_tool_options::options::{Argument, Command, EarlyExit, finish};
 use ottla_tool_options::output;
+use ottla_world::RealDisk;
+use ottla_world::disk::replace_file;
+use ottla_world::real::sync_directory;
 use rustix::process::{Pid, Signal, kill_process};
 
 use crate::start::daemon::{READY_MARKER, output_since};
@@ -225,7 +228,11 @@ fn create(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, EarlyEx
     let marker = marked().map_err(failed)?;
     let created = format_nodes(directory, host, count);
     match &created {
-        Ok(_) => fs::remove_file(directory.join(UNFINISHED)).map_err(failed)?,
+        Ok(_) => {
+            fs::remove_file(directory.join(UNFINISHED)).map_err(failed)?;
+            // If the marker returned after a power failure, the next run would delete the nodes.
+            sync_directory(directory).map_err(failed)?;
+        }
         Err(_) => {
             drop(marker);
             clear_unfinished(directory).map_err(failed)?;
@@ -275,10 +282,8 @@ fn format_nodes(directory: &Path, host: &str, count: u16) -> Result<Vec<Node>, E
             services(host, id, is_free),
             registry.as_deref().filter(|_| id != 1).unwrap_or_default(),
         );
-        let part = node.directory.join("server.properties.part");
-        fs::write(&part, text).map_err(failed)?;
-        // Rename the file into place last, because its presence marks the node as existing.
-        fs::rename(&part, node.configuration()).map_err(failed)?;
+        // The file must never be incomplete, because its presence marks the node as existing.
+        replace_file(&RealDisk, &node.configuration(), text.as_bytes()).map_err(failed)?;
         let arguments = [
             "storage",
             "format",

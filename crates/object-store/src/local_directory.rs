@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use async_trait::async_trait;
 use bytes::Bytes;
+use ottla_world::real::{sync_directory, sync_file};
 use ottla_world::{OsRandom, Random as _};
 
 use crate::store::{PAGE_OBJECTS, check_key, clamp_range};
@@ -88,11 +89,11 @@ impl Paths {
         let upload = self.uploads.join(id);
         let mut file = File::create(upload.join("whole"))?;
         write(&mut file)?;
-        file.sync_all()?;
+        sync_file(&file)?;
         let parent = self.object.parent().unwrap_or(&self.object);
         create_durably(parent)?;
         let named = name(upload.join("whole"), self.object.clone());
-        File::open(parent)?.sync_all()?;
+        sync_directory(parent)?;
         ignore_not_found(fs::remove_dir_all(upload))?;
         // This fails harmlessly if the key has other uploads.
         let _ = fs::remove_dir(&self.uploads);
@@ -105,7 +106,7 @@ fn create_durably(directory: &Path) -> io::Result<()> {
     create_durably(parent)?;
     match fs::create_dir(directory) {
         Err(error) if error.kind() != ErrorKind::AlreadyExists => Err(error),
-        _ => File::open(parent)?.sync_all(),
+        _ => sync_directory(parent),
     }
 }
 
@@ -207,7 +208,7 @@ impl ObjectStore for LocalDirectory {
     async fn delete(&self, key: &str) -> Result<(), StoreError> {
         self.with(key, |paths| {
             match (ignore_not_found(fs::remove_file(&paths.object))?, paths.object.parent()) {
-                (Some(()), Some(parent)) => File::open(parent)?.sync_all(),
+                (Some(()), Some(parent)) => sync_directory(parent),
                 _ => Ok(()),
             }
         })

@@ -17,6 +17,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{CONTROLLER_QUORUM_BOOTSTRAP_SERVERS, NODE_ID};
+use ottla_world::real::sync_directory;
 
 use super::warn;
 use crate::start;
@@ -94,7 +95,7 @@ fn empty(directories: &[PathBuf], marker: &Path) -> io::Result<()> {
                 fs::remove_file(entry.path())?;
             }
         }
-        fs::File::open(directory)?.sync_all()?;
+        sync_directory(directory)?;
     }
     fs::remove_file(marker)
 }

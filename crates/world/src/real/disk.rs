@@ -13,6 +13,7 @@ use rustix::fs::FallocateFlags;
 use rustix::io::Errno;
 
 use super::lock::RealLock;
+use super::sync::{sync_directory, sync_file, sync_file_data};
 use crate::calls::track;
 use crate::disk::{DirEntry, Disk, File, Lock, Metadata, OpenMode, Space};
 use crate::platform::uses_portable_io;
@@ -77,11 +78,11 @@ impl File for RealFile {
     }
 
     fn sync_data(&self) -> io::Result<()> {
-        track("sync", &self.path, || self.file.sync_data())
+        track("sync", &self.path, || sync_file_data(&self.file))
     }
 
     fn sync_all(&self) -> io::Result<()> {
-        track("sync", &self.path, || self.file.sync_all())
+        track("sync", &self.path, || sync_file(&self.file))
     }
 
     fn is_in_memory(&self, range: Range<u64>) -> bool {
@@ -219,7 +220,7 @@ impl Disk for RealDisk {
     }
 
     fn sync_dir(&self, path: &Path) -> io::Result<()> {
-        track("sync", &path.into(), || fs::File::open(path)?.sync_all())
+        track("sync", &path.into(), || sync_directory(path))
     }
 
     fn space(&self, path: &Path) -> io::Result<Space> {

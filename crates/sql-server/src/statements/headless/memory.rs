@@ -14,6 +14,8 @@ use ottla_sql::engine::{columns_from_json, columns_to_json};
 use ottla_sql::json::Json;
 use ottla_sql::types::Column;
 use ottla_state_topic::StateTopic;
+use ottla_world::RealDisk;
+use ottla_world::disk::replace_file;
 use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
 
 use crate::error::{ApiError, SERVER_ERROR};
@@ -128,10 +130,7 @@ impl<'a> ColumnMemory<'a> {
     fn write_file(&self, text: &str) -> std::io::Result<()> {
         let file = self.file();
         std::fs::create_dir_all(file.parent().expect("the file is in the state directory"))?;
-        let temporary = file.with_extension("tmp");
-        std::fs::write(&temporary, text)?;
-        std::fs::File::open(&temporary)?.sync_all()?;
-        std::fs::rename(temporary, file)
+        replace_file(&RealDisk, &file, text.as_bytes())
     }
 
     fn name(&self) -> String {
