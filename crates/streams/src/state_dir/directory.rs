@@ -67,6 +67,9 @@ impl StateDirectory {
         }
         let process_id = process_id(&mut file, new_id)
             .map_err(|error| io_error("Unable to read/write process file".to_owned(), &error))?;
+        if let Err(error) = sync_process_file(&file, &path) {
+            tracing::debug!(path = %path.display(), %error, "cannot sync the process file");
+        }
         Ok(Self { path, _process_file: file, process_id })
     }
 
@@ -146,7 +149,13 @@ impl StateDirectory {
             // opened its state in the meantime.
             drop(lock);
         }
-        let outcome = fs::rename(&directory, &deleted).and_then(|()| fs::remove_dir_all(&deleted));
+        let outcome = match fs::rename(&directory, &deleted) {
+            // Overlayfs cannot rename a directory that is part of a container image.
+            Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+                TaskState::delete_in_place(&directory)
+            }
+            renamed => renamed.and_then(|()| fs::remove_dir_all(&deleted)),
+        };
         self.log(name, outcome)
     }
 
@@ -187,6 +196,19 @@ fn process_id(file: &mut File, new_id: Uuid) -> io::Result<Uuid> {
         file.write_all(updated.as_bytes())?;
     }
     Ok(id)
+}
+
+/// Makes the process ID survive a power failure. With a new ID, the instance would have to wait for
+/// the session of its former group member to expire.
+fn sync_process_file(file: &File, directory: &Path) -> io::Result<()> {
+    file.sync_all()?;
+    if cfg!(unix) {
+        // The application's directory and `state.dir` may both be new.
+        for path in std::path::absolute(directory)?.ancestors().take(3) {
+            File::open(path)?.sync_all()?;
+        }
+    }
+    Ok(())
 }
 
 fn parse_uuid(text: &str) -> Option<Uuid> {

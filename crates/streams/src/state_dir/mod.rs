@@ -3,6 +3,7 @@
 
 mod directory;
 mod divergence;
+mod memtables;
 mod options;
 mod staleness;
 mod store_rows;

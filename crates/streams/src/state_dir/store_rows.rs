@@ -54,6 +54,11 @@ impl StoreRows {
         self.rows.disk_space()
     }
 
+    /// Returns the keyspaces that may have the store's rows.
+    pub fn keyspaces(&self) -> impl Iterator<Item = &Keyspace> {
+        iter::once(&self.rows).chain(self.overflow.get())
+    }
+
     /// Adds changes to a batch, in order. Consecutive rows share an allocation, because they enter
     /// the same memtable and are freed together.
     pub fn write(

@@ -15,18 +15,21 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use fjall::{Database, Keyspace, KeyspaceCreateOptions};
+use fjall::{Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch};
 use ottla_client::{TopicPartition, Uuid};
 use ottla_streams_core::store::{RowChange, StoredRows};
 use ottla_streams_core::{Error, ErrorKind, Result};
 use parking_lot::Mutex;
 
-use super::LeaderEpochs;
 use super::options::EngineOptions;
 use super::store_rows::{OVERFLOW, Overflow, StoreRows};
+use super::{LeaderEpochs, memtables};
 
 /// Subdirectory of the task directory, which may also contain state from Kafka Streams for the JVM.
 const DIRECTORY: &str = "fjall";
+const LOCK_FILE: &str = "lock";
+/// The file without which the storage engine does not open an existing database.
+const VERSION_FILE: &str = "version";
 /// Keyspace for the positions. It is not a valid store name, so it cannot collide with a store.
 const POSITIONS: &str = "#positions";
 /// File containing the sum of the positions. It can be read while the database is closed.
@@ -147,9 +150,29 @@ impl TaskState {
     /// Prevents the state from being opened until the returned lock is dropped. Returns `None` if
     /// it is already open.
     pub fn lock(directory: &Path) -> Option<StateLock> {
-        let lock = File::open(directory.join(DIRECTORY).join("lock")).ok();
+        let lock = File::open(directory.join(DIRECTORY).join(LOCK_FILE)).ok();
         let is_free = lock.as_ref().is_none_or(|lock| lock.try_lock().is_ok());
         is_free.then_some(StateLock(lock))
+    }
+
+    /// Deletes a task directory without renaming it. If that is interrupted, the remaining state is
+    /// recognized as corrupt. The caller holds the lock, whose file goes last.
+    pub fn delete_in_place(directory: &Path) -> io::Result<()> {
+        let database = directory.join(DIRECTORY);
+        remove_if_present(&database.join(VERSION_FILE))?;
+        for (parent, kept) in [(directory, DIRECTORY), (&database, LOCK_FILE)] {
+            for entry in std::fs::read_dir(parent).into_iter().flatten() {
+                let entry = entry?;
+                if entry.file_name() != kept {
+                    remove_if_present(&entry.path())?;
+                }
+            }
+        }
+        remove_if_present(&database.join(LOCK_FILE))?;
+        if database.exists() {
+            std::fs::remove_dir(database)?;
+        }
+        std::fs::remove_dir(directory)
     }
 
     /// Returns true if the store already existed on disk when the state was opened.
@@ -208,9 +231,7 @@ impl TaskState {
             batch.remove(&self.positions, position_key(&partition));
             batch.remove(&self.positions, epoch_key(&partition));
         }
-        if !batch.is_empty() {
-            batch.commit().map_err(|error| store_error(&error))?;
-        }
+        self.commit(batch)?;
         self.last_write.lock().offset_sum = positions.values().sum();
         Ok(positions)
     }
@@ -234,7 +255,7 @@ impl TaskState {
         for (topic, id) in topics {
             batch.insert(&self.positions, topic_key(topic), &id.as_bytes()[..]);
         }
-        if batch.is_empty() { Ok(()) } else { batch.commit().map_err(|error| store_error(&error)) }
+        self.commit(batch)
     }
 
     /// Returns a wall-clock time at which the stores had all records of their changelogs. For state
@@ -255,8 +276,9 @@ impl TaskState {
             return Ok(());
         }
         *saved = time_ms;
-        let written = self.positions.insert(CURRENT_AT_KEY, &time_ms.to_be_bytes()[..]);
-        written.map_err(|error| store_error(&error))
+        let mut batch = self.database.batch();
+        batch.insert(&self.positions, CURRENT_AT_KEY, &time_ms.to_be_bytes()[..]);
+        self.commit(batch)
     }
 
     /// Atomically writes changes and the resulting positions.
@@ -284,7 +306,7 @@ impl TaskState {
             }
         }
         if !batch.is_empty() {
-            batch.commit().map_err(|error| store_error(&error))?;
+            self.commit(batch)?;
             last.positions.clone_from(positions);
             last.offset_sum = positions.values().sum();
         }
@@ -295,6 +317,18 @@ impl TaskState {
             save_offset_sum(&self.directory, last.offset_sum);
         }
         Ok(())
+    }
+
+    /// Writes a batch, and waits if the storage engine has fallen behind.
+    fn commit(&self, batch: OwnedWriteBatch) -> Result<()> {
+        let commit = || {
+            batch.commit()?;
+            for keyspace in self.stores.values().flat_map(StoreRows::keyspaces) {
+                memtables::limit(&self.database, keyspace, self.options.memtable_bytes)?;
+            }
+            memtables::limit(&self.database, &self.positions, POSITIONS_MEMTABLE_BYTES)
+        };
+        commit().map_err(|error| store_error(&error))
     }
 
     /// Reads the offset sum that was last saved in a task directory.
@@ -313,6 +347,15 @@ impl Drop for TaskState {
 fn save_offset_sum(directory: &Path, offset_sum: i64) {
     if let Err(error) = std::fs::write(directory.join(OFFSET_SUM), offset_sum.to_string()) {
         tracing::warn!(folder = %directory.display(), %error, "cannot write the offset sum of a task");
+    }
+}
+
+fn remove_if_present(path: &Path) -> io::Result<()> {
+    let removed =
+        if path.is_dir() { std::fs::remove_dir_all(path) } else { std::fs::remove_file(path) };
+    match removed {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed,
     }
 }
 
@@ -366,6 +409,7 @@ mod tests {
     use std::ops::Bound;
 
     use bytes::Bytes;
+    use fjall::AbstractTree as _;
 
     use super::*;
 
@@ -412,6 +456,37 @@ mod tests {
         );
     }
 
+    /// There are more writes than the worker's queue can hold.
+    #[test]
+    fn writes_wait_for_a_busy_worker() {
+        const MEMTABLE_BYTES: u64 = 256 * 1024;
+        const WRITES: u32 = 3000;
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let options = EngineOptions { memtable_bytes: MEMTABLE_BYTES, ..EngineOptions::default() };
+        let state =
+            TaskState::open_with(directory.path(), &["counts".into()], options).expect("opened");
+        let keyspace = state.stores["counts"].keyspaces().next().expect("the store's keyspace");
+        let write_all = || {
+            for number in 0..WRITES {
+                let row = (number.to_be_bytes().to_vec().into(), Some(vec![0; 1024].into()));
+                let changes = vec![("counts".into(), vec![row])];
+                state.write(changes, &Positions::new(), &LeaderEpochs::default()).expect("written");
+            }
+        };
+        std::thread::scope(|scope| {
+            let flush_lock = keyspace.tree.get_flush_lock();
+            let writer = scope.spawn(write_all);
+            while keyspace.sealed_memtable_count() <= memtables::SEALED_MAX && !writer.is_finished()
+            {
+                std::thread::yield_now();
+            }
+            let buffered_bytes = state.database.write_buffer_size();
+            drop(flush_lock);
+            assert!(buffered_bytes < 4 * MEMTABLE_BYTES, "{buffered_bytes}");
+        });
+        assert_eq!(keyspace.len().expect("readable"), WRITES as usize);
+    }
+
     #[test]
     fn unchanged_positions_are_not_written_again() {
         let directory = tempfile::tempdir().expect("a temporary directory");
@@ -445,8 +520,17 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         drop(TaskState::open(directory.path(), &[]).expect("opened"));
         // The storage engine writes this file after its journal.
-        std::fs::remove_file(directory.path().join(DIRECTORY).join("version")).expect("removed");
+        std::fs::remove_file(directory.path().join(DIRECTORY).join(VERSION_FILE)).expect("removed");
         assert!(matches!(TaskState::open(directory.path(), &[]), Err(OpenError::Corrupt(_))));
+    }
+
+    #[test]
+    fn state_is_deleted_in_place() {
+        let parent = tempfile::tempdir().expect("a temporary directory");
+        let directory = parent.path().join("0_0");
+        drop(TaskState::open(&directory, &["counts".into()]).expect("opened"));
+        TaskState::delete_in_place(&directory).expect("deleted");
+        assert!(!directory.exists());
     }
 
     #[test]
