@@ -82,11 +82,20 @@ pub enum Error {
     },
     /// The current log may be in an offline directory.
     #[error(
-        "{} may be outdated, because the current log may be in an offline log directory; restore that directory, or remove it from log.dirs",
+        "{} may be outdated, because the current log may be in an offline log directory; restore or replace that directory, or remove it from log.dirs",
         path.display()
     )]
     MovedAway {
         /// The log's former directory.
+        path: PathBuf,
+    },
+    /// Another log directory has or had a log of the same partition, which may be more recent.
+    #[error(
+        "{} may be outdated, because the partition has or had a log in another log directory; stop the node, and move the older log away",
+        path.display()
+    )]
+    Duplicate {
+        /// The log's directory.
         path: PathBuf,
     },
     /// Another process uses the log directory.
@@ -163,6 +172,7 @@ impl Error {
             | Error::Stopped { path }
             | Error::Occupied { path }
             | Error::MovedAway { path }
+            | Error::Duplicate { path }
             | Error::Locked { path } => Some(path),
             Error::CacheMiss => None,
         }

@@ -37,6 +37,15 @@ const DAMAGE: JobKind = JobKind {
     grace: Duration::ZERO,
 };
 
+const OUTDATED: JobKind = JobKind {
+    name: "log-outdated",
+    summary: "Outdated logs cannot be set aside",
+    hint: "These logs are not used, but their partitions cannot return to the same directory. Check the permissions and \
+           the disk of the path in the error, and restart the broker.",
+    // The broker does not try again.
+    grace: Duration::ZERO,
+};
+
 const DELETION: JobKind = JobKind {
     name: "log-deletion",
     summary: "Deleted logs or segments cannot be removed",
@@ -115,6 +124,8 @@ pub(crate) struct LogJobs {
     pub opening: Job,
     /// Tracked per path, for as long as the path exists.
     pub damage: Job,
+    /// Tracked per path, until the next startup.
+    pub outdated: Job,
     /// Tracked per partition, or per path for deleted logs.
     pub deletion: Job,
     pub retention: Job,
@@ -132,6 +143,7 @@ impl LogJobs {
             creation: monitor.job(&CREATION),
             opening: monitor.job(&OPENING),
             damage: monitor.job(&DAMAGE),
+            outdated: monitor.job(&OUTDATED),
             deletion: monitor.job(&DELETION),
             retention: monitor.job(&RETENTION),
             checkpoint: monitor.job(&CHECKPOINT),

@@ -29,6 +29,7 @@ const LOGGED: &[(&str, &str)] = &[
     ("full disk", "disk space is available again"),
     (OFFLINE_AT_STARTUP, "cannot open a log"),
     (OFFLINE_AT_STARTUP, "cannot open log directory"),
+    (OFFLINE_AT_STARTUP, "cannot set aside an outdated log"),
     ("lagging follower", "removing lagging followers from the ISR"),
     ("catch-up starts", "a replica starts to catch up in the background"),
     ("catch-up speeds up", "speeding up replicas that catch up slowly"),

@@ -24,8 +24,16 @@ pub(super) type Departures = BTreeMap<TopicPartition, Departure>;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Departure {
     topic_id: Uuid,
-    /// The log may be in an offline directory, so it can be neither opened nor created here.
-    is_withheld: bool,
+    /// The reason why the log can be neither opened nor created here.
+    withheld: Option<Withheld>,
+}
+
+#[derive(Clone, Copy, Debug)]
+enum Withheld {
+    /// The current log may be in an offline directory.
+    Offline,
+    /// The log here may be an outdated duplicate.
+    Duplicate,
 }
 
 fn parse_marker_name(file: &str) -> Option<(TopicPartition, Uuid)> {
@@ -37,7 +45,7 @@ impl LogDirectory {
     /// Remembers a file in the directory's listing if it is a marker.
     pub(super) fn note_departure(&self, file: &str) {
         if let Some((partition, topic_id)) = parse_marker_name(file) {
-            self.departures.lock().insert(partition, Departure { topic_id, is_withheld: false });
+            self.departures.lock().insert(partition, Departure { topic_id, withheld: None });
         }
     }
 
@@ -47,23 +55,26 @@ impl LogDirectory {
         departures.iter().map(|(name, departure)| (name.clone(), departure.topic_id)).collect()
     }
 
-    /// Returns true if the partition has a marker.
-    pub fn has_departed(&self, partition: &TopicPartition) -> bool {
-        self.departures.lock().contains_key(partition)
-    }
-
     /// Creates the marker durably.
     pub fn mark_departure(&self, partition: &TopicPartition, topic_id: Uuid) -> Result<()> {
         let mut departures = self.departures.lock();
-        departures.insert(partition.clone(), Departure { topic_id, is_withheld: false });
+        departures.insert(partition.clone(), Departure { topic_id, withheld: None });
         let path = self.departure_path(partition, topic_id);
         self.disk.open(&path, OpenMode::Create).map_err(Error::io("create", &path))?;
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))
     }
 
-    /// Keeps this topic's log from being opened or created here until the next start.
+    /// Keeps this topic's log from being opened or created here until the next start, because the
+    /// current log may be in an offline directory.
     pub fn withhold(&self, partition: &TopicPartition, topic_id: Uuid) {
-        self.departures.lock().insert(partition.clone(), Departure { topic_id, is_withheld: true });
+        let departure = Departure { topic_id, withheld: Some(Withheld::Offline) };
+        self.departures.lock().insert(partition.clone(), departure);
+    }
+
+    /// Like [`LogDirectory::withhold`], because the log here may be an outdated duplicate.
+    pub fn withhold_duplicate(&self, partition: &TopicPartition, topic_id: Uuid) {
+        let departure = Departure { topic_id, withheld: Some(Withheld::Duplicate) };
+        self.departures.lock().insert(partition.clone(), departure);
     }
 
     /// Fails if the partition is withheld, unless it is known to belong to another topic.
@@ -72,13 +83,13 @@ impl LogDirectory {
         partition: &TopicPartition,
         topic_id: Option<Uuid>,
     ) -> Result<()> {
-        let applies = |departure: &Departure| {
-            departure.is_withheld && topic_id.is_none_or(|id| id == departure.topic_id)
-        };
-        if self.departures.lock().get(partition).is_some_and(applies) {
-            return Err(Error::MovedAway { path: self.log_path(partition) });
+        let applies = |departure: &Departure| topic_id.is_none_or(|id| id == departure.topic_id);
+        let departure = self.departures.lock().get(partition).copied().filter(applies);
+        match departure.and_then(|departure| departure.withheld) {
+            Some(Withheld::Offline) => Err(Error::MovedAway { path: self.log_path(partition) }),
+            Some(Withheld::Duplicate) => Err(Error::Duplicate { path: self.log_path(partition) }),
+            None => Ok(()),
         }
-        Ok(())
     }
 
     /// Removes the marker durably, if there is one.

@@ -1,6 +1,6 @@
-//! Inspects and sets aside logs that also exist in another log directory, before either copy is
+//! Inspects and skips logs that also exist in another log directory, before either copy is
 //! opened.
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use ottla_wire::records::HEADER_BYTES;
 use ottla_wire::{TopicIdPartition, TopicPartition, Uuid};
@@ -53,10 +53,8 @@ impl LogDirectory {
         Ok(header.iter().any(|byte| *byte != 0))
     }
 
-    /// Sets aside a listed but unopened log because another directory has the authoritative copy.
-    pub fn mark_unopened_stray(&self, partition: &TopicPartition, unique: &str) -> Result<PathBuf> {
-        let stray_path = self.mark_failed_stray(partition, unique)?;
-        self.on_log_skipped()?;
-        Ok(stray_path)
+    /// Records that a listed log will not be opened, because it is outdated.
+    pub fn skip_outdated_log(&self) -> Result<()> {
+        self.on_log_skipped()
     }
 }

@@ -1,12 +1,13 @@
 //! Moves logs between log directories. Records are copied to a future log, whose name ends in
 //! `-future`. Once it has caught up, the future log is renamed to replace the original.
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use ottla_wire::{TopicPartition, Uuid};
 
 use super::checkpoints::Checkpoint;
 use super::log_directory::{LogDirectory, NAME_BYTES_MAX, STRAY_SUFFIX};
+use super::renaming::rename_to_use;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
 use crate::log::{Log, RecoveryProgress, UnopenedLog, topic_id_in};
@@ -106,9 +107,8 @@ impl LogDirectory {
                 .set(Checkpoint::LogStarts, Some(retained_start));
             self.checkpoints.write(Checkpoint::LogStarts)?;
         }
-        self.disk
-            .rename(future.directory(), &path)
-            .map_err(Error::io("rename", future.directory()))?;
+        let staged = self.stray_path_of(future.directory());
+        rename_to_use(self.disk.as_ref(), future.directory(), &staged, &path)?;
         self.disk.sync_dir(&self.path).map_err(Error::io("sync", &self.path))?;
         let mut options = self.log_options(path, Arc::clone(future.config()), now_ms);
         options.clean = true;
@@ -120,6 +120,12 @@ impl LogDirectory {
         log.update_high_watermark(high_watermark)?;
         self.attach(&mut log);
         Ok(log)
+    }
+
+    /// Returns a name for a future log's files that no startup opens or deletes.
+    fn stray_path_of(&self, future: &Path) -> PathBuf {
+        let name = future.file_name().unwrap_or_default().to_string_lossy();
+        self.path.join(format!("{}{STRAY_SUFFIX}", name.trim_end_matches(FUTURE_SUFFIX)))
     }
 
     /// Returns the path that a future log gets on promotion, or an error if that path exists.

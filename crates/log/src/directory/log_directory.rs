@@ -15,6 +15,7 @@ use super::cleaner_checkpoint::CleanerCheckpoint;
 use super::departures::Departures;
 use super::inventory::Inventory;
 use super::pending_work::WaitingLogs;
+use super::renaming::{rename_to_delete, rename_to_keep};
 use super::wal::DirectoryWal;
 use crate::config::LogConfig;
 use crate::error::{Error, Result};
@@ -327,7 +328,11 @@ impl LogDirectory {
         kind: &str,
     ) -> Result<PathBuf> {
         let renamed = self.path.join(name_with_suffix(partition, unique, kind));
-        self.disk.rename(directory, &renamed).map_err(Error::io("rename", directory))?;
+        if kind == DELETE_SUFFIX {
+            rename_to_delete(self.disk.as_ref(), directory, &renamed)?;
+        } else {
+            rename_to_keep(self.disk.as_ref(), directory, &renamed)?;
+        }
         if directory == self.log_path(partition) {
             *self.has_unsynced_renames.lock() = true;
             self.inventory.remove(partition);

@@ -9,6 +9,7 @@ mod inventory;
 mod load;
 mod log_directory;
 mod pending_work;
+mod renaming;
 #[cfg(test)]
 mod tests;
 mod wal;

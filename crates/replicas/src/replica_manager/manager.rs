@@ -18,13 +18,13 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::creation::CreationQueue;
 use super::deferred::Deferred;
-use super::deletion::{DeletedLog, UnclaimedLog, unique_suffix};
+use super::deletion::{DeletedLog, UnclaimedLog};
 use super::directories::{
     Assignments, DirectorySettings, DirectoryStates, Placement, RequestedDirectories,
 };
 use super::failed_logs::FailedLog;
 use super::loading::LogLoader;
-use super::moves::{self, Moves};
+use super::moves::{LogSelection, Moves};
 use super::topic::{ReplicaState, TopicReplicas};
 use super::topics::Topics;
 use crate::cluster::Cluster;
@@ -162,14 +162,16 @@ impl ReplicaManager {
             moves.add_leftovers(directory, listing.futures.clone());
             listings.push(listing);
         }
-        let known = |name: &TopicPartition| parts.settings.known_replica(&parts.image, name);
-        let unique = || unique_suffix(environment.random.as_ref());
-        moves::resolve_duplicates(&parts.directories, &mut listings, known, unique)?;
-        if parts.absent.is_empty() && states.offline_count() == 0 {
-            moves::resolve_originals(&parts.directories, &mut listings, known, unique)?;
-        } else {
-            moves::withhold_outdated(&parts.directories, &listings, &states, known);
-        }
+        let jobs = Arc::new(LogJobs::new(&environment.jobs));
+        let selection = LogSelection {
+            directories: &parts.directories,
+            listings: &mut listings,
+            states: &states,
+            has_offline_directory: !parts.absent.is_empty() || states.offline_count() > 0,
+            jobs: &jobs,
+            random: environment.random.as_ref(),
+        };
+        selection.run(|name| parts.settings.known_replica(&parts.image, name))?;
         let wals = parts.directories.iter().map(|open| open.log_directory.wal().cloned());
         let wals = Wals::start(wals, &states, &environment.clock).map_err(LoadError::Thread)?;
         let flusher = Flusher::start(&environment.clock, parts.directories.len())
@@ -198,7 +200,7 @@ impl ReplicaManager {
             state_changes: AtomicU64::new(0),
             settings: parts.settings,
             flusher,
-            jobs: Arc::new(LogJobs::new(&environment.jobs)),
+            jobs,
             created_logs: AtomicU64::new(0),
             cluster: Arc::new(cluster),
             fetchers: OnceLock::new(),
@@ -354,8 +356,6 @@ impl ReplicaManager {
 pub enum LoadError {
     #[error(transparent)]
     Log(#[from] ottla_log::Error),
-    #[error("{} holds a partition that is in another log directory as well: move the older one away", path.display())]
-    DuplicateLog { path: PathBuf },
     #[error("cannot start a thread")]
     Thread(#[source] io::Error),
 }

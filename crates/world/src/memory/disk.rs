@@ -307,6 +307,9 @@ impl State {
     fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let moved = self.names.node(from)?;
         self.names.require_parent(to)?;
+        if moved.is_directory() && self.faults.at(from).pins_directories {
+            return Err(ErrorKind::CrossesDevices.into());
+        }
         match (moved, self.names.find(to)) {
             (Node::File(_), Some(Node::Directory(_))) => return Err(ErrorKind::IsADirectory.into()),
             (Node::Directory(_), Some(_)) if !self.names.children(to).is_empty() => {

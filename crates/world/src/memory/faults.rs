@@ -17,6 +17,8 @@ pub struct Faults {
     pub sync_error_one_in: u64,
     /// One in this many creations, renames and removals fails with an I/O error (0 means never).
     pub directory_error_one_in: u64,
+    /// Renaming a directory fails with `CrossesDevices`, as in a lower layer of overlayfs.
+    pub pins_directories: bool,
     /// One in this many reads and writes is short (0 means never).
     pub short_one_in: u64,
     /// Capacity for file data (0 means unlimited). A write that crosses the limit is short, and a

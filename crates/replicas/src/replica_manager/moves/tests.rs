@@ -10,7 +10,7 @@ use ottla_metadata::MetadataImage;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord};
 use ottla_wire::records::BatchOptions;
 use ottla_wire::{ErrorCode, TopicPartition, Uuid};
-use ottla_world::memory::{ManualClock, MemoryDisk};
+use ottla_world::memory::{Faults, ManualClock, MemoryDisk};
 use ottla_world::worker::simulation;
 use ottla_world::{Disk, OpenMode};
 
@@ -97,6 +97,22 @@ async fn moved_logs_keep_their_offsets_and_report_their_directory() {
     assert_eq!(appended.base_offset, 3);
     partition.flush(START_MS);
     assert_eq!(partition.with_log(|log| log.recovery_point()), Some(4));
+}
+
+/// A container image may have been built in the middle of a move.
+#[tokio::test]
+async fn move_completes_although_neither_log_can_be_renamed() {
+    let fixture = fixture();
+    assert_eq!(request_move(&fixture, "/b"), Ok(()));
+    let future = Path::new("/b").join(&fixture.subdirectories("/b")[0]);
+    for log in [Path::new("/a/t-0"), &future] {
+        fixture.disk.set_faults_under(log, Faults { pins_directories: true, ..Faults::default() });
+    }
+    copy(&fixture);
+    assert!(fixture.subdirectories("/a").is_empty());
+    assert_eq!(fixture.subdirectories("/b"), ["t-0"]);
+    let appended = fixture.partition("t", 0).append(batch(&["more"]), append(1));
+    assert_eq!(appended.expect("appended").base_offset, 3);
 }
 
 /// Starts a move whose destination then loses its free space, and returns once it may be retried.
@@ -389,6 +405,39 @@ async fn moved_log_is_kept_before_the_metadata_names_it() {
         let destination = after.partitions().directory_ids()[1];
         assert!(!has_marker(&restarted(after, destination), "/a"));
     }
+}
+
+#[tokio::test]
+async fn original_that_cannot_be_renamed_is_reported_and_not_used() {
+    let before = moved_unknown_to_the_controller(true);
+    let known = before.partitions().directory_ids()[0];
+    let immutable = Faults { directory_error_one_in: 1, ..Faults::default() };
+    before.disk.set_faults_under(Path::new("/a/t-0"), immutable);
+    let after = restarted(before, known);
+    assert_eq!(after.partition("t", 0).directory(), 1);
+    assert_eq!(after.partition("t", 0).log_offsets().expect("online").log_end, 4);
+    assert!(after.partitions().jobs.outdated.has_failed("/a/t-0"));
+
+    after.partitions().shutdown(BrokerEpoch(1), START_MS);
+    let offline = restarted_without_the_destination(after, known, &["/b"]);
+    assert!(offline.partitions().all().is_empty(), "the original is still known to be outdated");
+}
+
+#[tokio::test]
+async fn ambiguous_logs_keep_only_their_own_partition_offline() {
+    let mut before = fixture();
+    before.create("u", 1, &[]);
+    copy_to(&before, "/b/t-0");
+    before.partitions().shutdown(BrokerEpoch(1), START_MS);
+    let after = restarted(before, Uuid::from_halves(9, 9));
+    assert!(after.partitions().get("t", 0).is_none());
+    assert!(after.partitions().jobs.opening.has_failed(name()));
+    assert!(after.partitions().get("u", 0).is_some());
+
+    after.partitions().shutdown(BrokerEpoch(1), START_MS);
+    after.disk.remove_dir_all(Path::new("/b/t-0")).expect("both logs are untouched");
+    let repaired = restarted(after, Uuid::from_halves(9, 9));
+    assert_eq!(repaired.partition("t", 0).log_offsets().expect("online").log_end, 3);
 }
 
 /// Returns true if a directory has a marker after the broker has removed those that it can.
