@@ -12,6 +12,12 @@ use super::{Package, copy, copy_all, write};
 use crate::commands::stdout_of;
 use crate::cross::Runner;
 
+/// The lines that follow `log.dirs`. The installation script formats the directory.
+const NO_FORMATTING: &str = "
+# The package formats the directory when it is installed. If the directory is empty later, its disk is probably not
+# mounted, so the node exits instead of starting a new cluster.
+ottla.auto.format=false";
+
 /// Writes the package with Debian's `dpkg-deb`.
 pub fn build(package: &Package, runner: &Runner) -> Result<PathBuf> {
     let tree = package.directory.join("debian");
@@ -62,13 +68,13 @@ fn commands(root: &Path) -> Result<Vec<String>> {
     Ok(names)
 }
 
-/// Returns the configuration with `log.dirs` set to `directory`.
+/// Returns the configuration with `log.dirs` set to `directory`, which the node does not format.
 fn with_directory(settings: &str, directory: &str) -> Result<String> {
     let is_key = |line: &&str| line.starts_with("log.dirs=");
     let Some(line) = settings.lines().find(is_key) else {
         bail!("the configuration has no log.dirs")
     };
-    Ok(settings.replace(line, &format!("log.dirs={directory}")))
+    Ok(settings.replace(line, &format!("log.dirs={directory}\n{NO_FORMATTING}")))
 }
 
 fn control(package: &Package, tree: &Path) -> Result<()> {
@@ -98,7 +104,8 @@ mod tests {
     #[test]
     fn the_configuration_gets_the_directory_of_the_package() {
         let settings = with_directory("node.id=1\nlog.dirs=/tmp/a\n", "/var/lib/b").expect("a key");
-        assert_eq!(settings, "node.id=1\nlog.dirs=/var/lib/b\n");
+        assert!(settings.starts_with("node.id=1\nlog.dirs=/var/lib/b\n"), "{settings}");
+        assert!(settings.ends_with("\nottla.auto.format=false\n"), "{settings}");
         assert!(with_directory("node.id=1\n", "/var/lib/b").is_err());
     }
 }

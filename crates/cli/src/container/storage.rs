@@ -1,7 +1,8 @@
 //! Formats the log directories on the first start, and checks their cluster ID on later starts.
 //!
 //! Storage is formatted only if all directories are new. If only some are empty, a disk may be
-//! missing, and the node's own startup checks decide whether it is safe to continue.
+//! missing, and the node's own startup checks decide whether it is safe to continue. An explicit
+//! `ottla.auto.format=false` leaves even new directories to those checks, which reject them.
 
 use std::fs;
 use std::io;
@@ -84,7 +85,8 @@ impl Storage {
             }
             return Ok(());
         }
-        if !self.directories.iter().all(|directory| is_new(directory)) {
+        let is_forbidden = self.config.is_configured(OTTLA_AUTO_FORMAT);
+        if is_forbidden || !self.directories.iter().all(|directory| is_new(directory)) {
             return Ok(());
         }
         let id = variables.cluster_id().map_or(DEFAULT_CLUSTER_ID, |(_, id)| id);
@@ -168,5 +170,18 @@ mod tests {
         assert!(is_new(directory.path()));
         fs::create_dir(directory.path().join("orders-0")).expect("a writable directory");
         assert!(!is_new(directory.path()));
+    }
+
+    #[test]
+    fn nothing_is_formatted_if_the_setting_forbids_it() {
+        let directory = tempfile::tempdir().expect("a directory");
+        let file = directory.path().join("server.properties");
+        let data = directory.path().join("data");
+        let settings = format!("ottla.auto.format=false\nlog.dirs={}\n", data.display());
+        fs::write(&file, settings).expect("a writable directory");
+        let storage = Storage::inspect(&file).expect("valid settings");
+        let variables = Variables::new([]).expect("no variables");
+        storage.format_if_new(&variables).expect("the node reports the directory");
+        assert!(!data.exists());
     }
 }

@@ -31,7 +31,19 @@ pub fn test_package(mut machine: Machine, debian: &Path) -> Result<()> {
     machine.adapt_file(&machine.resolve(SETTINGS))?;
     start_service(&mut machine)?;
     machine.follow_readme()?;
-    machine.check_console_lists("greetings")
+    machine.check_console_lists("greetings")?;
+    test_missing_mount(machine, debian)
+}
+
+/// Tests that neither an upgrade nor a restart creates a second cluster while the data is missing.
+fn test_missing_mount(mut machine: Machine, debian: &Path) -> Result<()> {
+    machine.stop()?;
+    let data = machine.resolve("/var/lib/ottla/data");
+    fs::rename(&data, machine.resolve("/unmounted"))?;
+    install(&mut machine, debian)?;
+    ensure!(start_service(&mut machine).is_err(), "the node started without its data");
+    ensure!(!data.join("meta.properties").exists(), "{} was formatted again", data.display());
+    Ok(())
 }
 
 /// Verifies the systemd unit against this machine's units, with `ExecStart` pointing into the
