@@ -40,6 +40,7 @@ fn diskless_topic_survives_the_loss_of_its_log_directory() {
     tools.produce("orders", "a\nb\n");
     node.kill();
     fs::remove_dir_all(&setup.data).unwrap();
+    setup.format_replaced(&metadata, &setup.data);
 
     let _node = setup.start();
     assert_eq!(tools.consume("orders", 2), "a\nb\n");

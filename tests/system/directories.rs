@@ -282,15 +282,80 @@ fn a_node_without_any_directory_ends() {
 }
 
 #[test]
+fn unmounted_disk_stays_offline_until_it_returns_or_its_replacement_is_formatted() {
+    let disks = Disks::new();
+    let node = disks.setup.start();
+    let mut client = Client::connect(node.address);
+    for topic in ["on-a", "on-b"] {
+        client.create_topic(topic, 1, &[]);
+        client.produce(topic, &[b"old"]).expect("the server responds").expect("the write succeeds");
+    }
+    node.stop();
+
+    let mount_point = &disks.paths[1];
+    fs::rename(mount_point, away(mount_point)).expect("renamed");
+    fs::create_dir(mount_point).expect("the directory is writable");
+    // The second start follows a registration without the directory.
+    for _ in 0..2 {
+        let node = disks.setup.start();
+        let mut client = Client::connect(node.address);
+        assert_eq!(described(&mut client)["b"], (KAFKA_STORAGE_ERROR, vec![]));
+        assert_eq!(leader(&mut client, "on-b"), (-1, LEADER_NOT_AVAILABLE));
+        assert_eq!(client.read_all("on-a"), ["old"]);
+        let output = node.stop().output;
+        assert!(output.contains("--ignore-formatted --no-initial-controllers"), "{output}");
+    }
+
+    // This fails if the node has written to the mount point.
+    fs::rename(away(mount_point), mount_point).expect("renamed");
+    let node = disks.setup.start();
+    assert_eq!(Client::connect(node.address).read_all("on-b"), ["old"]);
+    node.stop();
+
+    fs::remove_dir_all(mount_point).expect("the removal succeeds");
+    disks.setup.format_replaced(&disks.paths[0], mount_point);
+    let node = disks.setup.start();
+    let mut client = Client::connect(node.address);
+    client.produce("on-b", &[b"new"]).expect("the server responds").expect("the write succeeds");
+    assert_eq!(client.read_all("on-b"), ["new"]);
+    node.stop();
+}
+
+#[test]
+fn relative_directory_is_not_formatted_again_from_another_working_directory() {
+    let setup = Setup::new();
+    let settings = format!("listeners=PLAINTEXT://{}\nlog.dirs=./data\n", setup.address());
+    let setup = setup.file(&settings);
+    let root = setup.directory().to_owned();
+    setup.start().stop();
+    for name in ["config", "elsewhere"] {
+        fs::create_dir(root.join(name)).expect("the directory is writable");
+    }
+    fs::write(root.join("config/server.properties"), settings).expect("written");
+
+    let mut setup = setup;
+    for file in ["../server.properties", "../config/server.properties"] {
+        setup = setup.shell(&format!("cd elsewhere; exec \"$1\" start {file}"));
+        let output = setup.fail().output;
+        assert!(output.contains("under the same relative path"), "{output}");
+        assert!(!root.join("elsewhere/data").exists());
+    }
+
+    // Another node may share the file.
+    let second = setup.shell("cd elsewhere").set("node.id", 2);
+    second.start().stop();
+}
+
+#[test]
 fn directories_may_be_added_and_an_exchanged_metadata_directory_is_noticed() {
     let disks = Disks::new();
+    let [a, b, c] = disks.paths.each_ref().map(|path| path.display().to_string());
+    let disks = disks.set("log.dirs", &format!("{a},{b}"));
     let node = disks.setup.start();
     let mut client = Client::connect(node.address);
     client.create_topic("kept", 1, &[]);
     node.stop();
-    // If a disk that did not hold the metadata log is replaced with an empty one, the new disk is
-    // formatted and used.
-    fs::remove_dir_all(&disks.paths[2]).expect("the removal succeeds");
+    let disks = disks.set("log.dirs", &format!("{a},{b},{c}"));
     let node = disks.setup.start();
     assert!(disks.paths[2].join("meta.properties").exists());
     node.stop();

@@ -13,6 +13,7 @@ mod log_limits;
 pub(crate) mod output;
 mod panics;
 pub(crate) mod registry;
+mod relative_directories;
 mod schema_validation;
 mod services;
 pub(crate) mod signals;
@@ -188,6 +189,9 @@ fn serve(options: &Options, environment: Environment, output: &Output) -> Result
     let started_at = std::time::Instant::now();
     panics::install_hook(output, &environment.jobs);
     let (config, notices) = configuration(options)?;
+    if let Some(file) = &options.file {
+        relative_directories::check_working_directory(Path::new(file), &config)?;
+    }
     let services_config = config.clone();
     for notice in notices.into_iter().chain(container::ignored_variables_notice(&config)) {
         match notice {

@@ -2,9 +2,11 @@
 //! together.
 //!
 //! `meta.properties` identifies the cluster, the node and the directory. A directory without this
-//! file is formatted, and a directory from another cluster or node is rejected.
+//! file is formatted, unless its disk may just not be mounted (see `known_directories`). A directory
+//! from another cluster or node is rejected.
 
 mod empty;
+mod known_directories;
 pub(crate) mod vote_marker;
 
 use std::path::{Path, PathBuf};
@@ -22,7 +24,9 @@ use ottla_wire::Uuid;
 use ottla_world::{Disk, Random};
 
 pub(crate) use self::empty::EmptyStorage;
+use self::known_directories::{KnownDirectories, mount_point_error};
 use crate::error::StartError;
+use crate::membership::has_role;
 use crate::metadata_log::DIRECTORY as METADATA_LOG;
 use crate::properties::MetaProperties;
 use crate::remote_storage::reject_unfinished;
@@ -78,8 +82,9 @@ impl Storage {
     }
 
     /// Opens every configured directory. A directory with I/O errors is skipped, unless it is the
-    /// only directory or holds the metadata log. New directories are formatted, and may start a new
-    /// cluster if `bootstraps_cluster` is set.
+    /// only directory or holds the metadata log. So is an empty directory that may be a mount
+    /// point. New directories are formatted, and may start a new cluster if `bootstraps_cluster` is
+    /// set.
     ///
     /// # Errors
     /// No directory is usable, the metadata directory is unusable, a directory is in use or belongs
@@ -91,9 +96,15 @@ impl Storage {
         disk: &Arc<dyn Disk>,
         random: &dyn Random,
     ) -> Result<Self, StartError> {
-        let configured = configured_directories(config)?;
+        let mut configured = configured_directories(config)?;
         let metadata_directory = metadata_directory(config, &configured)?;
         reject_unfinished(disk.as_ref(), &metadata_directory)?;
+        let known = has_role(config, "broker")
+            .then(|| KnownDirectories::read(disk.as_ref(), &configured, &metadata_directory));
+        let mount_points = known.as_ref().map_or_else(Vec::new, |known| {
+            known.possible_mount_points(disk.as_ref(), &configured, &metadata_directory)
+        });
+        configured.retain(|directory| !mount_points.contains(&directory.path));
         let (mut found, absent) = open_all(disk, configured, &metadata_directory)?;
         let open_files_max = descriptors_for_logs(config.long(OTTLA_LOG_OPEN_FILES_MAX));
         let descriptors = Arc::new(DescriptorCache::new(open_files_max));
@@ -114,6 +125,10 @@ impl Storage {
         if bootstraps_cluster && metadata.is_none() {
             require_separate_metadata(disk.as_ref(), &found, &metadata_directory)?;
         }
+        // The node cannot run without a log directory, and must not start a second cluster.
+        if let Some(path) = mount_points.first().filter(|_| found.is_empty() || agreed.is_none()) {
+            return Err(mount_point_error(path, agreed.as_deref()));
+        }
         if agreed.is_none() && !bootstraps_cluster {
             let detail =
                 "No `meta.properties` found: the directories do not identify the cluster to join";
@@ -129,7 +144,8 @@ impl Storage {
         {
             let detail = format!("No `meta.properties` found, and {OTTLA_AUTO_FORMAT} is false");
             return Err(StartError::new("cannot open the log directories", detail).hint(
-                "check that the volume is mounted; for a new cluster, run `ottla storage format`",
+                "check that the volume is mounted; for a new cluster, run `ottla storage format --config \
+                 FILE --cluster-id $(ottla storage random-uuid) --no-initial-controllers`",
             ));
         }
         let cluster_id = agreed.unwrap_or_else(|| Uuid::from_bytes(random_id(random)).to_string());
@@ -146,6 +162,10 @@ impl Storage {
             is_new: false,
             had_metadata_log,
         };
+        for path in mount_points {
+            report_offline(&mount_point_error(&path, Some(&storage.cluster_id)));
+            storage.absent.push(path);
+        }
         for found in found {
             storage.add(found, node_id, random)?;
         }
@@ -162,6 +182,12 @@ impl Storage {
                 )
             },
         )?;
+        if let Some(known) = known {
+            known.update(disk.as_ref(), &storage).map_err(|error| {
+                StartError::directory_failed(&storage.metadata_directory, &error)
+                    .hint(WRITABLE_HINT)
+            })?;
+        }
         Ok(storage)
     }
 
@@ -255,6 +281,7 @@ fn open_all(
 fn report_offline(failed: &StartError) {
     tracing::error!(
         detail = failed.detail,
+        hint = failed.hint,
         "{}: its partitions stay offline until the directory is repaired and the node is \
          restarted",
         failed.primary
@@ -524,9 +551,8 @@ mod tests {
         let cluster_id = open(&disk, file).expect("new directories").cluster_id;
         disk.create_dir_all(Path::new("/b/lost+found")).expect("a directory");
         disk.remove_file(Path::new("/b/meta.properties")).expect("removed");
-        open(&disk, file).expect("a directory without logs is new");
+        open(&disk, file).expect("a directory without logs is not an error");
         disk.create_dir_all(Path::new("/b/topic-0")).expect("a directory");
-        disk.remove_file(Path::new("/b/meta.properties")).expect("removed");
         let error =
             open(&disk, file).map(|_| ()).expect_err("the logs belong to an unknown cluster");
         assert!(error.detail.starts_with("No `meta.properties` found in /b"), "{error}");

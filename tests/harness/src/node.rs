@@ -164,6 +164,30 @@ impl Setup {
         ended
     }
 
+    /// Formats an empty directory of a stopped node, as an operator does after replacing a disk.
+    /// `metadata_directory` identifies the cluster and the node.
+    #[track_caller]
+    pub fn format_replaced(&self, metadata_directory: &Path, replaced: &Path) {
+        let properties = fs::read_to_string(metadata_directory.join("meta.properties"));
+        let properties = properties.expect("the metadata directory is formatted");
+        let value = |key: &str| {
+            properties.lines().find_map(|line| line.strip_prefix(key)).expect("a complete file")
+        };
+        let settings = format!(
+            "node.id={}\nlog.dirs={},{}\n",
+            value("node.id="),
+            metadata_directory.display(),
+            replaced.display()
+        );
+        let file = self.directory.path().join("replacement.properties");
+        fs::write(&file, settings).expect("the directory is writable");
+        let mut command = self.command();
+        command.args(["storage", "format", "--cluster-id", value("cluster.id=")]);
+        command.args(["--ignore-formatted", "--no-initial-controllers", "--config"]).arg(file);
+        let output = command.output().expect("the tool starts");
+        assert!(output.status.success(), "{output:?}");
+    }
+
     /// Returns a command that runs the program in the node's shell environment.
     pub fn command(&self) -> Command {
         let mut command = Command::new("/bin/sh");

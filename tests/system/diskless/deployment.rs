@@ -123,10 +123,12 @@ impl Deployment {
         self.nodes[index(id)].take().expect("the node should be running").kill();
     }
 
-    /// Kills a broker and deletes its log directory, leaving its metadata directory intact.
+    /// Kills a broker and replaces its log directory, leaving its metadata directory intact.
     pub fn lose_disk(&mut self, id: i32) {
         self.kill(id);
-        fs::remove_dir_all(&self.setup(id).data).expect("the removal succeeds");
+        let setup = self.setup(id);
+        fs::remove_dir_all(&setup.data).expect("the removal succeeds");
+        setup.format_replaced(&metadata_directory(setup), &setup.data);
     }
 
     /// Copies every node's directories. The nodes must be stopped.

@@ -24,6 +24,7 @@ fn node_with_two_disks(lines: &str) -> Setup {
 fn replace_disk(setup: &Setup, node: Node) -> Node {
     node.kill();
     fs::remove_dir_all(&setup.data).expect("the removal succeeds");
+    setup.format_replaced(&setup.directory().join("metadata"), &setup.data);
     setup.start()
 }
 

@@ -19,6 +19,7 @@ use ottla_wire::messages::{MetadataRecord, UserScramCredentialRecord};
 use ottla_world::disk::{read_file, replace_file};
 use ottla_world::{Disk, Random};
 
+use super::known_directories::KnownDirectories;
 use super::{
     METADATA_LOG, WRITABLE_HINT, configured_paths, count_logs, directory_error,
     empty_metadata_error, random_id,
@@ -123,6 +124,7 @@ impl EmptyStorage {
         };
         let disk = self.directory.disk().as_ref();
         let path = self.directory.path();
+        KnownDirectories::reset(disk, path).map_err(|error| unusable(path, &error))?;
         format.write(disk, path).map_err(|error| unusable(path, error.as_ref()))?;
         remove_identity(disk, path).map_err(|error| unusable(path, &error))
     }

@@ -257,6 +257,7 @@ impl Machine {
         if directory == self.spec.metadata_directory() && !self.config.flag(OTTLA_AUTO_FORMAT) {
             storage::format_replacement(&self.disk, &self.spec);
         }
+        storage::format_empty_log_directories(&self.disk, &self.spec);
     }
 
     pub fn lose_indexes(&mut self, downtime: Duration) {

@@ -4,6 +4,7 @@ use std::io;
 use std::path::Path;
 
 use ottla_ids::NodeId;
+use ottla_node::MetaProperties;
 use ottla_node::controller::bootstrap::{DirectoryFormat, Voter};
 use ottla_wire::Uuid;
 use ottla_world::Disk as _;
@@ -18,6 +19,7 @@ use crate::world::START_MS;
 
 const CLUSTER_ID: &str = "c2ltdWxhdGVkQ2x1c3Rlcg";
 const SECOND_CLUSTER_ID: &str = "c2ltdWxhdGVkU3RhbmRieQ";
+const NO_FAULTS: &str = "the disk of a stopped node has no faults";
 
 /// Formats the directories of a node in a new cluster.
 pub(super) fn format_new(disk: &MemoryDisk, cluster: &ClusterSpec, node: &NodeSpec) {
@@ -30,7 +32,8 @@ pub(super) fn format_new(disk: &MemoryDisk, cluster: &ClusterSpec, node: &NodeSp
     let voters: Vec<_> = cluster.initial_voters().map(voter).collect();
     for (index, path) in node.all_directories().iter().enumerate() {
         let lists_voters = index == 0 && cluster.has_dynamic_quorum && node.is_initial_voter;
-        format(disk, node, index, Path::new(path), if lists_voters { &voters } else { &[] });
+        let voters = if lists_voters { &voters[..] } else { &[] };
+        format(disk, node, cluster_id(node), index, Path::new(path), voters);
     }
 }
 
@@ -42,12 +45,27 @@ pub(super) fn erase(disk: &MemoryDisk, directory: &str) {
         .and_then(|()| disk.remove_dir_all(path))
         .and_then(|()| disk.create_dir_all(path))
         .and_then(|()| disk.sync_dir(Path::new("/")))
-        .expect("the disk of a stopped node has no faults");
+        .expect(NO_FAULTS);
 }
 
-/// Formats an empty metadata directory. The node itself formats new log directories.
+/// Formats an empty metadata directory.
 pub(super) fn format_replacement(disk: &MemoryDisk, node: &NodeSpec) {
-    format(disk, node, 0, Path::new(&node.metadata_directory()), &[]);
+    format(disk, node, cluster_id(node), 0, Path::new(&node.metadata_directory()), &[]);
+}
+
+/// Formats the empty log directories of a node that belongs to a cluster, as an operator does with
+/// `ottla storage format --ignore-formatted` after replacing a disk.
+pub(super) fn format_empty_log_directories(disk: &MemoryDisk, node: &NodeSpec) {
+    let read = |path: &str| MetaProperties::read(disk, Path::new(path)).expect(NO_FAULTS);
+    let metadata = node.metadata_directory();
+    let Some(cluster_id) = read(&metadata).and_then(|found| found.cluster_id) else { return };
+    // The node may have been killed while it formatted this directory.
+    disk.sync_dir(Path::new(&metadata)).expect(NO_FAULTS);
+    for (index, path) in node.all_directories().iter().enumerate() {
+        if read(path).is_none() {
+            format(disk, node, &cluster_id, index, Path::new(path), &[]);
+        }
+    }
 }
 
 /// Returns a predicate for the paths whose change is the event.
@@ -82,9 +100,20 @@ pub(super) fn hash_files(disk: &MemoryDisk, path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn format(disk: &MemoryDisk, node: &NodeSpec, index: usize, path: &Path, voters: &[Voter]) {
+fn cluster_id(node: &NodeSpec) -> &'static str {
+    if node.id > SECOND_CLUSTER_BASE { SECOND_CLUSTER_ID } else { CLUSTER_ID }
+}
+
+fn format(
+    disk: &MemoryDisk,
+    node: &NodeSpec,
+    cluster_id: &str,
+    index: usize,
+    path: &Path,
+    voters: &[Voter],
+) {
     let format = DirectoryFormat {
-        cluster_id: if node.id > SECOND_CLUSTER_BASE { SECOND_CLUSTER_ID } else { CLUSTER_ID },
+        cluster_id,
         node_id: NodeId(node.id),
         directory_id: directory_id(node, index),
         levels: &[],
@@ -94,7 +123,7 @@ fn format(disk: &MemoryDisk, node: &NodeSpec, index: usize, path: &Path, voters:
         listener: "CONTROLLER",
         now_ms: START_MS,
     };
-    format.write(disk, path).expect("the disk of a stopped node has no faults");
+    format.write(disk, path).expect(NO_FAULTS);
 }
 
 /// Returns an ID that differs from the IDs of directories that were formatted earlier.

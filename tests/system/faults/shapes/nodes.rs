@@ -69,6 +69,11 @@ impl Nodes {
         nodes
     }
 
+    /// Formats the empty log directories of a stopped node.
+    pub fn format_replaced(&self, id: i32) {
+        format(self.setup(id), &["--ignore-formatted", "--no-initial-controllers"]);
+    }
+
     /// Writes the configuration files, using this name for the broker listener.
     pub fn configure(&self, listener: &str) {
         for id in self.shape.node_ids() {

@@ -148,6 +148,7 @@ impl<'a> Run<'a> {
         }
         self.nodes.end(&[broker], Signal::KILL)?;
         disks::replace(&self.nodes.log_directory(broker, directory));
+        self.nodes.format_replaced(broker);
         self.nodes.start(&[broker], Duration::ZERO);
         Ok(())
     }

@@ -157,7 +157,9 @@ pub(super) fn offline_directories(facts: &Facts) -> Vec<Finding> {
                 summary: "has a log directory offline".to_owned(),
                 cause: format!("{path} has failed ({})", error.code.name()),
                 impact: "the replicas in it cannot be read or written".to_owned(),
-                next_step: "repair or replace the disk, then restart the broker".to_owned(),
+                next_step: "mount or repair the disk, or replace it and run the `ottla storage format` \
+                            command in docs/disks.md; then restart the broker"
+                    .to_owned(),
                 record: None,
             }));
         }
