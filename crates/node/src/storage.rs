@@ -145,7 +145,7 @@ impl Storage {
             let detail = format!("No `meta.properties` found, and {OTTLA_AUTO_FORMAT} is false");
             return Err(StartError::new("cannot open the log directories", detail).hint(
                 "check that the volume is mounted; for a new cluster, run `ottla storage format --config \
-                 FILE --cluster-id $(ottla storage random-uuid) --no-initial-controllers`",
+                 FILE --cluster-id $(ottla storage random-uuid) --standalone`",
             ));
         }
         let cluster_id = agreed.unwrap_or_else(|| Uuid::from_bytes(random_id(random)).to_string());
