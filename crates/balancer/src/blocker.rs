@@ -11,7 +11,7 @@ use crate::status::Obstacle;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Blocker {
     pub partition: Option<TopicPartition>,
-    /// The broker that a replica has to leave, or that the balancer is waiting for.
+    /// The broker that a replica has to leave or be copied from, or that the balancer is waiting for.
     pub broker: NodeId,
     pub cause: Cause,
 }
@@ -27,6 +27,10 @@ pub enum Cause {
     TooFewBrokers { replication_factor: usize },
     /// No broker that could host the partition has enough free space.
     NoSpace,
+    /// The replica needs no replacement, but the other replicas are not all in sync.
+    OthersOutOfSync,
+    /// The partition should gain a replica, but no broker has enough free space.
+    NoSpaceToGrow,
     /// So many brokers are fenced that a network or controller fault is more likely than their loss.
     TooManyFenced { fenced: usize, registered: usize },
     /// A directory is above its limit, and no replica can leave it.
@@ -65,7 +69,8 @@ impl Blocker {
                 "start the fenced brokers, or remove those that are lost with `ottla cluster \
                  decommission`"
             }
-            Cause::DirectoryFull { .. } => {
+            Cause::OthersOutOfSync => "start the other brokers, or wait for them to catch up",
+            Cause::DirectoryFull { .. } | Cause::NoSpaceToGrow => {
                 "add a node or a disk, delete data, or raise ottla.balancer.disk.max.load"
             }
             Cause::FaultyDestination { .. } | Cause::Faulty => {
@@ -99,6 +104,12 @@ impl fmt::Display for Blocker {
                  {replication_factor}"
             ),
             Cause::NoSpace => write!(formatter, "{stays} no other broker has enough disk space"),
+            Cause::OthersOutOfSync => {
+                write!(formatter, "{stays} the other replicas are not all in sync")
+            }
+            Cause::NoSpaceToGrow => {
+                formatter.write_str("no broker has enough disk space for another replica")
+            }
             Cause::TooManyFenced { fenced, registered } => write!(
                 formatter,
                 "{stays} {fenced} of {registered} brokers are fenced, which is more than 40%"

@@ -95,6 +95,8 @@ pub struct Topic {
     pub storage: Storage,
     /// Whether the topic's replicas move only when they must leave a broker.
     pub is_excluded: bool,
+    /// The number of replicas that each partition should have, if it follows the cluster's size.
+    pub replicas_wanted: Option<usize>,
     /// Sorted by index.
     pub partitions: Vec<Partition>,
 }
@@ -324,7 +326,13 @@ impl Topic {
     /// Creates a local topic that is not excluded.
     #[must_use]
     pub fn new(name: Arc<str>, partitions: Vec<Partition>) -> Self {
-        Self { name, storage: Storage::Local, is_excluded: false, partitions }
+        Self {
+            name,
+            storage: Storage::Local,
+            is_excluded: false,
+            replicas_wanted: None,
+            partitions,
+        }
     }
 }
 

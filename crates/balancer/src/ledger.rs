@@ -53,6 +53,8 @@ pub struct OwnMove {
 pub enum Reason {
     Heal,
     Decommission,
+    /// The partition has fewer replicas than the size of the cluster calls for.
+    Growth,
     /// Any other goal, because of the mode.
     Automatic,
     /// Any other goal, because of `ottla cluster balance`.
@@ -162,12 +164,14 @@ impl OwnMove {
 }
 
 impl Reason {
-    const ALL: [Self; 4] = [Self::Heal, Self::Decommission, Self::Automatic, Self::Requested];
+    const ALL: [Self; 5] =
+        [Self::Heal, Self::Decommission, Self::Growth, Self::Automatic, Self::Requested];
 
     fn name(self) -> &'static str {
         match self {
             Self::Heal => "heal",
             Self::Decommission => "decommission",
+            Self::Growth => "growth",
             Self::Automatic => "automatic",
             Self::Requested => "requested",
         }

@@ -7,7 +7,9 @@
 //! 4. Even out the replicas of each topic, and then of all topics together.
 //! 5. Even out the leaders in the same way, and then the produced bytes.
 //!
-//! A plan that replaces replicas contains nothing else, so that those moves finish first.
+//! A plan that replaces replicas contains nothing else, so that those moves finish first. The same
+//! holds for a plan that changes the number of replicas (`resize`): a decommission removes replicas
+//! before it replaces any, and partitions gain replicas between the first goal and the second.
 //!
 //! # Convergence
 //! A reassignment in progress is counted as if it had finished, and is not changed. Each partition
@@ -22,6 +24,7 @@ mod leaders;
 mod level;
 mod repair;
 mod replicas;
+mod resize;
 mod search;
 mod shorten;
 mod space;
@@ -91,6 +94,8 @@ pub enum Goal {
     /// Replaces a replica on a dead broker or in a failed directory.
     Heal,
     Decommission,
+    /// Adds a replica.
+    Growth,
     Racks,
     Disks,
     Replicas,
@@ -122,9 +127,20 @@ impl Plan {
     /// Plans the moves that reach `goals`.
     #[must_use]
     pub fn new(cluster: &Cluster, goals: Goals) -> Self {
+        let moves = resize::shrink(cluster);
+        if !moves.is_empty() {
+            return Self { moves, ..Self::default() };
+        }
         let mut planner = Planner::new(cluster, goals);
         planner.replace_departing();
         let is_replacing = !planner.purposes.is_empty();
+        if !is_replacing {
+            let growth = resize::grow(cluster, goals.disk_max_load);
+            planner.plan.blockers.extend(growth.blockers);
+            if !growth.moves.is_empty() {
+                return Self { moves: growth.moves, ..planner.plan };
+            }
+        }
         if !is_replacing && goals.repairs_racks {
             planner.repair_racks();
         }
@@ -165,7 +181,7 @@ impl Move {
         self.from.iter().copied().filter(|id| !self.to.contains(id))
     }
 
-    /// Returns false if the move changes only the leader.
+    /// Returns false if the move only changes the leader or removes replicas.
     #[must_use]
     pub fn copies_data(&self) -> bool {
         self.added().next().is_some()
@@ -185,6 +201,7 @@ impl Goal {
         match self {
             Self::Heal => "replace a lost replica",
             Self::Decommission => "decommission a broker",
+            Self::Growth => "add a replica",
             Self::Racks => "spread replicas across racks",
             Self::Disks => "relieve a full disk",
             Self::Replicas => "even out replicas",

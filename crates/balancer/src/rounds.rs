@@ -89,7 +89,7 @@ pub struct Actions {
 }
 
 impl Round<'_> {
-    /// Returns whether the balancer pursues more than decommissions.
+    /// Returns whether the balancer pursues more than decommissions and growth.
     fn is_active(&self) -> bool {
         self.is_requested || self.settings.mode != Mode::Off
     }

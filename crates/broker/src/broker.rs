@@ -235,7 +235,10 @@ impl Broker {
     /// Handlers see the change once this returns.
     pub fn publish(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
         let changes = delta.changes();
-        if changes.configs.iter().any(|resource| resource.kind == ResourceType::Broker) {
+        let holds_settings = |resource: &ConfigResource| {
+            resource.kind == ResourceType::Broker && *resource != ConfigResource::replication()
+        };
+        if changes.configs.iter().any(holds_settings) {
             let file = Arc::clone(self.settings().values.file());
             let values = BrokerValues::new(file, self.node_id, image);
             self.settings.store(Arc::new(Settings::new(values)));

@@ -10,6 +10,7 @@ use ottla_metadata::MetadataImage;
 use ottla_metadata::config::broker::topic_rules::names_topic_rule;
 use ottla_metadata::config::broker::{DEFAULT_REPLICATION_FACTOR, NUM_PARTITIONS};
 use ottla_tiered::METADATA_TOPIC;
+use ottla_wire::additions::{Addition as _, DefaultReplication};
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::{CreateTopicsRequest, RequestBody, ResponseBody};
 use ottla_wire::{ApiKey, ErrorCode};
@@ -31,7 +32,8 @@ pub(crate) const CREATE_TOPICS_VERSION: i16 = 7;
 pub(crate) const CREATE_TIMEOUT_MS: i32 = 30_000;
 
 /// Kafka's default replication factor for internal topics. A standalone node caps it at the number
-/// of brokers. In a cluster, creation waits for the third broker, as in Kafka.
+/// of brokers. In a cluster without automatic replication, creation waits for the third broker, as in
+/// Kafka.
 const INTERNAL_REPLICAS: i16 = 3;
 
 /// Returns true for topics that are reported to clients as internal.
@@ -48,8 +50,8 @@ pub(crate) type RuleViolations = BTreeMap<String, String>;
 pub(crate) struct TopicCreator {
     pub controller: Arc<dyn ControllerChannel>,
     pub activity: Arc<Activity>,
-    /// Whether the node is part of a multi-node cluster. If so, an internal topic is not created
-    /// until there are enough brokers for its replication factor.
+    /// Whether the node is part of a multi-node cluster. If so, the default replication factor of
+    /// internal topics is not capped here.
     pub in_cluster: bool,
     pub settings: Arc<ArcSwap<Settings>>,
     pub image: Arc<ArcSwap<MetadataImage>>,
@@ -162,6 +164,15 @@ fn rule_violations(response: &ResponseBody) -> RuleViolations {
 /// at the replication factor.
 const MIN_ISR: i32 = 2;
 
+/// The source of an internal topic's `min.insync.replicas`.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum MinIsr {
+    /// The brokers' value.
+    Inherited,
+    /// The topic's own setting, with its value if it is set.
+    Own(Option<i32>),
+}
+
 /// Returns the limit on the default replication factor. Fenced brokers count, because a topic that
 /// is created while they are down keeps its replication factor after they return.
 fn default_replicas_max(image: &MetadataImage, in_cluster: bool) -> usize {
@@ -175,29 +186,38 @@ fn topic_definition(
     most_replicas: usize,
 ) -> CreatableTopic {
     let replica_limit = i16::try_from(most_replicas).unwrap_or(i16::MAX).max(1);
-    let replicas =
-        |configured: Option<i16>| configured.unwrap_or(INTERNAL_REPLICAS.min(replica_limit));
-    let topic =
-        |partitions, replicas, configs: &[(&str, &str)]| topic(name, partitions, replicas, configs);
+    let internal = |partitions, configured: Option<i16>, min_isr, configs: &[(&str, &str)]| {
+        let replicas = configured.unwrap_or(INTERNAL_REPLICAS.min(replica_limit));
+        let mut topic = topic(name, partitions, replicas, configs);
+        let value = match min_isr {
+            MinIsr::Inherited => None,
+            MinIsr::Own(own) => Some(own.unwrap_or(MIN_ISR.min(i32::from(replicas)))),
+        };
+        topic.configs.extend(value.map(|value| config("min.insync.replicas", &value.to_string())));
+        if configured.is_none() {
+            let field = DefaultReplication { includes_min_isr: min_isr == MinIsr::Own(None) };
+            topic.unknown_tagged_fields.push(field.field().expect("the field has no strings"));
+        }
+        topic
+    };
     if let (METADATA_TOPIC, Some(topic_config)) = (name, remote_metadata) {
-        let replicas = replicas(topic_config.replication);
-        let min_isr = topic_config.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
         let configs = [
             ("cleanup.policy", "delete"),
             // Local segments are deleted based on these events, so the events must survive a power
             // failure.
             ("flush.messages", "1"),
-            ("min.insync.replicas", &min_isr.to_string()),
             ("retention.bytes", "-1"),
             ("retention.ms", "-1"),
             ("unclean.leader.election.enable", "false"),
         ];
-        return topic(topic_config.partitions, replicas, &configs);
+        let min_isr = MinIsr::Own(topic_config.min_isr);
+        return internal(topic_config.partitions, topic_config.replication, min_isr, &configs);
     }
     match name {
-        OFFSETS_TOPIC => topic(
+        OFFSETS_TOPIC => internal(
             settings.offsets_partitions,
-            replicas(settings.offsets_replication),
+            settings.offsets_replication,
+            MinIsr::Inherited,
             &[
                 ("cleanup.policy", "compact"),
                 ("compression.type", "producer"),
@@ -206,32 +226,27 @@ fn topic_definition(
         ),
         TRANSACTIONS_TOPIC => {
             let transactions = &settings.transactions;
-            let replicas = replicas(transactions.replication);
-            let min_isr = transactions.min_isr;
-            let min_isr = min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
-            topic(
+            internal(
                 transactions.partitions,
-                replicas,
+                transactions.replication,
+                MinIsr::Own(transactions.min_isr),
                 &[
                     ("unclean.leader.election.enable", "false"),
                     ("compression.type", "uncompressed"),
                     ("cleanup.policy", "compact"),
-                    ("min.insync.replicas", &min_isr.to_string()),
                     ("segment.bytes", &transactions.segment_bytes.to_string()),
                 ],
             )
         }
         SHARE_STATE_TOPIC => {
             let shares = &settings.shares;
-            let replicas = replicas(shares.replication);
-            let min_isr = shares.min_isr.unwrap_or(MIN_ISR.min(i32::from(replicas)));
-            topic(
+            internal(
                 shares.partitions,
-                replicas,
+                shares.replication,
+                MinIsr::Own(shares.min_isr),
                 &[
                     ("cleanup.policy", "delete"),
                     ("compression.type", "producer"),
-                    ("min.insync.replicas", &min_isr.to_string()),
                     ("retention.ms", "-1"),
                     ("segment.bytes", &shares.segment_bytes.to_string()),
                 ],
@@ -243,7 +258,7 @@ fn topic_definition(
             let configured =
                 |setting| if values.is_set(setting) { values.int(setting) } else { -1 };
             let replicas = i16::try_from(configured(DEFAULT_REPLICATION_FACTOR));
-            topic(configured(NUM_PARTITIONS), replicas.unwrap_or(i16::MAX), &[])
+            topic(name, configured(NUM_PARTITIONS), replicas.unwrap_or(i16::MAX), &[])
         }
     }
 }

@@ -3,14 +3,15 @@
 //! The balancer plans on another thread, from committed metadata that may be out of date by the time
 //! its command arrives. The controller therefore skips every action whose basis has changed. It
 //! writes the reassignments, their throttles and the [`Ledger`] in one batch, so no failover can
-//! separate them. Every command also cleans up after the moves that have ended.
+//! separate them. Every command also cleans up after the moves that have ended, and adjusts the
+//! automatic values of `min.insync.replicas`.
 
 mod snapshot;
 #[cfg(test)]
 mod tests;
 mod throttles;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use ottla_balancer::{Actions, Ledger, Move, OwnMove, Rate, Reason};
@@ -27,6 +28,7 @@ use self::throttles::Throttles;
 use crate::configs::config_record;
 use crate::controller::{Controller, ControllerResult};
 use crate::partitions::change::Election;
+use crate::replication::Mark;
 
 /// The result of one of the balancer's rounds.
 #[derive(Clone, Debug)]
@@ -90,6 +92,8 @@ impl Controller {
         // The throttles come first, so that no broker sees a move without them.
         let mut records = throttles.into_records(&mut ledger);
         records.extend(replace_ledger(&self.image, &ledger));
+        let changing: BTreeSet<&str> = changes.keys().map(|key| &*key.topic).collect();
+        records.extend(self.maintain_replication(|topic| changing.contains(topic)));
         records.extend(changes.into_values().map(MetadataRecord::PartitionChange));
         ControllerResult::new(records, AlterPartitionReassignmentsResponse::default())
     }
@@ -198,7 +202,7 @@ impl Controller {
     }
 
     /// Starts a move if its partition is unchanged. Also returns the ledger entry, unless the move
-    /// changes only the leader and is therefore complete at once.
+    /// copies nothing and is therefore complete at once.
     fn start_move(
         &self,
         basis: &MetadataImage,
@@ -209,7 +213,8 @@ impl Controller {
         let topic_id = basis.topics.id_of(topic)?;
         let partition = self.image.partition(topic_id, *index)?;
         let is_unchanged = basis.partition(topic_id, *index) == Some(partition)
-            && basis.configs.topic(topic) == self.image.configs.topic(topic);
+            && basis.configs.topic(topic) == self.image.configs.topic(topic)
+            && Mark::stored(basis, topic_id) == Mark::stored(&self.image, topic_id);
         if !is_unchanged || partition.is_reassigning() || partition.replicas != planned.from {
             return None;
         }

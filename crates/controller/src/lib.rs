@@ -10,6 +10,7 @@
 //! - `topics`: topic creation and deletion, added partitions, name validation and replica placement
 //! - `partitions`: leaders and ISRs, elections, reassignments, directories and diskless failover
 //! - [`balancer`]: the balancer's moves, throttles and ledger
+//! - [`replication`]: replication factors and minimums that follow the size of the cluster
 //! - `brokers`: registration, heartbeats and fencing
 //! - `configs`: configuration changes and their validation
 //! - `access`: ACLs, SCRAM credentials, client quotas and delegation tokens
@@ -28,6 +29,7 @@ mod mirrors;
 mod mutation_quota;
 mod partitions;
 mod quorum;
+pub mod replication;
 pub mod request;
 mod rng;
 mod topics;

@@ -17,10 +17,11 @@ use crate::config::broker::{
 use crate::config::tiering::SEGMENTS_TOPIC;
 use crate::config::{BrokerSetting, Layers, Values};
 
-pub(crate) const AUDIT_TOPIC: &str = "_ottla-audit-log";
+/// The topic of the audit log.
+pub const AUDIT_TOPIC: &str = "_ottla-audit-log";
 
 /// The topics that brokers create and write themselves. No rule applies to them.
-pub(crate) const INTERNAL_TOPICS: [&str; 5] = [
+pub const INTERNAL_TOPICS: [&str; 5] = [
     "__consumer_offsets",
     "__share_group_state",
     "__transaction_state",
@@ -31,7 +32,7 @@ pub(crate) const INTERNAL_TOPICS: [&str; 5] = [
 /// The conventional names of the topics in which the schema registry, SQL and Connect store their
 /// state. Only the name pattern does not apply to them. These are exact names, because a prefix
 /// would let any client bypass the pattern.
-const SERVICE_TOPICS: [&str; 5] = [
+pub const SERVICE_TOPICS: [&str; 5] = [
     "_confluent-ksql-default__command_topic",
     "_schemas",
     "connect-configs",

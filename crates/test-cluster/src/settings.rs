@@ -192,8 +192,12 @@ fn defaults(nodes: u16) -> BTreeMap<String, String> {
         // With `ottla.durability=fsync`, every start and reset preallocates these files.
         ("ottla.journal.file.bytes", 4 << 20),
     ];
-    let defaults = defaults.map(|(key, value)| (key.to_owned(), value.to_string()));
-    defaults.into_iter().chain([("ottla.durability".to_owned(), "os".to_owned())]).collect()
+    let mut defaults =
+        BTreeMap::from(defaults.map(|(key, value)| (key.to_owned(), value.to_string())));
+    // The number of nodes is fixed, and a test may stop all but one of a topic's replicas.
+    defaults.insert("ottla.replication.automatic".to_owned(), "false".to_owned());
+    defaults.insert("ottla.durability".to_owned(), "os".to_owned());
+    defaults
 }
 
 fn reject_reserved(key: &str) -> Result<(), Error> {

@@ -7,11 +7,13 @@
 
 mod activity;
 mod jobs;
+mod replication;
 mod traffic;
 
 pub use activity::{Event, EventKind, NodeActivity};
 use bytes::Bytes;
 pub use jobs::{JobFailure, JobFailures};
+pub use replication::{DefaultReplication, FixedReplication};
 pub use traffic::{Certificate, NodeReport, Point, Rates, ThrottledClient};
 
 use crate::codec::{DecodeError, EncodeError, RawTaggedField, Reader, Writer};

@@ -105,6 +105,10 @@ impl Planner<'_> {
         let slots = self.replicas.slots(index);
         let candidates = rules.candidates(index, slots);
         if candidates.is_empty() {
+            let wanted = self.cluster.topics[self.replicas.topic_of(index)].replicas_wanted;
+            if wanted.is_some_and(|wanted| staying.len() >= wanted) {
+                return Err(Cause::OthersOutOfSync);
+            }
             let faulty = self.cluster.brokers.iter().enumerate().find(|(broker, known)| {
                 known.is_open() && known.is_faulty && !slots.original.contains(broker)
             });

@@ -73,6 +73,7 @@ impl<'c> Running<'c> {
                 partition.removing.iter().any(is_healthy)
                     || !partition.removing.iter().any(is_decommissioned)
             }
+            Reason::Growth => false,
             Reason::Automatic if settings.mode == Mode::Off => true,
             Reason::Automatic | Reason::Requested => settings.exclusions.contains(&key.topic),
         };

@@ -15,7 +15,7 @@ use super::{Actions, Round};
 use crate::blocker::Cause;
 use crate::cluster::{BrokerState, Cluster, Partition};
 use crate::ledger::Reason;
-use crate::plan::{Goal, Plan};
+use crate::plan::{Goal, Move, Plan};
 
 /// Maximum number of concurrent moves, and of leader changes per round. It bounds the size of the
 /// ledger and of a round's metadata records.
@@ -83,11 +83,12 @@ pub(super) fn actions(
     let is_copying = !running.moves.is_empty() || plan.moves.iter().any(|item| item.copies_data());
     let mut new_logs = NewLogs::new(cluster, plan, round.settings.disk_max_load);
     let mut contended = BTreeSet::new();
-    for item in plan.moves.iter().filter(|item| item.copies_data() == is_copying) {
+    let is_due = |item: &&Move| item.copies_data() == is_copying || item.goal.is_replacement();
+    for item in plan.moves.iter().filter(is_due) {
         if running.moves.len() + actions.starts.len() >= MOVES_MAX {
             break;
         }
-        if is_copying {
+        if item.copies_data() {
             let partition = cluster.partition(&item.partition);
             let involved = usage.involved(partition, item.added().chain(item.removed()));
             if involved.iter().any(|id| usage.is_busy(*id)) {
@@ -129,7 +130,7 @@ fn preempted(
         waiting.contains(&partition.key)
             || usage.involved_in_running(partition).iter().any(|id| contended.contains(id))
     };
-    let is_optional = |reason: Reason| matches!(reason, Reason::Automatic | Reason::Requested);
+    let is_optional = |reason: Reason| !matches!(reason, Reason::Heal | Reason::Decommission);
     let optional = running.moves.iter().filter(|(_, reason)| is_optional(*reason));
     optional.filter(|(item, _)| delays(item)).map(|(item, _)| item.key.clone()).collect()
 }
@@ -138,6 +139,7 @@ fn reason(goal: Goal, round: Round<'_>) -> Reason {
     match goal {
         Goal::Heal => Reason::Heal,
         Goal::Decommission => Reason::Decommission,
+        Goal::Growth => Reason::Growth,
         _ if round.is_requested => Reason::Requested,
         _ => Reason::Automatic,
     }

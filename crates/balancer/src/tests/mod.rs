@@ -4,4 +4,5 @@ mod exhaustive;
 mod fixture;
 mod goals;
 mod random;
+mod resize;
 mod rounds;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use bytes::Bytes;
 use ottla_audit::TOPIC;
 use ottla_ids::NodeId;
-use ottla_supervision::JobKind;
 use ottla_time::ExponentialBackoff;
 use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::{RequestBody, ResponseBody};
@@ -18,24 +17,13 @@ use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use super::Audit;
-use super::topic::{TopicSettings, min_isr_increase};
+use super::topic::TopicSettings;
 use crate::broker::Broker;
 use crate::forward::Requester;
 use crate::producer::{InternalProducer, OutgoingBatch};
 
 const RETRY_BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_millis(20), Duration::from_secs(1));
-
-/// How often the topic's leader checks the number of replicas.
-const REPLICAS_INTERVAL: Duration = Duration::from_millis(500);
-
-static REPLICATION: JobKind = JobKind {
-    name: "audit-replication",
-    summary: "The audit topic cannot be given more replicas",
-    hint: "The topic _ottla-audit-log has fewer replicas than ottla.audit.replication.factor. \
-           Check that the nodes' principal is a super user, or reassign the topic by hand.",
-    grace: JobKind::GRACE,
-};
 
 /// A broker's writer for the audit topic.
 pub struct TopicWriter {
@@ -68,11 +56,6 @@ impl TopicWriter {
         })
     }
 
-    /// Delivers this node's events and maintains the topic, until the future is dropped.
-    pub async fn run(&self) {
-        tokio::join!(self.keep_delivering(), self.keep_replicated());
-    }
-
     /// Writes events, and waits until all in-sync replicas have them.
     ///
     /// # Errors
@@ -90,7 +73,8 @@ impl TopicWriter {
         sent.map_err(|code| format!("cannot write to {TOPIC}: {}", code.name()))
     }
 
-    async fn keep_delivering(&self) {
+    /// Delivers this node's events, until the future is dropped.
+    pub async fn run(&self) {
         let recorder = &self.audit.recorder;
         let mut backoff = RETRY_BACKOFF;
         loop {
@@ -130,34 +114,11 @@ impl TopicWriter {
         Ok(topic.partition(0).map_or(NodeId::NONE, |partition| partition.leader))
     }
 
-    async fn keep_replicated(&self) {
-        let job = self.broker.replicas.jobs().job(&REPLICATION);
-        loop {
-            sleep(REPLICAS_INTERVAL).await;
-            let result = match self.next_replication_step() {
-                Some(request) => self.send(request).await,
-                None => Ok(()),
-            };
-            job.report("", &result);
-        }
-    }
-
-    fn next_replication_step(&self) -> Option<RequestBody> {
-        let image = self.broker.image();
-        let partition = image.topics.by_name(TOPIC)?.partition(0)?;
-        if partition.leader != self.broker.node_id {
-            return None;
-        }
-        let growth = self.settings.growth(partition, &image).map(RequestBody::from);
-        growth.or_else(|| min_isr_increase(partition, &image).map(RequestBody::from))
-    }
-
     /// Sends a request about the topic to the controller.
     async fn send(&self, mut request: RequestBody) -> Result<(), String> {
         let fields = match &mut request {
             RequestBody::CreateTopics(request) => &mut request.unknown_tagged_fields,
             RequestBody::IncrementalAlterConfigs(request) => &mut request.unknown_tagged_fields,
-            RequestBody::AlterPartitionReassignments(request) => &mut request.unknown_tagged_fields,
             other => unreachable!("{} does not maintain the audit topic", other.api_key()),
         };
         fields.push(self.credential.clone());
@@ -187,14 +148,6 @@ fn first_result(response: ResponseBody) -> (i16, Option<String>) {
         ResponseBody::IncrementalAlterConfigs(response) => {
             let resource = response.responses.into_iter().next();
             resource.map(|resource| (resource.error_code, resource.error_message))
-        }
-        ResponseBody::AlterPartitionReassignments(response) if response.error_code != 0 => {
-            Some((response.error_code, response.error_message))
-        }
-        ResponseBody::AlterPartitionReassignments(response) => {
-            let partition =
-                response.responses.into_iter().flat_map(|topic| topic.partitions).next();
-            partition.map(|partition| (partition.error_code, partition.error_message))
         }
         _ => None,
     };

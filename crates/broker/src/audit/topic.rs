@@ -1,22 +1,18 @@
 //! The requests with which brokers create and maintain the audit topic. Performs no I/O.
 //!
 //! Events are written only to partition 0. The topic overrides every setting that could make it
-//! drop or reject events, so that a client cannot do so through the brokers' defaults.
+//! drop or reject events, so that a client cannot do so through the brokers' defaults. The active
+//! controller adds replicas as brokers join (`controller/replication`).
 
 use ottla_audit::TOPIC;
 use ottla_ids::NodeId;
 use ottla_metadata::decommission::Decommission;
-use ottla_metadata::{MetadataImage, PartitionImage, ResourceType};
-use ottla_wire::messages::alter_partition_reassignments_request::{
-    ReassignablePartition, ReassignableTopic,
-};
+use ottla_metadata::{MetadataImage, ResourceType};
 use ottla_wire::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use ottla_wire::messages::incremental_alter_configs_request::{
     AlterConfigsResource, AlterableConfig,
 };
-use ottla_wire::messages::{
-    AlterPartitionReassignmentsRequest, CreateTopicsRequest, IncrementalAlterConfigsRequest,
-};
+use ottla_wire::messages::{CreateTopicsRequest, IncrementalAlterConfigsRequest};
 
 use crate::internal_topics::CREATE_TIMEOUT_MS;
 
@@ -82,44 +78,6 @@ impl TopicSettings {
         (!changes.is_empty()).then(|| set_configs(changes))
     }
 
-    /// Returns the request that adds replicas, if the partition has too few and brokers are
-    /// available. Brokers in racks without a replica are preferred.
-    pub(super) fn growth(
-        &self,
-        partition: &PartitionImage,
-        image: &MetadataImage,
-    ) -> Option<AlterPartitionReassignmentsRequest> {
-        if !partition.adding.is_empty() || !partition.removing.is_empty() {
-            return None;
-        }
-        let rack = |id: &NodeId| image.brokers.get(id).and_then(|broker| broker.rack.as_deref());
-        let mut replicas = partition.replicas.clone();
-        while replicas.len() < self.replication_factor {
-            let candidates = available_brokers(image).filter(|id| !replicas.contains(id));
-            let shares_rack = |id: &NodeId| replicas.iter().any(|other| rack(other) == rack(id));
-            let Some(next) = candidates.min_by_key(shares_rack) else { break };
-            replicas.push(next);
-        }
-        if replicas.len() == partition.replicas.len() {
-            return None;
-        }
-        let partition = ReassignablePartition {
-            replicas: Some(replicas.iter().map(|id| id.0).collect()),
-            ..ReassignablePartition::default()
-        };
-        let topic = ReassignableTopic {
-            name: TOPIC.to_owned(),
-            partitions: vec![partition],
-            ..ReassignableTopic::default()
-        };
-        Some(AlterPartitionReassignmentsRequest {
-            topics: vec![topic],
-            timeout_ms: CREATE_TIMEOUT_MS,
-            allow_replication_factor_change: true,
-            ..AlterPartitionReassignmentsRequest::default()
-        })
-    }
-
     fn overrides(&self) -> Vec<(&'static str, String)> {
         let fixed = [
             ("cleanup.policy", "delete"),
@@ -136,17 +94,6 @@ impl TopicSettings {
         overrides.push(("retention.ms", self.retention_ms.to_string()));
         overrides
     }
-}
-
-/// Returns the request that requires two in-sync replicas, once a topic that was created in a
-/// smaller cluster has grown.
-pub(super) fn min_isr_increase(
-    partition: &PartitionImage,
-    image: &MetadataImage,
-) -> Option<IncrementalAlterConfigsRequest> {
-    let is_due =
-        partition.isr.len() >= REPLICAS_FOR_MIN_ISR && current_value(image, MIN_ISR).is_none();
-    is_due.then(|| set_configs(vec![(MIN_ISR, "2".to_owned())]))
 }
 
 fn current_value<'a>(image: &'a MetadataImage, name: &str) -> Option<&'a str> {

@@ -5,15 +5,24 @@ use std::sync::Arc;
 use ottla_balancer::{Broker, BrokerState, Cluster, Departure, Partition, Storage, Topic};
 use ottla_ids::NodeId;
 use ottla_metadata::config::broker::OTTLA_DECOMMISSION;
-use ottla_metadata::config::tiering;
+use ottla_metadata::config::{Values, tiering};
+use ottla_metadata::topic_rules::TopicRules;
 use ottla_metadata::{BrokerImage, ConfigResource, MetadataImage, PartitionImage, TopicImage};
 use ottla_wire::TopicPartition;
 
-/// Returns the brokers and partitions in `image`.
+use crate::replication::Policy;
+
+/// Returns the brokers and partitions in `image`. `file` is the controller's configuration file.
 #[must_use]
-pub fn snapshot(image: &MetadataImage) -> Cluster {
+pub fn snapshot(image: &MetadataImage, file: &Values) -> Cluster {
+    let policy = Policy::new(image, file);
+    let defaults = image.configs.get(&ConfigResource::all_brokers());
+    let rules = TopicRules::new(defaults.map(Arc::as_ref), file);
     let brokers = image.brokers.values().map(|known| broker(known));
-    let topics = image.topics.iter().map(|known| topic(image, known));
+    let topics = image.topics.iter().map(|known| Topic {
+        replicas_wanted: policy.replicas(known, &rules),
+        ..topic(image, known)
+    });
     let mut cluster = Cluster::new(brokers.collect(), topics.collect());
     for broker in &mut cluster.brokers {
         broker.departure = is_decommissioned(image, broker.id).then_some(Departure::Decommissioned);

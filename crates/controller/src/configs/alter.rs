@@ -19,6 +19,7 @@ use super::rules;
 use crate::api_error::{ApiError, code_and_message};
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::duplicates::unique_by_name;
+use crate::replication::MIN_ISR;
 
 impl Controller {
     pub(crate) fn incremental_alter_configs(
@@ -80,9 +81,11 @@ impl Controller {
             requested.configs.iter().map(|config| (config.name.as_str(), config)).collect();
         let mut changes = Vec::new();
         let mut unchanged = Vec::new();
+        let mut confirms_min_isr = false;
         for (name, config) in by_name {
             let before = current.get(name);
             let after = changed_value(&resource, config, before.map(String::as_str))?;
+            confirms_min_isr |= name == MIN_ISR && after.is_some() && after.as_ref() == before;
             // Setting a broker value again triggers a reload, since the file that it refers to may
             // have changed.
             if after.as_ref() != before || resource.kind == ResourceType::Broker {
@@ -93,6 +96,9 @@ impl Controller {
         }
         let mut records = self.client_config_records(&resource, changes)?;
         records.extend(self.pin_mirrored_settings(&resource, &unchanged));
+        if confirms_min_isr {
+            records.extend(self.fix_min_isr(&resource));
+        }
         Ok(records)
     }
 }

@@ -98,7 +98,8 @@ impl Controller {
         running.map(|(other, _)| other).chain([id]).collect()
     }
 
-    /// Requires enough running brokers for every partition that has to move.
+    /// Requires enough running brokers for every partition that has to move. A topic with an
+    /// automatic replication factor needs only the replicas that it keeps.
     fn check_remaining_brokers(&self, id: NodeId) -> Result<(), ApiError> {
         if self.image.broker(id).is_none() && decommission::replica_count(&self.image, id) == 0 {
             return Ok(());
@@ -117,12 +118,15 @@ impl Controller {
             .filter(|broker| broker.is_cordoned())
             .map(|broker| broker.id)
             .collect();
+        let policy = self.replication_policy().without(id);
         for topic in self.image.topics.iter() {
+            let automatic = policy.replicas(topic, &self.topic_rules).unwrap_or(usize::MAX);
             for partition in topic.partitions.values() {
                 if !partition.replicas.iter().any(|replica| leaving.contains(replica)) {
                     continue;
                 }
-                let needed = partition.replicas.len().saturating_sub(partition.removing.len());
+                let factor = partition.replicas.len().saturating_sub(partition.removing.len());
+                let needed = factor.min(automatic);
                 let closed = cordoned.iter().filter(|broker| !partition.replicas.contains(broker));
                 let available = remaining.len() - closed.count();
                 if available < needed {

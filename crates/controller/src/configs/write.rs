@@ -12,11 +12,11 @@ use ottla_wire::messages::{ClearElrRecord, ConfigRecord, MetadataRecord};
 use super::rules;
 use crate::api_error::ApiError;
 use crate::controller::Controller;
+use crate::replication::MIN_ISR;
 
 /// Maximum length of a value, in UTF-16 code units.
 pub(crate) const VALUE_LENGTH_MAX: usize = i16::MAX as usize;
 
-const MIN_ISR: &str = "min.insync.replicas";
 pub(super) const CORDONED: &str = "cordoned.log.dirs";
 
 impl Controller {
@@ -81,9 +81,12 @@ impl Controller {
             self.check_exists(resource)?;
         }
         let disowned = self.disown_rates(resource, &changes);
+        let min_isr = values.get(MIN_ISR);
+        let current = self.image.configs.get(resource).and_then(|own| own.get(MIN_ISR));
+        let fixed = (min_isr.is_some() && min_isr != current).then(|| self.fix_min_isr(resource));
         let records =
             changes.into_iter().map(|(name, value)| config_record(resource, &name, value));
-        Ok(records.chain(new_epochs).chain(disowned).collect())
+        Ok(records.chain(new_epochs).chain(disowned).chain(fixed.flatten()).collect())
     }
 
     fn changed_overrides(

@@ -23,6 +23,7 @@ use crate::MutationQuota;
 use crate::api_error::ApiError;
 use crate::controller::{Controller, RECORDS_PER_REQUEST_MAX};
 use crate::mutation_quota::Mutations;
+use crate::replication::Mark;
 use crate::rng::SeededRng;
 
 /// One command's work on a mirror's topics.
@@ -187,6 +188,13 @@ impl TopicSync<'_> {
             self.controller.create_topic(&topic, self.rng, &mut self.mutations, &mut created)?;
         if !self.claim_topic_id(source) {
             entry.topic_id = result.topic_id;
+        }
+        for record in &mut created {
+            if let MetadataRecord::Config(mark) = record
+                && mark.name == Mark::key(result.topic_id)
+            {
+                mark.name = Mark::key(entry.topic_id);
+            }
         }
         let mut records = vec![entry.record(&source.name)];
         records.extend(as_mirrored(created, entry.topic_id, source));

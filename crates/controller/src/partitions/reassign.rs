@@ -4,12 +4,12 @@
 //! replicas. The AlterPartition request that expands the ISR completes it. `replicas: null` cancels
 //! a reassignment in progress. Version 1 adds a flag for whether the replication factor may change.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_ids::NodeId;
 use ottla_metadata::topic_report::ProtectedTopics;
 use ottla_metadata::{PartitionImage, TopicImage};
-use ottla_wire::additions::Addition as _;
+use ottla_wire::additions::{Addition as _, FixedReplication};
 use ottla_wire::messages::alter_partition_reassignments_request::ReassignablePartition;
 use ottla_wire::messages::alter_partition_reassignments_response::{
     ReassignablePartitionResponse, ReassignableTopicResponse,
@@ -38,6 +38,9 @@ impl Controller {
         let mut changes = ChangeBatch::default();
         let mut reassigned = Vec::new();
         let mut responses = Vec::new();
+        // A malformed field is ignored, like an unknown one.
+        let field = FixedReplication::find(&request.unknown_tagged_fields).ok().flatten();
+        let mut fixed: BTreeSet<String> = field.into_iter().flat_map(|field| field.0).collect();
         for topic in &request.topics {
             let mut partitions = Vec::new();
             for target in &topic.partitions {
@@ -53,6 +56,9 @@ impl Controller {
                     });
                 if outcome.is_ok() && target.replicas.is_some() {
                     reassigned.push(TopicPartition::new(&*topic.name, target.partition_index));
+                    if self.changes_factor(&topic.name, target) {
+                        fixed.insert(topic.name.clone());
+                    }
                 }
                 let (error_code, error_message) = code_and_message(outcome);
                 partitions.push(ReassignablePartitionResponse {
@@ -73,8 +79,15 @@ impl Controller {
             ..Default::default()
         };
         let mut records = self.disown_moves(&reassigned);
+        records.extend(fixed.iter().filter_map(|topic| self.fix_replicas(topic)));
         records.extend(changes.into_records());
         ControllerResult::new(records, response)
+    }
+
+    fn changes_factor(&self, name: &str, target: &ReassignablePartition) -> bool {
+        let topic = self.image.topics.by_name(name);
+        let partition = topic.and_then(|topic| topic.partition(target.partition_index));
+        partition.map(replication_factor) != target.replicas.as_ref().map(Vec::len)
     }
 
     fn reassign(

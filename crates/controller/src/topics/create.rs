@@ -126,14 +126,16 @@ impl Controller {
     ) -> Result<CreatableTopicResult, ApiError> {
         self.topic_rules.check_name(&topic.name)?;
         self.topic_rules.check_partitions(&topic.name, self.requested_partitions(topic))?;
+        let defaults = self.topic_defaults(topic, configs);
         let partitions = if topic.assignments.is_empty() {
-            self.placed_partitions(topic, configs, rng)?
+            self.placed_partitions(topic, configs, defaults.replicas, rng)?
         } else {
             self.assigned_partitions(topic)?
         };
         let factor = partitions.first().expect("a topic has a partition").replicas.len();
         self.topic_rules.check_replication_factor(&topic.name, factor)?;
         mutations.record(partitions.len())?;
+        let configs = &defaults.overrides(configs, factor);
         let topic_id = self.unused_topic_id(rng);
         records.push(MetadataRecord::Topic(TopicRecord {
             name: topic.name.clone(),
@@ -149,6 +151,7 @@ impl Controller {
                 ..Default::default()
             })
         }));
+        records.extend(defaults.mark.change(&self.image, topic_id));
         records.extend(self.new_partition_records(topic_id, 0, &partitions, configs));
         Ok(CreatableTopicResult {
             name: topic.name.clone(),
@@ -218,10 +221,12 @@ impl Controller {
         Ok(partitions.into_values().collect())
     }
 
+    /// Places the partitions. An `automatic` replication factor replaces the requested factor.
     fn placed_partitions(
         &self,
         topic: &CreatableTopic,
         configs: &Values,
+        automatic: Option<usize>,
         rng: &mut SeededRng,
     ) -> Result<Vec<PartitionImage>, ApiError> {
         if topic.replication_factor < -1 || topic.replication_factor == 0 {
@@ -238,17 +243,21 @@ impl Controller {
         }
         let server = &self.settings.server;
         let count = self.requested_partitions(topic);
-        let factor = match topic.replication_factor {
+        let mut placement = Placement::new(&self.image, |id| self.is_stalled(id), rng);
+        let factor = match (automatic, topic.replication_factor) {
+            // The topic gains the other replicas once the cordoned or stopping brokers accept them.
+            (Some(wanted), _) => wanted.min(placement.broker_count()).max(1) as i16,
             // Object storage provides the redundancy.
-            -1 if tiering::is_diskless(configs) => 1,
-            -1 => i16::try_from(server.long(DEFAULT_REPLICATION_FACTOR)).unwrap_or(i16::MAX),
-            provided => provided,
+            (None, -1) if tiering::is_diskless(configs) => 1,
+            (None, -1) => {
+                i16::try_from(server.long(DEFAULT_REPLICATION_FACTOR)).unwrap_or(i16::MAX)
+            }
+            (None, provided) => provided,
         };
         let reject = |reason: &str| {
             let message = format!("Unable to replicate the partition {factor} time(s): {reason}");
             ApiError::new(ErrorCode::InvalidReplicationFactor, message)
         };
-        let mut placement = Placement::new(&self.image, |id| self.is_stalled(id), rng);
         let requested = placement
             .check(factor)
             .map_err(|error| reject(error.message.as_deref().unwrap_or_default()))?;

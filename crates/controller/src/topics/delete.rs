@@ -15,6 +15,7 @@ use ottla_wire::{ErrorCode, Uuid};
 use crate::api_error::ApiError;
 use crate::controller::{Controller, ControllerResult, RECORDS_PER_REQUEST_MAX};
 use crate::mutation_quota::Mutations;
+use crate::replication::Mark;
 
 /// Requested names or IDs in request order, with duplicate tracking.
 struct RequestedItems<T> {
@@ -109,6 +110,7 @@ impl Controller {
                 topic_id,
                 ..Default::default()
             }));
+            records.extend(Mark::default().change(&self.image, topic_id));
             records.extend(self.forget_mirrored_partitions(topic));
             let name = Some(name);
             responses.push(DeletableTopicResult { name, topic_id, ..Default::default() });

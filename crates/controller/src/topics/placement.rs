@@ -1,8 +1,9 @@
 //! Assigns the replicas of new partitions to brokers using Kafka's striped placement.
 //!
 //! A partition's replicas are spread over as many racks as possible, and its leader is an unfenced
-//! broker. Each subsequent partition starts one rack and one broker later. The starting positions
-//! are random, so that small topics do not all start on the same broker.
+//! broker. Each subsequent partition starts one rack and one broker later. The order of the racks
+//! and brokers is random for each topic. With only a random start, as in Kafka, a broker would have
+//! the same successor in all small topics, which would take over all of their leaders.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +25,6 @@ struct Ring {
 }
 
 impl Ring {
-    fn begin(&mut self, rng: &mut SeededRng) {
-        if !self.brokers.is_empty() {
-            self.offset = rng.below(self.brokers.len());
-        }
-    }
-
     /// Returns the next broker for this epoch's partition, or `None` once every broker has been
     /// returned.
     fn next(&mut self, epoch: usize) -> Option<NodeId> {
@@ -94,13 +89,15 @@ impl Placement {
                 rack.unfenced.brokers.push(broker.id);
             }
         }
-        let mut racks: Vec<Rack> = racks.into_values().collect();
-        for rack in &mut racks {
-            rack.fenced.begin(rng);
-            rack.unfenced.begin(rng);
-        }
-        let offset = if racks.is_empty() { 0 } else { rng.below(racks.len()) };
-        Self { racks, brokers, unfenced, epoch: 0, offset }
+        let racks = racks.into_values().collect();
+        let mut placement = Self { racks, brokers, unfenced, epoch: 0, offset: 0 };
+        placement.reshuffle(rng);
+        placement
+    }
+
+    /// Returns the number of brokers that accept new replicas, including fenced brokers.
+    pub fn broker_count(&self) -> usize {
+        self.brokers
     }
 
     /// Rejects a replication factor that these brokers cannot satisfy.
@@ -161,7 +158,7 @@ impl Placement {
         }
     }
 
-    /// Shuffles once every broker has led, so that assignments don't repeat.
+    /// Shuffles at first and once every broker has led, so that assignments don't repeat.
     fn reshuffle(&mut self, rng: &mut SeededRng) {
         rng.shuffle(&mut self.racks);
         for rack in &mut self.racks {
@@ -274,6 +271,21 @@ mod tests {
                 let racks: BTreeSet<&str> = replicas.iter().map(|id| rack_of[id]).collect();
                 assert_eq!(racks.len(), 3, "seed {seed}: {replicas:?}");
             }
+        }
+    }
+
+    #[test]
+    fn leaders_of_small_topics_fail_over_to_all_other_brokers() {
+        for racks in [[None; 3], [Some("a"), Some("b"), Some("c")]] {
+            let image = image(&[1, 2, 3].map(|id| (id, racks[id as usize - 1], false)));
+            let mut successions = BTreeMap::<_, usize>::new();
+            let mut rng = SeededRng::new([1, 2]);
+            for _ in 0..600 {
+                let replicas = Placement::new(&image, |_| false, &mut rng).next(3, &mut rng);
+                *successions.entry((replicas[0], replicas[1])).or_default() += 1;
+            }
+            assert_eq!(successions.len(), 6, "{successions:?}");
+            assert!(successions.values().all(|count| *count > 60), "{successions:?}");
         }
     }
 

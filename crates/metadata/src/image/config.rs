@@ -70,6 +70,13 @@ impl ConfigResource {
     pub fn all_brokers() -> Self {
         Self { kind: ResourceType::Broker, name: String::new() }
     }
+
+    /// Returns the resource in which the controller stores the state of automatic replication. It
+    /// holds no settings.
+    #[must_use]
+    pub fn replication() -> Self {
+        Self::broker(NodeId(-3))
+    }
 }
 
 /// Values by resource. A resource without values is absent.

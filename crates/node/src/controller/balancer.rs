@@ -3,7 +3,8 @@
 //! A round asks the brokers for their sizes, plans on a blocking thread, and hands the result to the
 //! controller. It runs at every interval, and sooner when a broker or a setting changes. While there
 //! is work, a change to any partition starts a round too, so the next moves start as soon as earlier
-//! moves finish. Without work in the mode `off`, the task has no timer and reads no partitions.
+//! moves finish. Without work in the mode `off`, the task has no timer. It only checks after
+//! each change whether automatic replication has work.
 
 mod brokers;
 mod channel;
@@ -17,6 +18,7 @@ use ottla_balancer::status::{Mode, State};
 use ottla_balancer::{Actions, Ledger, Outcome, Reason, Round, Rounds, Settings};
 use ottla_controller::Request;
 use ottla_controller::balancer::{BalancerCommand, is_decommissioned, ledger, snapshot};
+use ottla_controller::replication::Policy;
 use ottla_ids::NodeId;
 use ottla_metadata::MetadataImage;
 use ottla_metadata::config::Values;
@@ -36,6 +38,9 @@ use crate::quorum::{QuorumHandle, QuorumState};
 
 /// Minimum time between rounds. After slow planning, the task waits for as long as that took.
 const ROUND_GAP_MIN: Duration = Duration::from_millis(50);
+
+/// After a check that finds no work, the task waits this many times as long as the check took.
+const IDLE_GAP_FACTOR: u32 = 10;
 
 /// Backoff after a round has failed.
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
@@ -182,10 +187,12 @@ impl<'a> Term<'a> {
         let requests = link.pending_requests(now);
         let image = self.balancer.image();
         settings::update(&mut self.settings, file, &image);
+        let policy = Policy::new(&image, file);
         let has_work = self.settings.mode != Mode::Off
             || !requests.ids.is_empty()
             || image.brokers.keys().any(|id| is_decommissioned(&image, *id))
-            || ledger(&image) != Ledger::default();
+            || ledger(&image) != Ledger::default()
+            || policy.has_work();
         if has_work {
             // Boxed, so that an idle task stays small.
             return Box::pin(self.round(&image, &requests, now)).await;
@@ -195,7 +202,12 @@ impl<'a> Term<'a> {
         self.brokers = Brokers::new(&self.balancer.access);
         self.job.retain(|_| false);
         link.report(Report { status, offset: image.provenance.offset, at: now }, &requests);
-        NextRound::default()
+        if !policy.is_in_use() {
+            return NextRound::default();
+        }
+        let check_time = clock.monotonic_time().duration_since(now);
+        let gap = ROUND_GAP_MIN.max(check_time * IDLE_GAP_FACTOR);
+        NextRound { gap, deadline: None, watches_partitions: true }
     }
 
     async fn round(
@@ -267,8 +279,9 @@ impl<'a> Term<'a> {
         let mut rounds = std::mem::take(&mut self.rounds);
         let settings = Settings { throttle, ..self.settings.clone() };
         let image = Arc::clone(basis);
+        let file = self.balancer.file.clone();
         let planning = worker::spawn_blocking(move || {
-            let mut cluster = snapshot(&image);
+            let mut cluster = snapshot(&image, &file);
             let has_traffic = measurements.add_to(&mut cluster);
             let ledger = ledger(&image);
             let round =

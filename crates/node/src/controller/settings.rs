@@ -1,6 +1,6 @@
 //! Builds the controller settings from the node's configuration and the bootstrap records.
 
-use ottla_controller::Settings;
+use ottla_controller::{Settings, replication};
 use ottla_metadata::config::broker::OTTLA_REMOTE_STORAGE_URL;
 use ottla_metadata::version::{ELR_VERSION, METADATA_VERSION};
 
@@ -49,6 +49,7 @@ pub(crate) fn controller_settings(parts: &SourceParts<'_>) -> Result<Settings, S
         settings.bootstrap_features.retain(|(name, _)| name != ELR_VERSION);
     }
     settings.bootstrap_records = formatted.others;
+    settings.bootstrap_records.extend(replication::bootstrap_record(config.values()));
     Ok(settings)
 }
 

@@ -21,6 +21,7 @@ pub(super) static KEYS: &[BrokerKey] = &[
     *OTTLA_BALANCER_MODE.entry(),
     *OTTLA_BALANCER_MOVES_PER_BROKER.entry(),
     *OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND.entry(),
+    *OTTLA_REPLICATION_AUTOMATIC.entry(),
 ];
 
 pub const CONFLUENT_BALANCER_DISK_MAX_LOAD: BrokerSetting<f64> = synonym(
@@ -161,6 +162,19 @@ pub const OTTLA_BALANCER_THROTTLE_BYTES_PER_SECOND: BrokerSetting<i64> = key(
     UpdateMode::ClusterWide,
     Effect::Full,
     "The replication throttle of each broker for the balancer's reassignments.",
+)
+.typed();
+
+pub const OTTLA_REPLICATION_AUTOMATIC: BrokerSetting<bool> = key(
+    "ottla.replication.automatic",
+    Kind::Boolean,
+    None,
+    Rule::Any,
+    UpdateMode::ClusterWide,
+    Effect::Full,
+    "Whether replication factors and min.insync.replicas that nobody has set follow the number of \
+     brokers. It is on in clusters that Ottla 0.5 or later formed, and stays on in any other once it \
+     has been true.",
 )
 .typed();
 

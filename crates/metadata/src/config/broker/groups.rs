@@ -163,7 +163,8 @@ pub const OFFSETS_TOPIC_REPLICATION_FACTOR: BrokerSetting<i64> = key(
     Rule::AtLeast(1),
     UpdateMode::ReadOnly,
     Effect::Full,
-    "How many replicas the offsets topic is created with.",
+    "How many replicas the offsets topic is created with. If it is not set and \
+     ottla.replication.automatic is on, the topic has one replica per broker, up to three.",
 )
 .typed();
 

@@ -541,7 +541,8 @@ pub const MIN_INSYNC_REPLICAS: BrokerSetting<i64> = key(
     Rule::AtLeast(1),
     UpdateMode::ClusterWide,
     Effect::Full,
-    "How many in-sync replicas an acks=all write needs.",
+    "How many in-sync replicas an acks=all write needs. If it is not set and \
+     ottla.replication.automatic is on, topics with three or more replicas need two.",
 )
 .typed();
 

@@ -322,7 +322,8 @@ pub const DEFAULT_REPLICATION_FACTOR: BrokerSetting<i64> = key(
     Rule::Any,
     UpdateMode::ReadOnly,
     Effect::Full,
-    "The default replication factor for new topics.",
+    "The default replication factor for new topics. If it is not set and \
+     ottla.replication.automatic is on, topics have one replica per broker, up to three.",
 )
 .typed();
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use ottla_balancer::status::{BalanceProgress, BalanceRequest, BalancerStatus, State};
 use ottla_coordinator_runtime::metrics::MetricsWriter;
-use ottla_metadata::{MetadataDelta, MetadataImage, ResourceType};
+use ottla_metadata::{ConfigResource, MetadataDelta, MetadataImage, ResourceType};
 use ottla_time::MonotonicTime;
 use ottla_wire::Uuid;
 use ottla_world::Clock;
@@ -84,7 +84,10 @@ impl BalancerLink {
         Box::new(move |image: &Arc<MetadataImage>, delta: &MetadataDelta| {
             let changes = delta.changes();
             let is_urgent = !changes.brokers.is_empty()
-                || changes.configs.iter().any(|resource| resource.kind == ResourceType::Broker);
+                || changes.configs.iter().any(|resource| {
+                    resource.kind == ResourceType::Broker
+                        && *resource != ConfigResource::replication()
+                });
             if is_urgent || !changes.topics.is_empty() || !changes.configs.is_empty() {
                 link.image.store(Arc::clone(image));
                 let change = if is_urgent { &link.urgent_change } else { &link.partition_change };

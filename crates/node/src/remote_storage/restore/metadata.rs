@@ -10,7 +10,8 @@ use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::{CONTROLLER_QUORUM_VOTERS, OTTLA_REMOTE_STORAGE_ID};
 use ottla_metadata::{
-    ApplyError, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType, directory,
+    ApplyError, ConfigResource, MetadataImage, NO_LEADER, Provenance, Replayer, ResourceType,
+    directory,
 };
 use ottla_tiered::METADATA_TOPIC;
 use ottla_wire::messages::{
@@ -107,6 +108,7 @@ fn keeps_setting(config: &ConfigRecord, node_id: NodeId) -> bool {
     let is_per_broker =
         config.resource_type == ResourceType::Broker.code() && !config.resource_name.is_empty();
     !is_per_broker
+        || config.resource_name == ConfigResource::replication().name
         || (config.resource_name == node_id.to_string() && config.name != "cordoned.log.dirs")
 }
 
