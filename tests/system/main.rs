@@ -127,6 +127,7 @@ mod sql_queries;
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 mod stalls;
 mod startup;
+mod synced_state;
 mod test_cluster;
 mod tiered;
 mod tool_progress;

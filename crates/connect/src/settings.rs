@@ -101,7 +101,8 @@ pub struct ClusterConfig {
 pub struct InternalTopic {
     pub name: String,
     pub partitions: i32,
-    pub replication_factor: i16,
+    /// `None` if it is not set, and -1 for the broker's default.
+    pub replication_factor: Option<i16>,
     /// The topic settings given under the same prefix.
     pub configs: Properties,
 }
@@ -141,9 +142,9 @@ impl WorkerConfig {
             partitions: settings
                 .number(&format!("{prefix}.storage.partitions"))
                 .unwrap_or(partitions),
-            replication_factor: settings
-                .number(&format!("{prefix}.storage.replication.factor"))
-                .unwrap_or(-1),
+            replication_factor: Some(format!("{prefix}.storage.replication.factor"))
+                .filter(|key| properties.contains_key(key))
+                .map(|key| settings.number(&key).unwrap_or(-1)),
             configs: topic_configs(properties, prefix),
         };
         let cluster = (mode == Mode::Distributed).then(|| ClusterConfig {

@@ -202,19 +202,22 @@ pub static DISTRIBUTED_KEYS: &[Key] = &[
     Key::new(
         "config.storage.replication.factor",
         Short,
-        "Replication factor of the config topic, or -1 for the broker default.",
+        "Replication factor of the config topic, or -1 for the broker default. If it is not set, a \
+         smaller cluster gets one replica per broker.",
     )
     .or("3"),
     Key::new(
         "offset.storage.replication.factor",
         Short,
-        "Replication factor of the offsets topic, or -1 for the broker default.",
+        "Replication factor of the offsets topic, or -1 for the broker default. If it is not set, a \
+         smaller cluster gets one replica per broker.",
     )
     .or("3"),
     Key::new(
         "status.storage.replication.factor",
         Short,
-        "Replication factor of the status topic, or -1 for the broker default.",
+        "Replication factor of the status topic, or -1 for the broker default. If it is not set, a \
+         smaller cluster gets one replica per broker.",
     )
     .or("3"),
     number("offset.storage.partitions", "25", 1, "Number of partitions in the offsets topic."),

@@ -99,7 +99,8 @@ pub const KEYS: &[Key] = &[
     Key::new(
         "kafkastore.topic.replication.factor",
         Short,
-        "Replication factor of the schemas topic, capped at the number of brokers.",
+        "Replication factor of the schemas topic, capped at the number of brokers. With the default, \
+         the topic gains replicas as an Ottla cluster grows.",
     )
     .or("3"),
     time(

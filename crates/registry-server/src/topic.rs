@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use ottla_client::admin::{IsolationLevel, NewTopic};
 use ottla_client::{Admin, Error, ErrorCode};
-use ottla_state_topic::StateTopic;
+use ottla_state_topic::{REPLICAS, Replication, StateTopic};
 
 use crate::config::RegistryConfig;
 use crate::error::StartError;
@@ -37,7 +37,10 @@ pub(crate) async fn prepare(
         configs: BTreeMap::from([(POLICY.to_owned(), "compact".to_owned())]),
         ..NewTopic::default()
     };
-    let is_new = ottla_state_topic::create(admin, new).await.map_err(unreachable)?;
+    let is_default = config.replication_factor == REPLICAS;
+    let replication = if is_default { Replication::Default } else { Replication::Requested };
+    let created = ottla_state_topic::create_synced(admin, new, replication).await;
+    let is_new = created.map_err(unreachable)?;
     let client = config.client.clone();
     let found = StateTopic::find(admin, topic, client, IsolationLevel::ReadCommitted)
         .await

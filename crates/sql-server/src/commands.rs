@@ -24,13 +24,10 @@ use ottla_client::{
 };
 use ottla_sql::engine::{StatementPlan, TopicSize};
 use ottla_sql::json::Json;
-use ottla_state_topic::StateTopic;
+use ottla_state_topic::{Replication, StateTopic};
 
 use crate::config::SqlConfig;
 use crate::json::{map, number, object, text};
-
-/// Replication factor of the topic, reduced if there are fewer brokers.
-const REPLICAS: i16 = 3;
 
 /// Timeout for writing a command, and for reading it back.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -230,11 +227,10 @@ async fn create(admin: &Admin, topic: &str) -> Result<(), Error> {
     let new = NewTopic {
         name: topic.to_owned(),
         partitions: Some(1),
-        replication_factor: Some(ottla_state_topic::cap_replication_factor(admin, REPLICAS).await?),
         configs: CONFIGS.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         ..NewTopic::default()
     };
-    if !ottla_state_topic::create(admin, new).await? {
+    if !ottla_state_topic::create_synced(admin, new, Replication::Default).await? {
         // This is not fatal: the server works as long as the topic retains its records.
         if let Err(error) = ensure_unlimited_retention(admin, topic).await {
             tracing::warn!(%error, topic, "cannot verify the retention settings of the command topic");

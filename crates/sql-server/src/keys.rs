@@ -151,7 +151,8 @@ pub static SERVER_KEYS: &[Key] = &[
     Key::new(
         "ksql.logging.processing.topic.replication.factor",
         Short,
-        "Replication factor of the processing log topic.",
+        "Replication factor of the processing log topic. If it is not set, the topic gains \
+         replicas as an Ottla cluster grows.",
     )
     .or("1"),
     Key::new(

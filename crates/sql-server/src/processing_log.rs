@@ -20,6 +20,8 @@ use crate::keys;
 use crate::server::Server;
 use crate::statements::{self, Session};
 
+const REPLICATION_FACTOR: &str = "ksql.logging.processing.topic.replication.factor";
+
 /// Maximum number of queued entries. Further entries are counted and dropped.
 const QUEUE_CAPACITY: usize = 10_000;
 
@@ -156,13 +158,15 @@ pub(crate) async fn create_topic(
     let new = NewTopic {
         name: topic(config),
         partitions: keys::number(&config.settings, "ksql.logging.processing.topic.partitions"),
-        replication_factor: keys::number(
-            &config.settings,
-            "ksql.logging.processing.topic.replication.factor",
-        ),
+        replication_factor: keys::number(&config.settings, REPLICATION_FACTOR),
         ..NewTopic::default()
     };
-    for (topic, outcome) in admin.create_topics(&[new], CreateTopicsOptions::default()).await? {
+    let created = if config.settings.contains_key(REPLICATION_FACTOR) {
+        admin.create_topics(&[new], CreateTopicsOptions::default()).await?
+    } else {
+        admin.create_topics_with_default_replication(&[new]).await?
+    };
+    for (topic, outcome) in created {
         // All servers in a service share the topic, so it may already exist.
         if let Err(error) = outcome
             && error.code != ottla_client::ErrorCode::TopicAlreadyExists

@@ -9,13 +9,18 @@
 //! nor reads from it.
 //!
 //! # Layout
-//! - `topic`: creates, verifies and writes to the topic, and fetches its end offsets
+//! - `creation`: creates the topic, and asks the brokers to replicate and sync it
+//! - `topic`: verifies and writes to the topic, and fetches its end offsets
 //! - `follower`: consumes the topic continuously from the beginning
 //! - `mirrors`: finds out whether a cluster mirror writes the topic
+mod creation;
 mod follower;
 mod mirrors;
 mod topic;
 
+pub use creation::{
+    REPLICAS, Replication, cap_replication_factor, create, create_synced, request_sync,
+};
 pub use follower::{ApplyFn, Follower, RewindFn};
 pub use mirrors::{Mirrored, find_mirror, lineages, may_have_been_mirrored};
-pub use topic::{Positions, StateTopic, cap_replication_factor, configs, create, is_deleted};
+pub use topic::{Positions, StateTopic, configs, is_deleted};

@@ -1,4 +1,4 @@
-//! Creates, verifies and writes to a service's state topic.
+//! Verifies and writes to a service's state topic.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use futures_core::future::BoxFuture;
 use ottla_client::admin::{
-    ConfigResource, ConfigResourceKind, CreateTopicsOptions, DescribeClusterOptions,
-    DescribeConfigsOptions, IsolationLevel, NewTopic, OffsetSpec,
+    ConfigEntry, ConfigResource, ConfigResourceKind, DescribeConfigsOptions, IsolationLevel,
+    OffsetSpec,
 };
 use ottla_client::cluster::{MetadataImage, Topics};
 use ottla_client::consumer::OffsetReset;
@@ -37,32 +37,6 @@ const BYTES_MAX: i32 = 262_144;
 /// The next offset to read in each partition.
 pub type Positions = BTreeMap<i32, i64>;
 
-/// Creates a topic. Returns false if it already exists.
-///
-/// # Errors
-/// Fails if the cluster is unreachable or rejects the request.
-pub fn create(admin: &Admin, topic: NewTopic) -> BoxFuture<'_, Result<bool, Error>> {
-    Box::pin(async move {
-        let created = admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
-        match created.into_iter().next() {
-            Some((_, Err(error))) if error.code == ErrorCode::TopicAlreadyExists => Ok(false),
-            Some((_, Err(error))) => Err(error.into()),
-            _ => Ok(true),
-        }
-    })
-}
-
-/// Caps a replication factor at the number of brokers.
-///
-/// # Errors
-/// Fails if the cluster is unreachable.
-pub fn cap_replication_factor(admin: &Admin, requested: i16) -> BoxFuture<'_, Result<i16, Error>> {
-    Box::pin(async move {
-        let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-        Ok(requested.min(i16::try_from(cluster.nodes.len()).unwrap_or(i16::MAX).max(1)))
-    })
-}
-
 /// Returns the values of the topic settings named in `keys`.
 ///
 /// # Errors
@@ -73,26 +47,33 @@ pub fn configs<'a>(
     keys: &'a [&'a str],
 ) -> BoxFuture<'a, Result<BTreeMap<String, String>, Error>> {
     Box::pin(async move {
-        let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
-        let options = DescribeConfigsOptions {
-            keys: Some(keys.iter().map(|key| (*key).to_owned()).collect()),
-            ..DescribeConfigsOptions::default()
-        };
-        let mut retry = admin.cluster().retry("DescribeConfigs");
-        loop {
-            let resource = std::slice::from_ref(&resource);
-            match admin.describe_configs(resource, &options).await?.into_iter().next() {
-                // Another instance may have just created the topic, and this broker may not know
-                // about it yet.
-                Some((_, Err(error))) => retry.again(error.into()).await?,
-                described => {
-                    let entries = described.and_then(|(_, entries)| entries.ok()).into_iter();
-                    let values = entries.flatten().map(|entry| Some((entry.name, entry.value?)));
-                    return Ok(values.flatten().collect());
-                }
+        let entries = describe_configs(admin, topic, keys).await?.into_iter();
+        Ok(entries.filter_map(|entry| Some((entry.name, entry.value?))).collect())
+    })
+}
+
+pub(crate) async fn describe_configs(
+    admin: &Admin,
+    topic: &str,
+    keys: &[&str],
+) -> Result<Vec<ConfigEntry>, Error> {
+    let resource = ConfigResource { kind: ConfigResourceKind::Topic, name: topic.to_owned() };
+    let options = DescribeConfigsOptions {
+        keys: Some(keys.iter().map(|key| (*key).to_owned()).collect()),
+        ..DescribeConfigsOptions::default()
+    };
+    let mut retry = admin.cluster().retry("DescribeConfigs");
+    loop {
+        let resource = std::slice::from_ref(&resource);
+        match admin.describe_configs(resource, &options).await?.into_iter().next() {
+            // Another instance may have just created the topic, and this broker may not know about
+            // it yet.
+            Some((_, Err(error))) => retry.again(error.into()).await?,
+            described => {
+                return Ok(described.and_then(|(_, entries)| entries.ok()).unwrap_or_default());
             }
         }
-    })
+    }
 }
 
 /// Returns true if the error means that a state topic was deleted. Only restarting the service

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use ottla_wire::additions::{Addition as _, DefaultReplication};
+use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::create_partitions_request::{
     CreatePartitionsAssignment, CreatePartitionsTopic,
 };
@@ -24,6 +26,9 @@ use crate::error::{ApiError, Error, PerItem};
 /// The first version that supports broker defaults for the partition count and replication factor
 /// (KIP-464).
 const BROKER_DEFAULTS_MIN_VERSION: i16 = 4;
+
+/// The first version of CreateTopics that has tagged fields (KIP-482).
+const TAGGED_FIELDS_MIN_VERSION: i16 = 5;
 
 /// The first version that can delete topics by ID (KIP-516).
 const TOPIC_IDS_MIN_VERSION: i16 = 6;
@@ -117,8 +122,36 @@ impl Admin {
         topics: &[NewTopic],
         options: CreateTopicsOptions,
     ) -> Result<PerItem<String, CreatedTopic>, Error> {
-        let request = CreateTopicsRequest {
-            topics: topics.iter().map(creatable_topic).collect(),
+        self.send_create_topics(topics, options, None).await
+    }
+
+    /// Creates topics whose replication factors are the application's defaults, not a user's choice.
+    /// An Ottla cluster with automatic replication chooses the factor itself, and adds replicas as
+    /// it grows. For any other cluster, this is the same as [`create_topics`](Self::create_topics).
+    pub async fn create_topics_with_default_replication(
+        &self,
+        topics: &[NewTopic],
+    ) -> Result<PerItem<String, CreatedTopic>, Error> {
+        let field = DefaultReplication::default().field().expect("the field has no strings");
+        self.send_create_topics(topics, CreateTopicsOptions::default(), Some(field)).await
+    }
+
+    /// Sends CreateTopics, with `field` in each topic.
+    async fn send_create_topics(
+        &self,
+        topics: &[NewTopic],
+        options: CreateTopicsOptions,
+        field: Option<RawTaggedField>,
+    ) -> Result<PerItem<String, CreatedTopic>, Error> {
+        let creatable = |topic, version| {
+            let field = field.clone().filter(|_| version >= TAGGED_FIELDS_MIN_VERSION);
+            CreatableTopic {
+                unknown_tagged_fields: Vec::from_iter(field),
+                ..creatable_topic(topic)
+            }
+        };
+        let build = |version: i16| CreateTopicsRequest {
+            topics: topics.iter().map(|topic| creatable(topic, version)).collect(),
             timeout_ms: self.request_timeout_ms(),
             validate_only: options.validate_only,
             ..CreateTopicsRequest::default()
@@ -129,7 +162,7 @@ impl Admin {
             *<CreateTopicsRequest as Message>::VERSIONS.start()
         };
         let response = self
-            .send_to_controller(min_version, &request, |response: &CreateTopicsResponse| {
+            .send_to_controller_versioned(min_version, &build, |response: &CreateTopicsResponse| {
                 response.topics.iter().map(|topic| topic.error_code).collect()
             })
             .await?;

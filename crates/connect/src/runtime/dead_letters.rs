@@ -3,12 +3,11 @@
 
 use std::time::Duration;
 
-use ottla_client::admin::{CreateTopicsOptions, NewTopic};
-use ottla_client::{
-    Admin, Cluster, ConsumerRecord, ErrorCode, Producer, ProducerRecord, RecordHeader, Uuid,
-};
+use ottla_client::admin::NewTopic;
+use ottla_client::{Admin, Cluster, ConsumerRecord, Producer, ProducerRecord, RecordHeader, Uuid};
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
+use ottla_state_topic::Replication;
 
 use super::errors::RecordFailure;
 use super::stall::StallWatch;
@@ -51,12 +50,11 @@ impl DeadLetterQueue {
             .caused_by(ConnectError::connect(error.to_string()))
         };
         let factor = config.get("errors.deadletterqueue.topic.replication.factor");
+        let factor = factor.and_then(|factor| factor.trim().parse().ok());
         let new = NewTopic {
             name: topic.to_owned(),
             partitions: Some(1),
-            replication_factor: Some(
-                factor.and_then(|factor| factor.trim().parse().ok()).unwrap_or(3),
-            ),
+            replication_factor: factor,
             ..NewTopic::default()
         };
         let cluster = Cluster::new(client_settings::admin(worker, Some(config))?)
@@ -64,15 +62,9 @@ impl DeadLetterQueue {
         let admin = Admin::new(cluster);
         let known = admin.list_topics(false).await.map_err(|error| failed(&error))?;
         if !known.iter().any(|known| known.name == topic) {
-            let created = admin.create_topics(&[new], CreateTopicsOptions::default()).await;
-            for (_, result) in created.map_err(|error| failed(&error))? {
-                match result {
-                    Err(error) if error.code != ErrorCode::TopicAlreadyExists => {
-                        return Err(failed(&error));
-                    }
-                    _ => {}
-                }
-            }
+            let replication = factor.map_or(Replication::Default, |_| Replication::Requested);
+            let created = ottla_state_topic::create(&admin, new, replication).await;
+            created.map_err(|error| failed(&error))?;
         }
         let client_id = format!("connector-dlq-producer-{task}");
         let settings = client_settings::producer(worker, &client_id, Some(config))?;

@@ -11,10 +11,13 @@ use ottla_client::{
 };
 use ottla_connect_api::ConnectError;
 use ottla_connect_api::config::Properties;
-use ottla_state_topic::{Follower, Positions, StateTopic};
+use ottla_state_topic::{Follower, Positions, Replication, StateTopic};
 
 use crate::client_settings;
 use crate::settings::{CREATES_INTERNAL_TOPICS, ExactlyOnce, InternalTopic, WorkerConfig};
+
+/// The setting for the topic that holds the connectors' configurations.
+const CONFIG_TOPIC: &str = "config.storage.topic";
 
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -57,6 +60,9 @@ impl TopicLog {
             create(&admin, topic, key).await?;
         } else {
             check_present(&admin, topic, key).await?;
+            if key == CONFIG_TOPIC {
+                ottla_state_topic::request_sync(&admin, &topic.name).await;
+            }
         }
         check_not_mirrored(&admin, &topic.name, key).await?;
         check_compacted(&admin, &topic.name, key).await?;
@@ -77,7 +83,7 @@ impl TopicLog {
                     _ => failed(error),
                 }
             })?;
-        if key == "config.storage.topic" && found.partitions.len() != 1 {
+        if key == CONFIG_TOPIC && found.partitions.len() != 1 {
             return Err(ConnectError::config(format!(
                 "Topic '{}' supplied via the '{key}' property is required to have a single partition in order to \
                  guarantee consistency of connector configurations, but found {} partitions.",
@@ -210,20 +216,26 @@ pub async fn create(admin: &Admin, topic: &InternalTopic, key: &str) -> Result<b
     let new = NewTopic {
         name: name.clone(),
         partitions: Some(topic.partitions),
-        replication_factor: Some(topic.replication_factor).filter(|factor| *factor > 0),
+        replication_factor: topic.replication_factor.filter(|factor| *factor > 0),
         configs,
         ..NewTopic::default()
     };
-    let is_new =
-        ottla_state_topic::create(admin, new).await.map_err(|error| match error.code() {
-            Some(ErrorCode::InvalidReplicationFactor) => {
-                let factor = key.replace(".topic", ".replication.factor");
-                failed(&format_args!(
-                    "{error}\n  hint: set {factor} to the number of brokers, at most 3"
-                ))
-            }
-            _ => failed(&error),
-        })?;
+    let replication =
+        topic.replication_factor.map_or(Replication::Default, |_| Replication::Requested);
+    let created = if key == CONFIG_TOPIC {
+        ottla_state_topic::create_synced(admin, new, replication).await
+    } else {
+        ottla_state_topic::create(admin, new, replication).await
+    };
+    let is_new = created.map_err(|error| match error.code() {
+        Some(ErrorCode::InvalidReplicationFactor) => {
+            let factor = key.replace(".topic", ".replication.factor");
+            failed(&format_args!(
+                "{error}\n  hint: set {factor} to the number of brokers, at most 3"
+            ))
+        }
+        _ => failed(&error),
+    })?;
     if is_new {
         tracing::info!(topic = name, "internal topic created");
     }

@@ -13,6 +13,7 @@ use ottla_sql::catalog::Source;
 use ottla_sql::engine::{StatementPlan, TopicSize};
 use ottla_sql::parser::property;
 use ottla_sql::parser::syntax::{Parsed, Properties, SourceKind, Statement};
+use ottla_state_topic::REPLICAS;
 
 use super::Session;
 use crate::error::{ApiError, BAD_STATEMENT};
@@ -220,7 +221,8 @@ async fn create_topic(
         configs.extend(longest.map(|retention| (RETENTION.to_owned(), retention.to_string())));
     }
     // A query inherits its replication factor. Otherwise, the cluster's default applies.
-    let has_replicas = statement.query().is_some() || property(properties, "REPLICAS").is_some();
+    let is_explicit = property(properties, "REPLICAS").is_some();
+    let has_replicas = statement.query().is_some() || is_explicit;
     let topic = NewTopic {
         name: source.format.topic.clone(),
         partitions: Some(source.partitions),
@@ -228,7 +230,12 @@ async fn create_topic(
         configs,
         ..NewTopic::default()
     };
-    let created = server.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?;
+    // An inherited factor may date from a smaller cluster, so automatic replication replaces it.
+    let created = if has_replicas && !is_explicit && source.replicas <= REPLICAS {
+        server.admin.create_topics_with_default_replication(&[topic]).await?
+    } else {
+        server.admin.create_topics(&[topic], CreateTopicsOptions::default()).await?
+    };
     let mut size = TopicSize { partitions: source.partitions, replicas: source.replicas };
     for (name, outcome) in created {
         if outcome.is_ok() {

@@ -13,7 +13,7 @@ use ottla_client::{Error, ErrorCode, ProducerRecord};
 use ottla_sql::engine::{columns_from_json, columns_to_json};
 use ottla_sql::json::Json;
 use ottla_sql::types::Column;
-use ottla_state_topic::StateTopic;
+use ottla_state_topic::{Replication, StateTopic};
 use ottla_world::RealDisk;
 use ottla_world::disk::replace_file;
 use tokio::sync::{MappedMutexGuard, Mutex, MutexGuard};
@@ -22,7 +22,6 @@ use crate::error::{ApiError, SERVER_ERROR};
 use crate::persistent::state_root;
 use crate::server::Server;
 
-const REPLICAS: i16 = 3;
 const POLL_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// The stored columns. They are loaded on first use, so a file that infers nothing leaves no trace.
@@ -92,16 +91,16 @@ impl<'a> ColumnMemory<'a> {
         let admin = &self.server.admin;
         let name = self.name();
         let image = admin.cluster().metadata_of_all().await?;
-        if image.topic(&name).is_none() {
-            let replicas = ottla_state_topic::cap_replication_factor(admin, REPLICAS).await?;
+        if image.topic(&name).is_some() {
+            ottla_state_topic::request_sync(admin, &name).await;
+        } else {
             let new = NewTopic {
                 name: name.clone(),
                 partitions: Some(1),
-                replication_factor: Some(replicas),
                 configs: [("cleanup.policy".to_owned(), "compact".to_owned())].into(),
                 ..NewTopic::default()
             };
-            ottla_state_topic::create(admin, new).await?;
+            ottla_state_topic::create_synced(admin, new, Replication::Default).await?;
         }
         let client = self.server.config.client.clone();
         let topic = StateTopic::find(admin, &name, client, IsolationLevel::ReadCommitted).await?;
