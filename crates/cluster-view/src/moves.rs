@@ -7,6 +7,7 @@
 //! - `placement`: brokers, their disks and their replicas
 //! - `progress`: bytes copied so far
 //! - `plan`: reassignments that drain a broker or spread partitions
+//! - `factor`: reassignments that change a replication factor
 //! - `snapshot`: the input of the balancer's planner
 //! - [`balance`]: balancing from a client
 //! - `error`: planning errors
@@ -17,6 +18,7 @@
 pub mod balance;
 mod drain;
 mod error;
+mod factor;
 #[cfg(test)]
 mod fixture;
 mod placement;
@@ -32,6 +34,7 @@ use ottla_client::{Admin, Error, ErrorCode, TopicPartition};
 
 pub use self::drain::{Drain, Step};
 pub use self::error::{ReassignmentError, format_names};
+pub use self::factor::FactorChange;
 pub use self::placement::{Broker, Load, Partition, Placement};
 pub use self::plan::{Move, Plan};
 pub use self::progress::Progress;
@@ -62,7 +65,7 @@ pub async fn start(
         }
         let target =
             |planned_move: &Move| (planned_move.partition.clone(), Some(planned_move.to.clone()));
-        reassign(admin, &plan.moves.iter().map(target).collect::<Vec<_>>()).await
+        reassign(admin, &plan.moves.iter().map(target).collect::<Vec<_>>(), false).await
     };
     let outcome = started.await;
     if outcome.is_err() && rate.is_some() {
@@ -77,7 +80,8 @@ pub async fn start(
 /// # Errors
 /// Fails if the cluster does not respond or rejects the request.
 pub async fn cancel(admin: &Admin, partitions: &[TopicPartition]) -> Result<(), Error> {
-    reassign(admin, &partitions.iter().map(|key| (key.clone(), None)).collect::<Vec<_>>()).await
+    let targets: Vec<_> = partitions.iter().map(|key| (key.clone(), None)).collect();
+    reassign(admin, &targets, false).await
 }
 
 /// Cordons a running broker so that it receives no new replicas, or uncordons it.
@@ -94,6 +98,7 @@ pub async fn cordon(admin: &Admin, broker: i32, is_cordoned: bool) -> Result<(),
 async fn reassign(
     admin: &Admin,
     targets: &[(TopicPartition, Option<Vec<i32>>)],
+    changes_factor: bool,
 ) -> Result<(), Error> {
     // The topic was deleted, or the reassignment finished, since the placement was read.
     const IGNORED_ERRORS: [ErrorCode; 2] =
@@ -101,7 +106,7 @@ async fn reassign(
     for targets in targets.chunks(PARTITIONS_PER_REQUEST_MAX) {
         // KIP-860: the controller rejects a plan based on stale metadata if it would change a
         // replication factor.
-        let outcomes = match admin.alter_partition_reassignments(targets, false).await {
+        let outcomes = match admin.alter_partition_reassignments(targets, changes_factor).await {
             Err(Error::UnsupportedVersion { .. }) => {
                 admin.alter_partition_reassignments(targets, true).await
             }

@@ -4,3 +4,4 @@ mod duplicates;
 mod fixture;
 mod forming;
 mod growth;
+mod replication;

@@ -50,7 +50,8 @@ impl ReassignmentError {
             Self::UnknownBroker(_) => "`ottla cluster list-endpoints` lists the brokers",
             Self::UnknownPartition(_) => "`ottla topics --describe` lists the partitions",
             Self::TooFewBrokers { .. } => {
-                "add a broker, or give these topics fewer replicas with `ottla reassign-partitions`"
+                "add a broker, or give these topics fewer replicas with `ottla topics --alter \
+                 --replication-factor`"
             }
             Self::InsufficientSpace(_) => "add a broker or a disk, or delete data",
             Self::Moving(_) => "wait for it to finish, or cancel it",

@@ -57,7 +57,7 @@ pub async fn request_balance(
 
 /// Sends a request to the active controller and decodes the tagged field of its response. `parts`
 /// returns a response's error code, error message and tagged fields.
-async fn call<R: Request, A: Addition>(
+pub(super) async fn call<R: Request, A: Addition>(
     admin: &Admin,
     request: &R,
     parts: fn(R::Response) -> (i16, Option<String>, Vec<RawTaggedField>),

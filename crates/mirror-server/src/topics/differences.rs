@@ -160,7 +160,8 @@ impl Durability {
         if self.replicas < source.replicas {
             let is_unsafe = self.replicas < broker_count;
             let advice = if is_unsafe {
-                "Add replicas with `ottla reassign-partitions`, and raise default.replication.factor."
+                "Add replicas with `ottla topics --alter --replication-factor`, and raise \
+                 default.replication.factor."
             } else {
                 "The destination has no further brokers."
             };

@@ -1,8 +1,9 @@
 //! Creating, altering and deleting topics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use ottla_client::admin::{Admin, CreateTopicsOptions, NewPartitions, NewTopic, TopicRef};
+use ottla_cluster_view::moves::{FactorChange, Placement};
 use ottla_metadata::config::topic;
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::options::Options;
@@ -31,16 +32,7 @@ pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), T
              ('_') could collide. To avoid issues it is best to use either, but not both.",
         )?;
     }
-    let replication_factor = match replication_factor.map(i16::try_from) {
-        None => None,
-        Some(Ok(factor)) if factor >= 1 => Some(factor),
-        Some(_) => {
-            let max = i16::MAX;
-            return Err(ToolError::illegal_argument(format!(
-                "The replication factor must be between 1 and {max} inclusive"
-            )));
-        }
-    };
+    let replication_factor = replication_factor.map(checked_factor).transpose()?;
     if topic.partitions.is_some_and(|partitions| partitions < 1) {
         return Err(ToolError::illegal_argument("The partitions must be greater than 0"));
     }
@@ -62,8 +54,52 @@ pub(super) async fn create(admin: &Admin, options: &Options<'_>) -> Result<(), T
     Ok(())
 }
 
-/// Runs `--alter`, which adds partitions.
+fn checked_factor(factor: i32) -> Result<i16, ToolError> {
+    i16::try_from(factor).ok().filter(|factor| *factor >= 1).ok_or_else(|| {
+        let max = i16::MAX;
+        ToolError::illegal_argument(format!(
+            "The replication factor must be between 1 and {max} inclusive"
+        ))
+    })
+}
+
+/// Runs `--alter`.
 pub(super) async fn alter(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
+    match options.number("replication-factor")? {
+        Some(factor) => change_factor(admin, options, checked_factor(factor)?).await,
+        None => add_partitions(admin, options).await,
+    }
+}
+
+async fn change_factor(admin: &Admin, options: &Options<'_>, factor: i16) -> Result<(), ToolError> {
+    let mut names = matching(admin, options).await?;
+    ensure_found(&names, options)?;
+    // A name with a period is also a pattern, which must not take replicas from other topics.
+    let requested = options.value("topic")?.unwrap_or_default();
+    if names.iter().any(|name| name == requested) {
+        names.retain(|name| name == requested);
+    }
+    let placement = Placement::read(admin).await?;
+    let change = FactorChange::plan(&placement, names.clone(), factor.unsigned_abs().into())
+        .map_err(|error| {
+            ToolError::illegal_argument(format!("{error}\n  hint: {}", error.hint()))
+        })?;
+    let changed: BTreeSet<_> =
+        change.targets.iter().map(|(key, _)| key.topic.to_string()).collect();
+    change.start(admin).await?;
+    for name in names {
+        if changed.contains(&name) {
+            output::line(format_args!(
+                "Started changing the replication factor of topic {name} to {factor}."
+            ))?;
+        } else {
+            output::line(format_args!("Topic {name} has a replication factor of {factor}."))?;
+        }
+    }
+    Ok(())
+}
+
+async fn add_partitions(admin: &Admin, options: &Options<'_>) -> Result<(), ToolError> {
     let assignment = assignment(options)?;
     configs(options)?;
     let total: i32 = options.number("partitions")?.unwrap_or_default();

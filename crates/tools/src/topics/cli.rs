@@ -178,7 +178,9 @@ fn check_required(options: &Options<'_>) -> Result<(), EarlyExit> {
                  \"[alter]\"{USE_CONFIGS_TOOL_HINT}"
             )));
         }
-        options.require(&["partitions"])?;
+        if !options.has("replication-factor") {
+            options.require(&["partitions"])?;
+        }
     }
     Ok(())
 }
@@ -190,13 +192,16 @@ fn check_forbidden(options: &Options<'_>) -> Result<(), EarlyExit> {
     for (option, actions) in [
         ("config", &["alter", "create"][..]),
         ("partitions", &["alter", "create"]),
-        ("replication-factor", &["create"]),
+        ("replication-factor", &["alter", "create"]),
         ("replica-assignment", &["alter", "create"]),
     ] {
         options.forbid_with(option, &other_than(actions))?;
     }
     if options.has("create") {
         options.forbid_with("replica-assignment", &["partitions", "replication-factor"])?;
+    }
+    if options.has("alter") {
+        options.forbid_with("replication-factor", &["partitions", "replica-assignment"])?;
     }
     for report in FILTER_OPTIONS {
         options.forbid_with(report, &other_than(&["describe"]))?;

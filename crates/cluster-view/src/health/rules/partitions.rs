@@ -129,7 +129,10 @@ pub(super) fn single_replicas(facts: &Facts) -> Vec<Finding> {
         impact:
             "it is unavailable while its broker is down, and is lost if that broker's disk fails"
                 .to_owned(),
-        next_step: "add replicas with ottla reassign-partitions".to_owned(),
+        next_step: format!(
+            "add replicas with ottla topics --alter --topic {topic} --replication-factor {}",
+            brokers.min(3)
+        ),
         record: None,
     };
     by_topic(facts, |_, partition| brokers > 1 && partition.replicas.len() == 1)

@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use ottla_client::TopicPartition;
-use ottla_client::admin::{Admin, DescribeClusterOptions, ReplicaMove};
+use ottla_client::admin::{Admin, ReplicaMove};
 use ottla_cluster_view::moves::throttle::Transfers;
+use ottla_cluster_view::moves::{BrokerState, Placement};
 use ottla_tool_options::failure::ToolError;
 use ottla_tool_options::output;
 use ottla_wire::ErrorCode;
@@ -48,7 +49,8 @@ pub(super) async fn execute(
                 .to_owned(),
         ));
     }
-    check_brokers(admin, &plan.assignments).await?;
+    let placement = Placement::read_metadata(admin).await?;
+    check_brokers(&placement, &plan.assignments)?;
     let current = current_assignments(admin, &plan).await?;
     let directories = current_log_dirs(admin, &current).await?;
     output::line(format_args!(
@@ -135,9 +137,14 @@ pub(super) async fn cancel(
     if preserve_throttles { Ok(()) } else { throttle::clear(admin, &plan.assignments).await }
 }
 
-async fn check_brokers(admin: &Admin, requested: &Assignments) -> Result<(), ReassignCommandError> {
-    let cluster = admin.describe_cluster(DescribeClusterOptions::default()).await?;
-    let known: BTreeSet<i32> = cluster.nodes.iter().map(|node| node.node.id).collect();
+fn check_brokers(
+    placement: &Placement,
+    requested: &Assignments,
+) -> Result<(), ReassignCommandError> {
+    // A stopped broker is known too. The controller accepts replicas on it.
+    let brokers = placement.brokers.iter();
+    let registered = brokers.filter(|(_, broker)| broker.state != BrokerState::Unregistered);
+    let known: BTreeSet<i32> = registered.map(|(id, _)| *id).collect();
     let named: BTreeSet<i32> =
         requested.iter().flat_map(|(_, replicas)| replicas).copied().collect();
     match named.difference(&known).next() {

@@ -64,12 +64,20 @@ pub(super) async fn clear(
     Ok(alter(admin, &topics.into_iter().map(removal).collect::<Vec<_>>()).await?)
 }
 
+/// Changes settings on the running brokers. A broker must receive such a request itself.
 async fn alter_brokers(
     admin: &Admin,
-    brokers: BTreeSet<i32>,
+    mut brokers: BTreeSet<i32>,
     keys: &[&str],
     change: AlterConfigOp,
 ) -> Result<(), Error> {
+    let running = admin.describe_cluster(DescribeClusterOptions::default()).await?.nodes;
+    let is_stopped = |id: &i32| running.iter().all(|node| node.node.id != *id);
+    for id in brokers.extract_if(.., is_stopped) {
+        output::plain_error(format_args!(
+            "Warning: Broker {id} is not running, so its throttle is unchanged."
+        ));
+    }
     let broker_alteration = |id| alteration(ConfigResourceKind::Broker, id, keys, &change);
     alter(admin, &brokers.into_iter().map(broker_alteration).collect::<Vec<_>>()).await
 }
