@@ -159,8 +159,9 @@ def test_two_nodes_wait_for_each_other_and_keep_their_replicas(release: Release)
     release.kubelet.unschedulable.clear()
     release.wait()
     create_orders(release)
+    release.tool("topics", "--create --topic fixed --replication-factor 2")
     with traffic({"bootstrap.servers": release.bootstrap}, "orders"):
-        # One node cannot hold two replicas, so the hook stops the upgrade.
+        # One node cannot hold the two replicas of the second topic, so the hook stops the upgrade.
         with pytest.raises(CommandError, match="pre-upgrade"):
             release.apply(replicas=1)
         assert release.brokers() == release.voters() == sorted(release.nodes()) == [0, 1]

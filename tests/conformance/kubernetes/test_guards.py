@@ -52,9 +52,7 @@ def test_new_installation_must_include_all_nodes_with_data(release: Release) -> 
     release.apply(replicas=5)
 
 
-def test_shrinking_below_the_seeds_warns_about_in_sync_replicas(release: Release) -> None:
+def test_shrinking_below_the_seeds_warns_about_the_quorum(release: Release) -> None:
     assert "fewer than three nodes" not in release.apply()
     notes = release.helm("upgrade", "ottla", CHART, "--set=replicas=2", "--no-hooks")
     assert "Do not delete a PersistentVolumeClaim" in notes
-    assert "--add-config min.insync.replicas=1" in notes
-    assert "min.insync.replicas" not in release.kubectl("get", "statefulset", "ottla", "--output=yaml")

@@ -38,7 +38,8 @@ def test_chart_passes_lint_and_renders_the_same_every_time(values: Object) -> No
 def test_seeds_and_replication_fit_the_size(replicas: int, expected: int) -> None:
     found = settings(replicas=replicas)
     assert len(found["controller.quorum.bootstrap.servers"].split(",")) == expected
-    assert found["default.replication.factor"] == found.get("offsets.topic.replication.factor", "3") == str(expected)
+    assert found["ottla.replication.automatic"] == "true"
+    assert not [name for name in found if name.endswith(("replication.factor", "min.isr", "min.insync.replicas"))]
 
 
 @pytest.mark.parametrize("external", ["none", "NodePort", "LoadBalancer"])

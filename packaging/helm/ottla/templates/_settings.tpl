@@ -94,7 +94,6 @@ ${dir:/etc/ottla/external:host}
 {{- $protocol := include "ottla.protocol" . -}}
 {{- $isExternal := ne .Values.external.type "none" -}}
 {{- $seeds := include "ottla.seedCount" . | int -}}
-{{- $factor := min 3 .Values.replicas -}}
 node.id: $(NODE_ID)
 process.roles: broker,controller
 # The root of a volume may contain lost+found.
@@ -112,17 +111,8 @@ ottla.balancer.mode: continuous
 ottla.http.listener: 0.0.0.0:9464
 # Kafka's default, which a node without a configuration file would replace with 0.
 group.initial.rebalance.delay.ms: "3000"
-default.replication.factor: "{{ $factor }}"
-{{- if ge (min $seeds $factor) 3 }}
-min.insync.replicas: "2"
-{{- end }}
-{{- if lt $factor 3 }}
-offsets.topic.replication.factor: "{{ $factor }}"
-transaction.state.log.replication.factor: "{{ $factor }}"
-transaction.state.log.min.isr: "1"
-share.coordinator.state.topic.replication.factor: "{{ $factor }}"
-share.coordinator.state.topic.min.isr: "1"
-{{- end }}
+# A cluster that an earlier chart formed needs the explicit value.
+ottla.replication.automatic: "true"
 config.providers: env,dir
 config.providers.env.class: org.apache.kafka.common.config.provider.EnvVarConfigProvider
 config.providers.dir.class: org.apache.kafka.common.config.provider.DirectoryConfigProvider
