@@ -98,6 +98,7 @@ const OPERATIONS: &[&str] = &[
 const SELF_MANAGED_LOGGED: &[(&str, &str)] = &[
     ("balancer heals", "the balancer is moving a partition to replace a lost replica"),
     ("balancer drains", "the balancer is moving a partition to decommission"),
+    ("balancer adds a replica", "the balancer is moving a partition to add a replica"),
     ("balancer repairs racks", "the balancer is moving a partition to spread"),
     ("balancer evens out replicas", "the balancer is moving a partition to even out replicas"),
     ("balancer evens out leaders", "the balancer is moving a partition to even out leaders"),
@@ -124,6 +125,8 @@ const SELF_MANAGED_OBSERVED: &[&str] = &[
     "decommission canceled",
     "decommission canceled too late",
     "decommissioned node exits",
+    "minimum ISR rises",
+    "minimum ISR falls",
     "controller failover during moves",
     "operator's reassignment continues",
     "ThrottleBroker",

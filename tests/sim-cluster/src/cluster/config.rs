@@ -17,7 +17,9 @@ pub(super) fn server_config(scenario: &Scenario, node: &NodeSpec) -> ServerConfi
     ];
     lines.extend(roles(node));
     lines.extend(cluster.durability.map(|value| format!("ottla.durability={value}")));
-    lines.extend(internal_topics(cluster));
+    if !scenario.has_default_replication() {
+        lines.extend(internal_topics(cluster));
+    }
     lines.extend(node.rack.map(|rack| format!("broker.rack={rack}")));
     // The default backoff retries a new leader sooner, but takes longer to simulate.
     if node.id % 3 != 0 {

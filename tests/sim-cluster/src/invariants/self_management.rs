@@ -1,5 +1,6 @@
 //! Properties of a cluster that manages itself: there is only one cluster, and the balancer leaves
-//! the operator's reassignments and throttles alone and cleans up its own.
+//! the operator's reassignments and throttles alone and cleans up its own. Without replication
+//! settings, the topics follow the cluster's size.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,6 +17,8 @@ const RATES: [&str; 2] =
     ["leader.replication.throttled.rate", "follower.replication.throttled.rate"];
 const LISTS: [&str; 2] =
     ["leader.replication.throttled.replicas", "follower.replication.throttled.replicas"];
+
+const MIN_ISR: &str = "min.insync.replicas";
 
 /// The start of the keys under which the balancer records its moves.
 const MOVE_PREFIX: &str = "ottla.balancer.move.";
@@ -62,6 +65,7 @@ impl SelfManagementHistory {
                 let before = std::mem::replace(&mut self.newest, Arc::clone(&image));
                 self.check_partitions(&before, &image)?;
                 check_rates(&before, &image)?;
+                check_minimums(&before, &image)?;
             }
         }
         let active = nodes.iter().max_by_key(|node| node.inspector.controller_epoch());
@@ -79,13 +83,13 @@ impl SelfManagementHistory {
         self.newest.provenance.offset >= image.provenance.offset
     }
 
-    /// Requires that only the operator's settings are left, and that every partition still has its
+    /// Requires that only the operator's settings are left, and that every partition has its
     /// replication factor. The error says what is wrong.
     pub fn check_leftovers(&self, image: &MetadataImage) -> Result<(), String> {
         if let Some((key, _)) = balancer_moves(image).next() {
             return Err(format!("the balancer has not cleaned up after moving {key}"));
         }
-        for (id, values) in image.configs.nodes().filter(|(id, _)| *id != NodeId::NONE) {
+        for (id, values) in image.configs.nodes().filter(|(id, _)| id.is_valid()) {
             for (key, value) in values.iter() {
                 let is_expected = match image.broker(id) {
                     Some(_) => RATES.contains(&key.as_str()) && value == OPERATOR_RATE,
@@ -105,8 +109,24 @@ impl SelfManagementHistory {
                     return Err(format!("{} has {key}={found:?}, not {expected:?}", topic.name));
                 }
             }
+        }
+        self.check_replication(image)
+    }
+
+    /// Requires that every topic has its replication factor, and its default minimum ISR.
+    pub fn check_replication(&self, image: &MetadataImage) -> Result<(), String> {
+        for topic in image.topics.iter() {
+            let spec = self.scenario.topics.iter().find(|spec| spec.name == *topic.name);
             let internal = self.scenario.cluster.internal_replication_factor;
-            let factor = spec.map_or(internal, |spec| spec.replication_factor) as usize;
+            let mut factor = spec.map_or(internal, |spec| spec.replication_factor) as usize;
+            let is_diskless = spec.is_some_and(|spec| spec.enables("ottla.diskless.enable"));
+            if self.scenario.has_default_replication() && !is_diskless {
+                factor = image.brokers.len().min(3);
+                let found = min_isr(image, &topic.name);
+                if found != (factor == 3).then_some("2") {
+                    return Err(format!("{} has {MIN_ISR}={found:?}", topic.name));
+                }
+            }
             if let Some(other) = topic.partitions.values().find(|it| it.replicas.len() != factor) {
                 return Err(format!("{} should have {factor} replicas: {other:?}", topic.name));
             }
@@ -193,6 +213,35 @@ fn check_rates(before: &MetadataImage, after: &MetadataImage) -> Result<(), Viol
         }
     }
     Ok(())
+}
+
+/// Checks that a topic's minimum ISR does not rise while a partition is still gaining its replicas.
+fn check_minimums(before: &MetadataImage, after: &MetadataImage) -> Result<(), Violation> {
+    for old in before.topics.iter() {
+        let Some(new) = after.topics.by_id(old.id) else { continue };
+        match (min_isr(before, &old.name), min_isr(after, &old.name)) {
+            (None, Some(_)) => coverage::hit("minimum ISR rises"),
+            (Some(_), None) => {
+                coverage::hit("minimum ISR falls");
+                continue;
+            }
+            _ => continue,
+        }
+        for (index, partition) in &old.partitions {
+            let later = new.partition(*index).expect("a topic keeps its partitions");
+            require!(
+                origin(partition).len() >= 3 || origin(later).len() >= 3,
+                "minimum ISR follows the replicas",
+                "the minimum of {} has risen, but partition {index} is {later:?}",
+                old.name
+            );
+        }
+    }
+    Ok(())
+}
+
+fn min_isr<'a>(image: &'a MetadataImage, topic: &str) -> Option<&'a str> {
+    image.configs.topic(topic)?.get(MIN_ISR).map(String::as_str)
 }
 
 /// Returns the partitions that the balancer is moving, each with the record of its move.

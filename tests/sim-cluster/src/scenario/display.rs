@@ -37,7 +37,7 @@ impl Display for Scenario {
             writeln!(formatter, "{plan:?}")?;
         }
         if let Some(plan) = &self.self_management {
-            writeln!(formatter, "reuses_node_id={}", plan.reuses_node_id)?;
+            writeln!(formatter, "reuses_node_id={} growth={:?}", plan.reuses_node_id, plan.growth)?;
             plan.formation.iter().try_for_each(|step| writeln!(formatter, "formation {step}"))?;
         }
         self.workloads.iter().try_for_each(|workload| writeln!(formatter, "{workload:?}"))

@@ -16,7 +16,7 @@ use std::time::Duration;
 pub use mirrors::{MigrationPlan, MirrorScenario, MirrorStep, SECOND_CLUSTER_BASE, Switch};
 pub use scale::{LongOutage, QUIET_TOPIC, SEGMENTED_TOPIC, ScalePlan, SegmentRemoval};
 pub use self_management::{
-    BalancerMode, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
+    BalancerMode, Growth, MembershipChange, OPERATOR_RATE, SELF_MANAGED_SEED_STRIDE, SelfManagement,
 };
 pub use step::{
     Action, AdminOperation, BucketFault, CrashPoint, DiskEvent, MachineFault, NodeFault,
@@ -67,6 +67,11 @@ pub struct Scenario {
 }
 
 impl Scenario {
+    /// Returns true if nothing sets the replication factors and the minimum ISRs.
+    pub fn has_default_replication(&self) -> bool {
+        self.self_management.as_ref().is_some_and(|plan| plan.growth.is_some())
+    }
+
     /// Returns true if any step is a matching operation.
     pub fn has_operation(&self, matches: impl Fn(&AdminOperation) -> bool) -> bool {
         self.steps

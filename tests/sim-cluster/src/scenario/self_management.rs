@@ -22,6 +22,16 @@ pub struct SelfManagement {
     pub formation_duration: Duration,
     /// Whether a decommissioned node joins again with empty disks after the faults have ended.
     pub reuses_node_id: bool,
+    /// Set if the cluster starts as one node and has no replication settings.
+    pub growth: Option<Growth>,
+}
+
+/// A cluster whose topics follow its size. The scenario's replication factors and minimums are 1,
+/// which is all that such a topic guarantees at every moment. Diskless topics keep that factor.
+#[derive(Clone, Copy, Debug)]
+pub struct Growth {
+    /// Whether a broker is decommissioned once all nodes have joined and the topics have grown.
+    pub shrinks_again: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

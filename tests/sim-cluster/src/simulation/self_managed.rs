@@ -61,7 +61,10 @@ impl Simulation {
         self.decommission_dead_nodes()?;
         self.update_members();
         self.wait_for("replicas recover", Self::replicated)?;
-        self.add_remaining_nodes(plan)
+        self.add_remaining_nodes(plan)?;
+        let Some(growth) = plan.growth else { return Ok(()) };
+        self.wait_for("topics grow", Self::topics_follow_brokers)?;
+        if growth.shrinks_again { self.shrink() } else { Ok(()) }
     }
 
     /// Waits for the final placement, and checks that nothing moves afterward.
@@ -108,6 +111,24 @@ impl Simulation {
         }
         self.update_members();
         self.wait_for("nodes join", Self::nodes_healthy)
+    }
+
+    /// Decommissions the last broker, unless it is the seed.
+    fn shrink(&mut self) -> Result<(), Violation> {
+        let joined = self.cluster.present().filter(|node| node.is_broker && !node.is_initial_voter);
+        let Some(node) = joined.last().map(|node| node.id) else { return Ok(()) };
+        decommission(&mut self.cluster, &mut self.clients, node, None);
+        self.wait_for("operations complete", Self::clients_idle)?;
+        self.wait_for("decommissions complete", Self::decommissions_complete)?;
+        // The mode `membership` does not even out the remaining brokers.
+        self.has_filled_broker = false;
+        self.update_members();
+        self.wait_for("topics shrink", Self::topics_follow_brokers)
+    }
+
+    fn topics_follow_brokers(&self) -> Result<(), String> {
+        self.replicated()?;
+        self.history().check_replication(&*self.cluster.image().ok_or("no node is running")?)
     }
 
     fn update_members(&mut self) {

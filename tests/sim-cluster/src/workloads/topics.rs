@@ -74,7 +74,8 @@ pub(super) async fn create(actor: &Actor, spec: &TopicSpec, former_id: Option<Uu
     let topics = [NewTopic {
         name: spec.name.clone(),
         partitions: Some(spec.partitions),
-        replication_factor: Some(spec.replication_factor),
+        replication_factor: (!actor.scenario().has_default_replication())
+            .then_some(spec.replication_factor),
         configs: spec.configs.iter().map(|(key, value)| (key.to_string(), value.clone())).collect(),
         ..NewTopic::default()
     }];

@@ -5,7 +5,10 @@ use std::time::Duration;
 use ottla_sim_support::SimRng;
 
 use super::{Choices, Focus, choose_settings, cluster, schedule, topics};
-use crate::scenario::{BalancerMode, ClusterSpec, NodeSpec, Scenario, SelfManagement, TopicSpec};
+use crate::scenario::{
+    Action, AdminOperation, BalancerMode, ClusterSpec, Growth, NodeSpec, Scenario, SelfManagement,
+    TopicSpec,
+};
 
 const SETTINGS: Choices = &[
     ("ottla.auto.format", &["true"]),
@@ -25,9 +28,17 @@ pub(super) fn generate(seed: u64) -> Scenario {
     use BalancerMode::{Continuous, Membership, Off};
     let rng = SimRng::new(seed);
     let racks: &[_] = rng.pick(&[&[][..], &[], &[], &["a", "b"], &["a", "b", "c"]]);
-    let mode = rng.pick(&[Off, Membership, Membership, Continuous, Continuous, Continuous]);
     let interval = Duration::from_millis(rng.pick(&[200, 500, 1000]));
-    let mut cluster = cluster::with_nodes(&rng, first_nodes(&rng, racks), true);
+    let growth = rng.one_in(4).then(|| Growth { shrinks_again: rng.one_in(2) });
+    let mode = match growth {
+        Some(_) => rng.pick(&[Off, Off, Membership, Continuous]),
+        None => rng.pick(&[Off, Membership, Membership, Continuous, Continuous, Continuous]),
+    };
+    let first_nodes = match growth {
+        Some(_) => vec![NodeSpec { is_initial_voter: true, ..node(&rng, 1, racks) }],
+        None => first_nodes(&rng, racks),
+    };
+    let mut cluster = cluster::with_nodes(&rng, first_nodes, true);
     // Without redundant records, no broker could die or lose its disk.
     if !rng.one_in(4) {
         cluster.internal_min_insync_replicas = cluster.internal_replication_factor.min(2);
@@ -37,7 +48,10 @@ pub(super) fn generate(seed: u64) -> Scenario {
     cluster.settings.push(("ottla.balancer.interval.ms", interval.as_millis().to_string()));
 
     let throttle_rate = rng.one_in(6).then(|| rng.pick(&[500, 4000]));
-    let topics = topics(&rng, &cluster, throttle_rate.is_some());
+    let mut topics = topics(&rng, &cluster, throttle_rate.is_some());
+    for topic in topics.iter_mut().filter(|_| growth.is_some()) {
+        topic.configs.retain(|(key, _)| *key != "min.insync.replicas");
+    }
     let mut scenario = Scenario {
         seed,
         workloads: topics::workloads(&rng, &topics, false, Focus::None),
@@ -56,18 +70,32 @@ pub(super) fn generate(seed: u64) -> Scenario {
     };
     let (formation, formation_duration) = schedule::formation(&rng, &scenario);
     let reuses_node_id = rng.one_in(3);
-    scenario.self_management =
-        Some(SelfManagement { mode, interval, formation, formation_duration, reuses_node_id });
+    scenario.self_management = Some(SelfManagement {
+        mode,
+        interval,
+        formation,
+        formation_duration,
+        reuses_node_id,
+        growth,
+    });
 
     let nodes = &mut scenario.cluster.nodes;
     let first_count = nodes.len();
-    for _ in 0..rng.pick(&[0, 1, 1, 2]) {
+    let later_counts: &[_] = if growth.is_some() { &[1, 2, 2, 3, 4] } else { &[0, 1, 1, 2] };
+    for _ in 0..rng.pick(later_counts) {
         let is_broker = !rng.one_in(6);
         let is_controller = !is_broker || rng.one_in(2);
         let id = nodes.len() as i32 + 1;
         nodes.push(NodeSpec { is_broker, is_controller, ..node(&rng, id, racks) });
     }
     scenario.steps = schedule::generate(&rng, &scenario, Focus::None);
+    if growth.is_some() {
+        // These operations would stop a topic from following the cluster's size.
+        use AdminOperation::{Reassign, SetDiskless};
+        scenario.steps.retain(|step| {
+            !matches!(step.action, Action::Admin(Reassign { .. } | SetDiskless { .. }))
+        });
+    }
     schedule::add_joins(&rng, &mut scenario, first_count);
     scenario
 }
