@@ -42,6 +42,8 @@ pub struct LogRead {
     pub offsets: Offsets,
     /// Aborted transactions in the range, for [`Isolation::TransactionCommitted`] only.
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
+    /// True if later segments have readable offsets, which this read cannot include.
+    pub has_later_segments: bool,
 }
 
 /// A transaction that a reader must skip.
@@ -189,7 +191,10 @@ impl Log {
         let (slice, next_base) = self.find_slice(&options, bound)?;
         let aborted_transactions =
             if committed_only { Some(self.aborted_in(start, &slice, next_base)?) } else { None };
-        Ok(LogRead { slice, offsets, aborted_transactions })
+        let has_later_segments = !slice.is_empty()
+            && next_base < self.active().base_offset()
+            && self.segments.range(next_base + 1..).next().is_some_and(|(base, _)| *base < bound);
+        Ok(LogRead { slice, offsets, aborted_transactions, has_later_segments })
     }
 
     /// Returns one slice per segment, from the local batch that contains `offsets.start` up to but

@@ -64,13 +64,21 @@ pub struct FetchResult {
     pub offsets: Offsets,
     pub aborted_transactions: Option<Vec<AbortedTransaction>>,
     pub diverging: Option<EpochEnd>,
+    /// See [`LogRead::has_later_segments`].
+    pub has_later_segments: bool,
 }
 
 impl FetchResult {
     /// Creates the result for a log that was not read.
     #[must_use]
     pub fn unread(offsets: Offsets) -> Self {
-        Self { slice: None, offsets, aborted_transactions: None, diverging: None }
+        Self {
+            slice: None,
+            offsets,
+            aborted_transactions: None,
+            diverging: None,
+            has_later_segments: false,
+        }
     }
 
     /// Returns the first offset that was not readable under `isolation`.
@@ -236,12 +244,15 @@ impl PartitionState {
             }
         }
         match log.read(fetch.options(request)) {
-            Ok(LogRead { slice, offsets, aborted_transactions }) => Ok(FetchResult {
-                slice: Some(slice),
-                offsets,
-                aborted_transactions,
-                diverging: None,
-            }),
+            Ok(LogRead { slice, offsets, aborted_transactions, has_later_segments }) => {
+                Ok(FetchResult {
+                    slice: Some(slice),
+                    offsets,
+                    aborted_transactions,
+                    diverging: None,
+                    has_later_segments,
+                })
+            }
             Err(ReadError::OutOfRange { offset, log_start_offset, log_end_offset })
                 if (log_start_offset..log_end_offset).contains(&offset) =>
             {

@@ -64,9 +64,8 @@ impl Partition {
         let is_committed = fetch.isolation == Isolation::TransactionCommitted;
         let fetched = FetchResult {
             slice: Some(log.slice_of(part.records)),
-            offsets: log.offsets(),
             aborted_transactions: is_committed.then_some(part.aborted),
-            diverging: None,
+            ..FetchResult::unread(log.offsets())
         };
         Ok((fetched, tier))
     }

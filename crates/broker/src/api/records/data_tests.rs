@@ -504,6 +504,24 @@ async fn long_polls_end_on_timeout_or_min_bytes() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn min_bytes_delays_only_the_last_segment_of_a_backlog() {
+    let mut fixture = Fixture::new();
+    fixture.create("a", 1, &[("segment.bytes", "1048576")]);
+    let value = "x".repeat(600_000);
+    for _ in 0..3 {
+        append_records(&fixture, "a", &[&value]).await;
+    }
+    for (offset, wait_ms) in [(0, 0), (1, 0), (2, 500)] {
+        let request = fetch_request(&[("a", offset)]);
+        let request = FetchRequest { max_wait_ms: 500, min_bytes: 1 << 20, ..request };
+        let started_at = tokio::time::Instant::now();
+        let output = fetch(&fixture.broker, &context(12), request).await;
+        assert_eq!(started_at.elapsed(), Duration::from_millis(wait_ms), "offset {offset}");
+        assert_eq!(offsets(&fetched_partitions(&output)[0].2).len(), 1);
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn long_polls_end_when_the_topic_is_deleted() {
     let mut fixture = Fixture::new();
     let id = fixture.create("a", 1, &[]);

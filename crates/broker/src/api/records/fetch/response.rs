@@ -90,7 +90,7 @@ pub(super) fn partition_response(
             (PartitionData { aborted_transactions: None, ..data }, None, None)
         }
         Ok(FoundRecords { partition, fetched, preferred_replica, .. }) => {
-            let FetchResult { slice, offsets, aborted_transactions, diverging } = fetched;
+            let FetchResult { slice, offsets, aborted_transactions, diverging, .. } = fetched;
             let aborted = aborted_transactions.map(|aborted| {
                 let aborted = aborted.into_iter().map(|entry| AbortedTransaction {
                     producer_id: entry.producer_id,

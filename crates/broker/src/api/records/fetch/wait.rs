@@ -148,13 +148,15 @@ fn tier(partition_read: &PartitionRead) -> Tier {
 }
 
 /// Returns true if the client must learn of an error, a diverging epoch, a preferred replica or a
-/// high watermark without waiting.
+/// high watermark without waiting. A read covers one segment, so waiting would not add to a read that
+/// has later segments either. As in Kafka, such a read ends the wait.
 fn is_urgent(reads: &[PartitionRead], params: &FetchParams) -> bool {
     reads.iter().any(|partition_read| {
         let Ok(read) = &partition_read.outcome else { return true };
         let has_committed =
             Some(read.fetched.offsets.high_watermark) > partition_read.first_high_watermark;
         read.fetched.diverging.is_some()
+            || (read.fetched.has_later_segments && !read.fetched.is_empty())
             || read.preferred_replica.is_some()
             || (params.sends_high_watermark && has_committed)
     })
