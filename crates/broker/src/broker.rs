@@ -392,6 +392,11 @@ impl Broker {
         self.shares.prune();
     }
 
+    /// Frees the fetch sessions that their fetchers have abandoned.
+    pub fn expire_fetch_sessions(&self, now_ms: i64) {
+        self.fetch_sessions.expire(now_ms);
+    }
+
     /// Applies the current settings to the partitions and the background threads.
     fn configure(&self) {
         let settings = self.settings();

@@ -18,6 +18,9 @@ use crate::error::StartError;
 /// How often to remove deleted segment files whose delay has passed.
 const REMOVAL_INTERVAL: Duration = Duration::from_secs(10);
 
+/// How often abandoned fetch sessions are freed.
+const SESSION_EXPIRATION_INTERVAL: Duration = Duration::from_secs(60);
+
 /// How often to retry creating logs after a failure.
 const CREATION_INTERVAL: Duration = Duration::from_secs(5);
 
@@ -183,6 +186,7 @@ fn broker_tasks(now: MonotonicTime, config: &ServerConfig) -> Vec<ScheduledTask>
         ),
         task(CREATION_INTERVAL, TaskFunction::Broker(Broker::create_missing_logs)),
         task(SAMPLE_INTERVAL, TaskFunction::Broker(Broker::sample_traffic)),
+        task(SESSION_EXPIRATION_INTERVAL, TaskFunction::Broker(Broker::expire_fetch_sessions)),
         task(prune_interval, TaskFunction::Broker(Broker::prune_share_state)),
     ]
 }

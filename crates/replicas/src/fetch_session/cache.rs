@@ -1,5 +1,7 @@
 //! The broker's fetch session cache. This module performs no I/O.
 //!
+//! A session that has been idle for ten minutes expires, because its fetcher may be gone.
+//!
 //! When the cache is full, a new session evicts a session that has been idle for two minutes, or a
 //! smaller session that is at least two minutes old. A follower's session can also evict a
 //! consumer's. If nothing can be evicted, the request is served without a session.
@@ -17,6 +19,9 @@ use super::{NO_SESSION, TopicKey};
 
 /// The idle time or age after which a session can be evicted.
 pub const EVICTION_MS: i64 = 120_000;
+
+/// The idle time after which a session expires. It exceeds the default `max.poll.interval.ms`.
+pub(super) const EXPIRATION_MS: i64 = 600_000;
 
 /// Maximum number of partitions across all sessions, enough for 1,000 fetchers with 1,000
 /// partitions each. Unit tests use a limit that they reach quickly.
@@ -83,6 +88,17 @@ impl FetchSessions {
             partitions: slots.partitions,
             evictions: slots.evictions,
         }
+    }
+
+    /// Removes the sessions that have been idle for too long. A fetcher that returns opens a new one.
+    pub fn expire(&self, now_ms: i64) {
+        let mut slots = self.slots.lock();
+        let idle = slots.by_use.iter().take_while(|(used_ms, _)| now_ms - used_ms > EXPIRATION_MS);
+        let mut expired: Vec<_> = idle.filter_map(|(_, id)| Some((*id, slots.get(*id)?))).collect();
+        // Any reference besides the slot's and this one belongs to a request that is still waiting.
+        expired.retain(|(id, session)| Arc::strong_count(session) == 2 && slots.remove(*id));
+        // Freeing large sessions must not delay other fetches.
+        drop(slots);
     }
 
     /// Inserts a session and returns its ID, or [`NO_SESSION`] if the cache is full.

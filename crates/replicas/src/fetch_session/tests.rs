@@ -350,3 +350,15 @@ fn partitions_of_all_sessions_are_bounded() {
     round(&sessions, request(first, 1, &[]), 3, |_| QUIET).expect("an open session");
     assert_ne!(open(&sessions, half + 1, EVICTION_MS + 4, false), NO_SESSION);
 }
+
+#[test]
+fn idle_sessions_expire_unless_a_request_is_waiting() {
+    let sessions = FetchSessions::new(10);
+    let [abandoned, used, waiting] = [1, 2, 4].map(|size| open(&sessions, size, 0, false));
+    round(&sessions, request(used, 1, &[]), 1, |_| QUIET).expect("an open session");
+    let _request = sessions.open(request(waiting, 1, &[]), 0, |_| None).expect("an open session");
+    sessions.expire(super::cache::EXPIRATION_MS + 1);
+    assert_eq!(counts(&sessions), (2, 6, 0));
+    let late = round(&sessions, request(abandoned, 1, &[]), 2, |_| QUIET);
+    assert_eq!(late, Err(ErrorCode::FetchSessionIdNotFound));
+}
