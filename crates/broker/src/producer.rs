@@ -2,6 +2,7 @@
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use ottla_coordinator_runtime::{BatchedRequest, RequestBatcher};
@@ -12,11 +13,13 @@ use ottla_wire::codec::RawTaggedField;
 use ottla_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use ottla_wire::messages::{ProduceRequest, ProduceResponse};
 use ottla_wire::{ErrorCode, Records};
+use tokio::time::timeout;
 
 use crate::api::records::produce_appended::wait_for_replication;
 
-/// Timeout for replicating a batch.
+/// Timeout for appending a batch, and again for replicating it.
 const TIMEOUT_MS: i32 = 20_000;
+const TIMEOUT: Duration = Duration::from_millis(TIMEOUT_MS as u64);
 /// Maximum number of batches in one request to another broker.
 const BATCHES_MAX: usize = 16;
 
@@ -74,8 +77,11 @@ impl InternalProducer {
                     verification: Verification::NotRequired,
                     predecessor: Predecessor::Settled,
                 };
-                let appended =
-                    partition.append(outgoing.batch, append).map_err(|failure| failure.code)?;
+                let appending = partition.write_unless_replaced(move |own| {
+                    own.append(outgoing.batch, append).map_err(|failure| failure.code)
+                });
+                let appended = timeout(TIMEOUT, appending).await;
+                let appended = appended.unwrap_or(Err(ErrorCode::RequestTimedOut))??;
                 wait_for_replication(partition, appended, TIMEOUT_MS).await
             }
             _ => {

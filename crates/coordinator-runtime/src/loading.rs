@@ -149,14 +149,12 @@ async fn replay<S: CoordinatorShard>(
     let load_bytes = context.parts.log_config.load_bytes;
     let mut loader = Loader::new(&*context.shard, Arc::clone(&context.partition), load_bytes)?;
     loop {
-        let permit =
-            Arc::clone(permits).acquire_owned().await.expect("the semaphore is never closed");
-        let chunk = ottla_world::worker::spawn_blocking(move || {
-            let loaded = loader.replay_chunk();
-            drop(permit);
-            loaded
-        });
-        match chunk.await?? {
+        // The other shards need the permit while this partition's disk hangs.
+        context.partition.ready_for_lookup().await.map_err(|_| LoadError::Closed)?;
+        let _permit = permits.acquire().await.expect("the semaphore is never closed");
+        let chunk = ottla_world::worker::spawn_blocking(move || loader.replay_chunk());
+        let chunk = context.partition.unless_replaced(chunk).await;
+        match chunk.map_err(|_| LoadError::Closed)??? {
             LoadProgress::Partial(more) => loader = more,
             LoadProgress::Complete(runner) => return Ok(runner),
         }

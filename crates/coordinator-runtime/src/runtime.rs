@@ -255,13 +255,20 @@ impl<S: CoordinatorShard> CoordinatorRuntime<S> {
         self.metrics.write(metrics, &prefix, queued)
     }
 
-    /// Sends a request to all shards concurrently and collects the responses.
+    /// Sends a request to all shards concurrently and collects the responses. A shard that another
+    /// broker replaces while its disk hangs counts as `NOT_COORDINATOR`.
     pub async fn call_all(
         &self,
         mut request: impl FnMut() -> RequestOf<S>,
     ) -> Vec<Result<ResponseOf<S>, ErrorCode>> {
-        let queues = self.queues().into_iter();
-        join_all(queues.map(|queue| queue.call(request(), Verification::NotRequired))).await
+        let calls = self.partitions().into_iter().map(|(partition, queue)| {
+            let response = queue.call(request(), Verification::NotRequired);
+            async move {
+                let response = partition.unless_replaced(response).await;
+                response.unwrap_or(Err(ErrorCode::NotCoordinator))
+            }
+        });
+        join_all(calls).await
     }
 }
 

@@ -10,7 +10,7 @@ use ottla_state_machine::{Answer, Machine, Millis, NotTaken, Runner, Token};
 use ottla_time::{MonotonicMillis, MonotonicTime};
 use ottla_wire::ErrorCode;
 use ottla_world::SteadyClock;
-use ottla_world::worker::simulation;
+use ottla_world::worker::{self, simulation};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::time::{Instant, sleep_until};
 
@@ -291,6 +291,8 @@ impl<'a, S: CoordinatorShard> ActiveShard<'a, S> {
         let now = self.context.parts.clock.monotonic_time();
         self.context.failures.check_recovery(now);
         if self.writes.is_due(queued_commands, now) {
+            // A connection that has just received its response must not wait for this disk.
+            worker::share_woken_task();
             let appended = self.writes.flush().inspect_err(|code| {
                 if !self.context.may_write() {
                     return;

@@ -21,8 +21,8 @@ pub fn on_resumed() {
     HAS_WOKEN_FETCH.set(false);
 }
 
-/// Lets other workers run the fetch that this thread has woken, if any. Call this before an append.
-pub fn share() {
+/// Lets other workers run the fetch that this thread has woken, if any. Every append calls this first.
+pub(crate) fn share() {
     if HAS_WOKEN_FETCH.replace(false) {
         ottla_world::worker::share_woken_task();
     }

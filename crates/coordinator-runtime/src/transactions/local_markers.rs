@@ -1,16 +1,16 @@
 //! Writes transaction markers to the partitions that this broker leads.
 //!
-//! All markers in a request are appended before any of them is awaited, so a partition with slow
-//! replication does not delay the others. Each marker is tracked until it is known to be committed.
-//! A retry then waits for the same commit instead of appending a duplicate.
+//! A request's partitions are written concurrently, so slow replication or a hung disk does not
+//! delay the others. Each marker is tracked until it is known to be committed. A retry then waits
+//! for the same commit instead of appending a duplicate.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, Shared};
+use futures_util::future::{BoxFuture, Shared, join_all};
 use ottla_ids::ProducerEpoch;
 use ottla_log::{AppendInfo, AppendOrigin, Verification};
 use ottla_metadata::MetadataImage;
@@ -61,24 +61,51 @@ impl LocalMarkers {
 
     /// Appends markers and waits up to `wait_max` for them to be committed. The results are in the
     /// same order. An error is either the partition's, or `REQUEST_TIMED_OUT` if the marker is not
-    /// replicated yet.
+    /// appended and replicated yet.
     pub(super) async fn write(
-        &self,
+        self: &Arc<Self>,
         image: &MetadataImage,
         markers: Vec<TransactionMarker>,
         wait_max: Duration,
     ) -> Vec<Result<(), ErrorCode>> {
         let deadline = Instant::now() + wait_max;
-        let mut appended: Vec<(TransactionMarker, Result<CommitFuture, ErrorCode>)> = Vec::new();
-        for marker in markers {
-            // As in Kafka, a marker listed twice in one request is appended twice.
-            let is_own = |commit: &CommitFuture| {
-                let mut own = appended.iter().filter_map(|(_, own)| own.as_ref().ok());
-                own.any(|own| own.ptr_eq(commit))
-            };
-            let commit = self.append_once(image, &marker, is_own);
-            appended.push((marker, commit));
+        let mut by_partition = BTreeMap::<_, Vec<usize>>::new();
+        for (position, marker) in markers.iter().enumerate() {
+            by_partition.entry((&marker.topic, marker.partition)).or_default().push(position);
         }
+        let mut writes = Vec::new();
+        for ((topic, index), positions) in by_partition {
+            let found = self.partitions.find(topic, index, image);
+            let own = positions.iter().map(|position| markers[*position].clone()).collect();
+            writes.push(async move {
+                let written = match found {
+                    Ok(partition) => self.write_to(&partition, own, deadline).await,
+                    Err(code) => Err(code),
+                };
+                let outcomes = written.unwrap_or_else(|code| vec![Err(code); positions.len()]);
+                (positions, outcomes)
+            });
+        }
+        let mut results = vec![Err(ErrorCode::UnknownServerError); markers.len()];
+        for (positions, outcomes) in join_all(writes).await {
+            for (position, outcome) in positions.into_iter().zip(outcomes) {
+                results[position] = outcome;
+            }
+        }
+        results
+    }
+
+    /// Appends one partition's markers in order, and then waits for their commits.
+    async fn write_to(
+        self: &Arc<Self>,
+        partition: &Arc<Partition>,
+        markers: Vec<TransactionMarker>,
+        deadline: Instant,
+    ) -> Result<Vec<Result<(), ErrorCode>>, ErrorCode> {
+        let this = Arc::clone(self);
+        let appending = partition.write_unless_replaced(move |own| this.append_all(own, markers));
+        let appended =
+            timeout_at(deadline, appending).await.map_err(|_| ErrorCode::RequestTimedOut)??;
         let mut outcomes = Vec::with_capacity(appended.len());
         for (marker, commit) in appended {
             outcomes.push(match commit {
@@ -92,7 +119,7 @@ impl LocalMarkers {
                 },
             });
         }
-        outcomes
+        Ok(outcomes)
     }
 
     /// Stops tracking markers for partitions that this broker does not lead.
@@ -105,16 +132,32 @@ impl LocalMarkers {
         self.unfinished.lock().len()
     }
 
+    fn append_all(
+        &self,
+        partition: &Arc<Partition>,
+        markers: Vec<TransactionMarker>,
+    ) -> Vec<(TransactionMarker, Result<CommitFuture, ErrorCode>)> {
+        let mut appended: Vec<(TransactionMarker, Result<CommitFuture, ErrorCode>)> = Vec::new();
+        for marker in markers {
+            // As in Kafka, a marker listed twice in one request is appended twice.
+            let is_own = |commit: &CommitFuture| {
+                let mut own = appended.iter().filter_map(|(_, own)| own.as_ref().ok());
+                own.any(|own| own.ptr_eq(commit))
+            };
+            let commit = self.append_once(partition, &marker, is_own);
+            appended.push((marker, commit));
+        }
+        appended
+    }
+
     /// Appends a marker, unless an earlier request already appended it and its commit is pending.
     fn append_once(
         &self,
-        image: &MetadataImage,
+        partition: &Arc<Partition>,
         marker: &TransactionMarker,
         is_own: impl Fn(&CommitFuture) -> bool,
     ) -> Result<CommitFuture, ErrorCode> {
-        let TransactionMarker { topic, partition: index, ended } = marker;
-        let partition = self.partitions.find(topic, *index, image)?;
-        let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
+        let ProducerIdAndEpoch { producer_id, producer_epoch } = marker.ended.producer;
         // Producers before Kafka 4.0 keep their epoch across transactions. If a transaction is
         // open, an identical tracked marker belongs to the previous transaction.
         let is_open = partition
@@ -125,7 +168,7 @@ impl LocalMarkers {
         {
             return Ok(commit.clone());
         }
-        let commit = self.append(partition, marker)?;
+        let commit = self.append(Arc::clone(partition), marker)?;
         let mut unfinished = self.unfinished.lock();
         if unfinished.len() >= TRACKED_MAX {
             unfinished.clear();
@@ -144,10 +187,11 @@ impl LocalMarkers {
             // coordinator's state.
             let pending =
                 self.groups.submit_end_transaction(*index, *ended).map_err(to_partition_error)?;
-            let received = pending.map(|received| {
-                let response = received.unwrap_or(Err(ErrorCode::NotCoordinator));
+            let received = async move {
+                let response = partition.unless_replaced(pending).await?;
+                let response = response.unwrap_or(Err(ErrorCode::NotCoordinator));
                 response.map(drop).map_err(to_partition_error)
-            });
+            };
             return Ok(received.boxed().shared());
         }
         let ProducerIdAndEpoch { producer_id, producer_epoch } = ended.producer;
@@ -215,7 +259,9 @@ fn to_partition_error(code: ErrorCode) -> ErrorCode {
 mod tests {
     use std::pin::pin;
 
-    use ottla_replicas::fixture::{BROKER, Fixture, append, batch_with, follow, records_per_batch};
+    use ottla_replicas::fixture::{
+        BROKER, Fixture, HeldLock, append, batch_with, follow, records_per_batch, stall,
+    };
     use ottla_wire::records::BatchOptions;
     use tokio::time::timeout;
 
@@ -250,14 +296,14 @@ mod tests {
     }
 
     /// Broker 2 follows `slow` and fetches nothing; `quick` has no other replica.
-    fn fixture() -> (Fixture, LocalMarkers) {
+    fn fixture() -> (Fixture, Arc<LocalMarkers>) {
         let mut fixture = Fixture::new();
         fixture.create_replicated("slow", 1, &[], &[BROKER, 2], &[BROKER, 2]);
         fixture.create("quick", 1, &[]);
         let groups = groups(&fixture);
         let partitions = Arc::clone(fixture.partitions());
         let markers = LocalMarkers::new(partitions, Arc::new(groups), fixture.clock.clone());
-        (fixture, markers)
+        (fixture, Arc::new(markers))
     }
 
     #[tokio::test(start_paused = true)]
@@ -265,12 +311,27 @@ mod tests {
         let (fixture, markers) = fixture();
         let requested = vec![marker("slow", 1), marker("quick", 1), marker("slow", 2)];
         let mut writing = pin!(markers.write(&fixture.image, requested, TIMEOUT));
-        let first_poll = timeout(Duration::ZERO, writing.as_mut()).await;
-        assert!(first_poll.is_err(), "the write should wait for broker 2");
+        let early = timeout(TIMEOUT / 2, writing.as_mut()).await;
+        assert!(early.is_err(), "the write should wait for broker 2");
         assert_eq!(records_per_batch(&fixture.partition("quick", 0)), [1]);
         assert_eq!(records_per_batch(&fixture.partition("slow", 0)), [1, 1]);
         let timed_out = Err(ErrorCode::RequestTimedOut);
         assert_eq!(writing.await, [timed_out, Ok(()), timed_out]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn hung_disk_delays_no_other_partition_and_its_marker_follows_the_failover() {
+        let (fixture, markers) = fixture();
+        let partition = fixture.partition("slow", 0);
+        let _held = HeldLock::new(Arc::clone(&partition));
+        let requested = vec![marker("slow", 1), marker("quick", 1)];
+        let outcomes = markers.write(&fixture.image, requested, TIMEOUT).await;
+        assert_eq!(outcomes, [Err(ErrorCode::RequestTimedOut), Ok(())]);
+
+        let mut retry = pin!(markers.write(&fixture.image, vec![marker("slow", 1)], TIMEOUT));
+        assert!(timeout(TIMEOUT / 2, retry.as_mut()).await.is_err());
+        stall(&partition);
+        assert_eq!(retry.await, [Err(ErrorCode::NotLeaderOrFollower)]);
     }
 
     #[tokio::test(start_paused = true)]

@@ -31,7 +31,7 @@ use crate::metrics::TransactionMetrics;
 /// How long this broker's coordinator waits for a local marker to replicate before it retries.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// How long a WriteTxnMarkers request waits for replication. It is short because the coordinator's
+/// How long a WriteTxnMarkers request waits for disks and replication. It is short because the coordinator's
 /// next markers are queued behind the request. The coordinator retries any marker that times out.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -55,7 +55,7 @@ const MARKER_WRITES: JobKind = JobKind {
 /// Writes markers to partitions.
 pub struct MarkerWriter {
     partitions: Arc<ReplicaManager>,
-    local: LocalMarkers,
+    local: Arc<LocalMarkers>,
     remote: Arc<RequestBatcher<RemoteMarkers>>,
     /// Remote partitions whose last marker timed out.
     slow: Mutex<HashSet<TopicPartition>>,
@@ -86,7 +86,7 @@ impl MarkerWriter {
         clock: Arc<dyn Clock>,
     ) -> Self {
         Self {
-            local: LocalMarkers::new(Arc::clone(&partitions), groups, clock),
+            local: Arc::new(LocalMarkers::new(Arc::clone(&partitions), groups, clock)),
             remote: RequestBatcher::new(Arc::clone(&partitions)),
             partitions,
             slow: Mutex::default(),

@@ -6,14 +6,14 @@
 use std::slice;
 use std::sync::Arc;
 
-use ottla_log::{EpochEnd, Offsets};
+use ottla_log::{EpochEnd, Log, Offsets};
 use ottla_metadata::config::topic::MIRROR_UNCLEAN_LEADER_ELECTION_ENABLE;
 use ottla_mirror::command::Event;
 use ottla_mirror::state::{Handover, Notice, Phase};
 use ottla_replicas::timestamp;
 
 use super::offsets::{LeaderClient, Routed};
-use super::partition::{Interruption, PartitionCopy, blocking};
+use super::partition::{Interruption, PartitionCopy};
 use crate::link::Link;
 use crate::source::MirrorError;
 
@@ -39,19 +39,16 @@ impl Alignment<'_> {
                 .await?);
         }
         // The source may never have seen such a transaction, and then has no marker for it.
-        if copy
-            .stored
-            .reversed_start
-            .is_some_and(|start| copy.partition.has_transaction_before(start))
+        if let Some(start) = copy.stored.reversed_start
+            && copy.access(move |copy| copy.partition.has_transaction_before(start)).await?
         {
             let Offsets { log_start, log_end, .. } = copy.offsets()?;
             return Err(self.set_aside(log_start.min(log_end - 1), None).await?);
         }
         if Some(copy.offsets()?.log_end) < copy.stored.start_offset {
-            let skipping = Arc::clone(copy);
             let now_ms = self.link.host.clock.now_ms();
-            blocking(move || {
-                skipping.partition.skip_to_source_start(skipping.leader_epoch, now_ms)
+            copy.run_blocking(move |copy| {
+                copy.partition.skip_to_source_start(copy.leader_epoch, now_ms)
             })
             .await?
             .map_err(MirrorError::from)?;
@@ -101,13 +98,14 @@ impl Alignment<'_> {
         let copy = &self.routed.copy;
         let mut end = copy.offsets()?.log_end.min(limit.offset);
         loop {
-            let epoch = copy.partition.with_log(|log| log.epoch_for_offset(end - 1)).flatten();
+            let epoch = read_log(copy, move |log| log.epoch_for_offset(end - 1)).await?;
             let query = (self.routed.clone(), epoch.map(|epoch| epoch.0.min(limit.epoch - 1)));
             let Some(theirs) = self.client.epoch_ends(&[query]).await?.get(copy)? else {
                 return Ok(end);
             };
-            let own = copy.partition.with_log(|log| log.end_offset_for_epoch(theirs.leader_epoch));
-            let next = own.flatten().map_or(end, |own| own.end_offset).min(theirs.end_offset);
+            let own =
+                read_log(copy, move |log| log.end_offset_for_epoch(theirs.leader_epoch)).await?;
+            let next = own.map_or(end, |own| own.end_offset).min(theirs.end_offset);
             if next >= end {
                 return Ok(end);
             }
@@ -134,11 +132,11 @@ impl Alignment<'_> {
             ));
         }
         // A replica may have removed earlier values in favor of the truncated records.
-        let offset = if copy.is_compacted() || common_end <= log_start { 0 } else { common_end };
+        let is_compacted = copy.access(PartitionCopy::is_compacted).await?;
+        let offset = if is_compacted || common_end <= log_start { 0 } else { common_end };
         let host = &self.link.host;
         let unique = format!("{:016x}{:016x}", host.random.next_u64(), host.random.next_u64());
-        let partition = Arc::clone(&copy.partition);
-        let written = blocking(move || partition.set_aside(offset, &unique));
+        let written = copy.run_blocking(move |copy| copy.partition.set_aside(offset, &unique));
         let path = written.await?.map_err(|error| {
             MirrorError::Failed(format!("The records to truncate cannot be set aside: {error}"))
         })?;
@@ -147,6 +145,14 @@ impl Alignment<'_> {
             Notice::SetAside { from: common_end, to: log_end, broker: host.node_id.0, path };
         Ok(Interruption::Report(Event::Diverged { offset, source_start }, Some(notice)))
     }
+}
+
+/// Looks something up in the log. Returns `None` if the log is closed.
+async fn read_log<T: Send + 'static>(
+    copy: &Arc<PartitionCopy>,
+    read: impl FnOnce(&Log) -> Option<T> + Send + 'static,
+) -> Result<Option<T>, MirrorError> {
+    copy.access(|copy| copy.partition.with_log(|log| read(log)).flatten()).await
 }
 
 fn follows_unclean_elections(link: &Link, copy: &PartitionCopy) -> bool {

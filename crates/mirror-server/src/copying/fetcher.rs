@@ -1,11 +1,12 @@
 //! Fetches from one source broker as a `read_uncommitted` consumer, and appends the batches.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::join_all;
 use ottla_client_core::TopicPartition;
 use ottla_client_core::connection::Connection;
 use ottla_client_core::fetch_session::PartitionFetch;
@@ -151,8 +152,15 @@ impl Fetcher {
         added: &[Routed],
     ) -> Result<(), MirrorError> {
         let starts = client.offsets(added, timestamp::EARLIEST).await?;
-        let epochs: Vec<_> =
-            added.iter().map(|each| (each.clone(), each.copy.last_epoch())).collect();
+        // This waits for an append of the partition's previous fetcher, which can begin no other.
+        let last_epochs = added.iter().map(|each| each.copy.access(PartitionCopy::last_epoch));
+        let mut epochs = Vec::new();
+        for (routed, last_epoch) in added.iter().zip(join_all(last_epochs).await) {
+            match last_epoch {
+                Ok(last_epoch) => epochs.push((routed.clone(), last_epoch)),
+                Err(error) => routed.interrupt(&self.link, error.into()),
+            }
+        }
         let ends = client.epoch_ends(&epochs).await?;
         for (routed, _) in epochs {
             let alignment = Alignment { link: &self.link, client, routed: &routed };
@@ -195,12 +203,19 @@ impl Fetcher {
             client.connection.call(&request, version, wait + client.source.timeout()?).await?;
         let throttle_time_ms = response.throttle_time_ms;
         let mut results = self.session.results(&wanted, version, response)?;
+        // The partitions are appended concurrently, so that the waits for a hung disk overlap.
+        let mut appends = Vec::new();
+        for aligned in &mut self.partitions {
+            if let Some(data) = results.remove(&aligned.routed.name()) {
+                let name = aligned.routed.name();
+                let processing = process(&self.link, &self.throttle, client, aligned, data);
+                appends.push(async move { (name, processing.await) });
+            }
+        }
+        let mut outcomes: HashMap<_, _> = join_all(appends).await.into_iter().collect();
         let mut served = Vec::new();
-        for mut aligned in std::mem::take(&mut self.partitions) {
-            let outcome = match results.remove(&aligned.routed.name()) {
-                Some(data) => self.process(client, &mut aligned, data).await,
-                None => Ok(false),
-            };
+        for aligned in std::mem::take(&mut self.partitions) {
+            let outcome = outcomes.remove(&aligned.routed.name()).unwrap_or(Ok(false));
             match outcome {
                 Ok(true) => served.push(aligned),
                 Ok(false) => self.partitions.push_back(aligned),
@@ -245,73 +260,93 @@ impl Fetcher {
         }
         (wanted, wait_ms)
     }
+}
 
-    /// Handles a partition's part of a response. Returns true if it had records.
-    async fn process(
-        &self,
-        client: LeaderClient<'_>,
-        aligned: &mut Aligned,
-        data: PartitionData,
-    ) -> Result<bool, Interruption> {
-        let routed = &aligned.routed;
-        if data.error_code == ErrorCode::OffsetOutOfRange.code() {
-            Alignment { link: &self.link, client, routed }.check_end().await?;
-            // The next alignment skips the records that the source has deleted.
-            let message = "The next offset is out of range on the source.".to_owned();
-            return Err(MirrorError::Unavailable(message).into());
-        }
-        check(data.error_code)?;
-        if data.preferred_read_replica >= 0 && data.preferred_read_replica != routed.leader.node_id
-        {
-            let message =
-                "The source's replica.selector.class does not let its leaders serve consumers.";
-            return Err(MirrorError::Failed(message.to_owned()).into());
-        }
-        let records =
-            data.records.as_ref().and_then(|records| records.bytes()).cloned().unwrap_or_default();
-        self.throttle.record(records.len());
-        self.link.copies.fetched_bytes.fetch_add(records.len() as u64, Ordering::Relaxed);
-
-        // The lock keeps another fetcher from aligning the log before this append.
-        let Some(mut progress) = routed.lock() else { return Ok(false) };
-        let now_ms = self.link.host.clock.now_ms();
-        let log_end = routed.copy.offsets()?.log_end;
-        progress.source_end = Some(data.high_watermark);
-        let prepared = prepare(&self.link, &routed.copy, &progress, &records, log_end, now_ms)?;
-        let PartitionCopy { partition, leader_epoch, stored, .. } = routed.copy.as_ref();
-        let has_moved = Some(data.log_start_offset) > stored.reversed_start;
-        let source_start = if has_moved { data.log_start_offset } else { 0 };
-        partition
-            .append_mirrored(*leader_epoch, prepared, source_start, now_ms)
-            .map_err(MirrorError::from)?;
-
-        if !records.is_empty() || progress.changed_ms.is_none() {
-            progress.changed_ms = Some(now_ms);
-        }
-        let is_complete = routed.copy.offsets()?.log_end >= data.high_watermark;
-        if is_complete {
-            progress.complete_ms = Some(now_ms);
-        }
-        // An empty log has no values that a missed tombstone would delete.
-        if is_complete || Some(log_end) == routed.copy.stored.start_offset {
-            progress.caught_up_ms = Some(now_ms);
-        }
-        progress.fetched_from = Some(Arc::clone(&routed.leader));
-        progress.error = None;
-        progress.errors = 0;
-        progress.attempts = 0;
-        if !records.is_empty() {
-            aligned.last_append = (log_end, Instant::now());
-        }
-        Ok(!records.is_empty())
+/// Handles a partition's part of a response. Returns true if it had records.
+async fn process(
+    link: &Arc<Link>,
+    throttle: &Throttle,
+    client: LeaderClient<'_>,
+    aligned: &mut Aligned,
+    data: PartitionData,
+) -> Result<bool, Interruption> {
+    let routed = &aligned.routed;
+    if data.error_code == ErrorCode::OffsetOutOfRange.code() {
+        Alignment { link, client, routed }.check_end().await?;
+        // The next alignment skips the records that the source has deleted.
+        let message = "The next offset is out of range on the source.".to_owned();
+        return Err(MirrorError::Unavailable(message).into());
     }
+    check(data.error_code)?;
+    if data.preferred_read_replica >= 0 && data.preferred_read_replica != routed.leader.node_id {
+        let message =
+            "The source's replica.selector.class does not let its leaders serve consumers.";
+        return Err(MirrorError::Failed(message.to_owned()).into());
+    }
+    let records =
+        data.records.as_ref().and_then(|records| records.bytes()).cloned().unwrap_or_default();
+    throttle.record(records.len());
+    link.copies.fetched_bytes.fetch_add(records.len() as u64, Ordering::Relaxed);
+
+    let link = Arc::clone(link);
+    let owner = routed.clone();
+    let appended = routed.copy.access(move |_| append(&link, &owner, &records, &data)).await??;
+    if let Some(first_offset) = appended {
+        aligned.last_append = (first_offset, Instant::now());
+    }
+    Ok(appended.is_some())
+}
+
+/// Appends the records of a response, unless the partition has been taken from this fetcher. Returns
+/// the previous log end offset if there were records.
+fn append(
+    link: &Link,
+    routed: &Routed,
+    records: &Bytes,
+    data: &PartitionData,
+) -> Result<Option<i64>, Interruption> {
+    let copy = &routed.copy;
+    let now_ms = link.host.clock.now_ms();
+    let Some(mut progress) = routed.lock() else { return Ok(None) };
+    progress.source_end = Some(data.high_watermark);
+    let caught_up_ms = progress.caught_up_ms;
+    drop(progress);
+    let log_end = copy.offsets()?.log_end;
+    let prepared = prepare(link, copy, caught_up_ms, records, log_end, now_ms)?;
+
+    // The next leader epoch may take over the progress as soon as the records are in the log.
+    let Some(mut progress) = routed.lock() else { return Ok(None) };
+    if !records.is_empty() || progress.changed_ms.is_none() {
+        progress.changed_ms = Some(now_ms);
+    }
+    drop(progress);
+    let has_moved = Some(data.log_start_offset) > copy.stored.reversed_start;
+    let source_start = if has_moved { data.log_start_offset } else { 0 };
+    copy.partition
+        .append_mirrored(copy.leader_epoch, prepared, source_start, now_ms)
+        .map_err(MirrorError::from)?;
+
+    let is_complete = copy.offsets()?.log_end >= data.high_watermark;
+    let Some(mut progress) = routed.lock() else { return Ok(None) };
+    if is_complete {
+        progress.complete_ms = Some(now_ms);
+    }
+    // An empty log has no values that a missed tombstone would delete.
+    if is_complete || Some(log_end) == copy.stored.start_offset {
+        progress.caught_up_ms = Some(now_ms);
+    }
+    progress.fetched_from = Some(Arc::clone(&routed.leader));
+    progress.error = None;
+    progress.errors = 0;
+    progress.attempts = 0;
+    Ok((!records.is_empty()).then_some(log_end))
 }
 
 /// Returns the batches to append, unless the controller has to record something first.
 fn prepare(
     link: &Link,
     copy: &PartitionCopy,
-    progress: &Progress,
+    caught_up_ms: Option<i64>,
     records: &Bytes,
     log_end: i64,
     now_ms: i64,
@@ -329,7 +364,7 @@ fn prepare(
     if fetched.last_epoch > copy.leader_epoch.0 {
         return Err(Interruption::Report(Event::SourceEpoch(fetched.last_epoch), None));
     }
-    if fetched.has_gap && may_miss_tombstones(link, copy, progress, now_ms) {
+    if fetched.has_gap && may_miss_tombstones(link, copy, caught_up_ms, now_ms) {
         return Err(Interruption::Report(
             Event::Noticed,
             Some(Notice::Compacted { from: log_end }),
@@ -343,7 +378,7 @@ fn prepare(
 fn may_miss_tombstones(
     link: &Link,
     copy: &PartitionCopy,
-    progress: &Progress,
+    caught_up_ms: Option<i64>,
     now_ms: i64,
 ) -> bool {
     if copy.stored.notices.iter().any(|notice| matches!(notice, Notice::Compacted { .. })) {
@@ -357,7 +392,7 @@ fn may_miss_tombstones(
     };
     let oldest_ms =
         if copy.stored.reversed_start.is_some() { last_ms } else { last_ms.max(topic.started_ms) };
-    let behind_ms = now_ms.saturating_sub(progress.caught_up_ms.unwrap_or(oldest_ms));
+    let behind_ms = now_ms.saturating_sub(caught_up_ms.unwrap_or(oldest_ms));
     let values = link.host.broker.values();
     let retention =
         resolve::topic_value(DELETE_RETENTION_MS.entry(), Some(&topic.copied), values.layers());

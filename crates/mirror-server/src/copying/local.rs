@@ -12,7 +12,7 @@ use ottla_mirror::state::{Notice, Phase, node_without_level};
 use ottla_replicas::{MirrorEnd, ProducerReset};
 use ottla_wire::TopicIdPartition;
 
-use super::partition::{Interruption, PartitionCopy, Progress, Step, blocking};
+use super::partition::{Interruption, PartitionCopy, Progress, Step};
 use crate::link::Link;
 use crate::source::MirrorError;
 
@@ -40,7 +40,7 @@ pub(super) async fn run(link: Arc<Link>) {
             }
             let outcome = match copy.stored.phase {
                 Phase::Stopping { epoch, .. } => stop(&link, *id, copy, epoch, &mut written).await,
-                _ => finish_truncation(copy),
+                _ => finish_truncation(copy).await,
             };
             copy.progress.lock().error = outcome.as_ref().err().cloned();
             is_waiting = true;
@@ -61,15 +61,20 @@ pub(super) async fn run(link: Arc<Link>) {
 /// Reports the partitions whose log start offsets can be checkpointed. The source no longer corrects
 /// that offset after a stop, and a truncation may have lowered it.
 async fn report(link: &Link, complete: Vec<(Arc<PartitionCopy>, Interruption)>) {
-    let replicas = Arc::clone(&link.host.broker.replicas);
-    let Ok(unwritten) = blocking(move || replicas.checkpoint_log_starts()).await else { return };
+    let mut written = BTreeMap::new();
     for (copy, report) in complete {
+        let directory = copy.partition.directory();
+        let is_written = match written.get(&directory) {
+            Some(is_written) => *is_written,
+            None => link.host.broker.replicas.checkpoint_log_start_of(&copy.partition).await,
+        };
+        written.insert(directory, is_written);
         let mut progress = copy.progress.lock();
-        if unwritten.contains(&copy.partition.directory()) {
+        if is_written {
+            copy.interrupt(link, &mut progress, report);
+        } else {
             let message = "The log start offset cannot be checkpointed.".to_owned();
             progress.error = Some(MirrorError::Unavailable(message));
-        } else {
-            copy.interrupt(link, &mut progress, report);
         }
     }
 }
@@ -77,7 +82,7 @@ async fn report(link: &Link, complete: Vec<(Arc<PartitionCopy>, Interruption)>) 
 async fn stop(
     link: &Link,
     id: TopicIdPartition,
-    copy: &PartitionCopy,
+    copy: &Arc<PartitionCopy>,
     stop_epoch: i32,
     written: &mut Written,
 ) -> Result<Interruption, MirrorError> {
@@ -85,18 +90,22 @@ async fn stop(
     let end = match written.entry((id, leader_epoch)) {
         Entry::Occupied(entry) => entry.into_mut(),
         Entry::Vacant(entry) => {
-            let partition = Arc::clone(&copy.partition);
             let now_ms = link.host.clock.now_ms();
             let reset = match node_without_level(&link.host.image(), RESET_IN_METADATA_LEVEL) {
                 Some(_) => ProducerReset::InLog,
                 None => ProducerReset::InMetadata,
             };
-            let ending =
-                move || partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), reset, now_ms);
-            entry.insert(blocking(ending).await??)
+            let ending = copy.run_blocking(move |copy| {
+                copy.partition.end_mirror(leader_epoch, LeaderEpoch(stop_epoch), reset, now_ms)
+            });
+            entry.insert(ending.await??)
         }
     };
-    if !copy.partition.has_committed_mirror_end(leader_epoch, end)? {
+    copy.check_responsive()?;
+    let expected = end.clone();
+    let is_committed =
+        copy.access(move |copy| copy.partition.has_committed_mirror_end(leader_epoch, &expected));
+    if !is_committed.await?? {
         let message =
             "The stop is waiting for enough in-sync replicas to reach the end of the log.";
         return Err(MirrorError::Unavailable(message.to_owned()));
@@ -129,8 +138,9 @@ fn stop_details(end: &MirrorEnd, progress: &Progress) -> StopDetails {
 
 /// Waits for every replica, even outside the ISR. The source may use the epochs of the truncated
 /// records for other records, so a replica that returned later could not detect that it diverges.
-fn finish_truncation(copy: &PartitionCopy) -> Result<Interruption, MirrorError> {
-    let silent = copy.partition.silent_followers(copy.leader_epoch)?;
+async fn finish_truncation(copy: &Arc<PartitionCopy>) -> Result<Interruption, MirrorError> {
+    copy.check_responsive()?;
+    let silent = copy.access(|copy| copy.partition.silent_followers(copy.leader_epoch)).await??;
     if silent.is_empty() {
         return Ok(Interruption::Report(Event::Truncated, None));
     }

@@ -12,7 +12,7 @@ use ottla_replicas::{Partition, PartitionAppendError};
 use ottla_time::ExponentialBackoff;
 use ottla_wire::{ErrorCode, Uuid};
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::link::Link;
 use crate::source::{MirrorError, SourceLeader, SourceMetadata};
@@ -25,12 +25,18 @@ const UNAVAILABLE_BACKOFF: ExponentialBackoff =
 const FAILED_BACKOFF: ExponentialBackoff =
     ExponentialBackoff::new(Duration::from_millis(200), Duration::from_secs(10));
 
+/// How long a task that serves many partitions waits for one partition's disk.
+const DISK_TIMEOUT: Duration = Duration::from_secs(2);
+
+const UNRESPONSIVE_DISK: &str = "The destination's log directory does not respond.";
+
 /// A mirrored partition that this broker leads.
 pub(crate) struct PartitionCopy {
     pub partition: Arc<Partition>,
     pub leader_epoch: LeaderEpoch,
     pub stored: MirrorPartition,
     pub source_topic_id: Uuid,
+    /// Never held while waiting for the partition's lock or disk, because requests take it too.
     pub progress: Mutex<Progress>,
 }
 
@@ -95,7 +101,43 @@ impl PartitionCopy {
 
     /// Returns the leader epoch of the last record, if it is known.
     pub(super) fn last_epoch(&self) -> Option<i32> {
-        self.partition.with_log(|log| log.latest_epoch())?.map(|epoch| epoch.0)
+        self.partition.latest_log_epoch().map(|epoch| epoch.0)
+    }
+
+    /// Fails if another broker takes over, or if the disk has timed out and still hangs. Retries
+    /// then cost the other partitions no time.
+    pub(super) fn check_responsive(&self) -> Result<(), MirrorError> {
+        let has_timed_out = matches!(
+            &self.progress.lock().error,
+            Some(MirrorError::Unavailable(message)) if message == UNRESPONSIVE_DISK
+        );
+        if self.partition.is_replaced() || (has_timed_out && self.partition.is_lock_stuck()) {
+            return Err(unresponsive_disk());
+        }
+        Ok(())
+    }
+
+    /// Runs `work`, which locks the partition, after all earlier such work. Fails if the disk hangs,
+    /// and `work` may then still complete.
+    pub(super) async fn access<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, MirrorError> {
+        let copy = Arc::clone(self);
+        let accessing = self.partition.write_unless_replaced(move |_| work(&copy));
+        let outcome = timeout(DISK_TIMEOUT, accessing).await.map_err(|_| unresponsive_disk())?;
+        Ok(outcome.map_err(PartitionAppendError::from_code)?)
+    }
+
+    /// Runs `work`, which may take long on a healthy disk. Fails if the partition is replaced first.
+    pub(super) async fn run_blocking<T: Send + 'static>(
+        self: &Arc<Self>,
+        work: impl FnOnce(&Self) -> T + Send + 'static,
+    ) -> Result<T, MirrorError> {
+        self.check_responsive()?;
+        let copy = Arc::clone(self);
+        let outcome = self.partition.unless_replaced(blocking(move || work(&copy))).await;
+        outcome.map_err(PartitionAppendError::from_code)?
     }
 
     pub(super) fn is_compacted(&self) -> bool {
@@ -196,6 +238,10 @@ impl From<PartitionAppendError> for MirrorError {
             _ => Self::Failed(message),
         }
     }
+}
+
+fn unresponsive_disk() -> MirrorError {
+    MirrorError::Unavailable(UNRESPONSIVE_DISK.to_owned())
 }
 
 /// Runs work that waits for the disk.

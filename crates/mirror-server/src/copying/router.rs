@@ -37,11 +37,12 @@ pub(super) async fn run(link: Arc<Link>, throttle: Arc<Throttle>) {
         }
         let metadata = link.source.metadata(Some(&topic_names(&due))).await;
         for copy in due {
+            let routed = route(&copy, metadata.as_ref());
             let mut progress = copy.progress.lock();
             if !matches!(progress.step, Step::Routing(_)) {
                 continue;
             }
-            let leader = match route(&copy, metadata.as_ref()) {
+            let leader = match routed {
                 Ok(leader) => Arc::new(leader),
                 Err(cause) => {
                     copy.interrupt(&link, &mut progress, cause);
@@ -84,6 +85,7 @@ fn route(
     copy: &PartitionCopy,
     metadata: Result<&SourceMetadata, &MirrorError>,
 ) -> Result<SourceLeader, Interruption> {
+    copy.check_responsive()?;
     let leader = match copy.source_leader(metadata.map_err(MirrorError::clone)?) {
         // Without topic IDs, a retry could continue with another topic of the same name.
         Err(MirrorError::Failed(reason)) if copy.source_topic_id.is_zero() => {

@@ -168,6 +168,7 @@ impl PartitionLock {
 
     /// Like [`PartitionLock::lock`], for an append. Only the wait of an append can be a stall.
     pub(super) fn lock_for_write(&self) -> PartitionGuard<'_> {
+        crate::woken_fetch::share();
         #[allow(clippy::disallowed_methods, reason = "simulated locks never contend")]
         self.lock_after_turn(|| worker::block_in_place(|| std::thread::sleep(TURN)))
     }

@@ -14,6 +14,7 @@ mod flush;
 mod following;
 mod future;
 mod inspect;
+mod internal_writes;
 mod isolation;
 mod leader_state;
 mod leadership;

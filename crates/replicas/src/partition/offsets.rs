@@ -189,12 +189,15 @@ impl Partition {
     }
 
     /// Returns the smallest log start offset among the replicas that are alive or eligible to lead,
-    /// or -1 if any of them has not fetched from this leader.
+    /// or -1 if any of them has not fetched from this leader or the lock is stuck.
     ///
     /// # Errors
     /// Returns a leadership error or `KAFKA_STORAGE_ERROR`.
     pub fn low_watermark(&self) -> Result<i64, ErrorCode> {
-        let mut state = self.state.lock();
+        if self.is_replaced() {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        let Some(mut state) = self.state.lock_unless_stuck() else { return Ok(-1) };
         state.leader_log_to_delete(self.identity.broker_id)?;
         Ok(self.smallest_log_start(&state))
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use arc_swap::ArcSwap;
-use ottla_ids::NodeId;
+use ottla_ids::{LeaderEpoch, NodeId};
 use ottla_log::{AppendPolicy, Log, LogSteps, Offsets};
 use ottla_wire::{ErrorCode, TopicIdPartition, TopicPartition, Uuid};
 use parking_lot::Mutex;
@@ -72,6 +72,8 @@ pub struct Partition {
     pub(super) is_stalled: AtomicBool,
     /// True while a metadata update is deferred.
     pub(super) is_outdated: AtomicBool,
+    /// Orders the calls of [`Partition::write_unless_replaced`].
+    pub(super) internal_writes: tokio::sync::Mutex<()>,
     last_usage: Mutex<Option<LogUsage>>,
 }
 
@@ -139,6 +141,7 @@ impl Partition {
             is_serving_blocked: AtomicBool::new(false),
             is_stalled: AtomicBool::new(false),
             is_outdated: AtomicBool::new(false),
+            internal_writes: tokio::sync::Mutex::default(),
         }
     }
 
@@ -207,6 +210,12 @@ impl Partition {
     /// deleted.
     pub fn log_offsets(&self) -> Result<Offsets, ErrorCode> {
         self.current_summary().offsets
+    }
+
+    /// Returns the log's latest leader epoch, without waiting for a lock that is stuck.
+    #[must_use]
+    pub fn latest_log_epoch(&self) -> Option<LeaderEpoch> {
+        self.current_summary().latest_epoch
     }
 
     /// Returns the log's size and state for metrics and DescribeLogDirs, or `None` if the log is

@@ -4,9 +4,13 @@
 //! Periodic checkpoints begin once the broker has caught up with the metadata. Until then, the
 //! entries of missing logs are evidence of lost replicas, and the logs' settings may be outdated.
 
+use std::sync::Arc;
+
 use ottla_log::Checkpoint;
+use ottla_world::worker;
 
 use super::ReplicaManager;
+use crate::partition::Partition;
 
 impl ReplicaManager {
     /// Writes a directory's `replication-offset-checkpoint`. Returns true if it is durable.
@@ -24,8 +28,18 @@ impl ReplicaManager {
         self.is_caught_up() && self.write_checkpoint(Checkpoint::LogStarts, directory)
     }
 
+    /// Like [`ReplicaManager::checkpoint_log_starts_in`] for a partition's directory, without blocking.
+    /// Also returns false if the partition is replaced while its disk hangs.
+    pub async fn checkpoint_log_start_of(self: &Arc<Self>, partition: &Partition) -> bool {
+        let replicas = Arc::clone(self);
+        let directory = partition.directory();
+        let writing = worker::spawn_blocking(move || replicas.checkpoint_log_starts_in(directory));
+        matches!(partition.unless_replaced(writing).await, Ok(Ok(true)))
+    }
+
     /// Writes every directory's `log-start-offset-checkpoint`. Returns the directories where it was
     /// not written.
+    #[cfg(test)]
     pub fn checkpoint_log_starts(&self) -> Vec<usize> {
         self.directory_indexes()
             .filter(|directory| !self.checkpoint_log_starts_in(*directory))

@@ -4,7 +4,7 @@
 //! means the high watermark. The new log start offset is checkpointed before the response is sent,
 //! so deleted records do not reappear after a crash.
 
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ pub(crate) async fn delete_records(
                 Ok((partition, requested, low_watermark)) => {
                     result.low_watermark = low_watermark;
                     let response_index = (topic_position, partition_position);
-                    to_checkpoint.push((response_index, partition.directory()));
+                    to_checkpoint.push((response_index, Arc::clone(&partition)));
                     if low_watermark < requested {
                         result.error_code = ErrorCode::RequestTimedOut.code();
                         pending.push(IncompleteDeletion { response_index, partition, requested });
@@ -86,19 +86,17 @@ pub(crate) async fn delete_records(
 /// error.
 async fn checkpoint(
     broker: &Broker,
-    to_checkpoint: &[((usize, usize), usize)],
+    to_checkpoint: &[((usize, usize), Arc<Partition>)],
     response: &mut DeleteRecordsResponse,
 ) {
-    let partitions = Arc::clone(&broker.replicas);
-    let mut directories: BTreeSet<usize> =
-        to_checkpoint.iter().map(|(_, directory)| *directory).collect();
-    let written = ottla_world::worker::spawn_blocking(move || {
-        directories.retain(|directory| partitions.checkpoint_log_starts_in(*directory));
-        directories
-    })
-    .await;
-    for ((topic, partition), directory) in to_checkpoint {
-        let is_persisted = written.as_ref().is_ok_and(|written| written.contains(directory));
+    let mut written = BTreeMap::new();
+    for ((topic, partition), replica) in to_checkpoint {
+        let directory = replica.directory();
+        let is_persisted = match written.get(&directory) {
+            Some(is_persisted) => *is_persisted,
+            None => broker.replicas.checkpoint_log_start_of(replica).await,
+        };
+        written.insert(directory, is_persisted);
         if !is_persisted {
             let result = &mut response.topics[*topic].partitions[*partition];
             result.low_watermark = -1;
@@ -142,7 +140,7 @@ async fn delete(
     }
     let partition = broker.replicas.find(topic, index, &image)?;
     partition.earlier_appends_synced().await;
-    let deletion = partition.delete_records(offset)?;
+    let deletion = partition.write_unless_replaced(move |own| own.delete_records(offset)).await??;
     Ok((partition, deletion.requested, deletion.low_watermark))
 }
 

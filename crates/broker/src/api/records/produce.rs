@@ -183,7 +183,6 @@ async fn append_all(
             Box::pin(partition.ready_for_append()).await;
             now_ms = broker.clock.now_ms();
         }
-        ottla_replicas::woken_fetch::share();
         let append = AppendOptions {
             origin: AppendOrigin::Client,
             required_acks: acks,

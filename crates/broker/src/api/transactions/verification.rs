@@ -57,6 +57,15 @@ pub(crate) struct VerificationTarget<'a> {
 /// A partition's verification guard, or `None` if its transaction is already open.
 type GuardResult = Result<Option<VerificationGuard>, ErrorCode>;
 
+/// Waits while a partition's disk hangs, so that the client learns of the failover.
+async fn ready_for_appends(targets: &[VerificationTarget<'_>]) {
+    for target in targets {
+        if target.partition.delays_appends() {
+            target.partition.ready_for_append().await;
+        }
+    }
+}
+
 /// Verifies the partitions. Returns the evidence to pass to each append, or an error, in the order
 /// of `targets`.
 pub(crate) async fn verify(
@@ -72,6 +81,9 @@ pub(crate) async fn verify(
     let guards = || -> Vec<GuardResult> {
         let now_ms = broker.clock.now_ms();
         let guard = |target: &VerificationTarget<'_>| {
+            if target.partition.is_replaced() {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
             let verifying = VerificationRequest {
                 producer_id: producer.producer_id,
                 producer_epoch: producer.producer_epoch,
@@ -82,6 +94,7 @@ pub(crate) async fn verify(
         };
         targets.iter().map(guard).collect()
     };
+    ready_for_appends(targets).await;
     let mut guard_results = guards();
     let mut unverified = Partitions::new();
     for (target, guard) in targets.iter().zip(&guard_results) {
@@ -98,6 +111,7 @@ pub(crate) async fn verify(
         (false, _) if is_missing => CoordinatorResult::All(ErrorCode::CoordinatorNotAvailable),
         (false, true) => {
             let response = add(broker, producer, unverified).await;
+            ready_for_appends(targets).await;
             // The previous transaction's marker may have cleared the guards in the meantime, so
             // take them again. A marker for the current transaction would have bumped the producer
             // epoch, which fences the append.
