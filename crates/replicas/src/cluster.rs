@@ -14,7 +14,7 @@ use ottla_time::MonotonicTime;
 use ottla_wire::TopicIdPartition;
 use ottla_world::Clock;
 use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use crate::handovers::Handovers;
 use crate::lease::Lease;
@@ -37,6 +37,10 @@ pub(crate) struct Cluster {
     pub defers_updates: AtomicBool,
     /// True while replicas may be out of service because a directory or the metadata is stalled.
     pub has_stalls: AtomicBool,
+    /// True once the controller is to be told of the current stalls.
+    pub reports_stalls: AtomicBool,
+    /// Signals that a stall has taken replicas out of service.
+    pub replicas_stalled: watch::Sender<()>,
     /// The tiered storage manager, if it is running.
     pub remote: ArcSwapOption<RemoteLogManager>,
     /// The manager for snapshots and the journal in object storage, if it is running.
@@ -75,6 +79,8 @@ impl Cluster {
             lease: Lease::default(),
             defers_updates: AtomicBool::new(false),
             has_stalls: AtomicBool::new(false),
+            reports_stalls: AtomicBool::new(false),
+            replicas_stalled: watch::Sender::default(),
             remote: ArcSwapOption::empty(),
             log_store: ArcSwapOption::empty(),
             joined: AtomicU64::new(0),

@@ -142,14 +142,16 @@ impl StallMonitor {
         let mut sampler = CallSampler::default();
         loop {
             worker::sleep(CHECK_INTERVAL).await;
-            self.check(&sampler.sample(CHECK_INTERVAL));
+            let has_contact = self.detector.has_controller_contact();
+            self.check(&sampler.sample(CHECK_INTERVAL), has_contact);
         }
     }
 
-    fn check(&mut self, calls: &[SlowCall]) {
-        self.detector.check(calls, CHECK_INTERVAL);
+    fn check(&mut self, calls: &[SlowCall], has_contact: bool) {
+        self.detector.check(calls, CHECK_INTERVAL, has_contact);
         let publication_delay = self.check_publication();
         let metadata_stall = self.check_metadata(calls, publication_delay);
+        let is_reported = self.detector.update_report(metadata_stall.is_some(), has_contact);
         let replicas = &self.broker.replicas;
         let mut stalls: Vec<(String, String)> = self
             .detector
@@ -164,7 +166,7 @@ impl StallMonitor {
             tracing::error!("this broker gives up its partitions until its log directory responds");
             self.wants_fencing = true;
         }
-        self.registration.report_stall(stall.filter(|_| self.wants_fencing));
+        self.registration.report_stall(stall.filter(|_| self.wants_fencing && is_reported));
         self.detector.update_replicas(self.wants_fencing && self.registration.is_fenced());
         self.broker.is_metadata_stalled.store(self.wants_fencing, Ordering::Relaxed);
         self.job.finish_round(stalls);

@@ -37,7 +37,7 @@ impl ReplicaManager {
         known: &PartitionImage,
     ) -> Uuid {
         let id = self.directories[partition.directory()].id;
-        if partition.is_stalled() && self.can_fail_over(partition.key()) {
+        if partition.is_stalled() && self.reports_stalls() && self.can_fail_over(partition.key()) {
             return directory::full(id);
         }
         if self.can_step_down(known) && partition.is_disk_full() { directory::full(id) } else { id }

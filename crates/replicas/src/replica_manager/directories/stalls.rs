@@ -9,6 +9,10 @@
 //! controller moves their leadership and removes them from the ISR. They also stop serving and
 //! fetching. A leader that no other broker can replace stays in service.
 //!
+//! When shared storage pauses, the controller's disk hangs too. Reports would then pile up, and take
+//! effect after the pause has ended. A stall is therefore reported only once the controller has
+//! responded during it. A stall that ends unreported moves nothing, and needs no recovery time.
+//!
 //! Nothing here waits for a disk, or for a lock that is held across a disk call.
 
 use std::collections::BTreeMap;
@@ -18,11 +22,16 @@ use std::time::Duration;
 
 use ottla_wire::TopicIdPartition;
 use ottla_world::calls::SlowCall;
+use tokio::sync::watch;
 
 use crate::replica_manager::ReplicaManager;
 
 /// How long a stalled directory must be responsive before its replicas return.
 const RECOVERY_TIME: Duration = Duration::from_secs(5);
+
+/// Lower limit on how long a heartbeat shows that the controller responds. It exceeds the interval
+/// between checks.
+const CONTACT_TIME_MIN: Duration = Duration::from_secs(1);
 
 /// Detects stalled directories, and takes their replicas out of service.
 #[derive(Debug)]
@@ -50,9 +59,20 @@ impl StallDetector {
         Self { replicas, timeout, directories }
     }
 
+    /// Returns true if the controller has accepted a heartbeat that was sent in the second half of the
+    /// timeout. Call this before sampling the calls, so that a response after a shared pause is never
+    /// combined with a call from during the pause.
+    #[must_use]
+    pub fn has_controller_contact(&self) -> bool {
+        let cluster = &self.replicas.cluster;
+        let age = cluster.now().duration_since(cluster.lease.renewed_at());
+        age <= CONTACT_TIME_MIN.max(self.timeout / 2)
+    }
+
     /// Updates the directories' conditions from the slow calls, `interval` after the last check.
     /// Without a slow call, this looks at no partition.
-    pub fn check(&mut self, calls: &[SlowCall], interval: Duration) {
+    pub fn check(&mut self, calls: &[SlowCall], interval: Duration, has_contact: bool) {
+        let was_reported = self.replicas.reports_stalls();
         let states = &self.replicas.states;
         for (directory, condition) in self.directories.iter_mut().enumerate() {
             let path = self.replicas.path(directory).display();
@@ -84,7 +104,8 @@ impl StallDetector {
                 }
                 (Condition::Stalled { responsive_for, .. }, _) => {
                     *responsive_for += interval;
-                    if *responsive_for >= RECOVERY_TIME {
+                    // Without contact, the controller may have replaced this broker unasked.
+                    if *responsive_for >= RECOVERY_TIME || (has_contact && !was_reported) {
                         tracing::info!(directory = %path, "the log directory responds again");
                         *condition = Condition::InService(BTreeMap::new());
                     }
@@ -92,6 +113,15 @@ impl StallDetector {
             }
             states.set_stalled(directory, matches!(condition, Condition::Stalled { .. }));
         }
+    }
+
+    /// Decides whether the controller is told of the stalls, and returns that. `is_metadata_stalled`
+    /// is true if the broker has a stall outside its directories.
+    pub fn update_report(&self, is_metadata_stalled: bool, has_contact: bool) -> bool {
+        let has_stalls = is_metadata_stalled || self.stalls().next().is_some();
+        let reports = has_stalls && (has_contact || self.replicas.reports_stalls());
+        self.replicas.cluster.reports_stalls.store(reports, Ordering::Release);
+        reports
     }
 
     /// Returns the index of each stalled directory, and the call that stalled it.
@@ -136,11 +166,22 @@ impl StallDetector {
         }
         if has_stopped_replicas && let Some(fetchers) = replicas.fetchers.get() {
             fetchers.restart();
+            replicas.cluster.replicas_stalled.send_replace(());
         }
     }
 }
 
 impl ReplicaManager {
+    /// Returns a receiver that is notified whenever a stall takes replicas out of service.
+    #[must_use]
+    pub fn watch_stalls(&self) -> watch::Receiver<()> {
+        self.cluster.replicas_stalled.subscribe()
+    }
+
+    pub(super) fn reports_stalls(&self) -> bool {
+        self.cluster.reports_stalls.load(Ordering::Acquire)
+    }
+
     fn blocked_writes(&self, directory: usize) -> impl Iterator<Item = (TopicIdPartition, i64)> {
         let mut partitions = self.all();
         partitions.retain(|partition| partition.directories_in_use().any(|used| used == directory));
@@ -164,6 +205,9 @@ impl ReplicaManager {
         directory: usize,
         is_retry: bool,
     ) {
+        if self.states.is_stalled(directory) && !self.reports_stalls() {
+            return;
+        }
         if is_retry && self.can_fail_over(replica) {
             let id = ottla_metadata::directory::full(self.directories[directory].id);
             self.report_assignment(replica, id);

@@ -38,7 +38,17 @@ fn call(path: &str, age: Duration) -> SlowCall {
 
 /// Lets the timeout pass during `calls`, and returns true if a directory is then stalled.
 fn is_stall(detector: &mut StallDetector, calls: &[SlowCall]) -> bool {
-    detector.check(calls, TIMEOUT);
+    is_stall_with_contact(detector, calls, TIMEOUT, true)
+}
+
+fn is_stall_with_contact(
+    detector: &mut StallDetector,
+    calls: &[SlowCall],
+    interval: Duration,
+    has_contact: bool,
+) -> bool {
+    detector.check(calls, interval, has_contact);
+    detector.update_report(false, has_contact);
     detector.update_replicas(false);
     detector.stalls().next().is_some()
 }
@@ -78,7 +88,9 @@ async fn stall_needs_a_waiting_write_and_one_long_call_in_its_directory() {
 async fn slow_writes_that_complete_beside_a_long_sync_are_no_stall() {
     let (_fixture, partition, mut detector) = leader(&["/a"]);
     for _ in 0..4 {
-        with_blocked_write(&partition, || detector.check(&[call("/a/x", TIMEOUT)], TIMEOUT / 2));
+        with_blocked_write(&partition, || {
+            detector.check(&[call("/a/x", TIMEOUT)], TIMEOUT / 2, true)
+        });
         assert_eq!(detector.stalls().count(), 0);
         partition.append(batch(&["x"]), append(1)).unwrap();
     }
@@ -110,6 +122,29 @@ async fn replaceable_replicas_of_a_stalled_directory_are_out_of_service_until_it
     fixture.partitions().apply_deferred(START_MS);
     assert_eq!(given_up(&fixture), []);
     partition.append(batch(&["x"]), append(1)).unwrap();
+}
+
+#[tokio::test]
+async fn stall_is_reported_only_if_the_controller_responds_before_it_ends() {
+    let hung = [call("/a/t-0", TIMEOUT)];
+    let moment = TIMEOUT / 10;
+    for is_pause_shared in [true, false] {
+        let (fixture, partition, mut detector) = leader(&["/a"]);
+        fixture.partitions().renew_lease(Duration::ZERO);
+        assert!(detector.has_controller_contact());
+        fixture.clock.advance(TIMEOUT);
+        assert!(!detector.has_controller_contact());
+        with_blocked_write(&partition, || {
+            assert!(is_stall_with_contact(&mut detector, &hung, TIMEOUT, false));
+            assert!(partition.is_stalled());
+            assert_eq!(given_up(&fixture), []);
+            assert!(is_stall_with_contact(&mut detector, &hung, moment, !is_pause_shared));
+        });
+        assert!(is_stall_with_contact(&mut detector, &[], moment, false));
+        assert_eq!(is_stall_with_contact(&mut detector, &[], moment, true), !is_pause_shared);
+        assert_eq!(partition.is_stalled(), !is_pause_shared);
+        assert_eq!(given_up(&fixture).is_empty(), is_pause_shared);
+    }
 }
 
 #[tokio::test]
