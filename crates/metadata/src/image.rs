@@ -122,7 +122,16 @@ impl MetadataImage {
     /// Returns true if an in-sync replica other than `replica` is able to lead the partition.
     #[must_use]
     pub fn can_lead_without(&self, partition: &PartitionImage, replica: NodeId) -> bool {
-        partition.isr.iter().filter(|other| **other != replica).any(|other| {
+        self.successors(partition, replica).next().is_some()
+    }
+
+    /// Returns the in-sync replicas other than `replica` that are able to lead the partition.
+    pub fn successors(
+        &self,
+        partition: &PartitionImage,
+        replica: NodeId,
+    ) -> impl Iterator<Item = NodeId> {
+        partition.isr.iter().copied().filter(move |other| *other != replica).filter(|other| {
             self.broker(*other).is_some_and(|broker| {
                 let directory = partition.directory_of(*other);
                 broker.is_active() && directory.is_some_and(|id| broker.has_online_directory(id))

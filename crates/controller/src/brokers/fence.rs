@@ -1,10 +1,11 @@
 //! Fences brokers that stop sending heartbeats, removing them from leadership and from ISRs.
 
 use ottla_ids::NodeId;
-use ottla_metadata::BrokerImage;
 use ottla_metadata::config::broker::BROKER_SESSION_TIMEOUT_MS;
+use ottla_metadata::{BrokerImage, PartitionImage};
 use ottla_state_machine::{Decision, Millis};
 use ottla_time::MonotonicMillis;
+use ottla_wire::TopicIdPartition;
 use ottla_wire::messages::{BrokerRegistrationChangeRecord, MetadataRecord};
 
 use super::sessions::SessionUpdate;
@@ -89,11 +90,30 @@ impl Controller {
         self.sessions.get(broker).is_some_and(|session| session.is_stalled)
     }
 
+    /// Returns true if an in-sync replica other than `broker` can lead, and has not reported a stall.
+    pub(crate) fn has_responsive_successor(
+        &self,
+        partition: &PartitionImage,
+        broker: NodeId,
+    ) -> bool {
+        self.image.successors(partition, broker).any(|successor| !self.is_stalled(successor))
+    }
+
+    /// Returns true if a broker that gives up a partition would leave it with a responsive leader.
+    pub(crate) fn can_give_up(&self, key: TopicIdPartition, broker: NodeId) -> bool {
+        match self.image.partition(key.topic_id, key.partition) {
+            Some(partition) if self.image.can_lead_without(partition, broker) => {
+                self.has_responsive_successor(partition, broker)
+            }
+            _ => self.image.can_replace(key, broker),
+        }
+    }
+
     /// Returns the changes that remove a stalled broker from every ISR that can do without it.
     pub(super) fn changes_on_stall(&self, broker: NodeId) -> impl Iterator<Item = MetadataRecord> {
         let replaceable = self.index.served_in_sync(broker).filter(move |key| {
             let partition = self.image.partition(key.topic_id, key.partition);
-            partition.is_some_and(|partition| self.image.can_lead_without(partition, broker))
+            partition.is_some_and(|partition| self.has_responsive_successor(partition, broker))
         });
         self.partition_changes_iter(BrokerChange::leaving(broker), replaceable)
     }
@@ -133,7 +153,7 @@ impl Controller {
     }
 
     /// Returns how long a session lasts after the last heartbeat.
-    fn session_timeout_ms(&self) -> Millis {
+    pub(super) fn session_timeout_ms(&self) -> Millis {
         self.settings.server.long(BROKER_SESSION_TIMEOUT_MS)
     }
 }

@@ -2,9 +2,9 @@
 //!
 //! A broker stays fenced until it has replayed the log up to its own registration. It stays in
 //! controlled shutdown until other brokers lead its partitions and every active broker has replayed
-//! those changes. A heartbeat that requests both fencing and shutdown reports the broker as dead
-//! and expires its session. Changes to many partitions are made in steps, and the heartbeat
-//! performs the first step.
+//! those changes, unless that broker's disk hangs. A heartbeat that requests both fencing and shutdown
+//! reports the broker as dead and expires its session. Changes to many partitions are made in steps,
+//! and the heartbeat performs the first step.
 //!
 //! A broker whose disk hangs is not fenced while it is a partition's last in-sync replica. It is
 //! *stalled* instead: it keeps those partitions, leaves the others, and leads no new ones. The response
@@ -75,7 +75,7 @@ impl Controller {
                 .with_session_updates([SessionUpdate::Dead { broker: id }]);
         }
         let current = self.state_of(broker);
-        let next = self.next_state(broker, current, &request);
+        let next = self.next_state(broker, current, &request, now);
         let (mut records, entered) =
             if current == next { (Vec::new(), None) } else { self.enter(broker, next, now) };
         let has_tag = |tag| request.unknown_tagged_fields.iter().any(|field| field.tag == tag);
@@ -132,13 +132,14 @@ impl Controller {
         broker: &BrokerImage,
         current: BrokerControlState,
         request: &BrokerHeartbeatRequest,
+        now: MonotonicMillis,
     ) -> BrokerControlState {
         let leads = || self.index.led_by(broker.id).next().is_some();
         let follows_many =
             || self.index.served_in_sync(broker.id).nth(PARTITIONS_PER_STEP_MAX).is_some();
         // Brokers whose disks stall together each see the others in sync, and all ask to be fenced.
         let is_replaceable =
-            || self.index.led_by(broker.id).all(|key| self.image.can_replace(key, broker.id));
+            || self.index.led_by(broker.id).all(|key| self.can_give_up(key, broker.id));
         match current {
             BrokerControlState::Fenced if request.want_shut_down => BrokerControlState::ShutdownNow,
             BrokerControlState::Fenced if request.want_fence => BrokerControlState::Fenced,
@@ -157,7 +158,7 @@ impl Controller {
             }
             BrokerControlState::Unfenced => BrokerControlState::ShutdownNow,
             BrokerControlState::ControlledShutdown
-                if leads() || !self.all_replayed_shutdown(broker.id) =>
+                if leads() || !self.all_replayed_shutdown(broker.id, now) =>
             {
                 BrokerControlState::ControlledShutdown
             }
@@ -232,14 +233,16 @@ impl Controller {
     }
 
     /// Returns true once every active broker has replayed the records of this broker's controlled
-    /// shutdown.
-    fn all_replayed_shutdown(&self, leaving: NodeId) -> bool {
-        let Some(started_at) =
-            self.sessions.get(leaving).and_then(|session| session.shutdown_offset)
-        else {
-            return false;
-        };
-        let active = self.image.brokers.values().filter(|broker| broker.is_active());
+    /// shutdown, or is not expected to. A broker whose metadata log hangs reports a stall only if that
+    /// affects its own partitions, so the wait also ends after a session timeout.
+    fn all_replayed_shutdown(&self, leaving: NodeId, now: MonotonicMillis) -> bool {
+        let Some(session) = self.sessions.get(leaving) else { return false };
+        let Some(started_at) = session.shutdown_offset else { return false };
+        if session.waiting_since.is_some_and(|since| since + self.session_timeout_ms() <= now) {
+            return true;
+        }
+        let brokers = self.image.brokers.values();
+        let active = brokers.filter(|broker| broker.is_active() && !self.is_stalled(broker.id));
         let mut metadata_offsets = active.map(|broker| {
             self.sessions.get(broker.id).map_or(-1, |session| session.metadata_offset)
         });

@@ -46,6 +46,8 @@ pub(crate) struct Session {
     /// The offset of the broker's last controlled shutdown record. Set once other brokers lead its
     /// partitions.
     pub shutdown_offset: Option<Offset>,
+    /// The time of the first heartbeat after `shutdown_offset` was set.
+    pub waiting_since: Option<MonotonicMillis>,
     /// Set while a re-registering broker is being removed from its partitions. The value is true if
     /// its shutdown was clean.
     reregistering: Option<bool>,
@@ -58,6 +60,7 @@ impl Session {
         metadata_offset: -1,
         is_stalled: false,
         shutdown_offset: None,
+        waiting_since: None,
         reregistering: None,
     };
 }
@@ -106,6 +109,9 @@ impl Sessions {
             SessionUpdate::Heartbeat { epoch, at, .. } => {
                 session.last_heartbeat = Some((epoch, at));
                 session.assumed = false;
+                if session.shutdown_offset.is_some() {
+                    session.waiting_since.get_or_insert(at);
+                }
                 session.reregistering = None;
             }
             SessionUpdate::MetadataOffset { offset, .. } => session.metadata_offset = offset,

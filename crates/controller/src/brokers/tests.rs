@@ -157,6 +157,42 @@ fn stalled_broker_keeps_only_the_partitions_that_need_it() {
 }
 
 #[test]
+fn stalled_broker_does_not_delay_the_shutdown_of_another() {
+    let (mut fixture, _) = with_stalled_broker();
+    fixture.topic("other", &[&[2]]);
+    assert!(!fixture.heartbeat(2, true).should_shut_down);
+    fixture.heartbeat(3, false);
+    assert!(fixture.heartbeat(2, true).should_shut_down);
+}
+
+#[test]
+fn shutdown_waits_one_session_for_a_broker_whose_metadata_has_stopped() {
+    let mut fixture = TestController::with_brokers(&[1, 2]);
+    fixture.topic("t", &[&[2]]);
+    assert!(!fixture.heartbeat(2, true).should_shut_down);
+    for (elapsed_ms, may_stop) in [(0, false), (8_999, false), (1, true)] {
+        fixture.now += elapsed_ms;
+        let broker_epoch = fixture.epoch(1);
+        let outdated = BrokerHeartbeatRequest { broker_id: 1, broker_epoch, ..Default::default() };
+        fixture.send_heartbeat(outdated);
+        assert_eq!(fixture.heartbeat(2, true).should_shut_down, may_stop);
+    }
+}
+
+#[test]
+fn leadership_does_not_move_to_a_stalled_broker() {
+    let mut fixture = TestController::with_brokers(&[1, 2, 3]);
+    fixture.topic("pair", &[&[1, 2]]);
+    fixture.topic("triple", &[&[1, 2, 3]]);
+    // A broker with many partitions is still in some ISRs after its first report.
+    let stall = super::sessions::SessionUpdate::Stall { broker: NodeId(2), is_stalled: true };
+    fixture.controller.sessions.update(stall);
+    fixture.report_stall(1);
+    assert_eq!(fixture.partition("pair", 0).leader, NodeId(1));
+    assert_eq!(fixture.partition("triple", 0).leader, NodeId(3));
+}
+
+#[test]
 fn stalled_broker_leads_no_new_partition_until_it_recovers() {
     let (mut fixture, _) = with_stalled_broker();
     for (name, replication_factor) in [("single", 1), ("triple", 3)] {

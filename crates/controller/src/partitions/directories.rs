@@ -94,7 +94,7 @@ impl Controller {
         if !partition.replicas.contains(&broker) {
             return Err(ErrorCode::NotLeaderOrFollower);
         }
-        if directory::is_full(directory) && !self.image.can_replace(key, broker) {
+        if directory::is_full(directory) && !self.can_give_up(key, broker) {
             // The other replicas have left since the broker decided. The last one stays, so that
             // the partition can still be read and its records can be deleted.
             return Ok(());

@@ -114,10 +114,18 @@ impl Controller {
         key: TopicIdPartition,
         partition: &'a PartitionImage,
     ) -> PartitionChange<'a> {
+        // A stalled broker is elected only as a last resort.
+        let is_passed_over = move |replica: NodeId| {
+            let is_better = |other: NodeId| other != changed.unclean && !self.is_stalled(other);
+            self.is_stalled(replica)
+                && replica != partition.leader
+                && self.image.successors(partition, changed.leaving).any(is_better)
+        };
         let may_lead = move |replica: NodeId| {
             replica != changed.leaving
                 && replica != changed.unclean
                 && (replica == changed.joining || self.is_active(replica))
+                && !is_passed_over(replica)
         };
         let mut change = self.change_with_min_isr(rules.min_isr, key, partition, may_lead);
         if rules.allows_unclean {
