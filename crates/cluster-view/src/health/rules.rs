@@ -10,6 +10,7 @@ mod nodes;
 mod partitions;
 pub(super) mod servers;
 mod settings;
+mod stalls;
 
 use std::fmt::Display;
 

@@ -2,17 +2,20 @@
 
 use ottla_client::wire::additions::JobFailure;
 
-use super::{JOB_RULE, NAMES_MAX, mirrors};
+use super::{JOB_RULE, NAMES_MAX, mirrors, stalls};
 use crate::format::{count, duration, pluralize};
 use crate::health::{Facts, Finding, Subject, Urgency};
 
 pub(super) fn failing(facts: &Facts) -> Vec<Finding> {
-    let jobs = facts.failing_jobs.values().filter(|job| !mirrors::covers(facts, job));
+    let stalls = stalls::by_broker(facts);
+    let others = facts.failing_jobs.values().filter(|job| job.name != stalls::JOB);
+    let jobs = stalls.values().chain(others.filter(|job| !mirrors::covers(facts, job)));
     jobs.map(|job| finding(facts, job)).collect()
 }
 
 fn finding(facts: &Facts, job: &JobFailure) -> Finding {
-    let is_broker = facts.nodes.get(&job.node_id).is_some_and(|node| node.address.is_some());
+    let is_broker = job.name == stalls::JOB
+        || facts.nodes.get(&job.node_id).is_some_and(|node| node.address.is_some());
     let (subject, location) = if is_broker {
         (Subject::Broker(job.node_id), String::new())
     } else {

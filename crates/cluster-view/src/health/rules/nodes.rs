@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use super::format_names;
+use super::{format_names, stalls};
 use crate::format::{bytes, duration, pluralize};
 use crate::health::facts::StaleView;
 use crate::health::{Facts, Finding, NodeFacts, Subject, Urgency};
@@ -35,6 +35,7 @@ pub(super) fn other_clusters(facts: &Facts) -> Vec<Finding> {
 }
 
 pub(super) fn stale_views(facts: &Facts) -> Vec<Finding> {
+    let stalled = stalls::by_broker(facts);
     let finding = |view: &StaleView| Finding {
         urgency: Urgency::Now,
         rule: "stale-metadata",
@@ -48,7 +49,11 @@ pub(super) fn stale_views(facts: &Facts) -> Vec<Finding> {
         cause: "it is running, but its metadata is out of date and is not catching up".to_owned(),
         impact: "its clients may use the wrong leaders; this report uses the newest metadata"
             .to_owned(),
-        next_step: "check the network between it and the controllers, and read its log".to_owned(),
+        next_step: if stalled.contains_key(&view.broker) {
+            stalls::NEXT_STEP.to_owned()
+        } else {
+            "check the network between it and the controllers, and read its log".to_owned()
+        },
         record: None,
     };
     facts.stale_views.iter().map(finding).collect()
@@ -77,10 +82,14 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
     if absent.is_empty() {
         return Vec::new();
     }
-    let finding = no_majority(format!(
+    let mut finding = no_majority(format!(
         "the active controller has not heard from controller {}",
         format_names(&absent)
     ));
+    let stalled = stalls::by_broker(facts);
+    if absent.iter().all(|id| stalled.contains_key(id)) {
+        finding.next_step = format!("check the disk of controller {}", format_names(&absent));
+    }
     let present = voters - absent.len();
     let Some(spare) = present.checked_sub(voters / 2 + 1) else { return vec![finding] };
     vec![Finding {
@@ -98,6 +107,7 @@ pub(super) fn controllers(facts: &Facts) -> Vec<Finding> {
 pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
     let spans_hosts =
         facts.nodes.values().any(|node| node.address.is_some() && !advertises_loopback(node));
+    let stalled = stalls::by_broker(facts);
     let mut findings = Vec::new();
     for (id, node) in facts.nodes.iter().filter(|(_, node)| node.is_down()) {
         let is_running = facts.stale_views.iter().any(|view| view.broker == *id);
@@ -122,6 +132,7 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
                 hosted => format!("a replica is missing in {}", pluralize(hosted, "partition")),
             },
             next_step: match hosted {
+                _ if stalled.contains_key(id) => stalls::NEXT_STEP.to_owned(),
                 _ if is_running => "restore its connection to the controllers".to_owned(),
                 _ if spans_hosts && !node.is_fenced && advertises_loopback(node) => {
                     "set its advertised.listeners to an address that other hosts can reach"
