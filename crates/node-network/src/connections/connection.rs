@@ -27,6 +27,7 @@ use tokio::time::{Instant, timeout};
 
 use super::budget::{MemoryBudget, Reservation};
 use super::halves::{Incoming, Outgoing};
+use super::hung::HungConnections;
 use super::pipeline::Pipeline;
 use super::read_buffer::{READ_BYTES, ReadBuffer, ReadEvent, ReadSize, poll_once};
 use super::sasl::SaslAuthenticator;
@@ -61,6 +62,7 @@ pub(super) struct ConnectionLimits {
     pub other_budget: MemoryBudget,
     /// Becomes true at shutdown. Connections then finish their in-flight requests.
     pub stopping: watch::Receiver<bool>,
+    pub hung: HungConnections,
 }
 
 impl ConnectionLimits {
@@ -118,10 +120,11 @@ pub(super) async fn serve(
 ) -> CloseReason {
     let _connected = ConnectionGuard { broker: &broker, id: connection.id };
     let read_buffer = ReadBuffer::new(limits.idle_timeout, limits.stopping.clone());
+    let watched = limits.hung.watch(connection.id, stream.handle());
     let (reader, writer) = stream.split();
-    ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, None)
-        .serve()
-        .await
+    let mut handler =
+        ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, &limits, None);
+    watched.run(pin!(handler.serve())).await
 }
 
 /// Serves a connection that uses TLS, SASL or both until it closes.
@@ -135,16 +138,32 @@ pub(super) async fn serve_secured(
 
     match channel {
         Channel::Plain(mut stream) => {
+            let watched = limits.hung.watch(connection.id, stream.handle());
             let (reader, writer) = stream.split();
-            ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, sasl)
-                .serve()
-                .await
+            let mut handler = ConnectionHandler::new(
+                reader,
+                writer,
+                &broker,
+                &connection,
+                read_buffer,
+                &limits,
+                sasl,
+            );
+            watched.run(pin!(handler.serve())).await
         }
         Channel::Tls(mut stream) => {
+            let watched = limits.hung.watch(connection.id, stream.handle());
             let (reader, writer) = stream.split();
-            ConnectionHandler::new(reader, writer, &broker, &connection, read_buffer, limits, sasl)
-                .serve()
-                .await
+            let mut handler = ConnectionHandler::new(
+                reader,
+                writer,
+                &broker,
+                &connection,
+                read_buffer,
+                &limits,
+                sasl,
+            );
+            watched.run(pin!(handler.serve())).await
         }
     }
 }
@@ -181,7 +200,7 @@ struct ConnectionHandler<'a, I, O> {
     connection: &'a Arc<Connection>,
     read_buffer: ReadBuffer,
     pipeline: Pipeline<'a, O>,
-    limits: Arc<ConnectionLimits>,
+    limits: &'a ConnectionLimits,
     /// The client's SASL session, if the listener requires one.
     sasl: Option<Box<SaslAuthenticator>>,
     /// The part of [`TIME_SLICE`] that has been used.
@@ -195,7 +214,7 @@ impl<'a, I: Incoming, O: Outgoing> ConnectionHandler<'a, I, O> {
         broker: &'a Broker,
         connection: &'a Arc<Connection>,
         read_buffer: ReadBuffer,
-        limits: Arc<ConnectionLimits>,
+        limits: &'a ConnectionLimits,
         sasl: Option<Box<SaslAuthenticator>>,
     ) -> Self {
         let write_buffer = WriteBuffer::new(limits.idle_timeout);

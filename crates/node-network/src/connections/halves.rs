@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use ottla_world::File;
-use tokio::io::AsyncReadExt;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use super::transfer;
@@ -49,9 +49,9 @@ pub(super) trait Outgoing: Send + Sync {
     fn try_send_file(&self, file: &dyn File, range: Range<u64>) -> io::Result<usize>;
 }
 
-impl Incoming for ReadHalf<'_> {
+impl<T: AsRef<TcpStream> + AsyncRead + Unpin + Send> Incoming for T {
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.as_ref().poll_read_ready(context)
+        T::as_ref(self).poll_read_ready(context)
     }
 
     fn poll_read(
@@ -63,7 +63,7 @@ impl Incoming for ReadHalf<'_> {
     }
 }
 
-impl Outgoing for WriteHalf<'_> {
+impl<T: AsRef<TcpStream> + Send + Sync> Outgoing for T {
     fn try_write(&self, bytes: &[u8]) -> io::Result<usize> {
         self.as_ref().try_write(bytes)
     }

@@ -245,6 +245,18 @@ impl Network {
         let (stop, stopping) = watch::channel(false);
         let connection_limits = connection_limits(options, stopping);
         let mut accepting = JoinSet::new();
+        if let Some(broker) = service.broker() {
+            let stalls = broker.replicas.watch_stalls();
+            let limits = Arc::clone(&connection_limits);
+            accepting.spawn(async move {
+                let mut stopping = limits.stopping.clone();
+                tokio::select! {
+                    biased;
+                    _ = stopping.wait_for(|stopping| *stopping) => {}
+                    () = limits.hung.close_after_stalls(stalls) => {}
+                }
+            });
+        }
         // Separate pools, so that clients cannot prevent other brokers from authenticating.
         let client_slots = Arc::<HandshakeSlots>::default();
         let broker_slots = Arc::<HandshakeSlots>::default();
@@ -334,6 +346,7 @@ fn connection_limits(
         produce_budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
         other_budget: super::budget::MemoryBudget::new(options.queued_bytes_max),
         stopping,
+        hung: super::hung::HungConnections::default(),
     })
 }
 

@@ -12,6 +12,7 @@ mod halves;
 mod handshake_slots;
 mod host;
 mod host_name;
+mod hung;
 pub mod limits;
 mod listener;
 mod local;

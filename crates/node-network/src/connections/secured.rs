@@ -99,9 +99,10 @@ async fn open(
     let mut channel = match &security.tls {
         None => Channel::Plain(stream),
         Some(tls) => {
-            let Socket::Tcp(mut stream) = stream else {
+            let Socket::Tcp(socket) = stream else {
                 return Err(io::Error::other("a simulated network does not support TLS").into());
             };
+            let mut stream = socket.into_stream();
             let (session, arrived) = tls
                 .open(&mut stream)
                 .await

@@ -7,11 +7,12 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::os::fd::AsRawFd;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
 use ottla_world::File;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
 
@@ -33,9 +34,42 @@ pub(super) enum Transport<T, S> {
 }
 
 /// An accepted connection.
-pub(super) type Socket = Transport<TcpStream, Box<SimulatedSocket>>;
-type Reader<'a> = Transport<ReadHalf<'a>, &'a mut SimulatedReader>;
-type Writer<'a> = Transport<WriteHalf<'a>, &'a SimulatedWriter>;
+pub(super) type Socket = Transport<TcpSocket, Box<SimulatedSocket>>;
+type Reader<'a> = Transport<&'a mut OwnedReadHalf, &'a mut SimulatedReader>;
+type Writer<'a> = Transport<&'a OwnedWriteHalf, &'a SimulatedWriter>;
+
+/// A TCP connection that another task can close while its own task hangs.
+#[derive(Debug)]
+pub(super) struct TcpSocket {
+    reader: OwnedReadHalf,
+    writer: Arc<OwnedWriteHalf>,
+}
+
+impl TcpSocket {
+    pub(super) fn new(stream: TcpStream) -> Self {
+        let (reader, writer) = stream.into_split();
+        Self { reader, writer: Arc::new(writer) }
+    }
+
+    /// Returns the stream for a TLS handshake, which precedes any use of [`TcpSocket::handle`].
+    pub(super) fn into_stream(self) -> TcpStream {
+        let writer = Arc::into_inner(self.writer).expect("no handle is in use");
+        self.reader.reunite(writer).expect("the halves are from one stream")
+    }
+
+    pub(super) fn stream(&self) -> &TcpStream {
+        self.reader.as_ref()
+    }
+
+    pub(super) fn split(&mut self) -> (&mut OwnedReadHalf, &OwnedWriteHalf) {
+        (&mut self.reader, &self.writer)
+    }
+
+    /// Returns a handle for closing the connection.
+    pub(super) fn handle(&self) -> Weak<OwnedWriteHalf> {
+        Arc::downgrade(&self.writer)
+    }
+}
 
 impl Listener {
     pub(super) fn tcp(listener: TcpListener) -> io::Result<Self> {
@@ -54,7 +88,7 @@ impl Listener {
             Transport::Tcp(listener) => {
                 let (stream, peer) = listener.accept().await?;
                 let _ = stream.set_nodelay(true);
-                Ok((Socket::Tcp(stream), peer))
+                Ok((Socket::Tcp(TcpSocket::new(stream)), peer))
             }
             Transport::Simulated(backlog) => {
                 let connection = backlog.recv().await.ok_or(io::ErrorKind::NetworkDown)?;
@@ -69,15 +103,23 @@ impl Socket {
     /// Returns the number of the socket's file descriptor, if it has one.
     pub(super) fn descriptor(&self) -> Option<u64> {
         match self {
-            Self::Tcp(stream) => u64::try_from(stream.as_raw_fd()).ok(),
+            Self::Tcp(socket) => u64::try_from(socket.stream().as_raw_fd()).ok(),
             Self::Simulated(_) => None,
         }
     }
 
     pub(super) fn local_addr(&self) -> io::Result<SocketAddr> {
         match self {
-            Self::Tcp(stream) => stream.local_addr(),
+            Self::Tcp(socket) => socket.stream().local_addr(),
             Self::Simulated(socket) => Ok(socket.local),
+        }
+    }
+
+    /// See [`TcpSocket::handle`]. No task hangs in a simulation.
+    pub(super) fn handle(&self) -> Weak<OwnedWriteHalf> {
+        match self {
+            Self::Tcp(socket) => socket.handle(),
+            Self::Simulated(_) => Weak::new(),
         }
     }
 

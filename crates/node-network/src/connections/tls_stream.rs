@@ -9,6 +9,7 @@ use std::future::Future;
 use std::io::{self, IoSlice};
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::Weak;
 use std::task::{Context, Poll};
 
 use bytes::BytesMut;
@@ -18,9 +19,10 @@ use ottla_world::File;
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, ReadBuf};
 use tokio::net::TcpStream;
-use tokio::net::tcp::{ReadHalf, WriteHalf};
+use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 
 use super::halves::{Incoming, Outgoing};
+use super::socket::TcpSocket;
 
 /// Number of TLS records sent per system call.
 const RECORDS_PER_WRITE: usize = 4;
@@ -40,7 +42,7 @@ fn take_buffer() -> Box<[u8]> {
 
 /// A connection whose handshake is complete.
 pub(super) struct TlsStream {
-    socket: TcpStream,
+    socket: TcpSocket,
     /// Shared by both halves, which run in the same task.
     sending: Mutex<SendState>,
     received: ReceiveBuffer,
@@ -69,14 +71,14 @@ struct ReceiveBuffer {
 
 /// The read half of a TLS connection.
 pub(super) struct TlsIncoming<'a> {
-    socket: ReadHalf<'a>,
+    socket: &'a mut OwnedReadHalf,
     sending: &'a Mutex<SendState>,
     received: &'a mut ReceiveBuffer,
 }
 
 /// The write half of a TLS connection.
 pub(super) struct TlsOutgoing<'a> {
-    socket: WriteHalf<'a>,
+    socket: &'a OwnedWriteHalf,
     sending: &'a Mutex<SendState>,
 }
 
@@ -89,7 +91,12 @@ impl TlsStream {
             received.encrypted = 0..arrived.len();
             received.buffer = arrived.into_boxed_slice();
         }
-        Self { socket, sending, received }
+        Self { socket: TcpSocket::new(socket), sending, received }
+    }
+
+    /// See [`TcpSocket::handle`].
+    pub(super) fn handle(&self) -> Weak<OwnedWriteHalf> {
+        self.socket.handle()
     }
 
     /// Splits the stream into its read and write halves.
@@ -107,10 +114,10 @@ impl Drop for TlsStream {
         let sending = self.sending.get_mut();
         let mut last = [0; RECORD_EXTRA_MAX + 2];
         // The peer may already be gone.
-        if sending.send(&self.socket).is_ok()
+        if sending.send(self.socket.stream()).is_ok()
             && let Ok(length) = sending.session.seal_end(&mut last)
         {
-            let _ = self.socket.try_write(&last[..length]);
+            let _ = self.socket.stream().try_write(&last[..length]);
         }
     }
 }
