@@ -27,16 +27,16 @@ const SOON: Duration = Duration::from_secs(8);
 const TRANSACTION: i8 = 1;
 
 /// A producer with an open transaction.
-struct Producer<'a> {
+pub struct Producer<'a> {
     cluster: &'a Cluster,
     id: &'static str,
-    coordinator: i32,
+    pub coordinator: i32,
     producer_id: i64,
     producer_epoch: i16,
 }
 
 impl<'a> Producer<'a> {
-    fn new(cluster: &'a Cluster, id: &'static str) -> Self {
+    pub fn new(cluster: &'a Cluster, id: &'static str) -> Self {
         let find = FindCoordinatorRequest {
             key: id.to_owned(),
             key_type: TRANSACTION,
@@ -69,7 +69,7 @@ impl<'a> Producer<'a> {
     }
 
     /// Writes the transaction's first record for this topic to its leader.
-    fn write(&self, topic: &str, leader: i32) {
+    pub fn write(&self, topic: &str, leader: i32) {
         let mut builder = BatchBuilder::new(BatchOptions {
             producer_id: self.producer_id,
             producer_epoch: self.producer_epoch,
@@ -99,7 +99,7 @@ impl<'a> Producer<'a> {
         });
     }
 
-    fn commit(&self) {
+    pub fn commit(&self) {
         let request = EndTxnRequest {
             transactional_id: self.id.to_owned(),
             producer_id: self.producer_id,
@@ -116,7 +116,12 @@ impl<'a> Producer<'a> {
 /// Waits until the last stable offset reaches `expected`, which includes markers. Returns the
 /// duration of the wait.
 #[track_caller]
-fn wait_for_stable_offset(cluster: &Cluster, topic: &str, leader: i32, expected: i64) -> Duration {
+pub fn wait_for_stable_offset(
+    cluster: &Cluster,
+    topic: &str,
+    leader: i32,
+    expected: i64,
+) -> Duration {
     let partition = ListOffsetsPartition { timestamp: -1, ..ListOffsetsPartition::default() };
     let topic = ListOffsetsTopic {
         name: topic.to_owned(),

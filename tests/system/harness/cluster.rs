@@ -192,6 +192,12 @@ impl Cluster {
         self.nodes[index(id)].as_ref().expect("the process is running").signal(signal);
     }
 
+    /// Returns what a running node has logged.
+    #[track_caller]
+    pub fn log(&self, id: i32) -> String {
+        self.nodes[index(id)].as_ref().expect("the process is running").output()
+    }
+
     /// Connects to a node.
     #[track_caller]
     pub fn client(&self, id: i32) -> Client {

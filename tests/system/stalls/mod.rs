@@ -1,5 +1,7 @@
 //! Disks whose calls hang, or only take long.
 
+mod writers;
+
 use std::fs;
 use std::process::Command;
 
@@ -21,6 +23,11 @@ const ROLLING: &str = "segment.ms=1";
 
 /// Starts three nodes with `hang.c` preloaded.
 fn start(threads: usize) -> Cluster {
+    start_with(threads, "")
+}
+
+/// Like [`start`], with additional configuration lines.
+fn start_with(threads: usize, additional: &str) -> Cluster {
     let setups = (0..3).map(|_| {
         let setup = Setup::new().set("ottla.durability", "os");
         let directory = setup.directory().display().to_string();
@@ -37,7 +44,7 @@ fn start(threads: usize) -> Cluster {
     let settings = "auto.leader.rebalance.enable=false\nlog.initial.task.delay.ms=0\n\
                     log.flush.scheduler.interval.ms=100\nreplica.lag.time.max.ms=600000\n\
                     log.cleaner.backoff.ms=100\n";
-    Cluster::start_on(setups.collect(), Voters::Configured, settings)
+    Cluster::start_on(setups.collect(), Voters::Configured, &format!("{settings}{additional}"))
 }
 
 /// Makes `kind` calls hang in a node's log directory, except on paths that contain `excluded`.
@@ -249,6 +256,32 @@ fn background_syncs_of_15_seconds_on_all_brokers_change_no_isr() {
             }
         }
         (1..=3).all(|id| cluster.setup(id).directory().join("long").exists())
+    });
+}
+
+#[test]
+fn pause_of_every_disk_shrinks_no_isr_after_it_has_ended() {
+    let cluster = start(2);
+    let topic = |id| format!("t{id}");
+    for id in 1..=3 {
+        create(&cluster, &topic(id), id, ROLLING);
+    }
+    let logged = |id, text| cluster.log(id).contains(text);
+    for id in 1..=3 {
+        hang(&cluster, id, "all", "nothing");
+    }
+    let _clients = [1, 2, 3].map(|id| begin_write(&cluster, id, &topic(id)));
+    until_true("every broker has noticed the stall", || {
+        (1..=3).all(|id| logged(id, "a log directory does not respond"))
+    });
+    for id in 1..=3 {
+        resume(&cluster, id);
+    }
+    let isr_size = |id| cluster.partition(&topic(id), 0).map(|known| known.isr_nodes.len());
+    until_true("every stall has ended", || {
+        // The former active controller may be fenced for its silence.
+        assert!((1..=3).all(|id| isr_size(id).is_none_or(|size| size >= 2)));
+        (1..=3).all(|id| logged(id, "the log directory responds again"))
     });
 }
 
