@@ -105,7 +105,9 @@ impl ServerDirectory {
     ) -> Result<ServerDirectory> {
         let directory = tools.directory.join(format!("{side}-{}", ports.clients));
         fs::create_dir_all(&directory)?;
-        fs::write(directory.join(CONFIG_FILE), settings(&directory))?;
+        // Both servers give Kafka's guarantee, unless a workload overrides it.
+        let durability = tools.ottla_binary(side).map_or("", |_| "ottla.durability=os\n");
+        fs::write(directory.join(CONFIG_FILE), durability.to_owned() + &settings(&directory))?;
         let command = match tools.ottla_binary(side) {
             Some(binary) => launch::ottla_command(Command::new(binary), &directory),
             None => launch::prepare_kafka(|| tools.server_java(), &directory)?,
