@@ -52,7 +52,7 @@ pub(super) fn stale_views(facts: &Facts) -> Vec<Finding> {
         next_step: if stalled.contains_key(&view.broker) {
             stalls::NEXT_STEP.to_owned()
         } else {
-            "check the network between it and the controllers, and read its log".to_owned()
+            "check its disk and its connection to the controllers, and read its log".to_owned()
         },
         record: None,
     };
@@ -133,7 +133,9 @@ pub(super) fn unavailable_brokers(facts: &Facts) -> Vec<Finding> {
             },
             next_step: match hosted {
                 _ if stalled.contains_key(id) => stalls::NEXT_STEP.to_owned(),
-                _ if is_running => "restore its connection to the controllers".to_owned(),
+                _ if is_running => {
+                    "check its disk and its connection to the controllers".to_owned()
+                }
                 _ if spans_hosts && !node.is_fenced && advertises_loopback(node) => {
                     "set its advertised.listeners to an address that other hosts can reach"
                         .to_owned()
