@@ -130,7 +130,7 @@ async fn carry_out(admin: &Admin, actions: &Actions) -> Result<(), Error> {
     let moves = || actions.starts.iter().map(|(item, _)| item);
     let changed = moves().filter(|item| item.to != item.from);
     let targets = changed.map(|item| (item.partition.clone(), Some(NodeId::to_wire(&item.to))));
-    reassign(admin, &targets.collect::<Vec<_>>()).await?;
+    reassign(admin, &targets.collect::<Vec<_>>(), false).await?;
     let reordered = moves().filter(|item| !item.copies_data());
     elect(admin, &reordered.map(|item| item.partition.clone()).collect::<Vec<_>>()).await?;
 

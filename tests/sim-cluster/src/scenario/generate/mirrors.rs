@@ -209,7 +209,10 @@ fn is_supported(action: &Action) -> bool {
                 | AdminOperation::SetCleanupPolicy { .. }
                 | AdminOperation::SetQuota { .. }
         ),
-        Action::Bucket { .. } | Action::Membership(_) | Action::PauseWrites { .. } => false,
+        Action::Machine { .. }
+        | Action::Bucket { .. }
+        | Action::Membership(_)
+        | Action::PauseWrites { .. } => false,
     }
 }
 
