@@ -14,6 +14,7 @@ public final class Exchange {
             FileByFile.tests(judge);
             Cleaning.tests(judge);
             Journey.formattedByKafka(judge);
+            PowerCut.tests(judge);
         }
         if (!part.equals("short")) {
             CompactionTester.tests(judge);

@@ -34,7 +34,9 @@ final class FileByFile {
         judge.test("file by file: after a first run", () -> {
             pair.both(FileByFile::create);
             pair.both((node, admin, raw) -> write(node, admin, raw, 0));
-            Judge.equal(Pair.names(pair.kafka.data.resolve("shortened-0")), Pair.names(pair.ottla.data.resolve("shortened-0")), "names of what is deleted");
+            List<String> names = Pair.names(pair.ottla.data.resolve("shortened-0"));
+            names.removeAll(List.of("ottla-doubt", "ottla-replay.deleted"));
+            Judge.equal(Pair.names(pair.kafka.data.resolve("shortened-0")), names, "names of what is deleted");
             pair.stop();
             compare();
         });
@@ -129,7 +131,7 @@ final class FileByFile {
         List<String> found = new ArrayList<>();
         List<String> expected = folders(pair.kafka);
         // Ottla keeps these files in addition to Kafka's.
-        expected.addAll(List.of("ottla-inventory", "ottla-reserve"));
+        expected.addAll(List.of("ottla-directories", "ottla-inventory", "ottla-reserve"));
         expected.sort(null);
         differ("the data directory", expected, folders(pair.ottla), found);
         for (String topic : TOPICS) {
