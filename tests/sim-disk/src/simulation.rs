@@ -204,6 +204,7 @@ impl Simulation {
         let rng = &self.rng;
         let one_in = |bound: u64| if rng.one_in(2) { 0 } else { 1 + rng.below(bound) };
         let faults = Faults {
+            pins_directories: false,
             write_error_one_in: one_in(60),
             sync_error_one_in: one_in(20),
             directory_error_one_in: one_in(60),
