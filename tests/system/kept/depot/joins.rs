@@ -15,7 +15,7 @@ const PARTITIONS: i32 = 4;
 
 /// The first day of 2100. Retention never removes changelog records for windows with this
 /// timestamp.
-pub const TIME_MS: i64 = 4_102_444_800_000;
+const TIME_MS: i64 = 4_102_444_800_000;
 
 /// Kind, name and columns. Each source has a topic of the same name.
 const SOURCES: [(&str, &str, &str); 5] = [

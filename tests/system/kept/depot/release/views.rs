@@ -3,8 +3,11 @@
 //! The input that the views have read is deleted, so only their stored state gives the results.
 
 use crate::harness::wait::{WAIT_TIMEOUT, retry};
-use crate::kept::depot::joins::{TIME_MS, record};
+use crate::kept::depot::joins::record;
 use crate::kept::depot::node::Depot;
+
+/// The time of the first records. A time in the future would not advance a declared watermark.
+const START_MS: i64 = 1_767_225_600_000;
 
 const STATEMENTS: &str = "
     CREATE TABLE customers (id INT PRIMARY KEY, name STRING)
@@ -74,15 +77,16 @@ pub fn continue_views(depot: &Depot) {
 }
 
 fn write_customer(depot: &Depot, id: i32, name: &str, second: i64) {
-    depot.write(vec![record("customers", id, second * 1000, format!(r#"{{"name":"{name}"}}"#))]);
+    let customer = record("customers", id, 0, format!(r#"{{"name":"{name}"}}"#));
+    depot.write(vec![customer.with_timestamp(START_MS + second * 1000)]);
 }
 
 /// Writes orders, each with its customer, total and second.
 fn write_orders(depot: &Depot, orders: &[(i32, i32, i64)]) {
     let orders = orders.iter().map(|&(customer, total, second)| {
-        let millis = second * 1000;
-        let time = TIME_MS + millis;
-        record("orders", customer, millis, format!(r#"{{"total":{total},"t":{time}}}"#))
+        let time = START_MS + second * 1000;
+        let value = format!(r#"{{"total":{total},"t":{time}}}"#);
+        record("orders", customer, 0, value).with_timestamp(time)
     });
     depot.write(orders.collect());
 }
