@@ -68,11 +68,24 @@ impl<'a> ClusterClient<'a> {
     }
 
     pub fn call<R: Request>(&self, broker: i32, request: &R, version: i16) -> Attempt<R::Response> {
+        self.call_twice_if(broker, request, version, |_| false)
+    }
+
+    /// Like [`Self::call`], but repeats the request on its connection if `should_repeat` is true
+    /// for the first response.
+    pub fn call_twice_if<R: Request>(
+        &self,
+        broker: i32,
+        request: &R,
+        version: i16,
+        should_repeat: impl Fn(&R::Response) -> bool,
+    ) -> Attempt<R::Response> {
         eventually!(self.nodes.is_serving(broker), "broker {broker} is not serving");
         let call = || -> Attempt<R::Response> {
             let mut connection = Client::open(self.nodes.address(broker))?;
             connection.stream.set_read_timeout(Some(self.timeout() + RESPONSE_GRACE))?;
-            Ok(connection.call(request, version)?)
+            let response = connection.call(request, version)?;
+            Ok(if should_repeat(&response) { connection.call(request, version)? } else { response })
         };
         call().map_err(|problem| problem.about(format!("{:?} to broker {broker}", R::API_KEY)))
     }

@@ -291,7 +291,11 @@ fn send(
         topic_data: vec![topic],
         ..Default::default()
     };
-    let response = client.call(leader, &request, 13)?;
+    // A new leader accepts an unknown producer's batch only when it is retried on its connection.
+    let response = client.call_twice_if(leader, &request, 13, |response| {
+        let code = response.responses[0].partition_responses[0].error_code;
+        code == ErrorCode::NotEnoughReplicas.code()
+    })?;
     let result = &response.responses[0].partition_responses[0];
     check_code(result.error_code, &TRANSACTION_ERRORS)
         .map_err(|problem| problem.about(format!("Produce to {partition} on broker {leader}")))?;
