@@ -29,6 +29,9 @@ use crate::history::{Event, Session, Value, Write};
 use crate::world::now_ms;
 use crate::{coverage, trace};
 
+/// Long enough for most faults to end.
+const ERROR_DELAY_MAX_MS: u64 = 4_000;
+
 /// An attempt with its base offset or error.
 type Response = (Attempt, Result<i64, ErrorCode>);
 
@@ -48,7 +51,7 @@ pub(super) async fn run(actor: &Actor, topic: &str, is_done: IsDone<'_>) -> Resu
         cluster: &cluster,
         producer_id: response.producer_id,
         version: if library == Library::Java { 13 } else { 10 },
-        latency: Duration::from_millis(actor.rng.pick(&[0, 100, 400, 1000])),
+        latency: Duration::from_millis(actor.rng.pick(&[0, 0, 100, 400])),
         model: Model::new(library, partitions.len()),
         partitions,
         links: BTreeMap::new(),
@@ -71,6 +74,8 @@ pub(super) async fn run(actor: &Actor, topic: &str, is_done: IsDone<'_>) -> Resu
 struct Link {
     connection: Connection,
     responses: FuturesOrdered<BoxFuture<'static, Response>>,
+    /// Includes a response that has arrived but is delayed.
+    in_flight: usize,
 }
 
 struct Producer<'a> {
@@ -81,8 +86,7 @@ struct Producer<'a> {
     producer_id: i64,
     /// The version of Produce, which determines whether a request has topic names or IDs.
     version: i16,
-    /// The minimum time until a response is read. On a slow network, a partition can recover between
-    /// two batches in flight.
+    /// The minimum time until a response is read.
     latency: Duration,
     model: Model,
     partitions: Vec<TopicPartition>,
@@ -96,29 +100,45 @@ impl Producer<'_> {
             let mut pause = actor.pause_writes().boxed();
             loop {
                 self.send().await?;
-                tokio::select! {
+                let response = tokio::select! {
                     biased;
-                    result = self.receive() => result?,
+                    response = self.receive() => response,
                     () = &mut pause => break,
+                };
+                let Some((broker, response)) = response else { continue };
+                if response.1.is_err() && actor.misbehaves(2) {
+                    self.send_before_error(response.0.partition).await?;
                 }
+                self.complete(broker, &response)?;
             }
             if is_done() {
                 break;
             }
-            self.add_batch();
+            self.add_batch(actor.rng.below(self.partitions.len() as u64) as usize);
         }
         let flush = async {
             while !self.model.is_empty() {
                 self.send().await?;
-                self.receive().await?;
+                if let Some((broker, response)) = self.receive().await {
+                    self.complete(broker, &response)?;
+                }
             }
             Ok(())
         };
         timeout(REQUEST_TIMEOUT, flush).await.context("some sends are unfinished")?
     }
 
-    fn add_batch(&mut self) {
-        let index = self.actor.rng.below(self.partitions.len() as u64) as usize;
+    /// Sends another batch just before an error is read. The error is late, as on a slow network, so
+    /// the partition may have recovered.
+    async fn send_before_error(&mut self, index: usize) -> Result<()> {
+        if self.model.has_room(index) {
+            self.actor.sleep(self.actor.millis(0..ERROR_DELAY_MAX_MS)).await;
+            self.add_batch(index);
+        }
+        self.send().await
+    }
+
+    fn add_batch(&mut self, index: usize) {
         if !self.model.has_room(index) {
             return;
         }
@@ -167,12 +187,13 @@ impl Producer<'_> {
     /// connection fail before a new one is opened.
     async fn connect(&mut self, broker: i32, address: &str) -> bool {
         if let Some(link) = self.links.get(&broker)
-            && !(link.connection.is_closed() && link.responses.is_empty())
+            && !(link.connection.is_closed() && link.in_flight == 0)
         {
             return !link.connection.is_closed();
         }
         let Ok(connection) = self.actor.open(address).await else { return false };
-        self.links.insert(broker, Link { connection, responses: FuturesOrdered::new() });
+        self.links
+            .insert(broker, Link { connection, responses: FuturesOrdered::new(), in_flight: 0 });
         true
     }
 
@@ -180,6 +201,7 @@ impl Producer<'_> {
         let link = self.links.get_mut(&broker).expect("the caller has connected");
         let pending = link.connection.start(request, self.version).await;
         let readable_at = Instant::now() + self.latency;
+        link.in_flight += 1;
         link.responses.push_back(Box::pin(async move {
             let response = async { pending?.response(REQUEST_TIMEOUT).await }.await;
             sleep_until(readable_at).await;
@@ -187,19 +209,24 @@ impl Producer<'_> {
         }));
     }
 
-    /// Handles the next response, or returns when a retry may be due. The future is cancel-safe.
-    async fn receive(&mut self) -> Result<()> {
+    /// Returns the next response and its broker, or `None` when a retry may be due. The future is
+    /// cancel-safe.
+    async fn receive(&mut self) -> Option<(i32, Response)> {
         let next = poll_fn(|context| {
-            for link in self.links.values_mut() {
+            for (broker, link) in &mut self.links {
                 if let Poll::Ready(Some(response)) = link.responses.poll_next_unpin(context) {
-                    return Poll::Ready(response);
+                    return Poll::Ready((*broker, response));
                 }
             }
             Poll::Pending
         });
-        let Ok((attempt, result)) = timeout(RETRY_BACKOFF, next).await else { return Ok(()) };
+        timeout(RETRY_BACKOFF, next).await.ok()
+    }
+
+    fn complete(&mut self, broker: i32, (attempt, result): &Response) -> Result<()> {
+        self.links.get_mut(&broker).expect("a link with requests is kept").in_flight -= 1;
         tracing::debug!(producer_id = self.producer_id, ?attempt, ?result, "a batch has a result");
-        for event in self.model.complete(&attempt, result, trace::now())? {
+        for event in self.model.complete(attempt, *result, trace::now())? {
             self.actor.history().record(event);
         }
         Ok(())
