@@ -46,9 +46,10 @@ pub use error::{AppendError, Error, ReadError, Result};
 pub use log::{
     AbortedTransaction, AppendInfo, ClosedSegment, EmptiedMarker, FileSlice, FlushedTo, Isolation,
     LeaderAppendOptions, Log, LogLock, LogRead, LogSteps, Offsets, OpenLogOptions, PendingFlush,
-    ProducersAt, RECOVERY_MARKER_FILE, ReadOptions, RecoveryProgress, RemotePart, RollSyncSpeed,
-    SegmentIndexes, SegmentSummary, SetAside, SliceBatch, SliceBatches, TableHold, TablePosition,
-    TieringConfig, TimestampOffset, TimestampSearch, TimestampTarget, UnopenedLog,
+    ProducersAt, RECOVERY_MARKER_FILE, REPLAY_MARKER_FILE, ReadOptions, RecoveryProgress,
+    RemotePart, RollSyncSpeed, SegmentIndexes, SegmentSummary, SetAside, SliceBatch, SliceBatches,
+    TableHold, TablePosition, TieringConfig, TimestampOffset, TimestampSearch, TimestampTarget,
+    UnopenedLog,
 };
 pub use names::parse_directory_name;
 pub use ottla_wal::{CommitOutcome, DurablePosition, Replay, Wal, WalSize, WalStats};

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ottla_world::Disk;
+use ottla_world::disk::Space;
 
 use crate::error::{Error, Result};
 use crate::file::{WalFile, path};
@@ -12,6 +13,11 @@ use crate::file::{WalFile, path};
 /// The space that a new file must leave free, in file sizes. The WAL returns its space at half of
 /// this, so that it does not alternate between the two.
 const FREE_FILES_MIN: u64 = 2;
+
+/// Returns true if a volume has fewer than `bytes` free. Some file systems report no size at all.
+pub(crate) fn is_below(space: Space, bytes: u64) -> bool {
+    space.total_bytes > 0 && space.free_bytes < bytes
+}
 
 /// The files of one WAL.
 #[derive(Debug)]
@@ -52,7 +58,7 @@ impl WalFiles {
             return Ok(());
         }
         let space = self.disk.space(&self.directory).map_err(Error::io("stat", &self.directory))?;
-        if space.free_bytes < (missing + FREE_FILES_MIN) * self.file_bytes {
+        if is_below(space, (missing + FREE_FILES_MIN) * self.file_bytes) {
             let cause = ErrorKind::StorageFull.into();
             return Err(Error::io("create", &path(&self.directory, self.open.len()))(cause));
         }

@@ -22,7 +22,7 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 
 use super::buffer::{CommitQueue, PendingCommit, WalAppend, WalEvent};
-use super::files::WalFiles;
+use super::files::{WalFiles, is_below};
 use super::layout::{CommitId, FileHeader};
 use super::reader::Replay;
 use super::ring::Ring;
@@ -305,8 +305,7 @@ impl Wal {
             Mode::Active if shared.has_files => {
                 drop(shared);
                 let space = self.disk.space(&self.directory);
-                if has_full_logs || space.is_ok_and(|space| space.free_bytes < self.size.file_bytes)
-                {
+                if has_full_logs || space.is_ok_and(|space| is_below(space, self.size.file_bytes)) {
                     self.suspend(&"the volume is nearly full");
                 }
             }

@@ -52,9 +52,4 @@ impl LogDirectory {
         read_up_to(file.as_ref(), &mut header, 0).map_err(Error::io("read", path))?;
         Ok(header.iter().any(|byte| *byte != 0))
     }
-
-    /// Records that a listed log will not be opened, because it is outdated.
-    pub fn skip_outdated_log(&self) -> Result<()> {
-        self.on_log_skipped()
-    }
 }

@@ -100,7 +100,7 @@ impl LogDirectory {
         options.clean = self.clean_shutdown.is_some();
         let find = |()| UnopenedLog::find(Arc::clone(&self.disk), options);
         let found = self.check_not_withheld(partition, None).and_then(find);
-        found.inspect_err(|_| self.on_log_open_failed(partition))
+        found.inspect_err(|_| self.skip_log(partition))
     }
 
     /// Opens a log returned by `find_log`, recovering it after an unclean shutdown.
@@ -122,7 +122,7 @@ impl LogDirectory {
         });
         let mut log = opened.inspect_err(|error| {
             if !matches!(error, Error::Stopped { .. }) {
-                self.on_log_open_failed(&partition);
+                self.skip_log(&partition);
             }
         })?;
         log.attach_inventory(Arc::clone(&self.inventory));

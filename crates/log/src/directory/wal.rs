@@ -1,6 +1,6 @@
 //! Opens a log directory's write-ahead log (WAL) and replays it into the logs.
 //!
-//! The WAL starts again once no log needs its old entries. The entries of a log that cannot be
+//! The WAL starts again once no log needs its old entries. The entries of a log that is not
 //! opened are moved into that log's directory, where they stay with it until it is repaired or
 //! removed.
 use std::sync::Arc;
@@ -78,9 +78,6 @@ impl LogDirectory {
         }
         replayed?;
         log.attach_wal(Arc::clone(&directory_wal.wal));
-        if log.wal_key().is_some_and(|key| self.has_wal_records(key)) {
-            log.note_wal_entries();
-        }
         directory_wal.on_log_opened();
         Ok(())
     }
@@ -94,7 +91,16 @@ impl LogDirectory {
     ) -> Result<()> {
         let disk = self.disk.as_ref();
         let directory = log.directory().to_owned();
-        if Replay::has_extracted(disk, &directory)? {
+        let has_extracted = Replay::has_extracted(disk, &directory)?;
+        let partition = log.partition().partition;
+        let topic_id = log.topic_id().or_else(|| self.inventory.topic_id(log.partition()));
+        let has_records = |topic_id| self.has_wal_records(TopicIdPartition { topic_id, partition });
+        let Some(topic_id) = topic_id.filter(|id| has_extracted || has_records(*id)) else {
+            return Ok(());
+        };
+        // The log's own copy of the ID may have been corrupt.
+        log.assign_topic_id(topic_id)?;
+        if has_extracted {
             let extracted = Replay::read(disk, &directory, directory_wal.directory_id, false)?;
             log.replay(&extracted, synced_to, now_ms)?;
             extracted.remove_extracted(disk, &directory)?;
@@ -102,11 +108,12 @@ impl LogDirectory {
         if let Some(replay) = directory_wal.replay() {
             log.replay(&replay, synced_to, now_ms)?;
         }
-        Ok(())
+        log.remove_replay_marker()
     }
 
-    /// Preserves the WAL's records of a log that has failed to open, which may be their only copy.
-    pub(super) fn on_log_open_failed(&self, partition: &TopicPartition) {
+    /// Records that a listed log stays closed, and moves its records from the WAL into its
+    /// directory. They may be the only copy.
+    pub fn skip_log(&self, partition: &TopicPartition) {
         let Some(directory_wal) = self.wal.as_ref() else { return };
         let Some(replay) = directory_wal.replay() else { return };
         let topic_id = self.read_topic_id(partition).ok().flatten();
@@ -129,12 +136,6 @@ impl LogDirectory {
     pub(super) fn has_wal_records(&self, key: TopicIdPartition) -> bool {
         let replay = self.wal.as_ref().and_then(DirectoryWal::replay);
         replay.is_some_and(|replay| replay.log(key).is_some())
-    }
-
-    /// Records that a listed log will not be opened.
-    pub(super) fn on_log_skipped(&self) -> Result<()> {
-        self.wal.iter().for_each(DirectoryWal::on_log_opened);
-        Ok(())
     }
 
     /// Attaches the inventory, the checkpoints and the WAL to a new log.

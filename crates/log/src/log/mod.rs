@@ -37,7 +37,9 @@ mod truncate;
 mod truncation_plan;
 
 pub use append::{AppendInfo, LeaderAppendOptions};
-pub use durability::{FlushedTo, PendingFlush, RECOVERY_MARKER_FILE, RollSyncSpeed};
+pub use durability::{
+    FlushedTo, PendingFlush, RECOVERY_MARKER_FILE, REPLAY_MARKER_FILE, RollSyncSpeed,
+};
 pub use emptied_marker::EmptiedMarker;
 pub use history::ProducersAt;
 pub use offsets::{Offsets, TimestampOffset};

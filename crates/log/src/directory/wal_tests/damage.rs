@@ -218,6 +218,32 @@ fn unopened_log_keeps_its_records_and_leaves_the_wal_to_the_others() {
 }
 
 #[test]
+fn records_are_restored_into_a_log_that_only_the_inventory_identifies() {
+    let disk = new_disk(1);
+    let mut fixture = TestDirectory::open(&disk);
+    fixture.directory.inventory().begin();
+    let log = fixture.create(0);
+    fixture.put(log, 0..3);
+    fixture.commit();
+    drop(fixture);
+    cut(&disk, "00000000000000000000.log", 0);
+    cut(&disk, "partition.metadata", 5);
+    assert_eq!(found(&disk), numbered(0..3));
+}
+
+#[test]
+fn skipped_log_takes_its_records_from_the_wal() {
+    let disk = three_commits(1);
+    let mut directory = LogDirectory::open(Arc::new(disk.clone()), Path::new("/data"))
+        .expect("an unlocked directory");
+    directory.open_wal(DIRECTORY_ID, SMALL).expect("no disk error");
+    directory.skip_log(&directory.list().expect("no disk error").partitions[0]);
+    assert!(!disk.exists(Path::new(WAL)).expect("no disk error"));
+    drop(directory);
+    assert_eq!(found(&disk), numbered(0..3));
+}
+
+#[test]
 fn records_are_restored_into_segments_with_smaller_limits() {
     let disk = new_disk(1);
     let mut fixture = TestDirectory::open(&disk);

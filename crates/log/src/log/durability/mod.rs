@@ -12,5 +12,5 @@ pub(super) use prefix_guarantee::RollSync;
 pub use prefix_guarantee::RollSyncSpeed;
 pub use recovery_marker::RECOVERY_MARKER_FILE;
 pub(super) use recovery_marker::{RecoveryMarker, set_marker as create_recovery_marker};
-pub(super) use replay_marker::REPLAY_MARKER_FILE;
+pub use replay_marker::REPLAY_MARKER_FILE;
 pub(super) use wal::WalState;

@@ -4,13 +4,15 @@
 //! and write other records, which a later replay would replace with the outdated ones. Kafka removes
 //! every file that ends in `.deleted` when it opens a log, so the marker has that suffix. It is on
 //! disk before any record counts as durable because of the WAL.
+use std::io::ErrorKind;
+
 use ottla_world::OpenMode;
 
 use crate::error::{Error, Result};
 use crate::log::Log;
 
 /// The marker's file name in the log's directory.
-pub(in crate::log) const REPLAY_MARKER_FILE: &str = "ottla-replay.deleted";
+pub const REPLAY_MARKER_FILE: &str = "ottla-replay.deleted";
 
 /// What this process knows about a log's marker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,6 +28,18 @@ impl Log {
     pub(in crate::log) fn has_replay_marker(&self) -> Result<bool> {
         let path = self.directory.join(REPLAY_MARKER_FILE);
         self.disk.exists(&path).map_err(Error::io("stat", &path))
+    }
+
+    /// Removes the marker durably after a replay. The entries then stay void whatever happens to
+    /// the log, even if the WAL has to keep them for another one.
+    pub(crate) fn remove_replay_marker(&self) -> Result<()> {
+        let path = self.directory.join(REPLAY_MARKER_FILE);
+        match self.disk.remove_file(&path) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(Error::io("remove", &path)(error))
+            }
+            _ => self.disk.sync_dir(&self.directory).map_err(Error::io("sync", &self.directory)),
+        }
     }
 
     /// Creates the marker unless it exists, and returns its new state.

@@ -63,12 +63,6 @@ impl Log {
         });
     }
 
-    /// Records that the WAL still has entries that the previous process wrote for this log.
-    pub(crate) fn note_wal_entries(&mut self) {
-        let key = self.wal_key();
-        self.wal_state.iter_mut().for_each(|wal_state| wal_state.key = key);
-    }
-
     /// Sets whether another machine has a copy of every record before it is committed.
     pub fn set_has_remote_copy(&mut self, has_remote_copy: bool) {
         self.has_remote_copy = has_remote_copy;
@@ -83,6 +77,8 @@ impl Log {
     pub fn syncs(&self) -> bool {
         match self.config.durability {
             Durability::Os => false,
+            // Otherwise, only the leader would have flushed an acknowledged record.
+            Durability::Auto if self.config.flush_messages == 1 => true,
             Durability::Auto => !self.has_remote_copy,
             Durability::Fsync => true,
         }

@@ -20,8 +20,8 @@ impl Log {
         if replay.needs_markers() && !self.has_replay_marker()? {
             tracing::info!(
                 partition = %self.name,
-                "ignoring the write-ahead log: Apache Kafka has opened the log since the crash, or \
-                 none of its entries had been acknowledged"
+                "ignoring the write-ahead log: the log has been opened since the crash, or none of \
+                 its entries had been acknowledged"
             );
             return Ok(0);
         }

@@ -61,7 +61,9 @@ impl DirectorySettings {
     /// Returns the size of a directory's WAL.
     pub(in crate::replica_manager) fn wal_size(&self, directory: &LogDirectory) -> WalSize {
         match directory.disk().space(directory.path()) {
-            Ok(space) if self.fits_wal_to_volume => self.wal.fitted_to(space.total_bytes),
+            Ok(space) if self.fits_wal_to_volume && space.total_bytes > 0 => {
+                self.wal.fitted_to(space.total_bytes)
+            }
             _ => self.wal,
         }
     }

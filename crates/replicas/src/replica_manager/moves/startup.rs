@@ -129,13 +129,13 @@ impl LogSelection<'_> {
             }
             (_, Some(contents)) => {
                 self.listings[trace.directory].partitions.retain(|listed| listed != name);
+                log_directory.skip_log(name);
                 if let Err(error) = self.set_aside(log_directory, name, contents) {
                     tracing::error!(partition = %name, %error, "cannot set aside an outdated log: it is not used");
                     let path = log_directory.path().join(name.to_string());
                     self.jobs.outdated.failed(path.display(), &error);
                     log_directory.withhold_duplicate(name, topic_id);
                 }
-                log_directory.skip_outdated_log()?;
             }
         }
         Ok(())
