@@ -20,13 +20,16 @@ pub(super) fn check_working_directory(file: &Path, config: &ServerConfig) -> Res
     // The node reports an invalid ID, and directories that it cannot read.
     let Ok(own_id) = node_id(config) else { return Ok(()) };
     let Some(Ok(beside)) = file.parent().map(Path::canonicalize) else { return Ok(()) };
+    // The file may be a symbolic link.
+    let target = file.canonicalize().unwrap_or_default();
+    let bases = || beside.ancestors().take(2).chain(target.ancestors().skip(1).take(2));
     let is_new = |path: &Path| matches!(MetaProperties::read(&RealDisk, path), Ok(None));
     let is_own = |path: &Path| {
         let properties = MetaProperties::read(&RealDisk, path).ok().flatten();
         properties.is_some_and(|properties| properties.node_id.is_none_or(|id| id == own_id))
     };
     for path in directories(config).iter().filter(|path| path.is_relative() && is_new(path)) {
-        if let Some(base) = beside.ancestors().take(2).find(|base| is_own(&base.join(path))) {
+        if let Some(base) = bases().find(|base| is_own(&base.join(path))) {
             bail!(
                 "cannot open log directory {}\n  it is not formatted, but {} has this node's data \
                  under the same relative path\n  hint: start the node in {}, or set log.dirs to an \

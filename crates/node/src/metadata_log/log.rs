@@ -22,8 +22,8 @@ use ottla_time::MonotonicMillis;
 use ottla_wire::DecodeError;
 use ottla_wire::messages::MetadataRecord;
 use ottla_wire::records::{BatchBuilder, BatchError, BatchOptions, BatchView, Batches};
-use ottla_world::Disk;
 use ottla_world::disk::{read_file, replace_file};
+use ottla_world::{Disk, OpenMode};
 
 use super::committed_file;
 use super::feature_check::{UnsupportedLevel, first_unsupported, levels_of};
@@ -161,6 +161,8 @@ impl MetadataLog {
         }
         let mut log = found.open(&RecoveryProgress::default()).map_err(|error| failed(&error))?;
         log.enable_prefix_guarantee();
+        // See `storage::known_directories`, for which a missing marker is safe.
+        let _ = disk.open(&directory.join(ottla_log::REPLAY_MARKER_FILE), OpenMode::Create);
         let policy = SnapshotPolicy::from_config(config);
         let range = log.log_start_offset()..log.log_end_offset();
         let (snapshots, newest) =

@@ -9,20 +9,26 @@
 //! soon as that is offline. The file `ottla-directories` in the metadata directory lists the IDs
 //! instead. An ID is added before the broker registers it, and is removed only when every directory
 //! in `log.dirs` is online. A node that has logs but no such file may be missing any directory.
+//!
+//! Apache Kafka and older releases can add a directory without listing it. They remove a log's
+//! replay marker when they open it, so the list counts only while the metadata log has one.
 
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use ottla_log::REPLAY_MARKER_FILE;
 use ottla_wire::Uuid;
 use ottla_world::Disk;
 use ottla_world::disk::{is_disk_full, read_file, replace_file};
 
-use super::{ConfiguredDirectory, Storage, count_logs};
+use super::{ConfiguredDirectory, METADATA_LOG, Storage, count_logs};
 use crate::error::StartError;
 use crate::properties::MetaProperties;
 
 const FILE_NAME: &str = "ottla-directories";
+/// A file that every metadata log has once it has been used.
+const LEADER_EPOCHS: &str = "leader-epoch-checkpoint";
 const FILE_BYTES_MAX: u64 = 1 << 20;
 
 /// The IDs of the log directories that a broker has registered, and has not given up since.
@@ -43,7 +49,11 @@ impl KnownDirectories {
         configured: &[ConfiguredDirectory],
         metadata_directory: &Path,
     ) -> Self {
+        let log = metadata_directory.join(METADATA_LOG);
+        let exists = |path: &Path| disk.exists(path).unwrap_or(false);
+        let is_current = !exists(&log.join(LEADER_EPOCHS)) || exists(&log.join(REPLAY_MARKER_FILE));
         let bytes = read_file(disk, &metadata_directory.join(FILE_NAME), FILE_BYTES_MAX).ok();
+        let bytes = bytes.filter(|_| is_current);
         let text = bytes.and_then(|bytes| String::from_utf8(bytes).ok());
         let ids = text.and_then(|text| text.lines().map(|line| line.parse().ok()).collect());
         let is_new = || {
@@ -77,7 +87,9 @@ impl KnownDirectories {
         let mut ids: BTreeSet<Uuid> = storage.directories.iter().map(|open| open.id).collect();
         if !storage.absent.is_empty() {
             // Without an earlier list, the IDs of the offline directories are unknown.
-            let Some(earlier) = &self.ids else { return Ok(()) };
+            let Some(earlier) = &self.ids else {
+                return remove_list(disk, &storage.metadata_directory);
+            };
             ids.extend(earlier);
         }
         if self.ids.as_ref() == Some(&ids) {
@@ -87,16 +99,19 @@ impl KnownDirectories {
         let text: String = ids.iter().map(|id| format!("{id}\n")).collect();
         match replace_file(disk, &path, text.as_bytes()) {
             // A node must start on a full volume. Unlike an incomplete list, a missing one is safe.
-            Err(error) if is_disk_full(&error) => {
-                if disk.exists(&path)? {
-                    disk.remove_file(&path)?;
-                    disk.sync_dir(&storage.metadata_directory)?;
-                }
-                Ok(())
-            }
+            Err(error) if is_disk_full(&error) => remove_list(disk, &storage.metadata_directory),
             written => written,
         }
     }
+}
+
+fn remove_list(disk: &dyn Disk, metadata_directory: &Path) -> io::Result<()> {
+    let path = metadata_directory.join(FILE_NAME);
+    if disk.exists(&path)? {
+        disk.remove_file(&path)?;
+        disk.sync_dir(metadata_directory)?;
+    }
+    Ok(())
 }
 
 /// Explains why an empty directory is not used, and how to replace its disk.
@@ -130,7 +145,6 @@ mod tests {
     use ottla_world::memory::{MemoryDisk, SeededRandom};
 
     use super::*;
-    use crate::storage::METADATA_LOG;
 
     struct Machine {
         disk: MemoryDisk,
@@ -208,6 +222,16 @@ mod tests {
         machine.rename("/unmounted", "/b");
         assert!(machine.offline("log.dirs=/a,/b").is_empty());
         assert!(machine.offline("log.dirs=/a,/b,/c").is_empty());
+    }
+
+    #[test]
+    fn list_is_not_trusted_after_another_program_has_run() {
+        let machine = Machine::after_a_run("log.dirs=/a");
+        let log = Path::new("/a").join(METADATA_LOG);
+        replace_file(&machine.disk, &log.join(LEADER_EPOCHS), &[]).expect("written");
+        assert_eq!(machine.offline("log.dirs=/a,/b"), [Path::new("/b")]);
+        replace_file(&machine.disk, &log.join(REPLAY_MARKER_FILE), &[]).expect("written");
+        assert_eq!(machine.offline("log.dirs=/a,/b"), [Path::new("/b")]);
     }
 
     #[test]
