@@ -18,11 +18,10 @@ mod tests;
 use std::sync::Arc;
 
 use ottla_ids::NodeId;
-use ottla_metadata::config::broker::{
-    BalancerValues, OTTLA_AUDIT_REPLICATION_FACTOR, OTTLA_REPLICATION_AUTOMATIC,
-};
+use ottla_metadata::config::broker::{BalancerValues, OTTLA_REPLICATION_AUTOMATIC};
 use ottla_metadata::config::{Values, tiering};
 use ottla_metadata::topic_rules::{AUDIT_TOPIC, TopicRules};
+use ottla_metadata::version::AUDIT_REPLICAS_FEATURE;
 use ottla_metadata::{ConfigResource, MetadataImage, PartitionImage, TopicImage};
 use ottla_wire::messages::MetadataRecord;
 
@@ -131,9 +130,13 @@ impl<'a> Policy<'a> {
     }
 
     fn replicas_max(&self, topic: &str) -> usize {
-        let audit = self.file.get(OTTLA_AUDIT_REPLICATION_FACTOR.name());
-        let audit = audit.filter(|_| topic == AUDIT_TOPIC);
-        audit.and_then(|value| value.trim().parse().ok()).unwrap_or(REPLICAS).max(1)
+        if topic != AUDIT_TOPIC {
+            return REPLICAS;
+        }
+        let brokers = self.brokers.iter().filter_map(|id| self.image.broker(*id));
+        let chosen = brokers.filter_map(|broker| broker.features.get(AUDIT_REPLICAS_FEATURE));
+        let highest = chosen.filter_map(|range| usize::try_from(range.max).ok()).max();
+        highest.unwrap_or(REPLICAS).max(1)
     }
 
     /// Returns the part of a stored mark that is in effect. The audit topic needs no stored mark, and

@@ -25,7 +25,8 @@ pub mod version;
 pub use delta::{Changes, MetadataDelta, TopicChange, TopicChangeKind};
 pub use image::{
     ApplyError, BrokerImage, ConfigResource, Endpoint, LeaderRecovery, MetadataImage, NO_LEADER,
-    PartitionImage, Provenance, ResourceType, TopicImage, Topics, directory, machine_feature,
+    PartitionImage, Provenance, ResourceType, TopicImage, Topics, VersionRange, directory,
+    machine_feature,
 };
 pub use replayer::Replayer;
 pub use version::MetadataVersion;

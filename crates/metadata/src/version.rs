@@ -57,6 +57,10 @@ pub const DISKLESS_FEATURE: (&str, VersionRange) =
 /// node has audit events for the brokers to collect.
 pub const AUDIT_FEATURE: (&str, VersionRange) = ("ottla.audit", VersionRange { min: 0, max: 1 });
 
+/// The name of a pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], whose highest level is a
+/// broker's explicit `ottla.audit.replication.factor`.
+pub const AUDIT_REPLICAS_FEATURE: &str = "ottla.audit.replicas";
+
 /// A pseudo-feature, like [`OTTLA_GROUP_CONFIGS_FEATURE`], that advertises that a node supports
 /// cluster mirrors. From level 2 on, a stop needs no control batch to reset the producers.
 pub const MIRRORS_FEATURE: (&str, VersionRange) =

@@ -12,10 +12,10 @@ use ottla_coordinator_runtime::{
 };
 use ottla_metadata::config::{BrokerValues, ServerConfig, broker};
 use ottla_metadata::version::{
-    DISKLESS_FEATURE, MIRRORS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE, SUPPORTED_FEATURES,
-    TABLES_FEATURE, TIERING_FEATURE, TRANSACTION_VERSION,
+    AUDIT_REPLICAS_FEATURE, DISKLESS_FEATURE, MIRRORS_FEATURE, OTTLA_GROUP_CONFIGS_FEATURE,
+    SUPPORTED_FEATURES, TABLES_FEATURE, TIERING_FEATURE, TRANSACTION_VERSION,
 };
-use ottla_metadata::{MetadataDelta, MetadataImage, machine_feature};
+use ottla_metadata::{MetadataDelta, MetadataImage, VersionRange, machine_feature};
 use ottla_mirror_server::{AUTHORIZER_FEATURE, HostParts, RunningMirrors};
 use ottla_node_network::authentication::NodeAuthentication;
 use ottla_node_network::connections::{
@@ -167,12 +167,18 @@ impl RunningBroker {
         let storage_marks = tiering.is_some().then_some([&TIERING_FEATURE, &DISKLESS_FEATURE]);
         let machine = environment.machine_id.as_deref().map(machine_feature);
         let machine = machine.as_ref().map(|(name, range)| (name.as_str(), *range));
+        let audit_replicas =
+            config.is_configured(broker::OTTLA_AUDIT_REPLICATION_FACTOR).then(|| {
+                let max = i16::try_from(config.long(broker::OTTLA_AUDIT_REPLICATION_FACTOR));
+                (AUDIT_REPLICAS_FEATURE, VersionRange { min: 0, max: max.unwrap_or(i16::MAX) })
+            });
         let marks = [&OTTLA_GROUP_CONFIGS_FEATURE, &MIRRORS_FEATURE]
             .into_iter()
             .chain(has_authorizer(config).then_some(&AUTHORIZER_FEATURE))
             .chain(broker::writes_tables(config.values()).then_some(&TABLES_FEATURE))
             .chain(storage_marks.into_iter().flatten())
-            .chain(&machine);
+            .chain(&machine)
+            .chain(&audit_replicas);
         let mut request = BrokerRegistrationRequest {
             broker_id: node_id.0,
             cluster_id: storage.cluster_id.clone(),

@@ -12,6 +12,11 @@
 //! removes it. Once the ISR reaches the minimum size again, the high watermark can advance, so the
 //! ELR is cleared.
 //!
+//! Ottla adds one case. If the controller shrinks the ISR to one machine, that machine may already
+//! have lost power, and with it the records that it had not synced. The replicas on other machines
+//! therefore stay eligible until the leader confirms the ISR with an AlterPartition request. By then
+//! it has begun to sync, and until then it does not advance the high watermark.
+//!
 //! An election chooses from the ISR, or from the ELR if the ISR is empty. Neither choice loses
 //! committed records. If both sets are empty, the last known leader is elected when it returns. Any
 //! other replica is elected only if unclean election is allowed or all replicas have lost their
@@ -24,7 +29,9 @@ use ottla_ids::NodeId;
 use ottla_metadata::config::ServerConfig;
 use ottla_metadata::config::broker::OTTLA_AUTO_FORMAT;
 use ottla_metadata::config::tiering::is_diskless;
-use ottla_metadata::{LeaderRecovery, MetadataVersion, NO_LEADER, PartitionImage, directory};
+use ottla_metadata::{
+    LeaderRecovery, MetadataImage, MetadataVersion, NO_LEADER, PartitionImage, directory,
+};
 use ottla_wire::messages::PartitionChangeRecord;
 use ottla_wire::{TopicIdPartition, Uuid};
 
@@ -51,6 +58,7 @@ pub(crate) enum Election {
 
 /// A builder for a partition change record.
 pub(crate) struct PartitionChange<'a> {
+    image: &'a MetadataImage,
     partition: &'a PartitionImage,
     key: TopicIdPartition,
     version: MetadataVersion,
@@ -67,6 +75,8 @@ pub(crate) struct PartitionChange<'a> {
     pub removing: Vec<NodeId>,
     pub adding: Vec<NodeId>,
     pub recovery: LeaderRecovery,
+    /// True if the leader has proposed `isr`.
+    pub is_from_leader: bool,
     /// A replica that may have lost records.
     pub unclean_shutdown: Option<NodeId>,
     /// Directories chosen by brokers.
@@ -100,6 +110,7 @@ impl Controller {
         let directories =
             partition.replicas.iter().copied().zip(partition.directories.iter().copied());
         PartitionChange {
+            image: &self.image,
             partition,
             key,
             version: self.metadata_version(),
@@ -123,6 +134,7 @@ impl Controller {
             removing: partition.removing.clone(),
             adding: partition.adding.clone(),
             recovery: partition.leader_recovery,
+            is_from_leader: false,
             unclean_shutdown: None,
             directories: directories.collect(),
             elr: partition.elr.clone(),
@@ -217,7 +229,8 @@ impl PartitionChange<'_> {
         // As on the leader, replicas that a reassignment is still adding do not raise the minimum.
         let replication_factor =
             self.replicas.iter().filter(|id| !self.adding.contains(id)).count();
-        if self.isr.len() >= self.min_isr.min(replication_factor.max(1)) {
+        let has_enough = self.isr.len() >= self.min_isr.min(replication_factor.max(1));
+        if has_enough && (self.is_from_leader || !self.image.share_one_machine(&self.isr)) {
             self.elr.clear();
             self.last_known_elr.clear();
             return;
@@ -231,6 +244,11 @@ impl PartitionChange<'_> {
         self.elr =
             candidates.iter().copied().filter(|id| is_out(id, &self.isr) && has_all(id)).collect();
         sort_and_dedup(&mut self.elr);
+        if has_enough {
+            self.elr.retain(|id| self.image.has_other_machine(self.isr[0], [*id].into_iter()));
+            self.last_known_elr.clear();
+            return;
+        }
         candidates.append(&mut self.last_known_elr);
         candidates.retain(|id| is_out(id, &self.isr) && !self.elr.contains(id));
         sort_and_dedup(&mut candidates);

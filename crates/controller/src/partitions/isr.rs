@@ -83,6 +83,7 @@ impl Controller {
             change.election = Election::Unclean;
         }
         change.isr = broker_ids(requested);
+        change.is_from_leader = true;
         change.recovery = recovery;
         let Some(record) = change.build() else { return Ok(partition.clone()) };
         let mut altered = partition.clone();

@@ -1,5 +1,5 @@
 use ottla_ids::{LeaderEpoch, NodeId, PartitionEpoch};
-use ottla_metadata::version::ELR_VERSION;
+use ottla_metadata::version::{ELR_VERSION, OTTLA_GROUP_CONFIGS_FEATURE};
 use ottla_metadata::{LeaderRecovery, NO_LEADER, directory};
 use ottla_wire::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -416,6 +416,31 @@ fn last_replica_in_sync_is_the_last_known_leader() {
     assert_eq!((partition.isr, partition.last_known_elr), (vec![], vec![NodeId(1)]));
     fixture.heartbeat(1, false);
     assert_eq!(fixture.partition("t", 0).leader, NodeId(1));
+}
+
+#[test]
+fn replica_stays_eligible_until_the_only_remaining_machine_confirms_the_isr() {
+    for is_confirmed in [false, true] {
+        let mut fixture = TestController::new();
+        for (broker, machine) in [(1, "ottla.machine.a"), (2, "ottla.machine.b")] {
+            let (_, range) = OTTLA_GROUP_CONFIGS_FEATURE;
+            fixture.extra_features = vec![OTTLA_GROUP_CONFIGS_FEATURE, (machine, range)];
+            fixture.add_brokers(&[broker]);
+        }
+        fixture.topic("t", &[&[1, 2]]);
+        fixture.heartbeat(1, true);
+        let partition = fixture.partition("t", 0);
+        assert_eq!((partition.isr, partition.elr), (vec![NodeId(2)], vec![NodeId(1)]));
+        if is_confirmed {
+            let request = isr_request(&fixture, &[2]);
+            assert_eq!(alter(&mut fixture, 2, request), (0, vec![2]));
+        }
+        expire_session(&mut fixture, 2, &[]);
+        assert_eq!(fixture.register(2, 9, -1), 0);
+        fixture.heartbeat(2, false);
+        let expected = if is_confirmed { NodeId(2) } else { NO_LEADER };
+        assert_eq!(fixture.partition("t", 0).leader, expected, "only broker 1 is known complete");
+    }
 }
 
 #[test]

@@ -23,6 +23,13 @@ impl BrokerImage {
 }
 
 impl MetadataImage {
+    /// Returns true if all of `brokers` are known to run on one machine.
+    pub fn share_one_machine(&self, brokers: &[NodeId]) -> bool {
+        let machine = |id: &NodeId| self.broker(*id)?.machine();
+        let first = brokers.first().and_then(machine);
+        first.is_some() && brokers.iter().all(|id| machine(id) == first)
+    }
+
     /// Returns true if one of `others` is known to run on another machine than `broker`. A broker
     /// that is not Ottla's always counts, and an Ottla broker that names no machine never does.
     pub fn has_other_machine(&self, broker: NodeId, others: impl Iterator<Item = NodeId>) -> bool {

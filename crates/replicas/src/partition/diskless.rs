@@ -283,7 +283,7 @@ impl LeaderLogHandle {
         state.stored.on_recovered();
         state.remove_restore_marker();
         partition.publish_role(&state);
-        partition.report_recovery(&mut state);
+        partition.confirm_isr(&mut state);
         partition.wake_follower_fetches(&state);
         let is_flush_due = state.is_flush_due();
         drop(state);

@@ -9,9 +9,9 @@ use ottla_wire::Uuid;
 use ottla_wire::messages::register_broker_record::BrokerFeature;
 use ottla_wire::messages::{MetadataRecord, PartitionChangeRecord, RegisterBrokerRecord};
 
-use super::Partition;
 use super::wal_tests::{is_durable, restarted};
-use crate::fixture::{BROKER, Fixture, append, batch};
+use super::{IsrDecision, Partition};
+use crate::fixture::{BROKER, Fixture, append, batch, config};
 
 const AUTO: [(&str, &str); 1] = [("ottla.durability", "auto")];
 const NEIGHBOR: i32 = BROKER + 1;
@@ -69,6 +69,36 @@ async fn idle_partition_is_flushed_when_it_loses_its_other_machine() {
     fixture.disk.crash();
     let fixture = restarted(fixture);
     assert_eq!(fixture.partition("a", 0).log_offsets().expect("online").log_end, 1);
+}
+
+#[test]
+fn every_replica_syncs_if_the_topic_flushes_each_record() {
+    let (mut fixture, _, partition) = on_two_machines();
+    fixture.apply([config("a", "flush.messages", Some("1"))]);
+    assert!(syncs(&partition));
+}
+
+#[tokio::test]
+async fn nothing_is_committed_until_the_controller_has_removed_the_eligible_replicas() {
+    let (mut fixture, topic_id, partition) = on_two_machines();
+    fixture.apply([MetadataRecord::PartitionChange(PartitionChangeRecord {
+        topic_id,
+        partition_id: 0,
+        isr: Some(vec![BROKER]),
+        eligible_leader_replicas: Some(vec![REMOTE]),
+        ..Default::default()
+    })]);
+    partition.append(batch(&["x"]), append(-1)).expect("accepted");
+    partition.earlier_appends_synced().await;
+    assert_eq!(partition.is_durable(1, -1), Ok(false));
+    let proposal = partition.isr_proposal().expect("the leader confirms the ISR");
+    let decision = IsrDecision::Current {
+        isr: partition.isr(),
+        leader_epoch: proposal.leader_epoch,
+        partition_epoch: proposal.partition_epoch.next(),
+    };
+    partition.on_isr_decision(&proposal, decision);
+    is_durable(&partition, 1, -1).await.expect("durable");
 }
 
 #[tokio::test]

@@ -350,6 +350,7 @@ mod tests {
             partition_epoch: PartitionEpoch(7),
             replicas: vec![NodeId(1), NodeId(2), NodeId(3)],
             isr: NodeId::from_wire(isr),
+            has_eligible_replicas: false,
             is_recovering: false,
             mirror: None,
         }

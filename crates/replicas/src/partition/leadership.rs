@@ -7,7 +7,8 @@
 //!
 //! The high watermark does not advance while the ISR is smaller than `min.insync.replicas`. A
 //! replica that leaves the ISR in that state therefore still has every committed record, which is
-//! what makes it an eligible leader replica. There are two exceptions:
+//! what makes it an eligible leader replica. If the controller keeps such replicas beside a
+//! sufficient ISR, the leader has it remove them first. There are two exceptions:
 //!
 //! - The records that a diskless leader has recovered from object storage, which every later
 //!   diskless leader recovers too.
@@ -42,6 +43,8 @@ pub(crate) struct Assignment {
     pub partition_epoch: PartitionEpoch,
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
+    /// True if the controller may elect a replica outside the ISR as complete (KIP-966).
+    pub has_eligible_replicas: bool,
     /// True after an unclean election, or any election for a diskless partition, until the leader
     /// reports that it has recovered (KIP-704).
     pub is_recovering: bool,
@@ -283,7 +286,8 @@ impl PartitionState {
         &mut self,
         cluster: &Cluster,
     ) -> Result<Option<i64>, ottla_log::Error> {
-        let has_enough = self.isr_len() >= self.min_isr();
+        let has_enough =
+            self.isr_len() >= self.min_isr() && !self.leadership.assignment.has_eligible_replicas;
         let mut limit = self.stored.acknowledged_end();
         if !has_enough {
             let everywhere = self.leadership.end_of_full_replicas().unwrap_or(0);
@@ -381,7 +385,7 @@ impl Partition {
         state.enable_prefix_guarantee_if_needed();
         self.publish_role(&state);
         state.update_restore_marker()?;
-        self.report_recovery(&mut state);
+        self.confirm_isr(&mut state);
         let waits_for_flush = leads && state.log.as_ref().is_some_and(Log::waits_for_flush);
         let advanced = state.advance_high_watermark(&self.cluster)?;
         drop(state);
@@ -435,12 +439,16 @@ impl Partition {
         Ok(())
     }
 
-    /// Reports to the controller that the leader has recovered after an unclean election (KIP-704).
-    /// Without object storage there is nothing to recover, and the next ISR change reports it.
-    pub(super) fn report_recovery(&self, state: &mut PartitionState) {
+    /// Proposes the current ISR if the controller waits to hear from the leader.
+    ///
+    /// This ends the eligibility of the replicas outside a sufficient ISR. It also reports that the
+    /// leader has recovered after an unclean election (KIP-704). Without object storage there is
+    /// nothing to recover, and the next ISR change reports it.
+    pub(super) fn confirm_isr(&self, state: &mut PartitionState) {
+        let has_enough = state.isr_len() >= state.min_isr();
         if let Some((leader_state, assignment)) = state.leadership.leader_state_mut()
-            && assignment.is_recovering
-            && self.cluster.has_store()
+            && ((assignment.is_recovering && self.cluster.has_store())
+                || (assignment.has_eligible_replicas && has_enough))
             && leader_state.propose_unchanged(assignment, self.cluster.own_broker_epoch())
         {
             self.cluster.propose(self.key());
@@ -581,7 +589,7 @@ impl Partition {
         let Some(mut state) = self.state.try_lock_until(deadline.into_std()) else { return false };
         self.propose_isr_shrink(&mut state);
         // Retry the report, which the controller rejects while the broker is fenced.
-        self.report_recovery(&mut state);
+        self.confirm_isr(&mut state);
         true
     }
 
@@ -632,6 +640,8 @@ impl Partition {
                 }
                 state.leadership.assignment.isr = isr;
                 state.leadership.assignment.is_recovering = false;
+                let is_too_small = state.isr_len() < state.min_isr();
+                state.leadership.assignment.has_eligible_replicas &= is_too_small;
                 state.leadership.assignment.partition_epoch = partition_epoch;
                 self.update_remote_copy(&mut state);
             }

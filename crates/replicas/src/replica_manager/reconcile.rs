@@ -483,6 +483,7 @@ impl ReplicaManager {
             partition_epoch: image.partition_epoch,
             replicas: image.replicas.clone(),
             isr: image.isr.clone(),
+            has_eligible_replicas: !image.elr.is_empty(),
             is_recovering: image.leader_recovery == LeaderRecovery::Recovering,
             mirror: MirrorRole::find(metadata, partition.key()),
         };

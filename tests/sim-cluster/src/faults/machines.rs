@@ -51,9 +51,18 @@ impl FaultInjector {
         let spec = &self.scenario.cluster;
         let mut nodes = spec.nodes.clone();
         nodes.retain(|node| spec.machine_of(node.id) == spec.machine_of(id));
+        if matches!(fault, MachineFault::PowerLossAndRestart)
+            && let Some(other) =
+                spec.brokers().find(|broker| nodes.iter().all(|it| it.id != broker.id))
+        {
+            trace::event(format_args!("{} is restarted", HostId::Node(other.id)));
+            cluster.machine(other.id).stop(Duration::ZERO);
+        }
         let fault = match fault {
             MachineFault::Stop => NodeFault::Stop,
-            MachineFault::PowerLoss => NodeFault::PowerLoss(CrashPoint::Now),
+            MachineFault::PowerLoss | MachineFault::PowerLossAndRestart => {
+                NodeFault::PowerLoss(CrashPoint::Now)
+            }
             MachineFault::ReplaceDisk { directory } if has_other_copies(cluster, NodeId(id)) => {
                 nodes.retain(|node| node.id == id);
                 NodeFault::LoseDisk { directory }

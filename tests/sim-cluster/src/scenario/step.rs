@@ -104,6 +104,8 @@ pub enum MachineFault {
     Stop,
     /// All of the machine's nodes lose power at the same moment.
     PowerLoss,
+    /// Like `PowerLoss`, but a broker on another machine is restarted before anyone has noticed.
+    PowerLossAndRestart,
     /// Like [`NodeFault::LoseDisk`], for one of its nodes.
     ReplaceDisk { directory: Option<usize> },
 }

@@ -74,7 +74,7 @@ pub const OTTLA_AUDIT_REPLICATION_FACTOR: BrokerSetting<i64> = setting(
     "3",
     Rule::Between(1, 32_767),
     "The replication factor of the audit topic. With fewer brokers, the topic gains replicas \
-     as brokers join. Controllers need this setting too.",
+     as brokers join.",
 )
 .typed();
 

@@ -40,6 +40,7 @@ pub(super) fn generate(rng: &SimRng, scenario: &Scenario) -> (Vec<Step>, Duratio
             MachineFault::PowerLoss,
             MachineFault::PowerLoss,
             MachineFault::PowerLoss,
+            MachineFault::PowerLossAndRestart,
             MachineFault::Stop,
             MachineFault::ReplaceDisk { directory },
         ]);
